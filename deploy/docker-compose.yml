@@ -34,6 +34,7 @@ x-environment: &environment
   HIGHWATER_GRPC__ALLOW_INSECURE_NETWORK: "true"
   HIGHWATER_CLUSTER__ALLOW_INSECURE_NETWORK: "true"
   HIGHWATER_HTTP__ALLOW_INSECURE_NETWORK: "true"
+  HIGHWATER_HTTP__ALLOW_INSECURE_API: "true"
   HIGHWATER_KAFKA__ALLOW_INSECURE_NETWORK: "true"
   # gRPC: port 7400 for containers in this network, port 7402 for programs on this machine.
   HIGHWATER_GRPC__LISTENERS: "outside://0.0.0.0:7402"

@@ -20,6 +20,7 @@ pub mod deploy;
 mod dice;
 pub mod examples;
 pub mod history;
+pub mod http;
 pub mod issuer;
 pub mod kafka_clients;
 pub mod node;

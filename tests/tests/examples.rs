@@ -43,7 +43,7 @@ fn setting(kit: Kit) -> Option<Setting> {
     let data = TempDir::new().expect("a temporary folder");
     let (folder, program) = match kit {
         Kit::Python => (root().join("examples/python"), found),
-        Kit::Node | Kit::Confluent => (beside_packages(&found, data.path()), PathBuf::from("node")),
+        Kit::Node | Kit::Confluent | Kit::Browser => (beside_packages(&found, data.path()), PathBuf::from("node")),
     };
     let binary = highwater_binary().to_string_lossy().into_owned();
     let node = Node::start(&binary, &data.path().join("node"));

@@ -8,6 +8,7 @@ mod cluster;
 mod compose;
 mod deploy;
 mod examples;
+mod http;
 mod kafka_clients;
 mod listeners;
 mod login;

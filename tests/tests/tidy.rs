@@ -11,6 +11,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("base2histogram", &[]),
     ("golden", &[]),
     ("types", &[]),
+    ("notation", &["types"]),
     ("net", &[]),
     ("oidc", &[]),
     ("storage", &["types"]),
@@ -22,9 +23,9 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("broker", &["types", "oidc", "storage", "metadata", "groups", "proto", "replication"]),
     ("kafka", &["types", "broker"]),
     ("grpc", &["types", "proto", "broker"]),
-    ("http", &["broker"]),
+    ("http", &["types", "notation", "proto", "broker"]),
     ("server", &["types", "metadata", "broker", "kafka", "grpc", "http"]),
-    ("cli", &["types", "storage", "broker", "server", "client"]),
+    ("cli", &["types", "notation", "storage", "broker", "server", "client"]),
 ];
 
 /// The crates that a synchronous crate must not depend on.

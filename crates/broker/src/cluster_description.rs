@@ -9,6 +9,7 @@
 
 mod departure;
 mod replicas;
+mod summary;
 mod wire;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,6 +36,7 @@ use crate::router::Router;
 use crate::usage::{self, Usage, UsageError};
 
 pub use replicas::{ReplicaHealth, ReplicaReport, Replicas, Role};
+pub use summary::{GroupSummary, QueueSummary, Summary, TopicSummary};
 
 /// The time in which a node has to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -159,14 +161,20 @@ impl ClusterDescription {
     pub(crate) fn answer(&self, request: &DescribeReplicas) -> ReplicasDescribed {
         let replicas = if request.only_node { Vec::new() } else { self.local.describe(&request.keys).replicas };
         let is_leaving = self.departure.is_near(self.clock.instant());
-        ReplicasDescribed { replicas, node: self.own().ok().as_ref().map(wire::node), is_leaving }
+        ReplicasDescribed {
+            replicas,
+            node: self.own().ok().as_ref().map(wire::node),
+            is_leaving,
+            led_partitions: if request.with_led_partitions { self.led_partitions() } else { Vec::new() },
+            led_groups: if request.with_led_groups { self.led_groups(&request.partitions) } else { Vec::new() },
+        }
     }
 
     /// Returns the reports of all nodes about themselves, except those that do not answer.
     pub async fn nodes(&self) -> Result<BTreeMap<NodeId, NodeReport>, UsageError> {
         let own = self.own()?;
         let mut reports = BTreeMap::from([(own.node, own)]);
-        let request = DescribeReplicas { keys: Vec::new(), only_node: true };
+        let request = DescribeReplicas { only_node: true, ..Default::default() };
         for (node, answer) in self.ask(self.others(), &request).await {
             if let Some(described) = answer.node {
                 reports.insert(node, wire::node_report(node, described, self.heard_ms(node)));
@@ -199,7 +207,7 @@ impl ClusterDescription {
             }
         };
         let keys = keys.map(|keys| keys.into_iter().map(wire::key).collect());
-        let request = DescribeReplicas { keys: keys.unwrap_or_default(), only_node: false };
+        let request = DescribeReplicas { keys: keys.unwrap_or_default(), ..Default::default() };
         let mut answers = self.ask(others, &request).await;
         answers.push((self.router.node(), self.answer(&request)));
         answers

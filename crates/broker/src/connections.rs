@@ -1,7 +1,7 @@
 //! The connection limits of a server: clients share what the limit on open files leaves, and no front takes all of it.
 //!
-//! Connections between nodes and HTTP connections have limits of their own, so that the cluster keeps working and can
-//! be monitored while clients have used up theirs.
+//! Connections between nodes have a limit of their own, and HTTP has a reserve, so that the cluster keeps working and
+//! can be monitored while clients have used up theirs.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ pub struct Connections {
     pub grpc: Places,
     /// For clients of the Kafka protocol.
     pub kafka: Places,
-    /// For the pages of metrics and health.
+    /// For clients of HTTP, with a reserve for metrics and health.
     pub http: Places,
     /// For the other nodes of the cluster.
     pub nodes: Places,
@@ -28,14 +28,14 @@ impl Connections {
     pub fn new(limits: &LimitsConfig) -> Self {
         let files = "all that the limit on open files leaves for clients (LimitNOFILE, ulimit -n)";
         let together = Arc::new(Pool::new(limits.connections_together, files));
-        let client = |name| {
+        let client = |name, reserve| {
             let own = Pool::new(limits.connections, "limits.connections");
-            Places::sharing(name, own, Arc::clone(&together))
+            Places::sharing(name, own, Arc::clone(&together), reserve)
         };
         Self {
-            grpc: client("grpc"),
-            kafka: client("kafka"),
-            http: Places::new("http", limits.http_connections),
+            grpc: client("grpc", 0),
+            kafka: client("kafka", 0),
+            http: client("http", limits.http_connections),
             nodes: Places::new("nodes", limits.node_connections),
         }
     }

@@ -8,6 +8,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_groups::stream::GroupsImage;
 use highwater_metadata::{MetadataImage, Topic, is_internal};
 use highwater_types::{ErrorCode, NodeId, PartitionId, TopicId, TopicName, TopicPartition};
 use tokio::sync::watch;
@@ -187,6 +188,13 @@ impl Router {
     /// As [`Router::partition`].
     pub fn coordinator(&self, topic: &TopicName, partition: PartitionId) -> Result<CoordinatorHandle, RouteError> {
         self.open(topic, partition, |open| open.coordinator().cloned())
+    }
+
+    /// Returns the stream groups of the coordinators that this node leads.
+    pub(crate) fn led_group_images(&self) -> Vec<GroupsImage> {
+        let coordinators = self.open_coordinators();
+        let led = coordinators.iter().filter(|(_, handle)| handle.leadership().borrow().serves_writes);
+        led.map(|(_, handle)| handle.image()).collect()
     }
 
     fn open<T>(

@@ -57,10 +57,15 @@ pub(crate) fn run(args: DevArgs) -> Result<(), CliError> {
     run_nodes(configs?, move |nodes| banner(nodes, &data, &own_name()))
 }
 
+/// Returns what every node of `dev` begins with: its webhooks may call programs on this machine.
+fn presets() -> Sources {
+    Sources::of_process(None).with_preset("dev", "http.webhook_networks", "127.0.0.0/8,::1/128")
+}
+
 /// Loads the settings of one node. Its ports do not collide with those of other nodes on this machine.
 fn load(args: &NodeArgs) -> Result<Config, CliError> {
     // No other node joins a dev node, and the default cluster port may be in use on this machine.
-    let sources = || Sources::of_process(None).with_preset("dev", "cluster.listen", "127.0.0.1:0");
+    let sources = || presets().with_preset("dev", "cluster.listen", "127.0.0.1:0");
     let port = args.load(sources())?.grpc.listen.port();
     let above = |ports: u16| match port {
         0 => "127.0.0.1:0".to_owned(),
@@ -73,7 +78,7 @@ fn load(args: &NodeArgs) -> Result<Config, CliError> {
 /// Loads the settings of several nodes, which differ from those of a single node only where they must.
 fn load_several(args: &NodeArgs, single: &Config, count: u16) -> Result<Vec<Config>, CliError> {
     let load = |settings: Vec<(&str, String)>| {
-        let sources = args.apply(Sources::of_process(None));
+        let sources = args.apply(presets());
         node_args::load(
             &settings.iter().fold(sources, |sources, (key, value)| sources.with_flag("--nodes", key, value)),
         )
@@ -118,7 +123,7 @@ fn banner(nodes: &[NodeAddresses], data: &Path, name: &str) -> String {
     let is_default = nodes.first().is_some_and(|node| node.clients.to_string() == DEFAULT_SERVER);
     let server = if is_default { String::new() } else { format!(" --server {clients}") };
     let http = addresses(nodes.iter().filter_map(|node| node.http));
-    let pages = if http == "off" { "" } else { " (/metrics, /readyz)" };
+    let pages = if http == "off" { "" } else { " (console in a browser, /v1, /metrics, /readyz)" };
     let kafka = kafka_line(nodes);
     let (size, folders, options, durability) = match count {
         1 => {
@@ -189,7 +194,10 @@ mod tests {
         let other = banner(&[node(9999, Some(9998))], Path::new("d"), "./highwater");
         assert_eq!(other.matches("./highwater ").count(), 3);
         assert_eq!(other.matches("--server 127.0.0.1:9999").count(), 3);
-        assert!(other.contains("HTTP         127.0.0.1:9998 (/metrics, /readyz)"), "{other}");
+        assert!(
+            other.contains("HTTP         127.0.0.1:9998 (console in a browser, /v1, /metrics, /readyz)"),
+            "{other}"
+        );
         assert!(other.contains("Kafka        127.0.0.1:9999"), "{other}");
         let usual = banner(&[node(7400, None)], Path::new("d"), "highwater");
         assert!(usual.contains("HTTP         off") && usual.contains("Kafka        off"), "{usual}");

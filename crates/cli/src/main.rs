@@ -46,7 +46,6 @@ mod server;
 mod serving;
 mod signals;
 mod sink;
-mod text;
 mod token;
 mod topic;
 mod user;
@@ -54,6 +53,8 @@ mod user;
 use std::error::Error as _;
 use std::ffi::OsString;
 use std::process::ExitCode;
+
+use highwater_notation::text;
 
 use crate::args::{ConnectArgs, Verb};
 use crate::command::Defaults;

@@ -20,7 +20,7 @@ pub(crate) struct NodeArgs {
     /// The address for clients; port 0 selects a free port [setting grpc.listen]
     #[arg(long, value_name = "IP:PORT")]
     listen: Option<String>,
-    /// The address for metrics and health over HTTP; empty disables it [setting http.listen]
+    /// The address for the HTTP API, the console, metrics and health; empty disables it [setting http.listen]
     #[arg(long, value_name = "IP:PORT")]
     http_listen: Option<String>,
     /// The address for clients that speak the Kafka protocol; empty disables it [setting kafka.listen]

@@ -1,12 +1,7 @@
 //! Records as JSON, one object per line, for `consume -o json`. The names of the keys are a contract.
-//!
-//! Owns: the JSON form of bytes in keys, values and headers, for all commands: a string if they are valid UTF-8,
-//! otherwise `{"base64":"…"}`, so that a reader can tell the two apart.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use highwater_client::{ReadRecord, RecordHeader, Timestamp};
-use serde::ser::SerializeMap as _;
+use highwater_notation::json::{TextOrBase64, serialize_headers};
 use serde::{Serialize, Serializer};
 
 use crate::text::{lossy, time};
@@ -47,13 +42,7 @@ impl OwnedJsonBytes {
 
 impl<B: AsRef<[u8]>> Serialize for JsonBytes<B> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let bytes = self.0.as_ref();
-        if let Ok(text) = std::str::from_utf8(bytes) {
-            return serializer.serialize_str(text);
-        }
-        let mut map = serializer.serialize_map(Some(1))?;
-        map.serialize_entry("base64", &STANDARD.encode(bytes))?;
-        map.end()
+        TextOrBase64(self.0.as_ref()).serialize(serializer)
     }
 }
 
@@ -63,21 +52,8 @@ pub(crate) struct JsonHeaders<H>(pub(crate) H);
 
 impl<H: AsRef<[RecordHeader]>> Serialize for JsonHeaders<H> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let headers = self.0.as_ref();
-        let mut map = serializer.serialize_map(None)?;
-        for (index, header) in headers.iter().enumerate() {
-            let same = |other: &&RecordHeader| other.name == header.name;
-            if headers.iter().take(index).any(|other| same(&other)) {
-                continue;
-            }
-            let values: Vec<_> =
-                headers.iter().filter(same).map(|header| header.value.as_deref().map(JsonBytes)).collect();
-            match values.as_slice() {
-                [value] => map.serialize_entry(header.name.as_str(), value)?,
-                values => map.serialize_entry(header.name.as_str(), values)?,
-            }
-        }
-        map.end()
+        let headers = self.0.as_ref().iter();
+        serialize_headers(headers.map(|header| (header.name.as_str(), header.value.as_deref())), serializer)
     }
 }
 

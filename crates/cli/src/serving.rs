@@ -24,7 +24,7 @@ use crate::text::list;
 pub(crate) struct NodeAddresses {
     /// The address for clients.
     pub(crate) clients: SocketAddr,
-    /// The address for metrics and health, unless disabled.
+    /// The address for HTTP, unless disabled.
     pub(crate) http: Option<SocketAddr>,
     /// The address for clients that speak the Kafka protocol, unless disabled.
     pub(crate) kafka: Option<SocketAddr>,

@@ -37,6 +37,7 @@ pub mod message;
 pub mod outbox;
 pub mod ranges;
 pub mod record;
+mod results;
 
 pub use crate::stream::ids::{GroupId, Moment, Ticket};
 pub use command::{Acquired, Answer, Command, Context, Decision, Lease, Outcome, Reply, Settled, Stall};
@@ -49,3 +50,4 @@ pub use message::{Message, Scan, Unreadable};
 pub use outbox::Outbox;
 pub use ranges::RangeSet;
 pub use record::{Change, DecodeError, Pause, PausedBy, QueueRecord};
+pub use results::MessageResult;

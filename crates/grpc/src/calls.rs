@@ -137,6 +137,7 @@ calls! {
     "/highwater.v1.QueueService/Redrive" => redrive,
     "/highwater.v1.QueueService/DropDead" => drop_dead,
     "/highwater.v1.QueueService/Locate" => locate_messages,
+    "/highwater.v1.QueueService/DescribeMessage" => describe_message,
     "/highwater.v1.AdminService/CreateTopic" => create_topic,
     "/highwater.v1.AdminService/DeleteTopic" => delete_topic,
     "/highwater.v1.AdminService/AlterTopic" => alter_topic,

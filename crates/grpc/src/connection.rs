@@ -3,6 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use tonic::transport::server::Connected;
 use highwater_broker::admission::BytePermit;
 use highwater_broker::connections::Place;
 use highwater_broker::net::Stream;
-use highwater_broker::service::login::RemoteClient;
+use highwater_broker::service::login::{Eviction, PendingLogin, RemoteClient};
 
 /// The size of HTTP/2's connection preface and the first, empty SETTINGS frame. Keep-alive pings start only after
 /// these, so without a deadline a client could stay silent for ever before them.
@@ -26,6 +27,9 @@ pub(super) struct Connection {
     peer: SocketAddr,
     /// The deadline for the HTTP/2 preface, until it has arrived.
     opening: Option<Opening>,
+    pending: Option<Arc<PendingLogin>>,
+    /// Until somebody logs in, the connection may have to make room for others.
+    eviction: Option<Eviction>,
     _place: Place,
     _window: BytePermit,
 }
@@ -43,9 +47,11 @@ impl Connection {
         opening_timeout: Duration,
         place: Place,
         window: BytePermit,
+        login: Option<(PendingLogin, Eviction)>,
     ) -> Self {
         let opening = Some(Opening { bytes: 0, deadline: Box::pin(sleep(opening_timeout)) });
-        Self { stream, peer, opening, _place: place, _window: window }
+        let (pending, eviction) = login.unzip();
+        Self { stream, peer, opening, pending: pending.map(Arc::new), eviction, _place: place, _window: window }
     }
 }
 
@@ -54,7 +60,7 @@ impl Connected for Connection {
 
     fn connect_info(&self) -> RemoteClient {
         let certificate_name = self.stream.certificate_name().cloned();
-        RemoteClient { address: Some(self.peer.ip()), certificate_name }
+        RemoteClient { address: Some(self.peer.ip()), certificate_name, pending: self.pending.clone() }
     }
 }
 
@@ -66,6 +72,12 @@ impl AsyncRead for Connection {
     ) -> Poll<io::Result<()>> {
         let before = buffer.filled().len();
         let this = &mut *self;
+        if let Some(Poll::Ready(evicted)) = this.eviction.as_mut().map(|eviction| Pin::new(eviction).poll(context)) {
+            this.eviction = None;
+            if evicted.is_ok() {
+                return Poll::Ready(Err(io::Error::other("too many connections are without a login")));
+            }
+        }
         let Some(opening) = &mut this.opening else {
             return Pin::new(&mut this.stream).poll_read(context, buffer);
         };

@@ -18,7 +18,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_stream::StreamExt;
@@ -233,9 +233,14 @@ impl Accept {
                 Ok((stream, peer)) => {
                     if let Some((place, window, sender)) = self.admit(peer) {
                         let (acceptor, pause) = (self.acceptor.clone(), self.service.charge_connection(peer.ip()));
+                        let service = Arc::clone(&self.service);
                         opening.spawn(async move {
                             tokio::time::sleep(pause).await;
-                            open(acceptor, stream, peer, place, window, sender).await;
+                            let Some(stream) = acceptor.accept(stream, peer, OPENING_TIMEOUT).await else { return };
+                            let connection =
+                                Connection::new(stream, peer, OPENING_TIMEOUT, place, window, service.expect_login());
+                            // The receiver is gone only when the server stops, which closes the connection anyway.
+                            let _closed = sender.send(connection).await;
                         });
                     }
                 }
@@ -271,18 +276,4 @@ impl Accept {
             permit.map(|permit| (permit, sender))
         })
     }
-}
-
-async fn open(
-    acceptor: Acceptor,
-    stream: TcpStream,
-    peer: SocketAddr,
-    place: Place,
-    window: BytePermit,
-    sender: mpsc::Sender<Connection>,
-) {
-    let Some(stream) = acceptor.accept(stream, peer, OPENING_TIMEOUT).await else { return };
-    let connection = Connection::new(stream, peer, OPENING_TIMEOUT, place, window);
-    // The receiver is gone only when the server stops, and then the connection has to be closed anyway.
-    let _closed = sender.send(connection).await;
 }

@@ -1,22 +1,26 @@
-//! The HTTP front: metrics and health checks of a node.
+//! The HTTP front: the API, the console, webhooks, metrics and health checks.
 //!
 //! ```text
-//!   GET /metrics   the metrics for Prometheus, in its text formats
-//!   GET /healthz   200 while the process runs, from the moment its ports are bound
-//!   GET /readyz    200 while the node serves clients, else 503; one line of text says which
+//!   listener ──► gate ──┬──► api ──────┬──► client ──► the broker's service ◄── webhooks ──► receivers
+//!                       ├──► console ──┘
+//!                       └──► monitoring
 //! ```
 //!
-//! Owns: the listener with its limits, the pages, and the state that tells whether the server is ready.
-//!
-//! Never: changes the node. The front answers `GET` and `HEAD` requests without a body.
-//!
-//! Bounded: the number of connections, which each last for one request and a few seconds, and two metrics pages in
-//! flight.
+//! Never: decides about a message or a permission, or keeps the state of a client. So any node answers any request.
 
-mod encode;
+mod api;
+mod body;
+mod client;
+mod console;
+mod gate;
 mod listener;
-mod pages;
-mod state;
+mod message;
+mod monitoring;
+mod problem;
+mod reading;
+mod value;
+mod webhooks;
+mod write_timeout;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -25,19 +29,37 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 pub use listener::BindError;
-pub use state::Stage;
+pub use monitoring::Stage;
 
+use gate::Gate;
+use highwater_broker::admission::ByteBudget;
+use highwater_broker::config::{Config, HttpConfig};
 use highwater_broker::connections::Places;
 use highwater_broker::metrics::Source;
 use highwater_broker::net::Acceptor;
 use highwater_broker::service::Service;
 use highwater_broker::shutdown::Shutdown;
 use listener::{Listener, Serving};
-use pages::Pages;
-use state::PageState;
+use monitoring::PageState;
 
 /// The time limit for requests in flight when the server stops.
 const GRACE: Duration = Duration::from_secs(3);
+
+/// The budget for all bodies without messages together.
+const CONTROL_BYTES: usize = 16 << 20;
+const SEARCHES_MAX: usize = 2;
+
+/// What all requests share while the node runs.
+struct Context {
+    /// The service without a client, which may do everything. Routes use that of their `Client`.
+    service: Arc<Service>,
+    control_budget: ByteBudget,
+    destinations: webhooks::Destinations,
+    rates: console::Rates,
+    /// The turns of the console's searches, each of which holds megabytes.
+    searches: tokio::sync::Semaphore,
+    audit_topic: Option<String>,
+}
 
 /// The HTTP front of a server. If it is switched off, it accepts the same calls and serves nothing. Dropping it stops
 /// it without waiting.
@@ -50,15 +72,15 @@ pub struct Front {
 
 impl Front {
     /// Binds the address and serves at once, because the health checks have to work while the node starts.
-    pub async fn start(listen: Option<SocketAddr>, places: &Places, acceptor: &Acceptor) -> Result<Self, BindError> {
+    pub async fn start(config: &HttpConfig, places: &Places, acceptor: &Acceptor) -> Result<Self, BindError> {
         let (state, stop) = (Arc::new(PageState::new()), Shutdown::new());
-        let listening = match listen {
+        let listening = match config.listen {
             None => None,
             Some(address) => {
                 let listener = Listener::bind(address).await?;
                 let address = listener.address();
-                let pages = Pages::new(Arc::clone(&state));
-                Some((address, listener.serve(pages, places.clone(), acceptor.clone(), &stop)))
+                let gate = Arc::new(Gate::new(config.clone(), Arc::clone(&state)));
+                Some((address, listener.serve(gate, places.clone(), acceptor.clone(), &stop)))
             }
         };
         Ok(Self { state, stop, listening })
@@ -74,9 +96,23 @@ impl Front {
         self.state.add(source);
     }
 
-    /// Asks for logins where this service needs them.
-    pub fn check_logins(&self, service: Arc<Service>) {
-        self.state.set_service(service);
+    /// Serves the API and the console from this service, and runs webhooks until the service stops. Webhooks also run
+    /// if the port is switched off.
+    pub fn serve(&self, service: &Arc<Service>, config: &Config) {
+        let context = Arc::new(Context {
+            service: Arc::clone(service),
+            control_budget: ByteBudget::new(CONTROL_BYTES),
+            destinations: webhooks::Destinations(config.http.webhook_networks.as_slice().into()),
+            rates: console::Rates::default(),
+            searches: tokio::sync::Semaphore::new(SEARCHES_MAX),
+            audit_topic: config.auth.audit_topic.clone(),
+        });
+        let shutdown = &service.shutdown;
+        shutdown.spawn(shutdown.token().clone().run_until_cancelled_owned(webhooks::run(Arc::clone(&context))));
+        if self.listening.is_some() {
+            shutdown.spawn(shutdown.token().clone().run_until_cancelled_owned(console::sample(Arc::clone(&context))));
+        }
+        self.state.set_context(context);
     }
 
     /// Sets the stage that the pages report.

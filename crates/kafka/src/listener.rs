@@ -125,7 +125,7 @@ impl Listener {
             match accepted {
                 Ok((stream, peer)) => {
                     let Some(place) = self.places.take(peer) else { continue };
-                    let client = RemoteClient { address: Some(peer.ip()), certificate_name: None };
+                    let client = RemoteClient { address: Some(peer.ip()), ..RemoteClient::default() };
                     let info = ConnectionInfo { peer, listener: self.name.clone(), client, pause: Pause::default() };
                     let served = serve(stream, self.acceptor.clone(), info, Arc::clone(&context));
                     connections.spawn(async move {

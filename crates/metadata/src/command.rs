@@ -19,6 +19,7 @@ use crate::record::{DecodeError, MetadataRecord};
 use crate::token::Token;
 use crate::topic::Topic;
 use crate::user::User;
+use crate::webhook::Webhook;
 
 pub use error::CommandError;
 
@@ -164,6 +165,13 @@ pub enum Command {
         /// The changes.
         changes: Vec<QuotaChange>,
     },
+    /// Creates or replaces a webhook.
+    SetWebhook(Webhook),
+    /// Removes a webhook if it exists.
+    RemoveWebhook {
+        /// Its name.
+        name: String,
+    },
     /// Reserves a block of producer ids that were never handed out.
     AllocateProducerIds {
         /// The number of ids.
@@ -200,6 +208,8 @@ oneof! {
         CreateToken(token) = 25,
         RemoveToken { name = 1 } = 26,
         AlterQuota { entity = 1, changes = 2 } = 27,
+        SetWebhook(webhook) = 28,
+        RemoveWebhook { name = 1 } = 29,
     }
 }
 

@@ -12,6 +12,7 @@ mod quotas;
 mod tokens;
 mod topics;
 mod users;
+mod webhooks;
 
 use highwater_types::{FeatureLevel, ProducerId};
 
@@ -61,6 +62,8 @@ pub fn decide(image: &MetadataImage, command: &Command, context: &Context) -> Re
         Command::SetRoles { name, roles } => users::set_roles(image, name, roles),
         Command::AddRules { rules } => access::add(image, rules, context),
         Command::RemoveRules { rules } => access::remove(image, rules),
+        Command::SetWebhook(webhook) => webhooks::set(image, webhook, context),
+        Command::RemoveWebhook { name } => webhooks::remove(image, name),
         Command::CreateToken(token) => tokens::create(image, token, context),
         Command::RemoveToken { name } => tokens::remove(image, name),
         Command::AlterQuota { entity, changes } => quotas::alter(image, entity, changes, context),

@@ -30,6 +30,7 @@ use crate::record::MetadataRecord;
 use crate::token::Token;
 use crate::topic::Topic;
 use crate::user::User;
+use crate::webhook::Webhook;
 
 /// The state of the cluster's metadata at one moment. Cheap to clone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -47,6 +48,7 @@ pub struct MetadataImage {
     node_secret: Bytes,
     rules: Arc<BTreeSet<AccessRule>>,
     tokens: Arc<BTreeMap<Bytes, Token>>,
+    webhooks: Arc<BTreeMap<String, Webhook>>,
     quotas: Arc<BTreeMap<QuotaEntity, Limits>>,
 }
 
@@ -143,6 +145,11 @@ impl MetadataImage {
     #[must_use]
     pub fn rules(&self) -> &BTreeSet<AccessRule> {
         &self.rules
+    }
+
+    /// Returns the webhooks, sorted by name.
+    pub fn webhooks(&self) -> impl Iterator<Item = &Webhook> {
+        self.webhooks.values()
     }
 
     /// Returns the tokens.
@@ -256,6 +263,10 @@ impl MetadataImage {
             MetadataRecord::NodeSecretSet { secret } => self.node_secret = secret.clone(),
             MetadataRecord::RuleAdded(rule) => drop(Arc::make_mut(&mut self.rules).insert(rule.clone())),
             MetadataRecord::RuleRemoved(rule) => drop(Arc::make_mut(&mut self.rules).remove(rule)),
+            MetadataRecord::WebhookSet(webhook) => {
+                Arc::make_mut(&mut self.webhooks).insert(webhook.name.clone(), webhook.clone());
+            }
+            MetadataRecord::WebhookRemoved { name } => drop(Arc::make_mut(&mut self.webhooks).remove(name)),
             MetadataRecord::TokenSet(token) => {
                 Arc::make_mut(&mut self.tokens).insert(token.digest.clone(), token.clone());
             }

@@ -1,5 +1,5 @@
-//! The metadata of a Highwater cluster: its nodes, its topics with their settings and replicas, its producer ids, and
-//! its users with their permissions and quotas.
+//! The metadata of a Highwater cluster: its nodes, its topics with their settings and replicas, its producer ids, its
+//! webhooks, and its users with their permissions and quotas.
 //!
 //! Owns: the persisted records ([`record`]), the image that the replayed records build ([`image`]), the decisions that
 //! produce records ([`decide()`]), placement, planning ([`plan`]), and the table of topic settings.
@@ -28,6 +28,7 @@ pub mod token;
 pub mod topic;
 pub mod units;
 pub mod user;
+pub mod webhook;
 
 pub use access::Access;
 pub use assignment::Assignment;
@@ -46,3 +47,4 @@ pub use settings::{QueueRetention, Setting, SettingError, SettingValue, Timestam
 pub use token::Token;
 pub use topic::{GROUPS_TOPIC, Topic, is_internal};
 pub use user::{User, Verifier};
+pub use webhook::Webhook;

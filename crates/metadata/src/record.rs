@@ -22,6 +22,7 @@ use crate::settings::TopicSettings;
 use crate::token::Token;
 use crate::topic::Topic;
 use crate::user::User;
+use crate::webhook::Webhook;
 
 pub use highwater_types::wire::DecodeError;
 
@@ -136,6 +137,13 @@ pub enum MetadataRecord {
     },
     /// Clients have exactly these quotas.
     QuotaSet(Quota),
+    /// This webhook exists.
+    WebhookSet(Webhook),
+    /// A webhook does not exist any more.
+    WebhookRemoved {
+        /// Its name.
+        name: String,
+    },
 }
 
 oneof! {
@@ -163,6 +171,8 @@ oneof! {
         TokenSet(token) = 21,
         TokenRemoved { digest = 1 } = 22,
         QuotaSet(quota) = 23,
+        WebhookSet(webhook) = 24,
+        WebhookRemoved { name = 1 } = 25,
     }
 }
 
@@ -265,6 +275,8 @@ impl fmt::Display for MetadataRecord {
                 expires_at.map_or(Ok(()), |end| write!(f, " expires_at={end}"))
             }
             Self::TokenRemoved { .. } => write!(f, "token-removed"),
+            Self::WebhookSet(Webhook { name, topic, .. }) => write!(f, "webhook-set name={name} topic={topic}"),
+            Self::WebhookRemoved { name } => write!(f, "webhook-removed name={name}"),
             Self::QuotaSet(Quota { entity, limits }) => {
                 write!(f, "quota-set {entity}")?;
                 limits.iter().try_for_each(|(kind, limit)| write!(f, " {kind}={limit}"))

@@ -10,7 +10,7 @@ use std::fmt::Write as _;
 use highwater_golden::script::replay_all;
 use highwater_metadata::{
     AlterTopic, Command, Context, CreateTopic, JoinNode, MetadataImage, NodeRegistration, NodeState, Policy,
-    QuotaChange, Reply, SetUserMode, Setting, Token, Topic, User, Verifier, decide, record,
+    QuotaChange, Reply, SetUserMode, Setting, Token, Topic, User, Verifier, Webhook, decide, record,
 };
 use highwater_types::{
     AccessRule, ClusterId, FeatureLevel, LogIndex, NodeId, NodeUuid, Operation, PartitionId, QuotaEntity, QuotaKind,
@@ -242,6 +242,8 @@ fn parse(image: &MetadataImage, verb: &str, words: &str) -> Command {
             Command::CreateToken(Token { digest: name.clone().into(), name, user, expires_at })
         }
         "remove-token" => Command::RemoveToken { name: words.name.unwrap() },
+        "set-webhook" => Command::SetWebhook(webhook(words)),
+        "remove-webhook" => Command::RemoveWebhook { name: words.name.unwrap() },
         "alter-quota" => {
             let mut part = |key| words.take(key).map(|name| if name == "*" { String::new() } else { name });
             let entity = QuotaEntity { user: part("user"), client_id: part("client"), ip: part("ip") };
@@ -255,6 +257,18 @@ fn parse(image: &MetadataImage, verb: &str, words: &str) -> Command {
         "balance" => Command::SetBalancing { is_on: true },
         "raise-feature-level" => Command::RaiseFeatureLevel,
         verb => parse_about_nodes(verb, &mut words).unwrap_or_else(|| parse_about_moves(image, verb, &mut words)),
+    }
+}
+
+fn webhook(mut words: Words) -> Webhook {
+    Webhook {
+        topic: TopicName::new(&words.take("topic").unwrap()).unwrap(),
+        parallel: words.number("parallel").unwrap_or(1),
+        name: words.name.unwrap(),
+        group: "hooks".to_owned(),
+        url: "https://example.com/".to_owned(),
+        secret: vec![7; 24].into(),
+        timeout_ms: 1_000,
     }
 }
 

@@ -21,6 +21,8 @@ struct Front {
     own: Pool,
     /// The limit that the front shares with other fronts.
     together: Option<Arc<Pool>>,
+    /// The places that are taken once the others are.
+    reserve: Pool,
     closed: AtomicU64,
     /// True after a warning about a reached limit was logged, until enough places are free again.
     is_told: AtomicBool,
@@ -42,6 +44,8 @@ pub struct Pool {
 pub struct Place {
     _own: OwnedSemaphorePermit,
     _together: Option<OwnedSemaphorePermit>,
+    /// True if all other places were taken: the connection should do only what cannot wait.
+    pub is_reserve: bool,
 }
 
 impl Pool {
@@ -66,20 +70,22 @@ impl Places {
     /// Creates a limit for a front that shares it with no other one.
     #[must_use]
     pub fn new(name: &'static str, places: usize) -> Self {
-        Self::with(name, Pool::new(places, "the most that one node allows"), None)
+        Self::with(name, Pool::new(places, "the most that one node allows"), None, 0)
     }
 
     /// Creates a limit for a front that also takes each place from `together`, which it shares with other fronts.
+    /// Beyond that it has `reserve` places.
     #[must_use]
-    pub fn sharing(name: &'static str, own: Pool, together: Arc<Pool>) -> Self {
-        Self::with(name, own, Some(together))
+    pub fn sharing(name: &'static str, own: Pool, together: Arc<Pool>, reserve: usize) -> Self {
+        Self::with(name, own, Some(together), reserve)
     }
 
-    fn with(name: &'static str, own: Pool, together: Option<Arc<Pool>>) -> Self {
+    fn with(name: &'static str, own: Pool, together: Option<Arc<Pool>>, reserve: usize) -> Self {
         Self(Arc::new(Front {
             name,
             own,
             together,
+            reserve: Pool::new(reserve, "the reserve"),
             closed: AtomicU64::new(0),
             is_told: AtomicBool::new(false),
             is_failing: AtomicBool::new(false),
@@ -104,8 +110,10 @@ impl Places {
         }
         let taken = front.own.take().and_then(|own| {
             let together = front.together.as_deref().map(Pool::take).transpose()?;
-            Ok(Place { _own: own, _together: together })
+            Ok(Place { _own: own, _together: together, is_reserve: false })
         });
+        let of_reserve = |own| Place { _own: own, _together: None, is_reserve: true };
+        let taken = taken.or_else(|full| front.reserve.take().map(of_reserve).map_err(|_| full));
         match taken {
             Ok(place) => {
                 if front.own.has_spare() && front.together.as_deref().is_none_or(Pool::has_spare) {
@@ -134,7 +142,7 @@ impl Places {
     /// Returns the number of open connections.
     #[must_use]
     pub fn open(&self) -> usize {
-        self.0.own.places.saturating_sub(self.0.own.free.available_permits())
+        [&self.0.own, &self.0.reserve].iter().map(|pool| pool.places - pool.free.available_permits()).sum()
     }
 
     /// Returns the number of connections closed because of a reached limit, since the start.
@@ -155,7 +163,7 @@ mod tests {
         let together = Arc::new(Pool::new(3, "together"));
         let [grpc, kafka] = ["grpc", "kafka"].map(|name| {
             let own = Pool::new(2, "its own");
-            Places::sharing(name, own, Arc::clone(&together))
+            Places::sharing(name, own, Arc::clone(&together), 0)
         });
         let nodes = Places::new("nodes", 1);
         let held = [grpc.take(PEER), grpc.take(PEER), kafka.take(PEER)];

@@ -142,7 +142,7 @@ impl Server {
         let login = login_options(&config.auth)?;
         let named = listen_addresses(&config.grpc.listeners);
         let grpc = Listeners::bind(config.grpc.listen, named, listener_limits(&config, &connections, &tls)).await?;
-        let http = http::Front::start(config.http.listen, &connections.http, &tls.acceptor(Port::Http)).await?;
+        let http = http::Front::start(&config.http, &connections.http, &tls.acceptor(Port::Http)).await?;
         let named = listen_addresses(&config.kafka.listeners);
         let kafka =
             kafka::Listeners::bind(config.kafka.listen, named, &connections.kafka, &tls.acceptor(Port::Kafka)).await?;
@@ -169,7 +169,7 @@ impl Server {
         let budgets =
             Budgets { produce: context.data_messages.budget.clone(), readers: context.readers.budget().clone() };
         let kafka_context = Arc::new(kafka::Context::new(kafka_parts(&config, &context)));
-        http.check_logins(Arc::clone(&context.service));
+        http.serve(&context.service, &config);
         first_user::begin(&config, &context.service).await;
         show(&http, &node, budgets.clone(), Arc::clone(&context.service));
         let health = Health::new().await;
@@ -204,7 +204,7 @@ impl Server {
         &self.addresses.grpc.named
     }
 
-    /// Returns the address of `/metrics`, `/healthz` and `/readyz`, with the actual port; `None` if they are disabled.
+    /// Returns the address for HTTP, with the actual port; `None` if it is disabled.
     #[must_use]
     pub fn http_address(&self) -> Option<SocketAddr> {
         self.http.address()

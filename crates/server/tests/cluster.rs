@@ -9,6 +9,7 @@ mod formation;
 mod full_disk;
 mod groups;
 mod harness;
+mod http;
 mod operations;
 mod queues;
 mod records;

@@ -1,13 +1,11 @@
-//! Tests of the gRPC and HTTP fronts: a real server with real sockets and disks, a client of generated code, and one
-//! that speaks plain HTTP.
+//! Tests of the gRPC front: a real server with real sockets and disks, and a client of generated code.
 
 mod admin;
 mod bad_batches;
 mod bad_clients;
 mod bad_frames;
 mod groups;
-mod harness;
-mod http;
+pub(crate) mod harness;
 mod lifecycle;
 mod logins;
 mod neighbours;

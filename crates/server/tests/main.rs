@@ -12,5 +12,6 @@ mod batches;
 mod cluster;
 mod config;
 mod grpc;
+mod http;
 mod kafka;
 mod users;

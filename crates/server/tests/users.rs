@@ -21,8 +21,8 @@ async fn admin(address: SocketAddr, login: Option<&str>) -> Admin {
     builder.connect().await.unwrap().admin()
 }
 
-/// Creates the users and their rules on a server without any.
-pub(crate) async fn create(address: SocketAddr) {
+/// Creates the users and their rules on a server without any. Returns a client of the administrator.
+pub(crate) async fn create(address: SocketAddr) -> Admin {
     admin(address, None).await.create_user("admin", "admin").await.unwrap();
     let admin = admin(address, Some("admin")).await;
     for (user, _) in &USERS[1..] {
@@ -41,4 +41,5 @@ pub(crate) async fn create(address: SocketAddr) {
         denials,
     ];
     admin.add_rules(rules.concat()).await.unwrap();
+    admin
 }

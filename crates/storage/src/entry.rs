@@ -26,6 +26,8 @@ pub enum EntryKind {
     /// The new first offset of a partition, after records were deleted.
     RecordsDeleted = 7,
     // 8 to 11 are reserved for transactions, compaction and tiered storage.
+    /// The idempotency key of the next batch.
+    IdempotencyKey = 12,
 }
 
 impl EntryKind {
@@ -40,6 +42,7 @@ impl EntryKind {
             5 => Some(Self::GroupDelta),
             6 => Some(Self::Groups),
             7 => Some(Self::RecordsDeleted),
+            12 => Some(Self::IdempotencyKey),
             _ => None,
         }
     }

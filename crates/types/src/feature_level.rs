@@ -6,6 +6,7 @@
 //! | 1 | metadata format 3, and every record, setting, log entry and message whose code requires this level |
 //! | 2 | the addresses of a node for the named listeners of the gRPC API |
 //! | 3 | users |
+//! | 4 | idempotency keys, results of queue messages, webhooks |
 //!
 //! The level of a cluster is the highest one that all of its nodes support. It never decreases, because data of that
 //! level may already be stored. Code that writes or sends something new must check the level first, and use the old
@@ -27,6 +28,8 @@ impl FeatureLevel {
     pub const TWO: Self = Self::new(2);
     /// Level with users.
     pub const THREE: Self = Self::new(3);
+    /// Level with idempotency keys, results of queue messages, and webhooks.
+    pub const FOUR: Self = Self::new(4);
     /// Highest level that this version supports.
-    pub const NEWEST: Self = Self::THREE;
+    pub const NEWEST: Self = Self::FOUR;
 }

@@ -6,6 +6,15 @@ pub const PRIORITY_MAX: u8 = 9;
 /// The most bytes of a reason that are stored; the rest is cut off.
 pub const REASON_BYTES_MAX: usize = 512;
 
+/// The most bytes of a result that a worker leaves with its ack, including the name of its type.
+pub const RESULT_BYTES_MAX: usize = 64 * 1024;
+
+/// The time in milliseconds for which a result is kept unless its worker names one.
+pub const RESULT_KEEP_MS_DEFAULT: u64 = 60 * 60 * 1_000;
+
+/// The longest time in milliseconds for which a result is kept.
+pub const RESULT_KEEP_MS_MAX: u64 = 7 * 24 * RESULT_KEEP_MS_DEFAULT;
+
 /// The longest time in milliseconds that a request for messages waits for the first one.
 pub const RECEIVE_WAIT_MS_MAX: u64 = 30_000;
 

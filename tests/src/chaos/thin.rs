@@ -113,6 +113,7 @@ impl Producing<'_> {
         let bytes = Bytes::from(value.bytes(self.setting.value_bytes));
         let record = v1::Record { value: Some(bytes), ..Default::default() };
         v1::ProduceRequest {
+            idempotency_key: String::new(),
             correlation: value.number,
             topic: self.setting.topic.clone(),
             partition: Some(partition),

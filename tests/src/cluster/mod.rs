@@ -34,6 +34,7 @@ struct Member {
     log: PathBuf,
     client_address: String,
     kafka_address: String,
+    http_address: String,
     process: Option<Process>,
 }
 
@@ -98,16 +99,30 @@ impl Cluster {
         let client_address = self.network.add(End::Node(id), client_port).await;
         let peer_address = self.network.add(End::Node(id), peer_port).await;
         let kafka_address = self.network.add(End::Node(id), kafka_port).await;
+        let http_address = format!("127.0.0.1:{}", ports::free());
         let file = |kind: &str| self.folder.path().join(format!("node-{id}{kind}"));
         let (data, config, log) = (file(""), file(".toml"), file(".log"));
         let text = format!(
             "[data]\ndir = {data:?}\n[node]\nadvertised = {client_address:?}\n[grpc]\nlisten = \"127.0.0.1:{client_port}\"\n\
-             [http]\nlisten = \"127.0.0.1:0\"\n[kafka]\nlisten = \"127.0.0.1:{kafka_port}\"\nadvertised = {kafka_address:?}\n\
+             [http]\nlisten = {http_address:?}\n[kafka]\nlisten = \"127.0.0.1:{kafka_port}\"\nadvertised = {kafka_address:?}\n\
              [cluster]\nlisten = \"127.0.0.1:{peer_port}\"\nadvertised = {peer_address:?}\n"
         );
         self.peers.insert(id, peer_address);
-        self.members.insert(id, Member { data, config, log, client_address, kafka_address, process: None });
+        self.members
+            .insert(id, Member { data, config, log, client_address, kafka_address, http_address, process: None });
         text
+    }
+
+    /// Returns the address of a node for HTTP, which has no proxy.
+    #[must_use]
+    pub fn http_address(&self, id: u64) -> &str {
+        &self.member(id).http_address
+    }
+
+    /// Returns the process of a running node.
+    #[must_use]
+    pub fn pid(&self, id: u64) -> u32 {
+        self.member(id).process.as_ref().expect("the node runs").pid()
     }
 
     fn configure(&self, id: u64, text: &str) {

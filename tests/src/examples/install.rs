@@ -13,6 +13,8 @@ pub enum Kit {
     Node,
     /// The packages for Node.js with Confluent's client for Kafka.
     Confluent,
+    /// The packages that drive Chromium, which has to be installed.
+    Browser,
 }
 
 /// Returns Python, or the folder with the packages for Node.js, and installs them below `folder` first if needed.
@@ -27,6 +29,7 @@ pub fn installed(kit: Kit, folder: &Path) -> Result<PathBuf, String> {
         Kit::Python => "python",
         Kit::Node => "node",
         Kit::Confluent => "confluent",
+        Kit::Browser => "browser",
     };
     std::fs::create_dir_all(folder).expect("the build folder can be written");
     // Several tests and test processes may get here at the same time.

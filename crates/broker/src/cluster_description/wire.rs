@@ -17,7 +17,7 @@ pub(super) fn key(partition: TopicPartition) -> Bytes {
     Bytes::copy_from_slice(&log_key(partition).to_bytes())
 }
 
-fn partition(key: &[u8]) -> Option<TopicPartition> {
+pub(super) fn partition(key: &[u8]) -> Option<TopicPartition> {
     let key = LogKey::from_bytes(<[u8; LOG_KEY_BYTES]>::try_from(key).ok()?);
     Some(TopicPartition { topic: TopicId::from_bytes(key.group()), partition: PartitionId::new(key.number()) })
 }

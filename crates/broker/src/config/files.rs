@@ -13,7 +13,7 @@ const HTTP_CONNECTIONS_MAX: u64 = 64;
 /// The most concurrent connections of each kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Connections {
-    /// From clients, over gRPC and Kafka's protocol together.
+    /// From clients, over all protocols together.
     pub(super) clients: u64,
     /// From other nodes.
     pub(super) nodes: u64,

@@ -98,6 +98,12 @@ pub struct GrpcConfig {
 pub struct HttpConfig {
     /// The address to listen on; `None` switches the front off.
     pub listen: Option<SocketAddr>,
+    /// True if the API and the console serve clients without a login, as long as the cluster needs none.
+    pub is_api_open: bool,
+    /// The names with a dot that are this port's own.
+    pub hosts: Vec<String>,
+    /// The private networks that webhooks may call.
+    pub webhook_networks: Vec<ipnet::IpNet>,
 }
 
 /// The Kafka front.
@@ -195,7 +201,7 @@ pub struct LimitsConfig {
     pub connections_together: usize,
     /// Concurrent connections from other nodes.
     pub node_connections: usize,
-    /// Concurrent connections for metrics and health.
+    /// Connections that remain for metrics and health when clients have taken all others.
     pub http_connections: usize,
     /// Concurrent calls on one connection.
     pub streams_per_connection: u32,

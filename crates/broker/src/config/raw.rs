@@ -107,12 +107,22 @@ options! {
         allow_insecure_network: bool = "false";
     }
     http: Http {
-        /// The HTTP address of `/metrics`, `/healthz` and `/readyz`, as IP:PORT; port 0 chooses a free port. Empty:
-        /// HTTP is off.
+        /// The address of the HTTP API, the console, `/metrics`, `/healthz` and `/readyz`, as IP:PORT; port 0 chooses a
+        /// free port. Empty: HTTP is off.
         listen: String = "\"127.0.0.1:7480\"";
         /// Permits an address that other machines can reach although the port is not protected by certificates: everyone
-        /// who reaches it can read the names and sizes of topics.
+        /// who reaches it can read the names and sizes of topics in the metrics. The API and the console need a login.
         allow_insecure_network: bool = "false";
+        /// Serves the API and the console without a login on such an address, too: everyone who reaches it can read, write
+        /// and delete everything.
+        allow_insecure_api: bool = "false";
+        /// Names with a dot by which this port is reached without a login, or through a proxy on this machine. Other such
+        /// names are refused, because any web page can make its own name lead here. In a variable or flag, commas separate
+        /// several.
+        hosts: List = "[]";
+        /// Private networks that webhooks may call, such as "10.0.0.0/8". They may always call public addresses. In a
+        /// variable or flag, commas separate several.
+        webhook_networks: List = "[]";
     }
     kafka: Kafka {
         /// The address for clients that use Kafka's protocol, as IP:PORT; port 0 chooses a free port. Empty: Kafka's
@@ -213,7 +223,7 @@ options! {
         /// nothing more is read from clients until some requests are answered. "auto": half of `limits.memory_bytes`.
         /// From 32MiB to three quarters of `limits.memory_bytes`, and below 4GiB.
         produce_in_flight_bytes: Auto<ByteSize> = "\"auto\"";
-        /// The most client connections over gRPC, and the same number over Kafka's protocol, from 1 to 65536. Further
+        /// The most client connections over each of gRPC, HTTP and Kafka's protocol, from 1 to 65536. Further
         /// ones are closed at once. A low limit on open files reduces this number, so that the log has enough files;
         /// `highwater config` shows the result.
         connections: u32 = "10000";

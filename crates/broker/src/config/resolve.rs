@@ -103,11 +103,17 @@ impl Check {
     }
 
     fn http(&self, raw: &raw::Http) -> Result<HttpConfig, ConfigError> {
-        if raw.listen.is_empty() {
-            return Ok(HttpConfig { listen: None });
-        }
-        let listen = self.listen("http", "http.listen", &raw.listen, raw.allow_insecure_network)?;
-        Ok(HttpConfig { listen: Some(listen) })
+        let is_open = raw.allow_insecure_network || raw.allow_insecure_api;
+        let listen =
+            (!raw.listen.is_empty()).then(|| self.listen("http", "http.listen", &raw.listen, is_open)).transpose()?;
+        let networks: Result<_, _> = raw.webhook_networks.0.iter().map(|network| network.parse()).collect();
+        let allowed = || "a list of networks, such as 10.0.0.0/8 or 192.168.1.7/32".to_owned();
+        Ok(HttpConfig {
+            listen,
+            is_api_open: raw.allow_insecure_api || listen.is_some_and(|listen| listen.ip().is_loopback()),
+            hosts: raw.hosts.0.clone(),
+            webhook_networks: networks.map_err(|_| self.not_allowed("http.webhook_networks", allowed()))?,
+        })
     }
 
     fn kafka(&self, raw: &raw::Kafka) -> Result<KafkaConfig, ConfigError> {

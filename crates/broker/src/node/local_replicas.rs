@@ -40,7 +40,7 @@ impl LocalReplicas {
                 replicas.insert(key, with_records(describe(key, &handle.replica().status()), handle));
             }
         }
-        ReplicasDescribed { replicas: replicas.into_values().collect(), node: None, is_leaving: false }
+        ReplicasDescribed { replicas: replicas.into_values().collect(), ..Default::default() }
     }
 
     /// Returns the members of the metadata group, as this node knows them.

@@ -2,6 +2,7 @@
 
 use highwater_types::{ErrorCode, NodeId, Offset, OffsetRange};
 
+use super::idempotency_keys::KEYS_MAX;
 use super::producers::SequenceError;
 use crate::disk_gate::BelowFloor;
 
@@ -20,6 +21,12 @@ pub enum AppendError {
     /// An idempotent batch is a duplicate, out of order or fenced. This attempt stored nothing.
     #[error(transparent)]
     Sequence(#[from] SequenceError),
+    /// The idempotency key belongs to other records. Nothing was stored.
+    #[error("this idempotency key was used for other content: give each request a key of its own")]
+    KeyReused,
+    /// The table of idempotency keys is full of recent ones. Nothing was stored.
+    #[error("the partition has {KEYS_MAX} recent idempotency keys, which is its limit: retry later, or add partitions")]
+    TooManyKeys,
     /// Free disk space is below the configured floor. Nothing was stored.
     #[error(transparent)]
     BelowFloor(#[from] BelowFloor),
@@ -52,6 +59,8 @@ impl AppendError {
         match self {
             Self::NotLeader { leader: Some(_) } => ErrorCode::NotLeader,
             Self::NotLeader { leader: None } | Self::OutOfTurn => ErrorCode::LeaderUnavailable,
+            Self::KeyReused => ErrorCode::InvalidRequest,
+            Self::TooManyKeys => ErrorCode::Overloaded,
             Self::Sequence(refusal) => refusal.code(),
             Self::DiskFull { .. } | Self::BelowFloor(_) => ErrorCode::DiskFull,
             Self::Stopped => ErrorCode::ShuttingDown,
@@ -68,7 +77,7 @@ impl AppendError {
 
     /// Returns whether this refusal assumed that the batches in flight get stored.
     pub(super) const fn assumes_success_in_flight(&self) -> bool {
-        matches!(self, Self::Sequence(_))
+        matches!(self, Self::Sequence(_) | Self::KeyReused)
     }
 }
 

@@ -8,6 +8,7 @@ use tokio::sync::{mpsc, watch};
 use super::deletions::Deleter;
 use super::error::{AppendError, DeleteError, ReadError};
 use super::future_timestamps::FutureTimestampLimit;
+use super::idempotency_keys::IdempotencyKey;
 use super::producers::ProducerSummary;
 use super::read::{Position, ReadFrom, ReadResult, Reader, ResolvedOffset};
 use super::records::RecordsError;
@@ -43,16 +44,18 @@ impl PartitionHandle {
     /// When the partition is stopping. With [`Acks::None`] no answer follows, so this call also fails when the
     /// partition takes no writes at the moment. All other errors come through the ticket.
     pub async fn append(&self, batch: ValidBatch, acks: Acks, permit: BytePermit) -> Result<AppendTicket, AppendError> {
-        self.append_from(FirstSequence::default(), batch, acks, permit).await
+        self.append_from(FirstSequence::default(), None, batch, acks, permit).await
     }
 
-    /// Appends like [`PartitionHandle::append`], with another rule for the first sequence of an unknown producer.
+    /// Appends like [`PartitionHandle::append`], with another rule for the first sequence of an unknown producer, or
+    /// with an idempotency key.
     ///
     /// # Errors
     /// As [`PartitionHandle::append`].
     pub async fn append_from(
         &self,
         first_sequence: FirstSequence,
+        key: Option<IdempotencyKey>,
         batch: ValidBatch,
         acks: Acks,
         permit: BytePermit,
@@ -67,7 +70,10 @@ impl PartitionHandle {
         let epoch = led.epoch;
         let records = batch.header().record_count;
         let (ticket, reply, on_append) = ticket::ticket(acks, self.clock.now(), records, epoch, permit);
-        self.queue.send(Append { batch, reply, on_append, first_sequence }).await.map_err(|_| AppendError::Stopped)?;
+        self.queue
+            .send(Append { batch, reply, on_append, first_sequence, key })
+            .await
+            .map_err(|_| AppendError::Stopped)?;
         Ok(ticket)
     }
 

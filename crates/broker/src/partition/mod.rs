@@ -15,6 +15,7 @@ mod deletions;
 mod error;
 mod future_timestamps;
 mod handle;
+mod idempotency_keys;
 mod in_flight;
 mod pending;
 pub mod producers;
@@ -44,6 +45,7 @@ use self::deletions::{DeletedBelow, Deleter};
 pub use self::error::{AppendError, DeleteError, ReadError};
 use self::future_timestamps::FutureTimestampLimit;
 pub use self::handle::PartitionHandle;
+pub use self::idempotency_keys::IdempotencyKey;
 pub use self::producers::{ProducerLimits, ProducerSummary, SequenceError};
 pub(crate) use self::read::Reader;
 pub use self::read::{ColdReads, Position, ReadFrom, ReadResult, ResolvedOffset};
@@ -111,6 +113,8 @@ impl Partition {
         let disk_gate = network.disk_gate().clone();
         let (producers, queues) = (SharedProducers::new(limits), SharedQueues::default());
         let deleted_below = DeletedBelow::default();
+        let state = PartitionState::new(producers.clone(), queues.clone(), deleted_below.clone(), limits);
+        let keys = state.keys();
         let replica = Replica::open(ReplicaSpec {
             group: name,
             key,
@@ -119,7 +123,7 @@ impl Partition {
             node,
             network,
             clock: clock.clone(),
-            state: Box::new(PartitionState::new(producers.clone(), queues.clone(), deleted_below.clone(), limits)),
+            state: Box::new(state),
         })
         .await?;
         replica.initialize_at_open(&first_voters).await?;
@@ -133,7 +137,8 @@ impl Partition {
             cold: cold_reads,
             stop: stop.clone(),
         };
-        let (writer, queue) = Writer::new(&reader, clock.clone(), producers.clone(), space.clone(), disk_gate.clone());
+        let (writer, queue) =
+            Writer::new(&reader, clock.clone(), producers.clone(), keys, space.clone(), disk_gate.clone());
         let deleter = Deleter::new(space.clone());
         let (asked, questions) = mpsc::channel(REQUESTS_WAITING_MAX);
         let queue_task = QueueTask::new(reader.clone(), space, queues.clone(), clock.clone(), questions);

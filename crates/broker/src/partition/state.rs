@@ -1,5 +1,5 @@
-//! The replicated state of a partition: its producer table, the image of its queues, and the offset below which its
-//! records were deleted.
+//! The replicated state of a partition: its producer table, the image of its queues, the offset below which its
+//! records were deleted, and its idempotency keys.
 //!
 //! The encoding, all numbers little endian. Without queues it is the producer table alone, which begins with its own
 //! version, 1. Otherwise:
@@ -18,6 +18,8 @@
 //! | 1 | version = 3 |
 //! | 8 | the offset below which records were deleted |
 //! | the rest | one of the forms above |
+//!
+//! With idempotency keys, the version 4 and their table precede any of these three forms.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -28,7 +30,9 @@ use highwater_types::Offset;
 use highwater_types::batch::BatchHeader;
 
 use super::deletions::{self, DeletedBelow};
+use super::idempotency_keys::{IdempotencyKeys, KeyEntry};
 use super::producers::{ProducerLimits, Producers, codec};
+use crate::decisions::SharedImage;
 use crate::queues::SharedQueues;
 use crate::raft::{ApplyError, GroupState, RestoreError};
 
@@ -49,10 +53,15 @@ impl SharedProducers {
     }
 }
 
+/// The idempotency keys, shared like the producer table.
+pub(super) type SharedKeys = SharedImage<IdempotencyKeys>;
+
 /// The version of a state that includes queues.
 const VERSION_WITH_QUEUES: u8 = 2;
 /// The version of a state that includes a deletion offset.
 const VERSION_WITH_DELETIONS: u8 = 3;
+/// The version of a state that includes idempotency keys.
+const VERSION_WITH_KEYS: u8 = 4;
 
 /// A partition as a [`GroupState`].
 #[derive(Debug)]
@@ -60,17 +69,30 @@ pub(super) struct PartitionState {
     producers: SharedProducers,
     queues: SharedQueues,
     deleted_below: DeletedBelow,
+    keys: SharedKeys,
     limits: ProducerLimits,
 }
 
 impl PartitionState {
-    pub(super) const fn new(
+    pub(super) fn new(
         producers: SharedProducers,
         queues: SharedQueues,
         deleted_below: DeletedBelow,
         limits: ProducerLimits,
     ) -> Self {
-        Self { producers, queues, deleted_below, limits }
+        Self { producers, queues, deleted_below, keys: SharedKeys::default(), limits }
+    }
+
+    pub(super) fn keys(&self) -> SharedKeys {
+        self.keys.clone()
+    }
+
+    /// Splits off the idempotency keys.
+    fn split_keys(bytes: &[u8]) -> Option<(IdempotencyKeys, &[u8])> {
+        match bytes.strip_prefix(&[VERSION_WITH_KEYS]) {
+            Some(mut rest) => Some((IdempotencyKeys::decode(&mut rest)?, rest)),
+            None => Some((IdempotencyKeys::default(), bytes)),
+        }
     }
 
     /// Splits off the offset below which records were deleted.
@@ -94,7 +116,7 @@ impl PartitionState {
         }
     }
 
-    /// Encodes everything but the offset below which records were deleted.
+    /// Encodes the producer table and the queues.
     fn encode_rest(&self) -> Bytes {
         let producers = codec::encode(&self.producers.lock());
         // The clone shares its data, so the lock is not held while the queues are encoded.
@@ -119,6 +141,12 @@ impl GroupState for PartitionState {
             EntryKind::Data => {
                 let header = BatchHeader::read(&entry.payload).map_err(|error| fails(error.to_string()))?;
                 self.producers.lock().apply(entry.base_offset, &header);
+                self.keys.lock().apply_batch(entry.id.term, header.crc, entry.base_offset);
+            }
+            EntryKind::IdempotencyKey => {
+                let unknown = || fails("unknown format of an idempotency key; start a newer highwater".to_owned());
+                let key = KeyEntry::decode(&mut entry.payload.as_ref()).ok_or_else(unknown)?;
+                self.keys.lock().apply_key(entry.id.term, key);
             }
             EntryKind::GroupDelta => {
                 let records = record::decode(&entry.payload).map_err(|error| fails(error.to_string()))?;
@@ -135,12 +163,18 @@ impl GroupState for PartitionState {
 
     fn encode(&self) -> Bytes {
         let (deleted_below, rest) = (self.deleted_below.get(), self.encode_rest());
-        if deleted_below == Offset::ZERO {
+        let (keys, mut out) = (self.keys.lock(), BytesMut::new());
+        if !keys.is_empty() {
+            out.put_u8(VERSION_WITH_KEYS);
+            keys.encode(&mut out);
+        }
+        if deleted_below != Offset::ZERO {
+            out.put_u8(VERSION_WITH_DELETIONS);
+            out.put_u64_le(deleted_below.get());
+        }
+        if out.is_empty() {
             return rest;
         }
-        let mut out = BytesMut::with_capacity(9 + rest.len());
-        out.put_u8(VERSION_WITH_DELETIONS);
-        out.put_u64_le(deleted_below.get());
         out.put_slice(&rest);
         out.freeze()
     }
@@ -148,6 +182,7 @@ impl GroupState for PartitionState {
     fn restore(&mut self, bytes: &[u8]) -> Result<(), RestoreError> {
         let fails = |reason: String| RestoreError { reason };
         let ends_early = || fails("the state of the partition ends early".to_owned());
+        let (keys, bytes) = Self::split_keys(bytes).ok_or_else(ends_early)?;
         let (deleted_below, bytes) = Self::split_deletions(bytes).ok_or_else(ends_early)?;
         let (producers, queues) = Self::parts(bytes).ok_or_else(ends_early)?;
         let table = codec::decode(producers, self.limits).map_err(|error| fails(error.to_string()))?;
@@ -157,6 +192,7 @@ impl GroupState for PartitionState {
         };
         *self.producers.lock() = table;
         *self.queues.lock() = queues;
+        *self.keys.lock() = keys;
         // The restored offset is never behind the one applied so far.
         self.deleted_below.advance(deleted_below);
         Ok(())

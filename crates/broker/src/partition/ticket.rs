@@ -34,7 +34,7 @@ pub struct AppendAck {
     pub timestamp: Timestamp,
     /// The number of records in the batch.
     pub record_count: u32,
-    /// True if an earlier attempt of an idempotent producer stored the batch.
+    /// True if an earlier attempt stored the batch: one of an idempotent producer, or with the same key.
     pub duplicate: bool,
     /// The condition that was met.
     pub acks: Acks,
@@ -70,10 +70,15 @@ pub(super) type Answered = (Answer, LeaderEpoch);
 #[derive(Debug)]
 pub(super) struct Reply {
     answered: oneshot::Sender<Answered>,
-    permit: BytePermit,
+    permit: Option<BytePermit>,
 }
 
 impl Reply {
+    /// Returns the reply for an entry that the writer proposes by itself.
+    pub(super) fn to_nobody() -> Self {
+        Self { answered: oneshot::channel().0, permit: None }
+    }
+
     pub(super) fn give(self, answer: Answer, epoch: LeaderEpoch) {
         let Self { answered, permit } = self;
         // Release the bytes first, so that a producer that has the answer also finds their room free.
@@ -101,7 +106,7 @@ pub(super) fn ticket(
         Acks::Quorum => (Stage::Answered(is_answered), None),
     };
     let ack = AppendAck { base_offset: None, timestamp, record_count, duplicate: false, acks, leader_epoch: epoch };
-    (AppendTicket { ack, stage }, Reply { answered, permit }, on_append)
+    (AppendTicket { ack, stage }, Reply { answered, permit: Some(permit) }, on_append)
 }
 
 impl Future for AppendTicket {

@@ -20,8 +20,10 @@
 //! - No batch waits for ever. A leader without contact to its peers answers batches in flight with "outcome unknown".
 //! - Disk space is reserved before anything is proposed: a full disk is a definite refusal, never a failed append.
 
+mod keys;
 mod order;
 
+use std::collections::HashMap;
 use std::time::Duration;
 
 use highwater_storage::log::APPEND_BYTES_MAX;
@@ -34,13 +36,14 @@ use tokio::time::{Instant, Interval, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
 use super::error::AppendError;
+use super::idempotency_keys::{Digest, ENTRY_BYTES, IdempotencyKey};
 use super::in_flight::InFlightProducers;
 use super::pending::{Answer, Pending, Placed};
 use super::producers::{Place, Producers, Stamped};
 use super::read::Reader;
 use super::retries::Retries;
 use super::space::{Space, Writes};
-use super::state::SharedProducers;
+use super::state::{SharedKeys, SharedProducers};
 use super::ticket::Reply;
 use crate::clock::Clock;
 use crate::disk_gate::DiskGate;
@@ -73,6 +76,7 @@ pub(super) struct Append {
     pub(super) reply: Reply,
     pub(super) on_append: Option<oneshot::Sender<Appended>>,
     pub(super) first_sequence: FirstSequence,
+    pub(super) key: Option<IdempotencyKey>,
 }
 
 /// The first sequence that the partition accepts from an idempotent producer that it does not know.
@@ -94,6 +98,7 @@ pub(super) struct Writer {
     /// True while leadership is being transferred. The writer then takes no batches until the new leader is known.
     writes_paused: watch::Receiver<bool>,
     producers: SharedProducers,
+    keys: SharedKeys,
     queue: mpsc::Receiver<Append>,
     stop: CancellationToken,
     checks: Interval,
@@ -102,14 +107,15 @@ pub(super) struct Writer {
     /// The guard around all batches that were judged with `in_flight_producers`.
     guard: ProposalGuard,
     in_flight_producers: InFlightProducers,
+    /// The idempotency keys in flight behind the same guard, with the numbers of their batches.
+    in_flight_keys: HashMap<Digest, (IdempotencyKey, u64)>,
     retries: Retries,
     /// The term in which this replica leads, and when it began.
     serves_since: Option<(Term, Instant)>,
     /// The time of the last refusal by the Raft group of a batch that had been accepted here.
     refused_at: Option<Instant>,
     pending: Pending<Reply>,
-    /// Each batch of an idempotent producer carries its number.
-    in_flight: InFlightProposals<Option<(Stamped, u64)>>,
+    in_flight: InFlightProposals<Identity>,
     space: Space,
     disk_gate: DiskGate,
     /// The number of batches in flight, from the oldest, that were answered as unknown but whose outcome is still
@@ -120,8 +126,16 @@ pub(super) struct Writer {
 /// The parts of an accepted batch that its proposal needs.
 struct Accepted {
     proposal: Proposal,
-    numbered: Option<(Stamped, u64)>,
+    identity: Identity,
     bytes: u64,
+}
+
+/// What tells a repeat of a batch in flight, and the number of that batch.
+#[derive(Clone, Copy, Default)]
+struct Identity {
+    stamped: Option<Stamped>,
+    key: Option<IdempotencyKey>,
+    number: u64,
 }
 
 impl Writer {
@@ -130,6 +144,7 @@ impl Writer {
         reader: &Reader,
         clock: Clock,
         producers: SharedProducers,
+        keys: SharedKeys,
         space: Space,
         disk_gate: DiskGate,
     ) -> (Self, mpsc::Sender<Append>) {
@@ -143,12 +158,14 @@ impl Writer {
             log: reader.log.clone(),
             clock,
             producers,
+            keys,
             queue,
             stop: reader.stop.clone(),
             checks,
             led: Leadership::default(),
             guard: ProposalGuard::default(),
             in_flight_producers: InFlightProducers::default(),
+            in_flight_keys: HashMap::new(),
             retries: Retries::default(),
             serves_since: None,
             refused_at: None,
@@ -172,7 +189,7 @@ impl Writer {
             let waits = self.in_flight.len() > self.given_up;
             tokio::select! {
                 biased;
-                (numbered, outcome) = self.in_flight.next() => self.settle(numbered, outcome),
+                (identity, outcome) = self.in_flight.next() => self.settle(identity, outcome),
                 () = stop.cancelled() => break,
                 // Never closes while the writer runs: the replica holds the sender, and the writer holds the replica.
                 _ = self.writes_paused.changed() => {}
@@ -206,11 +223,13 @@ impl Writer {
             let producers = self.producers.clone();
             let producers = producers.lock();
             for append in taken.drain(..) {
-                accepted.extend(self.judge(&producers, append, refusal.as_ref()));
+                if let Some(append) = self.judge(&producers, append, refusal.as_ref()) {
+                    self.accept(&producers, append, &mut accepted);
+                }
             }
         }
         let since = self.clock.instant();
-        for Accepted { proposal, numbered, bytes } in accepted {
+        for Accepted { proposal, identity, bytes } in accepted {
             while self.in_flight.len() > self.given_up && self.in_flight.bytes() + bytes > IN_FLIGHT_BYTES_MAX {
                 self.wait_for_one().await;
             }
@@ -220,7 +239,7 @@ impl Writer {
             } else {
                 self.replica.submit(proposal).await
             };
-            self.in_flight.push(ticket, numbered, bytes, since);
+            self.in_flight.push(ticket, identity, bytes, since);
         }
     }
 
@@ -228,7 +247,7 @@ impl Writer {
     async fn wait_for_one(&mut self) {
         tokio::select! {
             biased;
-            (numbered, outcome) = self.in_flight.next() => self.settle(numbered, outcome),
+            (identity, outcome) = self.in_flight.next() => self.settle(identity, outcome),
             _ = self.checks.tick() => self.give_up_if_timed_out(),
         }
     }
@@ -241,6 +260,7 @@ impl Writer {
         let is_new_term = led.term != self.led.term;
         if is_new_term || (self.guard.is_closed() && self.in_flight.is_empty()) {
             self.in_flight_producers.clear();
+            self.in_flight_keys.clear();
             self.guard = ProposalGuard::default();
         }
         self.led = led;
@@ -264,45 +284,48 @@ impl Writer {
     }
 
     /// Judges one batch. Returns it if it is to be proposed.
-    fn judge(&mut self, producers: &Producers, append: Append, refusal: Option<&AppendError>) -> Option<Accepted> {
-        let Append { batch, reply, on_append, first_sequence } = append;
-        let stamped = Stamped::of(batch.header());
-        // After the guard has closed it is unknown what is stored, so even a repeat cannot be recognised.
-        if let (Some(stamped), true) = (stamped, self.led.serves_writes && !self.guard.is_closed()) {
-            match self.check_order(producers, stamped, first_sequence) {
-                Ok(None) => {}
-                Ok(Some(Place::InFlight(number))) => {
-                    self.pending.repeat(reply, number);
-                    return None;
-                }
-                Ok(Some(Place::Stored(base_offset))) => {
-                    self.decide(reply, Ok(Placed { base_offset, duplicate: true }));
-                    return None;
-                }
-                Err(out_of_turn) => {
-                    // A batch behind a refused one gets the same reason, if that reason still applies.
-                    let same = refusal.filter(|_| out_of_turn == AppendError::OutOfTurn);
-                    self.decide(reply, Err(same.cloned().unwrap_or(out_of_turn)));
-                    return None;
-                }
+    fn judge(&mut self, producers: &Producers, append: Append, refusal: Option<&AppendError>) -> Option<Append> {
+        let stamped = Stamped::of(append.batch.header());
+        let earlier = match (stamped, append.key) {
+            // After the guard has closed it is unknown what is stored, so even a repeat cannot be recognised.
+            _ if !self.led.serves_writes || self.guard.is_closed() => Ok(None),
+            (Some(stamped), _) => self.check_order(producers, stamped, append.first_sequence),
+            (None, Some(key)) => self.check_key(key),
+            (None, None) => Ok(None),
+        };
+        match earlier {
+            Ok(Some(Place::InFlight(number))) => self.pending.repeat(append.reply, number),
+            Ok(Some(Place::Stored(base_offset))) => {
+                self.decide(append.reply, Ok(Placed { base_offset, duplicate: true }))
+            }
+            Err(error) => {
+                // A batch behind a refused one gets the same reason, if that reason still applies.
+                let same = refusal.filter(|_| error == AppendError::OutOfTurn);
+                self.decide(append.reply, Err(same.cloned().unwrap_or(error)));
+            }
+            Ok(None) => {
+                let paused = || (stamped.is_none() && self.is_unnumbered_paused()).then_some(AppendError::OutOfTurn);
+                let Some(refusal) = refusal.cloned().or_else(paused) else { return Some(append) };
+                self.expect_again(stamped);
+                self.decide(append.reply, Err(refusal));
             }
         }
-        let out_of_turn = AppendError::OutOfTurn;
-        let refusal = refusal.or_else(|| (stamped.is_none() && self.is_unnumbered_paused()).then_some(&out_of_turn));
-        if let Some(refusal) = refusal {
-            self.expect_again(stamped);
-            self.decide(reply, Err(refusal.clone()));
-            return None;
-        }
-        let number = self.pending.accept(reply);
-        let numbered = stamped.map(|stamped| {
+        None
+    }
+
+    /// Notes a batch as in flight, and adds its entries to those that are to be proposed.
+    fn accept(&mut self, producers: &Producers, append: Append, accepted: &mut Vec<Accepted>) {
+        let Append { batch, reply, on_append, key, .. } = append;
+        accepted.extend(key.map(|key| self.accept_key(key, batch.header().crc)));
+        let (stamped, number) = (Stamped::of(batch.header()), self.pending.accept(reply));
+        if let Some(stamped) = stamped {
             self.in_flight_producers.accept(producers, stamped, number);
-            (stamped, number)
-        });
+        }
+        self.in_flight_keys.extend(key.map(|key| (key.digest, (key, number))));
         let bytes = framed_bytes(batch.bytes().len());
         let (kind, payload, term) = (EntryKind::Data, batch.into_bytes(), Some(self.led.term));
         let proposal = Proposal { kind, payload, term, on_append, guard: Some(self.guard.clone()) };
-        Some(Accepted { proposal, numbered, bytes })
+        accepted.push(Accepted { proposal, identity: Identity { stamped, key, number }, bytes });
     }
 
     fn is_unnumbered_paused(&self) -> bool {
@@ -317,8 +340,11 @@ impl Writer {
     }
 
     /// Settles the oldest batch in flight.
-    fn settle(&mut self, numbered: Option<(Stamped, u64)>, outcome: Result<Committed, ProposeError>) {
+    fn settle(&mut self, identity: Identity, outcome: Result<Committed, ProposeError>) {
         self.space.claim(Writes::Records, self.in_flight.bytes());
+        if let Some(key) = identity.key {
+            self.settle_key(key, identity.number);
+        }
         if self.given_up > 0 {
             // Already answered as unknown.
             self.given_up -= 1;
@@ -326,8 +352,8 @@ impl Writer {
         }
         match outcome {
             Ok(Committed { id, base_offset }) => {
-                if let Some((batch, number)) = numbered {
-                    self.in_flight_producers.settle(batch.stamp.id, number, base_offset);
+                if let Some(batch) = identity.stamped {
+                    self.in_flight_producers.settle(batch.stamp.id, identity.number, base_offset);
                 }
                 self.pending.on_committed(base_offset, |reply, answer| reply.give(answer, id.term.into()));
             }
@@ -335,7 +361,7 @@ impl Writer {
                 // Batches that were judged on the assumption that this one gets stored no longer hold.
                 self.guard.close();
                 self.refused_at = Some(self.clock.instant());
-                self.expect_again(numbered.map(|(batch, _)| batch));
+                self.expect_again(identity.stamped);
                 let (error, epoch) = (self.explain(error), self.led.epoch);
                 self.pending.on_failed(&error, |reply, answer| reply.give(answer, epoch));
             }
@@ -350,8 +376,8 @@ impl Writer {
         // The node's log says it once for all partitions: see `node::conditions`.
         tracing::debug!(partition = self.replica.group(), batches, ?waited, "no quorum responds; outcomes are unknown");
         self.guard.close();
-        for (batch, _) in self.in_flight.values(self.given_up).flatten() {
-            self.retries.expect(*batch, now);
+        for batch in self.in_flight.values(self.given_up).filter_map(|identity| identity.stamped) {
+            self.retries.expect(batch, now);
         }
         let epoch = self.led.epoch;
         while self.given_up < self.in_flight.len() {
@@ -375,5 +401,5 @@ impl Writer {
 }
 
 fn framed(append: &Append) -> u64 {
-    framed_bytes(append.batch.bytes().len())
+    framed_bytes(append.batch.bytes().len()) + append.key.map_or(0, |_| framed_bytes(ENTRY_BYTES))
 }

@@ -305,6 +305,7 @@ impl Record for QueueRecord {
             Change::Acked { ranges } | Change::Dropped { ranges, .. } | Change::Redriven { ranges, .. } => {
                 ranges.len() * 8
             }
+            Change::ResultKept { result, .. } => HEAD + result.value.len() + result.content_type.len(),
             Change::Retained { record, .. } => record.len(),
             Change::Failed { attempt, .. } => HEAD + attempt.reason.as_str().len(),
             Change::Died { attempt, .. } => HEAD + attempt.as_ref().map_or(0, |attempt| attempt.reason.as_str().len()),

@@ -1,10 +1,11 @@
 //! The handle through which fronts use the queues of a partition.
 
 use highwater_groups::queue::{
-    Acquired, Answer, Command, Context, GroupId, LeaseTable, Outcome, Queue, QueueConfig, QueuesImage, WorkerId,
+    Acquired, Answer, Command, Context, Entry, GroupId, LeaseTable, MessageResult, Outcome, Queue, QueueConfig,
+    QueuesImage, WorkerId,
 };
 use highwater_metadata::QueueRetention;
-use highwater_types::Offset;
+use highwater_types::{Offset, Timestamp};
 use tokio::sync::{mpsc, oneshot};
 
 use super::active::{Inspected, Inspection};
@@ -122,6 +123,17 @@ impl QueueHandle {
     #[must_use]
     pub fn config(&self, group: &GroupId) -> Option<QueueConfig> {
         self.image.lock().queue(group).map(|queue| *queue.config())
+    }
+
+    /// Returns whether a message of an existing queue group is neither done nor dead.
+    pub(crate) fn is_open(&self, group: &GroupId, offset: Offset) -> bool {
+        let is_open = |queue: &Queue| !queue.is_done(offset) && !queue.entry(offset).is_some_and(Entry::is_dead);
+        self.image.lock().queue(group).is_some_and(is_open)
+    }
+
+    /// Returns the result that a worker left with the ack of a message, until it expires.
+    pub(crate) fn result(&self, group: &GroupId, offset: Offset, now: Timestamp) -> Option<MessageResult> {
+        self.image.lock().result(group, offset, now).cloned()
     }
 
     /// Returns all queue groups, as committed and applied on this node.

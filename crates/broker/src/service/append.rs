@@ -17,7 +17,7 @@ use super::error::ApiError;
 use super::local_replica::LocalReplica;
 use super::timestamps::{Timed, timed};
 use crate::admission::BytePermit;
-use crate::partition::AppendTicket;
+use crate::partition::{AppendTicket, IdempotencyKey};
 use crate::traces::Publishing;
 
 pub use crate::partition::{Acks, AppendAck, FirstSequence};
@@ -67,7 +67,7 @@ impl LocalReplica {
         let mut span = service.traces.publish(None, self.topic.name.as_str(), self.partition, Some(&batch));
         let queued = async {
             let batch = service.intake.check(batch, self.message_bytes_max()).await?;
-            self.append_checked(service, batch, options).await
+            self.append_checked(service, batch, None, options).await
         };
         match queued.await {
             Ok(pending) => Ok(PendingAppend { span, ..pending }),
@@ -84,12 +84,13 @@ impl LocalReplica {
         &self,
         service: &Service,
         batch: ValidBatch,
+        key: Option<IdempotencyKey>,
         options: AppendOptions,
     ) -> Result<PendingAppend, ApiError> {
         let AppendOptions { first_sequence, acks, permit } = options;
         let rules = self.topic.settings.timestamps();
         let Timed { batch, stamped_at } = timed(batch, rules, service.clock.now()).await?;
-        let ticket = self.handle.append_from(first_sequence, batch, acks, permit).await?;
+        let ticket = self.handle.append_from(first_sequence, key, batch, acks, permit).await?;
         Ok(PendingAppend { ticket, stamped_at, span: Publishing::default() })
     }
 }

@@ -12,7 +12,9 @@ mod credentials;
 mod failures;
 mod hash;
 mod header;
+mod pending;
 mod scram;
+mod sessions;
 mod tokens;
 mod users;
 
@@ -27,15 +29,16 @@ use tokio::sync::Semaphore;
 
 use self::credentials::verifier_of;
 use self::failures::Failures;
-use self::hash::random;
 use super::Service;
 use super::error::{ApiError, Result};
 use crate::runtime;
 
 pub use self::certificates::CertificateRule;
 pub use self::credentials::ScramCredential;
-pub use self::hash::{Digest, Mechanism};
+pub use self::hash::{Digest, Mechanism, random};
+pub use self::pending::{Eviction, PendingLogin};
 pub use self::scram::ScramExchange;
+pub use self::sessions::SESSION_LIFETIME;
 pub use highwater_oidc::{Provider, ProviderError, ProviderOptions};
 
 /// The passwords that are hashed at the same time. Each takes a few milliseconds of a processor.
@@ -69,6 +72,15 @@ pub struct RemoteClient {
     pub address: Option<IpAddr>,
     /// The name of the owner of its certificate, if it has shown one.
     pub certificate_name: Option<Arc<str>>,
+    /// Counts its connection among those without a login.
+    pub pending: Option<Arc<PendingLogin>>,
+}
+
+impl RemoteClient {
+    /// Notes that somebody has logged in on its connection.
+    pub fn note_login(&self) {
+        self.pending.iter().for_each(|pending| pending.end());
+    }
 }
 
 /// A successful login. It is valid as long as what the user has shown.
@@ -110,12 +122,20 @@ pub(super) struct Logins {
     /// The key of these digests, which exists only in this process.
     key: Digest,
     failures: Failures,
+    pending: pending::PendingLogins,
 }
 
 impl Logins {
     pub(super) fn new(options: LoginOptions) -> Self {
         let (hashes, remembered) = (Semaphore::new(HASHES_MAX), Mutex::default());
-        Self { options, hashes, remembered, key: random(), failures: Failures::default() }
+        Self {
+            options,
+            hashes,
+            remembered,
+            key: random(),
+            failures: Failures::default(),
+            pending: pending::PendingLogins::default(),
+        }
     }
 
     fn remembered(&self, digest: &Digest) -> Option<u64> {

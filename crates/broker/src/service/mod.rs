@@ -33,14 +33,16 @@ mod queues;
 pub mod quotas;
 mod read;
 mod reader_memory;
+pub mod summary;
 pub mod timestamps;
 pub mod topics;
+pub mod webhooks;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use highwater_types::{PartitionId, TopicName, TopicPartition};
+use highwater_types::{ErrorCode, FeatureLevel, PartitionId, TopicName, TopicPartition};
 use tokio::sync::watch;
 
 use crate::admission::ByteBudget;
@@ -56,11 +58,12 @@ use crate::router::Router;
 use crate::shutdown::Shutdown;
 use crate::traces::Traces;
 
+pub use crate::queues::check_header;
 pub use answers::{Answer, Answers, Encoded, Requests};
 pub use caller::{Caller, Origin};
 pub use error::{ApiError, Result};
 pub use groups::GroupLag;
-pub use produce::ProduceCall;
+pub use produce::{ProduceCall, Publish, Published};
 pub use reader_memory::ReaderMemory;
 
 /// The node as its fronts see it. Cheap to clone; clones share state.
@@ -78,14 +81,17 @@ pub struct Service {
     /// Reports of the nodes about themselves and their replicas.
     cluster_description: ClusterDescription,
     /// Provides the timestamps of records.
-    clock: Clock,
+    pub clock: Clock,
     /// Checks incoming batches.
     intake: intake::Intake,
     /// Ends streams and connections when a shutdown is requested.
     pub shutdown: Shutdown,
-    produce_budget: ByteBudget,
-    reader_memory: ReaderMemory,
-    client_timeout: Duration,
+    /// The budget for the bytes of produce requests in flight.
+    pub produce_budget: ByteBudget,
+    /// The budget for the answers that clients have not received yet.
+    pub reader_memory: ReaderMemory,
+    /// The longest time that a client may take to send a request, or leave answers unread.
+    pub client_timeout: Duration,
     /// The connections to other nodes.
     nodes: forward::Nodes,
     leaders: forward::KnownLeaders,
@@ -173,6 +179,17 @@ impl Service {
             error.leader_address = Some(node.address_for(self.listener.as_deref()).to_owned());
         }
         error
+    }
+
+    /// Refuses something that not every node of the cluster knows yet.
+    fn require(&self, level: FeatureLevel, what: &str) -> Result<()> {
+        match self.router.image().feature_level() {
+            found if found < level => Err(ApiError::new(
+                ErrorCode::Unsupported,
+                format!("{what} needs feature level {level}, and the cluster is at {found}; upgrade all nodes"),
+            )),
+            _ => Ok(()),
+        }
     }
 
     /// Waits for the first request on a stream; `None` if the client ends the stream before.

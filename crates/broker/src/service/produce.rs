@@ -10,8 +10,10 @@
 //! answered. When a client disconnects, only its partly received message is lost.
 
 mod forward;
+mod idempotency;
 mod lanes;
 mod plain;
+mod publish;
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -23,7 +25,7 @@ use futures_util::stream::{BoxStream, StreamExt};
 use highwater_proto::v1::produce_response::Result as Outcome;
 use highwater_proto::{methods, v1};
 use highwater_types::batch::ValidBatch;
-use highwater_types::{ErrorCode, PartitionId, QuotaKind, TopicName, TopicPartition};
+use highwater_types::{ErrorCode, FeatureLevel, PartitionId, QuotaKind, TopicName, TopicPartition};
 use prost::Message;
 use tokio_util::sync::WaitForCancellationFutureOwned;
 
@@ -41,6 +43,7 @@ use crate::partition::{Acks, AppendAck};
 use crate::traces::{Publishing, Traced};
 
 pub(super) use self::plain::PartitionChooser;
+pub use self::publish::{Publish, Published};
 
 /// The maximum number of unanswered requests of one stream. The memory budget bounds their bytes; this bounds the rest
 /// of their cost.
@@ -66,6 +69,8 @@ struct CheckedBatch {
     id: TopicPartition,
     batch: ValidBatch,
     acks: Acks,
+    /// Empty if the request has none.
+    idempotency_key: String,
 }
 
 impl Service {
@@ -144,12 +149,15 @@ impl Service {
     /// Makes all checks of a request that any node can make. Also returns the lane in which it is answered, even on
     /// error.
     async fn check_batch(&self, request: v1::ProduceRequest) -> (Lane, Result<CheckedBatch>) {
-        let allowed = self.check_request(&request);
+        let allowed = self.check_request(&request).and_then(|()| match request.idempotency_key.as_str() {
+            "" => Ok(()),
+            _ => self.require(FeatureLevel::FOUR, "an idempotency key"),
+        });
         let acks = acks_of(request.acks());
-        let v1::ProduceRequest { topic, partition, payload, .. } = request;
+        let v1::ProduceRequest { topic, partition, payload, idempotency_key, .. } = request;
         let checked = match allowed {
             Ok(()) => {
-                let checked = self.batch_of(&topic, partition, payload).await;
+                let checked = self.batch_of(&topic, partition, payload, &idempotency_key).await;
                 self.pay(QuotaKind::ProducerByteRate, checked.as_ref().map_or(0, |(_, batch)| batch.bytes().len()))
                     .await;
                 checked
@@ -159,7 +167,7 @@ impl Service {
         let unknown = PartitionId::new(partition.unwrap_or_default());
         let lane_partition = checked.as_ref().map_or(unknown, |(id, _)| id.partition);
         let lane = Lane { topic: topic.clone(), partition: lane_partition };
-        (lane, checked.map(|(id, batch)| CheckedBatch { topic, id, batch, acks }))
+        (lane, checked.map(|(id, batch)| CheckedBatch { topic, id, batch, acks, idempotency_key }))
     }
 
     async fn batch_of(
@@ -167,6 +175,7 @@ impl Service {
         topic: &str,
         partition: Option<u32>,
         payload: Option<v1::produce_request::Payload>,
+        idempotency_key: &str,
     ) -> Result<(TopicPartition, ValidBatch)> {
         let topic = self.router.topic(&TopicName::new(topic)?)?;
         let (partition, bytes) = match payload {
@@ -177,7 +186,7 @@ impl Service {
             Some(v1::produce_request::Payload::Records(plain)) => {
                 let partition = match partition {
                     Some(partition) => PartitionId::new(partition),
-                    None => self.partition_chooser.choose(&plain.records, topic.partition_count())?,
+                    None => self.partition_chooser.choose(&plain.records, idempotency_key, topic.partition_count())?,
                 };
                 (partition, plain::batch_of(&plain.records, self.clock.now())?)
             }
@@ -191,7 +200,9 @@ impl Service {
     async fn queue_batch(&self, batch: CheckedBatch, permit: BytePermit) -> Result<PendingAppend> {
         let replica = LocalReplica::find(self, &TopicName::new(&batch.topic)?, batch.id.partition)?;
         let options = AppendOptions { first_sequence: FirstSequence::Zero, acks: batch.acks, permit };
-        replica.append_checked(self, batch.batch, options).await
+        let key = Some(&batch.idempotency_key).filter(|text| !text.is_empty());
+        let key = key.map(|text| idempotency::key_of(text, &batch.batch)).transpose()?;
+        replica.append_checked(self, batch.batch, key, options).await
     }
 
     /// Appends one batch on the node that leads its partition, and waits for the acknowledgement.
@@ -309,6 +320,7 @@ fn request_of(batch: &CheckedBatch, correlation: u64) -> v1::ProduceRequest {
         partition: Some(batch.id.partition.get()),
         acks: wire_acks_of(batch.acks).into(),
         payload: Some(v1::produce_request::Payload::Batch(batch.batch.bytes().clone())),
+        idempotency_key: batch.idempotency_key.clone(),
     }
 }
 

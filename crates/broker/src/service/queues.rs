@@ -8,6 +8,7 @@
 mod dead;
 mod delivery;
 mod inspect;
+mod jobs;
 mod limits;
 mod locate;
 mod operate;

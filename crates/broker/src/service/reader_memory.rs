@@ -32,7 +32,7 @@ impl ReaderMemory {
     }
 
     /// Waits until `bytes` are free, and takes them. A request for more than the whole budget takes the whole budget.
-    pub(super) async fn acquire(&self, bytes: usize) -> Result<BytePermit, AdmissionError> {
+    pub async fn acquire(&self, bytes: usize) -> Result<BytePermit, AdmissionError> {
         let bytes = bytes.min(self.budget.total());
         if let Some(permit) = self.budget.try_acquire(bytes) {
             return Ok(permit);

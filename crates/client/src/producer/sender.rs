@@ -201,6 +201,7 @@ impl Sender {
         loop {
             while let Some((correlation, batch)) = self.window.next_request(now) {
                 let request = v1::ProduceRequest {
+                    idempotency_key: String::new(),
                     correlation,
                     topic: self.accumulator.name.topic.as_str().to_owned(),
                     partition: Some(self.accumulator.name.partition.get()),

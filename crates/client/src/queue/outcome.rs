@@ -18,6 +18,13 @@ use crate::wire::millis;
 pub enum MessageOutcome {
     /// The message is done: no worker of the queue group gets it again.
     Ack,
+    /// The message is done, and its sender can fetch this result from the job's address in the HTTP API.
+    AckWithResult {
+        /// The result; at most 64 KiB.
+        value: bytes::Bytes,
+        /// The time for which it is kept; at most 7 days.
+        keep_for: Duration,
+    },
     /// The message goes back to the queue, and the attempt is not counted.
     Release,
     /// The attempt failed. The message is retried later; after the maximum number of attempts it is dead.
@@ -93,7 +100,11 @@ pub struct Settle {
 impl Settle {
     pub(crate) fn new(token: MessageToken, outcome: MessageOutcome) -> Self {
         let kind = match outcome {
-            MessageOutcome::Ack => Kind::Ack(v1::Ack {}),
+            MessageOutcome::Ack => Kind::Ack(v1::Ack::default()),
+            MessageOutcome::AckWithResult { value, keep_for } => {
+                let result = v1::MessageResult { value, keep_ms: millis(keep_for), content_type: String::new() };
+                Kind::Ack(v1::Ack { result: Some(result) })
+            }
             MessageOutcome::Release => Kind::Release(v1::Release::default()),
             MessageOutcome::Fail { reason, retry_after } => {
                 Kind::Fail(v1::Fail { reason: truncated(reason), retry_after_ms: retry_after.map(millis) })
@@ -214,7 +225,7 @@ mod tests {
         let token = || MessageToken(Bytes::from_static(b"t"));
         let fail = v1::Fail { reason: "r".to_owned(), retry_after_ms: Some(1_500) };
         for (outcome, kind) in [
-            (MessageOutcome::Ack, Kind::Ack(v1::Ack {})),
+            (MessageOutcome::Ack, Kind::Ack(v1::Ack::default())),
             (MessageOutcome::Release, Kind::Release(v1::Release::default())),
             (MessageOutcome::fail_for("r", Duration::from_millis(1_500)), Kind::Fail(fail)),
             (MessageOutcome::reject("r"), Kind::Reject(v1::Reject { reason: "r".to_owned() })),

@@ -270,6 +270,10 @@ impl QueueService for Service {
         self.answer(&call, v1::MoveDeadResponse { messages, has_more: false })
     }
 
+    super::unimplemented::unimplemented_methods! {
+        describe_message(DescribeMessageRequest) -> DescribeMessageResponse;
+    }
+
     async fn locate(&self, call: Call<v1::LocateRequest>) -> Answer<v1::LocateResponse> {
         let status = v1::MessageStatus { state: v1::MessageState::Ready.into(), ..Default::default() };
         let groups = vec![v1::LocatedStatus { group: "g".to_owned(), status: Some(status) }];

@@ -9,6 +9,7 @@ use super::config::{ConfigError, QueueConfig};
 use super::entry::DeathCause;
 use super::ids::{AckToken, Reason, WorkerId};
 use super::record::{PausedBy, QueueRecord};
+use super::results::MessageResult;
 use crate::stream::ids::{Moment, Ticket};
 
 pub use error::{MoveError, SettleError, TooLarge};
@@ -96,6 +97,8 @@ pub enum Command {
 pub enum Outcome {
     /// The message is done.
     Ack,
+    /// The message is done, and this is kept beside it.
+    AckWithResult(Box<MessageResult>),
     /// The message goes back without counting as a failed attempt. A message that is released repeatedly backs off, see
     /// [`Backoff::after_releases_ms`](super::Backoff::after_releases_ms).
     Release,

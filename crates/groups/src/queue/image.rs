@@ -26,6 +26,7 @@ use super::config::{ConfigError, QueueConfig};
 use super::entry::{Attempt, Entry, EntryState};
 use super::ranges::RangeSet;
 use super::record::{Change, Pause, QueueRecord};
+use super::results::{MessageResult, Results};
 use crate::stream::ids::GroupId;
 use entries::Entries;
 
@@ -213,7 +214,7 @@ impl Queue {
                 }
             }
             Change::Trimmed { start } => self.trim(*start),
-            Change::Deleted => {}
+            Change::ResultKept { .. } | Change::Deleted => {}
         }
     }
 
@@ -280,6 +281,7 @@ impl Queue {
 pub struct QueuesImage {
     revision: Option<LogIndex>,
     queues: BTreeMap<GroupId, Arc<Queue>>,
+    results: Arc<Results>,
 }
 
 impl QueuesImage {
@@ -306,6 +308,12 @@ impl QueuesImage {
         self.queues.values().find_map(|queue| queue.retained(offset))
     }
 
+    /// Returns the result that a worker left with the ack of a message, until it expires.
+    #[must_use]
+    pub fn result(&self, group: &GroupId, offset: Offset, now: Timestamp) -> Option<&MessageResult> {
+        self.results.get(&(group.clone(), offset), now)
+    }
+
     /// Returns the queue groups that lose messages when the log begins at `start`. Each of them needs a
     /// [`Command::Trim`](super::Command::Trim).
     pub fn behind(&self, start: Offset) -> impl Iterator<Item = &GroupId> {
@@ -326,7 +334,13 @@ impl QueuesImage {
     /// Replays one record.
     pub fn replay(&mut self, record: &QueueRecord) {
         match &record.change {
-            Change::Deleted => drop(self.queues.remove(&record.group)),
+            Change::Deleted => {
+                self.queues.remove(&record.group);
+                Arc::make_mut(&mut self.results).remove_group(&record.group);
+            }
+            Change::ResultKept { offset, result, at } if self.queues.contains_key(&record.group) => {
+                Arc::make_mut(&mut self.results).keep((record.group.clone(), *offset), result.clone(), *at);
+            }
             Change::Configured { config, start } => {
                 let fresh = || Arc::new(Queue::new(*config, *start));
                 let queue = self.queues.entry(record.group.clone()).or_insert_with(fresh);

@@ -46,6 +46,9 @@ pub const DEAD_MAX: usize = 1_000_000;
 /// in memory and in every snapshot.
 pub const RETAINED_BYTES_MAX: usize = 16 << 20;
 
+/// The most bytes of results that the queue groups of a partition keep together.
+pub const RESULTS_BYTES_MAX: usize = 32 << 20;
+
 /// The most bytes of records in one request to keep them.
 pub const REQUEST_RETAINED_BYTES_MAX: usize = 1 << 20;
 

@@ -16,6 +16,7 @@ use super::config::QueueConfig;
 use super::entry::{Attempt, DeathCause, DropCause};
 use super::ids::Reason;
 use super::ranges::columns;
+use super::results::MessageResult;
 use crate::stream::ids::GroupId;
 use crate::stream::record::Words;
 
@@ -104,6 +105,15 @@ pub enum Change {
         /// Its record, in an encoding that the caller chose.
         record: Bytes,
     },
+    /// A worker left a result with the ack of a message.
+    ResultKept {
+        /// The message.
+        offset: Offset,
+        /// The result.
+        result: MessageResult,
+        /// The time of the ack.
+        at: Timestamp,
+    },
     /// The log begins at `start`. Earlier messages are gone unless their records are kept.
     Trimmed {
         /// The first offset that remains.
@@ -126,6 +136,7 @@ oneof! {
         Trimmed { start = 1 } = 10,
         Deleted {} = 11,
         Retained { offset = 1, record = 2 } = 12,
+        ResultKept { offset = 1, result = 2, at = 3 } = 13,
     }
 }
 
@@ -232,6 +243,9 @@ impl fmt::Display for QueueRecord {
             Change::Paused { pause: None } => write!(f, "resumed group={group}"),
             Change::Retained { offset, record } => {
                 write!(f, "kept group={group} offset={offset} bytes={}", record.len())
+            }
+            Change::ResultKept { offset, result, at } => {
+                write!(f, "result group={group} offset={offset} at={at} bytes={}", result.value.len())
             }
             Change::Trimmed { start } => write!(f, "trimmed group={group} start={start}"),
             Change::Deleted => write!(f, "deleted group={group}"),

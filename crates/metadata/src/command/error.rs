@@ -9,6 +9,7 @@ use crate::quota::QUOTAS_MAX;
 use crate::settings::SettingError;
 use crate::token::TOKENS_MAX;
 use crate::user::{ROLES_MAX, USERS_MAX};
+use crate::webhook::WEBHOOKS_MAX;
 
 /// The reason for refusing a command. A refused command changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -278,6 +279,17 @@ pub enum CommandError {
     /// The cluster has its maximum number of tokens.
     #[error("a cluster has at most {TOKENS_MAX} tokens; delete those that nobody uses")]
     TooManyTokens,
+    /// A webhook is invalid.
+    #[error("the webhook {name:?} is invalid: {reason}")]
+    InvalidWebhook {
+        /// Its name.
+        name: String,
+        /// The reason.
+        reason: &'static str,
+    },
+    /// The cluster has its maximum number of webhooks.
+    #[error("a cluster has at most {WEBHOOKS_MAX} webhooks; delete those that nobody uses")]
+    TooManyWebhooks,
     /// A quota is invalid.
     #[error("the quota of '{entity}' is invalid: {reason}")]
     InvalidQuota {

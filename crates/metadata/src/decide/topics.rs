@@ -52,7 +52,7 @@ pub(super) fn create(
 
 pub(super) fn delete(image: &MetadataImage, name: &TopicName) -> Result<Decision, CommandError> {
     let topic = existing(image, name)?.id;
-    done(vec![MetadataRecord::TopicDeleted { topic }])
+    done(super::webhooks::removed_with(image, name).chain([MetadataRecord::TopicDeleted { topic }]).collect())
 }
 
 pub(super) fn alter(image: &MetadataImage, command: &AlterTopic, context: &Context) -> Result<Decision, CommandError> {
@@ -115,7 +115,7 @@ fn places(image: &MetadataImage) -> impl Iterator<Item = Place> {
     image.members().filter_map(Place::of)
 }
 
-fn existing<'a>(image: &'a MetadataImage, name: &TopicName) -> Result<&'a Arc<Topic>, CommandError> {
+pub(super) fn existing<'a>(image: &'a MetadataImage, name: &TopicName) -> Result<&'a Arc<Topic>, CommandError> {
     image.topic(name).ok_or_else(|| CommandError::UnknownTopic { name: name.clone() })
 }
 

@@ -15,6 +15,7 @@ use crate::record::{self, DecodeError, MetadataRecord};
 use crate::token::Token;
 use crate::topic::Topic;
 use crate::user::User;
+use crate::webhook::Webhook;
 
 struct Snapshot {
     cluster: Option<ClusterId>,
@@ -32,12 +33,14 @@ struct Snapshot {
     rules: Vec<AccessRule>,
     tokens: Vec<Token>,
     quotas: Vec<Quota>,
+    webhooks: Vec<Webhook>,
 }
 
 message! {
     Snapshot {
         cluster = 1, revision = 2, producer_id_next = 3, nodes = 4, topics = 5, statuses = 6, removed = 7,
         is_balancing = 8, feature_level = 9, users = 10, node_secret = 11, rules = 12, tokens = 13, quotas = 14,
+        webhooks = 15,
     }
 }
 
@@ -69,6 +72,7 @@ impl MetadataImage {
             rules: self.rules().iter().cloned().collect(),
             tokens: self.tokens().cloned().collect(),
             quotas: self.quotas().iter().map(quota).collect(),
+            webhooks: self.webhooks().cloned().collect(),
         };
         wire::encode(record::format_at(self.feature_level), &snapshot)
     }
@@ -92,6 +96,7 @@ impl MetadataImage {
             rules: Arc::new(snapshot.rules.into_iter().collect()),
             tokens: Arc::new(snapshot.tokens.into_iter().map(|token| (token.digest.clone(), token)).collect()),
             quotas: Arc::new(snapshot.quotas.into_iter().map(|Quota { entity, limits }| (entity, limits)).collect()),
+            webhooks: Arc::new(snapshot.webhooks.into_iter().map(|webhook| (webhook.name.clone(), webhook)).collect()),
             ..Self::default()
         };
         for node in snapshot.nodes {

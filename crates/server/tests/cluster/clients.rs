@@ -26,6 +26,7 @@ async fn channel(cluster: &Cluster, number: usize) -> Channel {
 fn request(correlation: u64, topic: &str, partition: u32, value: String) -> v1::ProduceRequest {
     let record = v1::Record { value: Some(Bytes::from(value)), ..Default::default() };
     v1::ProduceRequest {
+        idempotency_key: String::new(),
         correlation,
         topic: topic.to_owned(),
         partition: Some(partition),

@@ -88,3 +88,25 @@ async fn changes_and_refusals_are_recorded_in_a_topic() {
     events.dedup();
     assert_eq!(events, expected);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_oldest_connection_without_a_login_makes_room() {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+    let fixture = Fixture::with(&[("limits.replicas", "16")]).await;
+    crate::users::create(fixture.server.address()).await;
+    let http = highwater_tests::http::Http::new(fixture.server.http_address().unwrap()).as_user("admin");
+    let events = http.open("GET", "/v1/topics/orders/events?max=1", ().into()).await;
+    let mut strangers = Vec::new();
+    for _ in 0..=1_000 {
+        let mut stream = tokio::net::TcpStream::connect(fixture.server.address()).await.unwrap();
+        stream.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").await.unwrap();
+        stream.read_u8().await.unwrap();
+        strangers.push(stream);
+    }
+    let mut rest = Vec::new();
+    let closed = tokio::time::timeout(std::time::Duration::from_secs(5), strangers[0].read_to_end(&mut rest)).await;
+    assert!(closed.is_ok(), "the oldest is closed");
+    http.post("/v1/topics/orders/messages", 1).await.is(201);
+    assert!(highwater_tests::http::Http::finish(events).await.text.contains("data: "), "users stay, and get in");
+}

@@ -154,8 +154,20 @@ class Outcome(_message.Message):
     def __init__(self, token: _Optional[bytes] = ..., ack: _Optional[_Union[Ack, _Mapping]] = ..., release: _Optional[_Union[Release, _Mapping]] = ..., fail: _Optional[_Union[Fail, _Mapping]] = ..., reject: _Optional[_Union[Reject, _Mapping]] = ..., extend: _Optional[_Union[Extend, _Mapping]] = ...) -> None: ...
 
 class Ack(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("result",)
+    RESULT_FIELD_NUMBER: _ClassVar[int]
+    result: MessageResult
+    def __init__(self, result: _Optional[_Union[MessageResult, _Mapping]] = ...) -> None: ...
+
+class MessageResult(_message.Message):
+    __slots__ = ("value", "content_type", "keep_ms")
+    VALUE_FIELD_NUMBER: _ClassVar[int]
+    CONTENT_TYPE_FIELD_NUMBER: _ClassVar[int]
+    KEEP_MS_FIELD_NUMBER: _ClassVar[int]
+    value: bytes
+    content_type: str
+    keep_ms: int
+    def __init__(self, value: _Optional[bytes] = ..., content_type: _Optional[str] = ..., keep_ms: _Optional[int] = ...) -> None: ...
 
 class Release(_message.Message):
     __slots__ = ("unsent",)
@@ -771,3 +783,25 @@ class LocatedStatus(_message.Message):
     group: str
     status: MessageStatus
     def __init__(self, group: _Optional[str] = ..., status: _Optional[_Union[MessageStatus, _Mapping]] = ...) -> None: ...
+
+class DescribeMessageRequest(_message.Message):
+    __slots__ = ("topic", "group", "partition", "offset", "wait_ms_max")
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    OFFSET_FIELD_NUMBER: _ClassVar[int]
+    WAIT_MS_MAX_FIELD_NUMBER: _ClassVar[int]
+    topic: str
+    group: str
+    partition: int
+    offset: int
+    wait_ms_max: int
+    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., partition: _Optional[int] = ..., offset: _Optional[int] = ..., wait_ms_max: _Optional[int] = ...) -> None: ...
+
+class DescribeMessageResponse(_message.Message):
+    __slots__ = ("status", "result")
+    STATUS_FIELD_NUMBER: _ClassVar[int]
+    RESULT_FIELD_NUMBER: _ClassVar[int]
+    status: MessageStatus
+    result: MessageResult
+    def __init__(self, status: _Optional[_Union[MessageStatus, _Mapping]] = ..., result: _Optional[_Union[MessageResult, _Mapping]] = ...) -> None: ...

@@ -55,7 +55,7 @@ impl DiskSpace {
     /// Queries a node, and returns whether it has disk space. A node that does not answer cannot lead either.
     pub(super) async fn is_available_at(&self, node: NodeId) -> bool {
         let request = ControlRequest {
-            kind: Some(Ask::DescribeReplicas(DescribeReplicas { keys: Vec::new(), only_node: true })),
+            kind: Some(Ask::DescribeReplicas(DescribeReplicas { only_node: true, ..Default::default() })),
         };
         let answer = timeout(ANSWER_TIMEOUT, self.peers.ask(node, request)).await;
         let Ok(Ok(Some(Answer::ReplicasDescribed(described)))) = answer.map(|answer| answer.map(|answer| answer.kind))

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
-use highwater_groups::stream::{GroupId, GroupsImage};
+use highwater_groups::stream::GroupId;
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, Offset, OffsetRange, TopicName, TopicPartition};
 use tokio::time::timeout;
@@ -86,7 +86,7 @@ impl Service {
 
     /// Returns the stream groups that this node coordinates, with the number of members of each.
     pub fn coordinated_groups(&self) -> Vec<(GroupId, usize)> {
-        let images = self.led_images();
+        let images = self.router.led_group_images();
         images.iter().flat_map(|image| image.groups().map(|(id, group)| (id.clone(), group.members.len()))).collect()
     }
 
@@ -94,7 +94,7 @@ impl Service {
     pub async fn group_lags(&self, partitions_max: usize) -> (usize, Vec<GroupLag>) {
         let mut committed = Vec::new();
         let mut count = 0;
-        for image in self.led_images() {
+        for image in self.router.led_group_images() {
             for (group, known) in image.groups() {
                 count += known.offsets.len();
                 let left = partitions_max - committed.len();
@@ -111,12 +111,5 @@ impl Service {
         let topic = self.router.image().topic_by_id(at.topic)?.name.clone();
         let Lag { records, ms, .. } = self.lag_of(at, Some(committed)).await?;
         Some(GroupLag { group, topic, at, committed, records, ms })
-    }
-
-    /// Returns the stream groups of the coordinators that this node leads.
-    fn led_images(&self) -> Vec<GroupsImage> {
-        let coordinators = self.router.open_coordinators();
-        let led = coordinators.iter().filter(|(_, handle)| handle.leadership().borrow().serves_writes);
-        led.map(|(_, handle)| handle.image()).collect()
     }
 }

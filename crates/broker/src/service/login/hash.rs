@@ -63,7 +63,7 @@ impl Mechanism {
 }
 
 /// Returns random bytes.
-pub(super) fn random<const N: usize>() -> [u8; N] {
+pub fn random<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
     // The system has none only in the first moments after its start.
     while SystemRandom::new().fill(&mut bytes).is_err() {

@@ -13,6 +13,10 @@ impl Service {
     /// # Errors
     /// When the login is wrong, or missing although clients need one.
     pub async fn login_by_header(&self, authorization: Option<&[u8]>, client: &RemoteClient) -> Result<Login> {
+        self.check_header(authorization, client).await.inspect(|_| client.note_login())
+    }
+
+    async fn check_header(&self, authorization: Option<&[u8]>, client: &RemoteClient) -> Result<Login> {
         let Some(authorization) = authorization else {
             let missing = || ApiError::new(ErrorCode::Unauthenticated, "this cluster needs a user and a password");
             return self.login_without_password(client).ok_or_else(missing);

@@ -31,7 +31,11 @@ impl Service {
     /// # Errors
     /// When the token is invalid, expired or withdrawn.
     pub async fn login_with_token(&self, token: &str, from: Option<IpAddr>) -> Result<Login> {
-        tokio::time::sleep(self.logins.failures.pause(from)).await;
+        // Every HTTP request logs in, and even a sleep of no length lasts until the timer's next tick.
+        let pause = self.logins.failures.pause(from);
+        if !pause.is_zero() {
+            tokio::time::sleep(pause).await;
+        }
         let login = match (self.login_with_own_token(token, &self.router.image()), &self.logins.options.provider) {
             (Some(login), _) => Ok(login),
             (None, Some(provider)) if !token.starts_with(PREFIX) => match provider.check(token).await {

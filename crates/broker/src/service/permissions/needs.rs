@@ -86,6 +86,7 @@ needs! {
     CancelRequest(it) => queue!(AlterConfigs, Describe, it);
     ListDeadRequest(it) => queue!(Describe, Read, it);
     MoveDeadRequest(it) => queue!(AlterConfigs, Describe, it);
+    DescribeMessageRequest(it) => queue!(Read, Describe, it);
     LocateRequest(it) => [Access::topic(Read, &it.topic)];
 
     CreateTopicRequest(it) => [Access::topic(Create, &it.name)];

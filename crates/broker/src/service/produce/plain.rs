@@ -10,16 +10,24 @@ use highwater_types::{PartitionId, Timestamp, partitioner};
 
 use crate::service::error::{ApiError, Result};
 
-/// The approximate size of a record in a batch beside its key, value and headers: lengths, deltas, attributes.
+/// The most bytes of a record in a batch beside its key, value and headers: lengths, deltas, attributes.
 const RECORD_OVERHEAD_BYTES: usize = 32;
+/// The most bytes of the two lengths of a header.
+const HEADER_OVERHEAD_BYTES: usize = 8;
+
+/// Returns a size that a record does not exceed in a batch.
+pub(super) fn bytes_at_most(record: &v1::Record) -> usize {
+    let bytes = |part: &Option<Bytes>| part.as_ref().map_or(0, Bytes::len);
+    let headers = record.headers.iter().map(|header| header.name.len() + bytes(&header.value) + HEADER_OVERHEAD_BYTES);
+    bytes(&record.key) + bytes(&record.value) + headers.sum::<usize>() + RECORD_OVERHEAD_BYTES
+}
 
 /// Encodes records as a batch; records without a timestamp get `now`.
 pub(super) fn batch_of(records: &[v1::Record], now: Timestamp) -> Result<Bytes> {
     if records.is_empty() {
         return Err(ApiError::invalid("the request holds no records"));
     }
-    let bytes = |part: &Option<Bytes>| part.as_ref().map_or(0, Bytes::len);
-    let size = records.iter().map(|record| bytes(&record.key) + bytes(&record.value) + RECORD_OVERHEAD_BYTES).sum();
+    let size = records.iter().map(bytes_at_most).sum();
     let mut builder = BatchBuilder::with_capacity(Compression::None, size);
     for record in records {
         let timestamp = record.timestamp_ms.map_or(now, Timestamp::from_ms);
@@ -34,8 +42,8 @@ pub(super) fn batch_of(records: &[v1::Record], now: Timestamp) -> Result<Bytes> 
 pub(in crate::service) struct PartitionChooser(Arc<AtomicU32>);
 
 impl PartitionChooser {
-    /// Chooses by the key that all records share, or round-robin when none has a key.
-    pub(super) fn choose(&self, records: &[v1::Record], partitions: u32) -> Result<PartitionId> {
+    /// Chooses by the key that all records share, if they have one.
+    pub(super) fn choose(&self, records: &[v1::Record], idempotency_key: &str, partitions: u32) -> Result<PartitionId> {
         let key = records.first().and_then(|record| record.key.as_ref());
         if records.iter().any(|record| record.key.as_ref() != key) {
             let message = "the records have different keys, so they have no common partition; name one, or split them";
@@ -43,8 +51,16 @@ impl PartitionChooser {
         }
         Ok(match key {
             Some(key) => partitioner::partition_of(key, partitions),
-            None => PartitionId::new(self.0.fetch_add(1, Ordering::Relaxed) % partitions.max(1)),
+            None => self.keyless(idempotency_key, partitions),
         })
+    }
+
+    /// Chooses by the idempotency key, so that a retry goes to the same partition, or else round-robin.
+    pub(super) fn keyless(&self, idempotency_key: &str, partitions: u32) -> PartitionId {
+        match idempotency_key {
+            "" => PartitionId::new(self.0.fetch_add(1, Ordering::Relaxed) % partitions.max(1)),
+            key => partitioner::partition_of(key.as_bytes(), partitions),
+        }
     }
 }
 
@@ -77,10 +93,10 @@ mod tests {
     fn records_without_a_partition_go_by_key_or_in_turn() {
         let chooser = PartitionChooser::default();
         let keyed = [record(Some("a"), "1"), record(Some("a"), "2")];
-        assert_eq!(chooser.choose(&keyed, 7).unwrap(), partitioner::partition_of(b"a", 7));
-        let in_turn: Vec<_> = (0..4).map(|_| chooser.choose(&[record(None, "")], 3).unwrap().get()).collect();
+        assert_eq!(chooser.choose(&keyed, "", 7).unwrap(), partitioner::partition_of(b"a", 7));
+        let in_turn: Vec<_> = (0..4).map(|_| chooser.choose(&[record(None, "")], "", 3).unwrap().get()).collect();
         assert_eq!(in_turn, [0, 1, 2, 0]);
-        assert!(chooser.choose(&[record(Some("a"), "1"), record(Some("b"), "2")], 7).is_err());
-        assert!(chooser.choose(&[record(Some("a"), "1"), record(None, "2")], 7).is_err());
+        assert!(chooser.choose(&[record(Some("a"), "1"), record(Some("b"), "2")], "", 7).is_err());
+        assert!(chooser.choose(&[record(Some("a"), "1"), record(None, "2")], "", 7).is_err());
     }
 }

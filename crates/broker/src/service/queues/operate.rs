@@ -3,7 +3,7 @@
 
 use highwater_groups::queue::{Answer, Command, GroupId, QueueConfig, Reason};
 use highwater_proto::{Method, methods, v1};
-use highwater_types::{ErrorCode, Timestamp};
+use highwater_types::{ErrorCode, Timestamp, TopicName};
 use prost::Message;
 
 use super::outcomes::mismatched;
@@ -132,6 +132,22 @@ impl Service {
         };
         self.set_in_partitions(caller, &request).await?;
         Ok(config)
+    }
+
+    /// Does the same for requests that come often: asks no leader if the replicas on this node have the queue group.
+    pub(super) async fn ensure_queue(
+        &self,
+        caller: Caller,
+        topic: &str,
+        group: &GroupId,
+        partition: Option<u32>,
+    ) -> Result<()> {
+        let has_group = |number| self.partition(topic, number).is_ok_and(|here| here.queues().config(group).is_some());
+        let count = self.router.topic(&TopicName::new(topic)?)?.partition_count();
+        if !partition.map_or_else(|| (0..count).all(has_group), has_group) {
+            self.prepare_queue(caller, topic, group, partition).await?;
+        }
+        Ok(())
     }
 
     async fn set_in_partitions(&self, caller: Caller, request: &v1::SetQueueRequest) -> Result<v1::SetQueueResponse> {

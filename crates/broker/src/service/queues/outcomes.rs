@@ -3,13 +3,15 @@
 use std::collections::BTreeMap;
 
 use highwater_groups::queue::command::SettleError;
-use highwater_groups::queue::{AckToken, Answer, Command, GroupId, Outcome, Reason, Settled, WorkerId};
+use highwater_groups::queue::{AckToken, Answer, Command, GroupId, MessageResult, Outcome, Reason, Settled, WorkerId};
 use highwater_proto::v1;
 use highwater_proto::v1::outcome::Kind;
-use highwater_types::{ErrorCode, PartitionId};
+use highwater_types::queue::{RESULT_BYTES_MAX, RESULT_KEEP_MS_DEFAULT, RESULT_KEEP_MS_MAX};
+use highwater_types::{ErrorCode, FeatureLevel, PartitionId};
 
 use super::token;
 use crate::queues::{QueueError, QueueHandle, received};
+use crate::service::Service;
 use crate::service::error::ApiError;
 
 /// An outcome with the message that its token names, and its index in the request.
@@ -21,7 +23,10 @@ pub(super) struct TokenOutcome {
 }
 
 /// Reads the token of an outcome. Returns the result for the worker if the outcome cannot be settled anywhere.
-fn with_token(index: usize, outcome: v1::Outcome) -> Result<TokenOutcome, Box<v1::Settled>> {
+fn with_token(service: &Service, index: usize, outcome: v1::Outcome) -> Result<TokenOutcome, Box<v1::Settled>> {
+    if let Some(Kind::Ack(v1::Ack { result: Some(result) })) = &outcome.kind {
+        check_result(service, result).map_err(|error| Box::new(refused(&error)))?;
+    }
     match token::from_wire(&outcome.token) {
         Ok(_) if outcome.kind.is_none() => {
             let error = ApiError::invalid("the outcome says nothing that this version knows; start the newer one");
@@ -32,11 +37,26 @@ fn with_token(index: usize, outcome: v1::Outcome) -> Result<TokenOutcome, Box<v1
     }
 }
 
+fn check_result(service: &Service, result: &v1::MessageResult) -> Result<(), ApiError> {
+    let bytes = result.value.len() + result.content_type.len();
+    if bytes > RESULT_BYTES_MAX {
+        let advice = "store it elsewhere, and ack with its address";
+        return Err(ApiError::invalid(format!("a result has at most {RESULT_BYTES_MAX} bytes, not {bytes}: {advice}")));
+    }
+    if result.keep_ms > RESULT_KEEP_MS_MAX {
+        return Err(ApiError::invalid("a result is kept for at most 7 days"));
+    }
+    service.require(FeatureLevel::FOUR, "the result of a message")
+}
+
 /// Returns the outcomes of a request by the partition that settles them, and the results of the request in order, as
 /// far as they are known: outcomes that cannot be settled anywhere are refused already.
-pub(super) fn by_partition(outcomes: Vec<v1::Outcome>) -> (BTreeMap<PartitionId, Vec<TokenOutcome>>, Vec<v1::Settled>) {
+pub(super) fn by_partition(
+    service: &Service,
+    outcomes: Vec<v1::Outcome>,
+) -> (BTreeMap<PartitionId, Vec<TokenOutcome>>, Vec<v1::Settled>) {
     let mut by_partition: BTreeMap<PartitionId, Vec<TokenOutcome>> = BTreeMap::new();
-    let results = outcomes.into_iter().enumerate().map(|(index, outcome)| match with_token(index, outcome) {
+    let results = outcomes.into_iter().enumerate().map(|(index, outcome)| match with_token(service, index, outcome) {
         Ok(outcome) => {
             by_partition.entry(outcome.partition).or_default().push(outcome);
             v1::Settled::default()
@@ -50,7 +70,12 @@ pub(super) fn by_partition(outcomes: Vec<v1::Outcome>) -> (BTreeMap<PartitionId,
 /// Converts an outcome for the queue.
 pub(super) fn outcome_of(outcome: &v1::Outcome) -> Outcome {
     match &outcome.kind {
-        Some(Kind::Ack(_)) => Outcome::Ack,
+        Some(Kind::Ack(v1::Ack { result: None })) => Outcome::Ack,
+        Some(Kind::Ack(v1::Ack { result: Some(result) })) => Outcome::AckWithResult(Box::new(MessageResult {
+            value: result.value.clone(),
+            content_type: result.content_type.clone(),
+            keep_ms: if result.keep_ms == 0 { RESULT_KEEP_MS_DEFAULT } else { result.keep_ms },
+        })),
         Some(Kind::Fail(fail)) => {
             Outcome::Fail { reason: Reason::new(&fail.reason), retry_after_ms: fail.retry_after_ms }
         }

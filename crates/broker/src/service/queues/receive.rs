@@ -25,6 +25,8 @@ const MESSAGES_MAX: u32 = 1_000;
 const EVENTS_MAX: usize = 16;
 /// The wait for further partitions once the request has messages: they may be searching for their leader.
 const OTHERS_TIMEOUT: Duration = Duration::from_millis(20);
+/// The time that every partition gets to report, even if the request does not wait: its leader may be another node.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Service {
     /// Returns the messages that are available now, or the first ones that arrive.
@@ -35,7 +37,7 @@ impl Service {
     ) -> Result<v1::ReceiveResponse> {
         let group = GroupId::new(&request.group)?;
         let worker = self.worker_id(&request.worker)?;
-        self.prepare_queue(caller, &request.topic, &group, request.partition).await?;
+        self.ensure_queue(caller, &request.topic, &group, request.partition).await?;
         let count = self.router.topic(&TopicName::new(&request.topic)?)?.partition_count();
         let partitions = request.partition.map_or(0..count, |partition| partition..partition.saturating_add(1));
         let delivery = Delivery::new(Arc::clone(&self), caller, request.topic, group, worker, true)?;
@@ -52,7 +54,7 @@ impl Service {
     /// Settles messages, whether they came from [`Service::receive_messages`] or from a worker's stream.
     pub async fn settle_messages(&self, caller: Caller, mut request: v1::SettleRequest) -> Result<v1::SettleResponse> {
         self.router.topic(&TopicName::new(&request.topic)?)?;
-        let (by_partition, mut results) = by_partition(std::mem::take(&mut request.outcomes));
+        let (by_partition, mut results) = by_partition(self, std::mem::take(&mut request.outcomes));
         for (partition, outcomes) in by_partition {
             let part = outcomes.iter().map(|token| token.outcome.clone()).collect();
             let part = v1::SettleRequest { outcomes: part, ..request.clone() };
@@ -90,7 +92,7 @@ async fn gather(
         .map(|partition| (partition, delivery.start(partition, event_sender.clone())))
         .collect();
     let clock = &delivery.service.clock;
-    let mut deadline = clock.instant() + wait;
+    let (mut deadline, reported_by) = (clock.instant() + wait, clock.instant() + wait.max(REPORT_TIMEOUT));
     let mut available: VecDeque<PartitionId> = VecDeque::new();
     let mut gathered: Vec<v1::QueueMessage> = Vec::new();
     let (mut is_granted, mut unheard) = (false, deliveries.len());
@@ -110,10 +112,11 @@ async fn gather(
         if !gathered.is_empty() && !is_granted && unheard == 0 {
             return Ok(gathered);
         }
+        let limit = if gathered.is_empty() && unheard > 0 { reported_by } else { deadline };
         let next = match is_granted {
             // Granted messages may be leased already, so the request waits for them.
             true => events.recv().await,
-            false => match timeout_at(deadline, events.recv()).await {
+            false => match timeout_at(limit, events.recv()).await {
                 Ok(next) => next,
                 Err(_) => return Ok(gathered),
             },
@@ -133,8 +136,8 @@ async fn gather(
                 if messages.len() == usize::try_from(granted).unwrap_or(usize::MAX) {
                     available.push_back(partition);
                 }
-                if !messages.is_empty() {
-                    deadline = deadline.min(clock.instant() + OTHERS_TIMEOUT);
+                if gathered.is_empty() && !messages.is_empty() {
+                    deadline = clock.instant() + OTHERS_TIMEOUT;
                 }
                 gathered.extend(messages);
             }

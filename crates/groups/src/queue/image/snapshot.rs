@@ -5,8 +5,9 @@ use highwater_types::{Offset, OffsetRange, message, wire};
 
 use super::{Queue, QueuesImage};
 use crate::queue::record::{DecodeError, FORMAT};
+use crate::queue::results;
 
-message! { QueuesImage { revision = 1, queues = 2 with queues } }
+message! { QueuesImage { revision = 1, queues = 2 with queues, results = 3 with results } }
 
 // Field 1 is the queue group: see `queues`.
 message! {

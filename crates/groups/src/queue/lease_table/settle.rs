@@ -67,11 +67,10 @@ impl LeaseTable {
     ) -> Result<Settled, SettleError> {
         let Some(lease) = self.find(step, worker, token, &outcome)? else { return Ok(Settled::AlreadyDone) };
         match outcome {
-            Outcome::Ack => {
-                self.lock(&lease, true, Moment::default());
-                step.acked.push(token.offset);
-                self.report_to_breaker(step, &lease.slot, false);
-                Ok(Settled::Acked)
+            Outcome::Ack => Ok(self.ack(step, &lease)),
+            Outcome::AckWithResult(result) => {
+                step.record(Change::ResultKept { offset: token.offset, result: *result, at: step.view.wall() });
+                Ok(self.ack(step, &lease))
             }
             Outcome::Release => {
                 let releases = self.slots.count_release(token.offset);
@@ -86,6 +85,13 @@ impl LeaseTable {
             Outcome::Reject { reason } => Ok(self.fail(step, &lease, reason, Failure::Rejected)),
             Outcome::Extend { lease_ms } => self.extend(step, &lease, lease_ms),
         }
+    }
+
+    fn ack(&mut self, step: &mut Step<'_>, lease: &ActiveLease) -> Settled {
+        self.lock(lease, true, Moment::default());
+        step.acked.push(lease.slot.offset);
+        self.report_to_breaker(step, &lease.slot, false);
+        Settled::Acked
     }
 
     /// Returns a message to the queue. This needs no record, because all leases end with a change of leader anyway.
@@ -105,7 +111,7 @@ impl LeaseTable {
         token: AckToken,
         outcome: &Outcome,
     ) -> Result<Option<ActiveLease>, SettleError> {
-        let (queue, is_ack) = (step.view.queue, *outcome == Outcome::Ack);
+        let (queue, is_ack) = (step.view.queue, matches!(outcome, Outcome::Ack | Outcome::AckWithResult(_)));
         if queue.is_done(token.offset) {
             return if is_ack { Ok(None) } else { Err(SettleError::Done) };
         }

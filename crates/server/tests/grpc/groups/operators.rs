@@ -125,7 +125,7 @@ async fn the_page_of_metrics_shows_how_far_groups_are_behind() {
     session.commit(1, vec![commit(0, 4)]).await;
     let labels = format!("{{group=\"readers\",topic=\"{TOPIC}\",partition=\"0\"}}");
     // A page does not wait for a log that answers slowly, so a later page may be needed.
-    let page = crate::grpc::http::page_with(&fixture, &format!("highwater_group_lag_records{labels}")).await;
+    let page = crate::http::monitoring::page_with(&fixture, &format!("highwater_group_lag_records{labels}")).await;
     assert_eq!(page[&format!("highwater_group_lag_records{labels}")], 6.0);
     assert_eq!(page[&format!("highwater_group_committed_offset{labels}")], 4.0);
     assert!(page[&format!("highwater_group_lag_seconds{labels}")] > 1_000.0, "the records have timestamps of 1970");

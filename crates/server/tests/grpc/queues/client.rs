@@ -49,7 +49,7 @@ pub(super) fn open(worker: &str, credit: u32) -> v1::WorkOpen {
 }
 
 pub(super) fn ack(message: &v1::QueueMessage) -> v1::Outcome {
-    outcome(message, Kind::Ack(v1::Ack {}))
+    outcome(message, Kind::Ack(v1::Ack::default()))
 }
 
 /// Returns a failure that is retried at once.

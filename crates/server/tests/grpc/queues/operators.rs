@@ -136,7 +136,7 @@ async fn the_page_of_metrics_tells_what_waits_and_what_was_done() {
     worker.settle_one(ack(&messages[0])).await;
     let reject = Kind::Reject(v1::Reject { reason: "no address".to_owned() });
     worker.settle_one(outcome(&messages[1], reject)).await;
-    let page = crate::grpc::http::page(&fixture).await;
+    let page = crate::http::monitoring::page(&fixture).await;
     let value = |name: &str| {
         let name = format!("highwater_queue_{name}{{topic=\"{TOPIC}\",partition=\"0\",group=\"{GROUP}\"}}");
         *page.get(&name).unwrap_or_else(|| panic!("{name} is not among {page:?}"))

@@ -275,7 +275,7 @@ impl Session {
         let v1::SettleBatch { request, outcomes } = settle;
         self.last_settle += 1;
         let number = self.last_settle;
-        let (by_partition, mut results) = by_partition(outcomes);
+        let (by_partition, mut results) = by_partition(&self.delivery.service, outcomes);
         let mut left = 0;
         for (partition, outcomes) in by_partition {
             outcomes.iter().for_each(|outcome| self.oversized.settled(outcome.token));

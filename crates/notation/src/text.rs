@@ -3,10 +3,10 @@
 use std::fmt::Display;
 use std::time::Duration;
 
-use highwater_client::Timestamp;
+use highwater_types::Timestamp;
 
 /// Formats a time as RFC 3339 in UTC with milliseconds; a time outside the calendar as a number.
-pub(crate) fn time(at: Timestamp) -> String {
+pub fn time(at: Timestamp) -> String {
     match jiff::Timestamp::from_millisecond(at.as_ms()) {
         Ok(time) => format!("{time:.3}"),
         Err(_) => at.to_string(),
@@ -14,22 +14,22 @@ pub(crate) fn time(at: Timestamp) -> String {
 }
 
 /// Returns a duration in milliseconds.
-pub(crate) fn ms(duration: Duration) -> u64 {
+pub fn ms(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// Formats a duration in the form that options accept, such as `1m30s`.
-pub(crate) fn exact_duration(duration: Duration) -> String {
+pub fn exact_duration(duration: Duration) -> String {
     humantime::format_duration(duration).to_string().replace(' ', "")
 }
 
 /// Parses a duration such as `1m30s`. The error quotes the text.
-pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
+pub fn parse_duration(text: &str) -> Result<Duration, String> {
     humantime::parse_duration(text).map_err(|error| format!("{text:?} is not a duration: {error}"))
 }
 
 /// Formats a duration with its two largest units, rounded down.
-pub(crate) fn rounded_duration(ms: u64) -> String {
+pub fn rounded_duration(ms: u64) -> String {
     /// Each unit: its length in seconds, how many of them the next larger unit has, and its name.
     const UNITS: [(u64, u64, &str); 4] = [(86_400, u64::MAX, "d"), (3_600, 24, "h"), (60, 60, "m"), (1, 60, "s")];
     if (1..1_000).contains(&ms) {
@@ -43,7 +43,7 @@ pub(crate) fn rounded_duration(ms: u64) -> String {
 }
 
 /// Formats a size in bytes with a binary unit, such as `1.5 KiB`.
-pub(crate) fn size(bytes: u64) -> String {
+pub fn size(bytes: u64) -> String {
     /// Each unit, and the binary logarithm of its size.
     const UNITS: [(&str, u32); 5] = [("PiB", 50), ("TiB", 40), ("GiB", 30), ("MiB", 20), ("KiB", 10)];
     let (unit, log2) = UNITS.into_iter().find(|(_, log2)| bytes >> log2 > 0).unwrap_or(("B", 0));
@@ -53,23 +53,23 @@ pub(crate) fn size(bytes: u64) -> String {
 }
 
 /// Formats a number with its noun: `1 record`, `2 records`.
-pub(crate) fn count<N: Display + PartialEq + From<u8>>(number: N, noun: &str) -> String {
+pub fn count<N: Display + PartialEq + From<u8>>(number: N, noun: &str) -> String {
     let plural = if number == N::from(1) { "" } else { "s" };
     format!("{number} {noun}{plural}")
 }
 
 /// Formats a list with commas, without spaces.
-pub(crate) fn list(items: impl IntoIterator<Item = impl ToString>) -> String {
+pub fn list(items: impl IntoIterator<Item = impl ToString>) -> String {
     items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(",")
 }
 
 /// Converts bytes to text; invalid UTF-8 becomes the replacement character.
-pub(crate) fn lossy(bytes: &[u8]) -> String {
+pub fn lossy(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
 /// Returns a text that a table shows as missing if it is empty.
-pub(crate) fn unless_empty(text: &str) -> Option<&str> {
+pub fn unless_empty(text: &str) -> Option<&str> {
     Some(text).filter(|text| !text.is_empty())
 }
 

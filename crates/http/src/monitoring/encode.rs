@@ -145,7 +145,7 @@ mod tests {
     fn the_page_of_a_node() {
         let shown = text(reading().families(), Format::OpenMetrics).unwrap();
         if std::env::var_os("HIGHWATER_UPDATE").is_some() {
-            let path = concat!(env!("CARGO_MANIFEST_DIR"), "/src/page.txt");
+            let path = concat!(env!("CARGO_MANIFEST_DIR"), "/src/monitoring/page.txt");
             #[allow(clippy::disallowed_methods, reason = "the text is kept in the tree")]
             std::fs::write(path, &shown).unwrap();
         }

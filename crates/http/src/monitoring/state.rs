@@ -13,7 +13,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
 use highwater_broker::metrics::{Family, Labels, Source};
-use highwater_broker::service::Service;
+
+use crate::Context;
 
 /// The time limit for one source.
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -32,7 +33,7 @@ pub enum Stage {
 }
 
 /// The state of the pages, as described in the module's documentation.
-pub(super) struct PageState {
+pub(crate) struct PageState {
     shown: Mutex<Shown>,
     places: Arc<Semaphore>,
 }
@@ -40,8 +41,8 @@ pub(super) struct PageState {
 struct Shown {
     stage: Stage,
     sources: Vec<Arc<dyn Source>>,
-    /// Checks logins, once the node runs.
-    service: Option<Arc<Service>>,
+    /// Set once the node runs.
+    context: Option<Arc<Context>>,
 }
 
 impl fmt::Debug for PageState {
@@ -52,47 +53,46 @@ impl fmt::Debug for PageState {
 
 impl PageState {
     /// Creates the state of a starting server, without sources.
-    pub(super) fn new() -> Self {
-        let shown = Shown { stage: Stage::Starting, sources: Vec::new(), service: None };
+    pub(crate) fn new() -> Self {
+        let shown = Shown { stage: Stage::Starting, sources: Vec::new(), context: None };
         Self { shown: Mutex::new(shown), places: Arc::new(Semaphore::new(PAGES_MAX)) }
     }
 
-    pub(super) fn stage(&self) -> Stage {
+    pub(crate) fn stage(&self) -> Stage {
         self.shown().stage
     }
 
-    pub(super) fn set_stage(&self, stage: Stage) {
+    pub(crate) fn set_stage(&self, stage: Stage) {
         self.shown().stage = stage;
     }
 
-    pub(super) fn add(&self, source: Arc<dyn Source>) {
+    pub(crate) fn add(&self, source: Arc<dyn Source>) {
         self.shown().sources.push(source);
     }
 
-    /// Checks logins with this service from now on.
-    pub(super) fn set_service(&self, service: Arc<Service>) {
-        self.shown().service = Some(service);
+    pub(crate) fn set_context(&self, context: Arc<Context>) {
+        self.shown().context = Some(context);
     }
 
-    /// Returns the service that checks logins. Before the node runs there is none, and the pages name nothing of it.
-    pub(super) fn service(&self) -> Option<Arc<Service>> {
-        self.shown().service.clone()
+    /// Returns what requests need of the node; `None` before it runs.
+    pub(crate) fn context(&self) -> Option<Arc<Context>> {
+        self.shown().context.clone()
     }
 
-    /// Drops the sources and the service.
-    pub(super) fn clear(&self) {
+    /// Drops the sources and the context.
+    pub(crate) fn clear(&self) {
         let mut shown = self.shown();
         shown.sources.clear();
-        shown.service = None;
+        shown.context = None;
     }
 
     /// Waits for a slot for a page, which is held until the page is sent. Returns `None` if the server stops.
-    pub(super) async fn place(&self) -> Option<OwnedSemaphorePermit> {
+    pub(crate) async fn place(&self) -> Option<OwnedSemaphorePermit> {
         Arc::clone(&self.places).acquire_owned().await.ok()
     }
 
     /// Queries all sources. The last family says which of them answered.
-    pub(super) async fn gather(&self) -> Vec<Family> {
+    pub(crate) async fn gather(&self) -> Vec<Family> {
         let (stage, sources) = {
             let shown = self.shown();
             (shown.stage, shown.sources.clone())

@@ -1,4 +1,4 @@
-//! Tests of the HTTP front: its pages, rejected requests and timeouts.
+//! Metrics and health, rejected requests and timeouts.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -17,8 +17,8 @@ use crate::grpc::harness::{Fixture, TOPIC, config};
 const SOON: Duration = Duration::from_secs(20);
 
 /// An HTTP answer, split into header and body.
-struct Answer {
-    status: u16,
+pub(super) struct Answer {
+    pub(super) status: u16,
     head: String,
     body: String,
 }
@@ -32,7 +32,7 @@ async fn send(address: SocketAddr, request: &str) -> String {
     String::from_utf8(answer).unwrap()
 }
 
-async fn ask(address: SocketAddr, request: &str) -> Answer {
+pub(super) async fn ask(address: SocketAddr, request: &str) -> Answer {
     let answer = send(address, request).await;
     let (head, body) = answer.split_once("\r\n\r\n").unwrap_or_else(|| panic!("no answer: {answer:?}"));
     let status = head.split(' ').nth(1).unwrap().parse().unwrap();
@@ -151,9 +151,11 @@ async fn who_does_not_finish_its_request_is_cut_off() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_more_connections_are_held_than_there_are_places() {
-    let fixture = Fixture::empty(&[]).await;
+    let fixture = Fixture::empty(&[("limits.connections", "1")]).await;
     let address = address(&fixture);
-    let mut held = Vec::new();
+    let mut held = vec![TcpStream::connect(address).await.unwrap()];
+    let statuses = (get(address, "/v1/topics").await.status, get(address, "/metrics").await.status);
+    assert_eq!(statuses, (503, 200), "the reserve is for monitoring");
     for _ in 0..64 {
         held.push(TcpStream::connect(address).await.unwrap());
     }

@@ -1,0 +1,45 @@
+//! Judges batches by their idempotency keys.
+
+use highwater_storage::{EntryKind, framed_bytes};
+
+use super::{Accepted, Identity, Writer};
+use crate::partition::error::AppendError;
+use crate::partition::idempotency_keys::{ENTRY_BYTES, IdempotencyKey, KeyEntry};
+use crate::partition::producers::Place;
+use crate::partition::ticket::Reply;
+use crate::raft::Proposal;
+
+impl Writer {
+    /// Returns the place of the earlier batch with this key; `None` if the key is new.
+    pub(super) fn check_key(&self, key: IdempotencyKey) -> Result<Option<Place>, AppendError> {
+        let table = self.keys.lock();
+        let stored = table.get(&key.digest).map(|stored| (stored.key, Place::Stored(stored.base_offset)));
+        let in_flight = || self.in_flight_keys.get(&key.digest).map(|(key, number)| (*key, Place::InFlight(*number)));
+        match stored.or_else(in_flight) {
+            Some((earlier, place)) if earlier == key => Ok(Some(place)),
+            Some(_) => Err(AppendError::KeyReused),
+            None if table.has_room(self.clock.trusted()) => Ok(None),
+            None => Err(AppendError::TooManyKeys),
+        }
+    }
+
+    /// Accepts the entry that has to precede the batch of a key.
+    pub(super) fn accept_key(&mut self, key: IdempotencyKey, batch_crc: u32) -> Accepted {
+        self.pending.accept(Reply::to_nobody());
+        let proposal = Proposal {
+            kind: EntryKind::IdempotencyKey,
+            payload: KeyEntry { key, at: self.clock.trusted(), batch_crc }.encode(),
+            term: Some(self.led.term),
+            on_append: None,
+            guard: Some(self.guard.clone()),
+        };
+        Accepted { proposal, identity: Identity::default(), bytes: framed_bytes(ENTRY_BYTES) }
+    }
+
+    /// Forgets the key of a batch that is no longer in flight, unless a later term has accepted the key again.
+    pub(super) fn settle_key(&mut self, key: IdempotencyKey, number: u64) {
+        if self.in_flight_keys.get(&key.digest) == Some(&(key, number)) {
+            self.in_flight_keys.remove(&key.digest);
+        }
+    }
+}

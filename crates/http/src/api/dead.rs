@@ -1,0 +1,212 @@
+//! Dead letters: lists them with their attempts, redrives them, or drops them.
+
+use std::time::Duration;
+
+use axum::response::{IntoResponse, Response};
+use highwater_proto::v1;
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+
+use super::extract::{Json, Path, Query, count, within_quota};
+use super::queues::QueuePath;
+use crate::client::{Client, MoveDead};
+use crate::message::{Message, time};
+use crate::problem::{Outcome, Problem, Result};
+
+/// The seconds for which one request moves messages at a rate.
+const PACED_SECONDS_MAX: u32 = 25;
+
+#[derive(Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+pub(super) struct DeadOptions {
+    /// A text that the reason of the last attempt contains.
+    reason: Option<String>,
+    key: Option<String>,
+    partition: Option<u32>,
+    /// The first offset. With `partition`, this continues a list that has more.
+    from: Option<i64>,
+    /// The most messages: 100 by default, up to 500.
+    max: Option<u32>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct DeadLetters<'a> {
+    /// By partition and offset.
+    dead: Vec<DeadLetter<'a>>,
+    has_more: bool,
+}
+
+#[derive(Serialize, ToSchema)]
+struct DeadLetter<'a> {
+    partition: u32,
+    offset: i64,
+    #[serde(flatten)]
+    history: History<'a>,
+    /// Null if the topic no longer has it.
+    message: Option<Message<'a>>,
+}
+
+/// What has gone wrong with a message.
+#[derive(Serialize, ToSchema)]
+pub(super) struct History<'a> {
+    /// Why it is dead: `attempts`, `rejected` or `expired`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cause: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    died_at: Option<String>,
+    /// The newest 16 failed attempts, oldest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    attempts: Vec<Attempt<'a>>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct Attempt<'a> {
+    number: u32,
+    worker: &'a str,
+    started_at: String,
+    duration_ms: u64,
+    reason: &'a str,
+}
+
+impl<'a> History<'a> {
+    pub(super) fn of(status: &'a v1::MessageStatus) -> Self {
+        let attempts = status.journal.iter().map(|v1::QueueAttempt { worker, at_ms, duration_ms, reason, number }| {
+            Attempt { number: *number, worker, started_at: time(*at_ms), duration_ms: *duration_ms, reason }
+        });
+        let (cause, died_at) = status.death.map(|death| (cause_name(death.cause()), time(death.at_ms))).unzip();
+        Self { cause, died_at, attempts: attempts.collect() }
+    }
+}
+
+const fn cause_name(cause: v1::DeathCause) -> &'static str {
+    match cause {
+        v1::DeathCause::Unspecified => "unknown",
+        v1::DeathCause::Attempts => "attempts",
+        v1::DeathCause::Rejected => "rejected",
+        v1::DeathCause::Expired => "expired",
+    }
+}
+
+/// Lists dead letters with their attempts.
+#[utoipa::path(
+    get, path = "/v1/queues/{topic}/{group}/dead", tag = "dead letters", params(QueuePath, DeadOptions),
+    responses((status = 200, description = "Those that match.", body = DeadLetters)),
+)]
+pub(super) async fn list_dead(
+    client: Client,
+    Path(queue): Path<QueuePath>,
+    Query(options): Query<DeadOptions>,
+) -> Result<Response> {
+    let (QueuePath { topic, group }, DeadOptions { reason, key, partition, from, max }) = (queue, options);
+    let filter = Some(v1::DeadFilter { start: from, ..filter(reason, key, partition) });
+    let request = v1::ListDeadRequest { topic, group, filter, messages_max: count(max, 100, 500)?, with_records: true };
+    let answer = client.list_dead(request).await?;
+    let dead = answer.messages.iter().filter_map(|dead| {
+        let message = dead.record.as_ref().map(|record| Message::new(dead.partition, record));
+        Some(DeadLetter {
+            partition: dead.partition,
+            offset: dead.offset,
+            history: History::of(dead.status.as_ref()?),
+            message,
+        })
+    });
+    Ok(within_quota(&client, Json(DeadLetters { dead: dead.collect(), has_more: answer.has_more }).into_response())
+        .await)
+}
+
+fn filter(reason: Option<String>, key: Option<String>, partition: Option<u32>) -> v1::DeadFilter {
+    v1::DeadFilter { reason: reason.unwrap_or_default(), key: key.map(Into::into), partition, ..Default::default() }
+}
+
+/// The dead letters for which all given conditions hold.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Selection {
+    /// A text that the reason of the last attempt contains.
+    reason: Option<String>,
+    key: Option<String>,
+    partition: Option<u32>,
+    offset: Option<i64>,
+    /// The most messages.
+    max: Option<u32>,
+    /// The most messages a second. The request then takes up to 25 seconds.
+    rate: Option<u32>,
+    /// Only counts them.
+    #[serde(default)]
+    dry_run: bool,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct Moved {
+    messages: u64,
+    /// True if more may match: repeat the request.
+    has_more: bool,
+    dry_run: bool,
+}
+
+/// Has dead letters delivered again.
+#[utoipa::path(
+    post, path = "/v1/queues/{topic}/{group}/dead/redrive", tag = "dead letters", params(QueuePath),
+    request_body = Selection, responses((status = 200, description = "Their number.", body = Moved)),
+)]
+pub(super) async fn redrive(
+    client: Client,
+    Path(queue): Path<QueuePath>,
+    Json(selection): Json<Selection>,
+) -> Result<Json<Moved>> {
+    move_dead(&client, Client::redrive, queue, selection).await
+}
+
+/// Gives dead letters up.
+#[utoipa::path(
+    post, path = "/v1/queues/{topic}/{group}/dead/drop", tag = "dead letters", params(QueuePath),
+    request_body = Selection, responses((status = 200, description = "Their number.", body = Moved)),
+)]
+pub(super) async fn drop_dead(
+    client: Client,
+    Path(queue): Path<QueuePath>,
+    Json(selection): Json<Selection>,
+) -> Result<Json<Moved>> {
+    move_dead(&client, Client::drop_dead, queue, selection).await
+}
+
+async fn move_dead(client: &Client, call: MoveDead, queue: QueuePath, selection: Selection) -> Result<Json<Moved>> {
+    let Selection { reason, key, partition, offset, max, rate, dry_run } = selection;
+    if rate == Some(0) {
+        return Err(Problem::invalid("rate is at least 1"));
+    }
+    let (mut left, rate) = (count(max, u32::MAX, u32::MAX)?, rate.filter(|_| !dry_run));
+    let mut filter = v1::DeadFilter {
+        start: offset,
+        end: offset.map(|offset| offset.saturating_add(1)),
+        ..filter(reason, key, partition)
+    };
+    let (mut moved, started) = (Moved { messages: 0, has_more: false, dry_run }, client.service.clock.instant());
+    for second in 1.. {
+        let (topic, group, messages_max) = (queue.topic.clone(), queue.group.clone(), left.min(rate.unwrap_or(left)));
+        let request =
+            v1::MoveDeadRequest { topic, group, filter: Some(filter.clone()), messages_max, validate_only: dry_run };
+        let step = call(client, request).await.map_err(|error| {
+            let mut problem = Problem::from(error);
+            // Earlier steps and other partitions may be done.
+            if !dry_run && (second > 1 || problem.retryable) {
+                problem.outcome = Outcome::Unknown;
+            }
+            problem
+        })?;
+        (moved.messages, moved.has_more) = (moved.messages + step.messages, step.has_more);
+        left = left.saturating_sub(u32::try_from(step.messages).unwrap_or(u32::MAX));
+        if rate.is_none()
+            || !step.has_more
+            || left == 0
+            || second == PACED_SECONDS_MAX
+            || client.service.shutdown.is_requested()
+        {
+            break;
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        // A message that has died again since is not taken twice.
+        filter.dead_for_ms_min = Some(highwater_notation::text::ms(client.service.clock.instant() - started));
+    }
+    Ok(Json(moved))
+}

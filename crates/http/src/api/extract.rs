@@ -1,0 +1,129 @@
+//! Reads the parts of a request, and writes JSON. Unlike those of axum, these refusals are problems that name the field.
+
+use std::time::Duration;
+
+use axum::extract::{FromRequest, FromRequestParts, Request};
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use highwater_notation::text;
+use highwater_types::QuotaKind;
+use highwater_types::queue::RECEIVE_WAIT_MS_MAX;
+use serde::de::{DeserializeOwned, Error as _};
+use serde::{Deserialize, Deserializer, Serialize};
+use utoipa::ToSchema;
+
+use crate::client::Client;
+use crate::problem::{Problem, Result};
+use crate::{body, value};
+
+pub(super) struct Path<T>(pub(super) T);
+pub(super) struct Query<T>(pub(super) T);
+pub(super) struct Json<T>(pub(super) T);
+
+/// The query of a deletion, which refuses `?dry_run=true` instead of passing over it.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct NoOptions {}
+
+impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequestParts<S> for Path<T> {
+    type Rejection = Problem;
+
+    async fn from_request_parts(head: &mut Parts, state: &S) -> Result<Self> {
+        let path = axum::extract::Path::from_request_parts(head, state).await;
+        path.map(|path| Self(path.0)).map_err(|error| Problem::invalid(error.body_text()))
+    }
+}
+
+impl<T: DeserializeOwned, S: Sync> FromRequestParts<S> for Query<T> {
+    type Rejection = Problem;
+
+    async fn from_request_parts(head: &mut Parts, _: &S) -> Result<Self> {
+        parse_form(head.uri.query().unwrap_or_default().as_bytes()).map(Self)
+    }
+}
+
+impl<T: DeserializeOwned, S: Sync> FromRequest<S> for Json<T> {
+    type Rejection = Problem;
+
+    async fn from_request(request: Request, _: &S) -> Result<Self> {
+        let (head, body) = request.into_parts();
+        let bytes = body::small(&Client::of(&head)?.context, body).await?;
+        parse_json(&head, &bytes).map(Self)
+    }
+}
+
+impl<T: Serialize> IntoResponse for Json<T> {
+    fn into_response(self) -> Response {
+        let line = serde_json::to_string(&self.0).map(|json| json + "\n").map_err(Problem::internal);
+        line.map(|line| ([(header::CONTENT_TYPE, value::JSON)], line)).into_response()
+    }
+}
+
+/// Counts an answer with messages against the client's quota.
+pub(super) async fn within_quota(client: &Client, response: Response) -> Response {
+    let bytes = hyper::body::Body::size_hint(response.body()).lower();
+    client.service.pay(QuotaKind::ConsumerByteRate, usize::try_from(bytes).unwrap_or(usize::MAX)).await;
+    response
+}
+
+/// Reads a query, or the body of a form.
+pub(crate) fn parse_form<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
+    let fields = serde_html_form::Deserializer::from_bytes(bytes);
+    serde_path_to_error::deserialize(fields).map_err(|error| Problem::invalid(error.to_string()))
+}
+
+/// Reads a body of JSON. No body means an empty object.
+pub(super) fn parse_json<'a, T: Deserialize<'a>>(head: &Parts, bytes: &'a [u8]) -> Result<T> {
+    // Otherwise `?dry_run=true` would be passed over, and the change made.
+    if head.uri.query().is_some_and(|query| !query.is_empty()) {
+        return Err(Problem::invalid("this request takes its options in its JSON body, not in its address"));
+    }
+    if !bytes.is_empty() && !value::is_json(header_text(&head.headers, value::CONTENT_TYPE)?.unwrap_or_default()) {
+        let text = "this body is JSON: send it with 'Content-Type: application/json', as 'curl --json' does";
+        return Err(Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "not-json", text));
+    }
+    let json = if bytes.is_empty() { b"{}" } else { without_byte_order_mark(bytes) };
+    serde_json::from_slice(json).map_err(|error| Problem::invalid(format!("invalid body: {error}")))
+}
+
+/// Editors on Windows begin files with this mark.
+pub(super) fn without_byte_order_mark(bytes: &[u8]) -> &[u8] {
+    bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes)
+}
+
+pub(super) fn header_text<'a>(headers: &'a HeaderMap, name: &str) -> Result<Option<&'a str>> {
+    let text = headers.get(name).map(|value| std::str::from_utf8(value.as_bytes())).transpose();
+    text.map_err(|_| Problem::invalid(format!("the header {name} is not UTF-8")))
+}
+
+/// A duration with its unit, such as `500ms`, `20s` or `2h`.
+#[derive(Clone, Copy, Debug, ToSchema)]
+#[schema(value_type = String, examples("20s"))]
+pub(super) struct Period(Duration);
+
+impl Period {
+    pub(super) fn ms(self) -> u64 {
+        text::ms(self.0)
+    }
+}
+
+impl<'de> Deserialize<'de> for Period {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let text =
+            String::deserialize(deserializer).map_err(|_| D::Error::custom("a duration is a text such as \"20s\""))?;
+        text::parse_duration(&text).map(Self).map_err(D::Error::custom)
+    }
+}
+
+/// Returns how long a request may wait.
+pub(super) fn wait_ms(wait: Option<Period>) -> Result<u32> {
+    let ms = u32::try_from(wait.map_or(0, Period::ms)).ok().filter(|ms| u64::from(*ms) <= RECEIVE_WAIT_MS_MAX);
+    ms.ok_or_else(|| Problem::invalid("a request waits for at most 30s; repeat it to wait longer"))
+}
+
+/// Returns how many messages a request asks for.
+pub(super) fn count(max: Option<u32>, default: u32, limit: u32) -> Result<u32> {
+    let max = Some(max.unwrap_or(default)).filter(|max| (1..=limit).contains(max));
+    max.ok_or_else(|| Problem::invalid(format!("max is a number from 1 to {limit}")))
+}

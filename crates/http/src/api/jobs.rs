@@ -1,0 +1,118 @@
+//! Accept now, process later: a message with an address that says what became of it.
+
+use axum::extract::Request;
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use highwater_proto::v1::{self, MessageState};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+
+use super::dead::History;
+use super::extract::{Json, Path, Period, Query, wait_ms, within_quota};
+use super::publish::{MessageOptions, Stored, one_message};
+use super::queues::QueuePath;
+use crate::client::Client;
+use crate::message::{Readable, fields_of, time};
+use crate::problem::Result;
+use crate::value::Value;
+
+const SEGMENT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
+
+#[derive(Serialize, ToSchema)]
+struct Accepted {
+    /// The path of the job's status, as in the header `Location`.
+    location: String,
+    #[serde(flatten)]
+    stored: Stored,
+}
+
+/// Publishes the body as a job for a queue group, which is created if it is missing.
+#[utoipa::path(
+    post, path = "/v1/queues/{topic}/{group}/jobs", tag = "jobs",
+    params(QueuePath, MessageOptions, ("Idempotency-Key" = Option<String>, Header)),
+    request_body(content((serde_json::Value = "application/json"), (String = "text/plain"), ("*/*"))),
+    responses((status = 202, description = "It is stored.", body = Accepted, headers(("Location" = String)))),
+)]
+pub(super) async fn submit_job(
+    client: Client,
+    Path(queue): Path<QueuePath>,
+    Query(options): Query<MessageOptions>,
+    request: Request,
+) -> Result<Response> {
+    let QueuePath { topic, group } = queue;
+    let message = one_message(&client, topic.clone(), options, request).await?;
+    Box::pin(client.service.prepare_job(client.caller, &topic, &group)).await?;
+    let published = client.publish_one(message).await?;
+    let group = utf8_percent_encode(&group, SEGMENT);
+    let location = format!("/v1/jobs/{topic}/{group}/{}/{}", published.partition, published.offset);
+    let headers = [(header::LOCATION, location.clone())];
+    Ok((StatusCode::ACCEPTED, headers, Json(Accepted { location, stored: published.into() })).into_response())
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Path)]
+pub(super) struct JobPath {
+    topic: String,
+    group: String,
+    partition: u32,
+    offset: i64,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+pub(super) struct JobOptions {
+    /// How long to wait until the job is done or dead, up to `30s`.
+    wait: Option<Period>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct Job<'a> {
+    /// `waiting`, `running`, `done` or `dead`.
+    state: &'static str,
+    /// The worker that has it.
+    #[serde(skip_serializing_if = "str::is_empty")]
+    worker: &'a str,
+    /// The end of its delay, or of its pause after a failure.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    not_before: Option<String>,
+    /// What its worker left, as JSON or text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<serde_json::Value>)]
+    result: Option<Readable<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    result_base64: Option<String>,
+    #[serde(flatten)]
+    history: History<'a>,
+}
+
+/// Says what became of a job, or of any other message.
+#[utoipa::path(
+    get, path = "/v1/jobs/{topic}/{group}/{partition}/{offset}", tag = "jobs", params(JobPath, JobOptions),
+    responses((status = 200, description = "Its state.", body = Job)),
+)]
+pub(super) async fn describe_job(
+    client: Client,
+    Path(job): Path<JobPath>,
+    Query(options): Query<JobOptions>,
+) -> Result<Response> {
+    let JobPath { topic, group, partition, offset } = job;
+    let request = v1::DescribeMessageRequest { topic, group, partition, offset, wait_ms_max: wait_ms(options.wait)? };
+    let answer = client.while_allowed(&request, client.describe_message(request.clone())).await?;
+    let status = answer.status.unwrap_or_default();
+    let (state, not_before_ms) = match status.state() {
+        MessageState::Done => ("done", None),
+        MessageState::Dead => ("dead", None),
+        MessageState::Leased | MessageState::Settling => ("running", None),
+        MessageState::Delayed => ("waiting", Some(status.deliver_at_ms)),
+        MessageState::Resting => ("waiting", Some(client.service.clock.now().plus_ms(status.left_ms).as_ms())),
+        MessageState::Unspecified | MessageState::Unseen | MessageState::Ready | MessageState::WaitsForKey => {
+            ("waiting", None)
+        }
+    };
+    let (result, result_base64) =
+        fields_of(answer.result.as_ref().map(|result| Value::new(&result.value, &result.content_type)));
+    let (worker, not_before, history) = (&status.worker, not_before_ms.map(time), History::of(&status));
+    let job = Job { state, worker, not_before, result, result_base64, history };
+    Ok(within_quota(&client, Json(job).into_response()).await)
+}

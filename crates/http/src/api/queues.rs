@@ -1,0 +1,167 @@
+//! Lists, describes, sets and deletes queue groups.
+
+use axum::http::StatusCode;
+use highwater_proto::v1;
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+
+use super::extract::{Json, NoOptions, Path, Period, Query};
+use crate::client::Client;
+use crate::problem::Result;
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Path)]
+pub(super) struct QueuePath {
+    pub(super) topic: String,
+    /// The queue group.
+    pub(super) group: String,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct Queues {
+    queues: Vec<ListedQueue>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct ListedQueue {
+    topic: String,
+    group: String,
+    /// The messages that are neither done nor dead.
+    open: u64,
+    dead: u64,
+    /// The reason, while the group is paused.
+    paused: Option<String>,
+}
+
+/// Lists the queue groups.
+#[utoipa::path(get, path = "/v1/queues", tag = "queues", responses((status = 200, description = "Sorted.", body = Queues)))]
+pub(super) async fn list_queues(client: Client) -> Json<Queues> {
+    let queues = client.service.summary(false).await.queues.into_iter().map(|((topic, group), counts)| ListedQueue {
+        topic: topic.to_string(),
+        group,
+        open: counts.open,
+        dead: counts.dead,
+        paused: counts.pause,
+    });
+    Json(Queues { queues: queues.collect() })
+}
+
+/// The messages of a queue group by their state, over all partitions.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct QueueCounts {
+    /// Not done, not dead, and not with a worker; includes `delayed` and `resting`.
+    pub(crate) waiting: u64,
+    pub(crate) delayed: u64,
+    /// Failed, and waiting for the retry.
+    pub(crate) resting: u64,
+    /// With a worker.
+    pub(crate) leased: u64,
+    pub(crate) dead: u64,
+    pub(crate) acked: u64,
+    /// The age of the oldest message that is neither done nor dead.
+    pub(crate) oldest_age_ms: Option<u64>,
+    /// The reason, while the group is paused.
+    paused: Option<String>,
+}
+
+impl QueueCounts {
+    pub(crate) fn of(partitions: &[v1::QueuePartition]) -> Self {
+        let sum = |count: fn(&v1::QueuePartition) -> u64| partitions.iter().map(count).sum();
+        Self {
+            waiting: sum(|partition| partition.waiting),
+            delayed: sum(|partition| partition.delayed),
+            resting: sum(|partition| partition.resting),
+            leased: sum(|partition| partition.leased),
+            dead: sum(|partition| partition.dead),
+            acked: sum(|partition| partition.acked),
+            oldest_age_ms: partitions.iter().filter_map(|partition| partition.oldest_age_ms).max(),
+            paused: partitions.iter().find_map(|partition| Some(partition.pause.as_ref()?.reason.clone())),
+        }
+    }
+}
+
+/// Counts the messages of a queue group.
+#[utoipa::path(
+    get, path = "/v1/queues/{topic}/{group}", tag = "queues", params(QueuePath),
+    responses((status = 200, description = "The counts.", body = QueueCounts)),
+)]
+pub(super) async fn describe_queue(client: Client, Path(queue): Path<QueuePath>) -> Result<Json<QueueCounts>> {
+    let request = v1::DescribeQueueRequest { topic: queue.topic, group: queue.group, partition: None };
+    Ok(Json(QueueCounts::of(&client.describe_queue(request).await?.partitions)))
+}
+
+/// What is missing here stays as it is.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct QueueSettings {
+    /// How long a worker may keep a message.
+    lease: Option<Period>,
+    /// The failed attempts after which a message is dead.
+    max_attempts: Option<u32>,
+    backoff: Option<Backoff>,
+    order: Option<Order>,
+    /// A new group passes over the messages that the topic has already.
+    #[serde(default)]
+    from_end: bool,
+}
+
+/// The pause after a failed attempt, which doubles from `first` up to `max`.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct Backoff {
+    first: Period,
+    max: Period,
+}
+
+/// Workers have one message of each key, or of each partition, at a time.
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+enum Order {
+    None,
+    Key,
+    Partition,
+}
+
+/// Creates a queue group, or changes its settings.
+#[utoipa::path(
+    put, path = "/v1/queues/{topic}/{group}", tag = "queues", params(QueuePath), request_body = QueueSettings,
+    responses((status = 201, description = "Created."), (status = 204, description = "Changed.")),
+)]
+pub(super) async fn set_queue(
+    client: Client,
+    Path(queue): Path<QueuePath>,
+    Json(given): Json<QueueSettings>,
+) -> Result<StatusCode> {
+    let backoff =
+        given.backoff.map(|Backoff { first, max }| v1::BackoffExponential { first_ms: first.ms(), cap_ms: max.ms() });
+    let order = match given.order {
+        None => v1::QueueOrder::Unspecified,
+        Some(Order::None) => v1::QueueOrder::None,
+        Some(Order::Key) => v1::QueueOrder::Key,
+        Some(Order::Partition) => v1::QueueOrder::Partition,
+    };
+    let settings = Some(v1::QueueSettings {
+        lease_ms: given.lease.map(Period::ms),
+        attempts_max: given.max_attempts,
+        backoff: backoff.map(|backoff| v1::QueueBackoff { kind: Some(v1::queue_backoff::Kind::Exponential(backoff)) }),
+        order: order.into(),
+        ..Default::default()
+    });
+    let QueuePath { topic, group } = queue;
+    let request = v1::SetQueueRequest { topic, group, settings, from_end: given.from_end, ..Default::default() };
+    Ok(if client.set_queue(request).await?.is_new { StatusCode::CREATED } else { StatusCode::NO_CONTENT })
+}
+
+/// Deletes a queue group. Its messages stay in the topic.
+#[utoipa::path(
+    delete, path = "/v1/queues/{topic}/{group}", tag = "queues", params(QueuePath),
+    responses((status = 204, description = "Deleted.")),
+)]
+pub(super) async fn delete_queue(
+    client: Client,
+    Path(queue): Path<QueuePath>,
+    _: Query<NoOptions>,
+) -> Result<StatusCode> {
+    client.delete_queue(v1::DeleteQueueRequest { topic: queue.topic, group: queue.group, partition: None }).await?;
+    Ok(StatusCode::NO_CONTENT)
+}

@@ -1,0 +1,80 @@
+//! Reads a partition by offset or time, and can wait for messages.
+
+use axum::response::{IntoResponse, Response};
+use highwater_proto::v1;
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+
+use super::extract::{Json, Path, Period, Query, count, wait_ms, within_quota};
+use crate::client::Client;
+use crate::message::Message;
+use crate::problem::Result;
+use crate::reading;
+
+/// The bytes of the log that one request reads, unless a single message is larger.
+const BYTES_MAX: u32 = 1 << 20;
+
+#[derive(Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ReadOptions {
+    /// `start` (the default), `end`, an offset, or a time such as `2026-01-31T08:00:00Z` or `-15m`.
+    from: Option<String>,
+    /// The most messages: 100 by default, up to 10,000.
+    max: Option<u32>,
+    /// How long to wait for the first message, up to `30s`.
+    wait: Option<Period>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct Messages<'a> {
+    messages: Vec<Message<'a>>,
+    /// The value of `from` for the next request.
+    next_offset: i64,
+    /// The offset that the next published message gets.
+    high_watermark: i64,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    unreadable: Vec<Unreadable>,
+}
+
+/// Offsets whose stored batch cannot be decoded, up to but not including `end`.
+#[derive(Serialize, ToSchema)]
+pub(super) struct Unreadable {
+    partition: u32,
+    start: i64,
+    end: i64,
+    reason: String,
+}
+
+impl Unreadable {
+    pub(super) fn new(partition: u32, range: &v1::UnreadableRange) -> Self {
+        Self { partition, start: range.start, end: range.end, reason: range.error.clone().unwrap_or_default().message }
+    }
+}
+
+/// Reads messages of a partition.
+#[utoipa::path(
+    get, path = "/v1/topics/{topic}/{partition}/messages", tag = "messages",
+    params(("topic" = String, Path), ("partition" = u32, Path), ReadOptions),
+    responses((status = 200, description = "The messages in order; none if the wait ended first.", body = Messages)),
+)]
+pub(super) async fn read(
+    client: Client,
+    Path((topic, partition)): Path<(String, u32)>,
+    Query(options): Query<ReadOptions>,
+) -> Result<Response> {
+    let (from, max) =
+        (client.position(options.from.as_deref().unwrap_or("start"))?, count(options.max, 100, 10_000)? as usize);
+    let request =
+        v1::ReadRequest { wait_ms_max: wait_ms(options.wait)?, ..reading::request(&topic, partition, from, BYTES_MAX) };
+    let answer = client.while_allowed(&request, client.read(request.clone())).await?;
+    let read = &answer.message;
+    let next_offset = read.records.get(max).map_or(read.next_offset, |next| next.offset);
+    let unreadable = read.unreadable.iter().filter(|range| range.start < next_offset);
+    let messages = Messages {
+        messages: read.records.iter().take(max).map(|record| Message::new(partition, record)).collect(),
+        next_offset,
+        high_watermark: read.high_watermark,
+        unreadable: unreadable.map(|range| Unreadable::new(partition, range)).collect(),
+    };
+    Ok(within_quota(&client, Json(messages).into_response()).await)
+}

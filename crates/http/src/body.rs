@@ -1,0 +1,106 @@
+//! The bodies of requests and answers, within the node's budgets for memory.
+
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::http::StatusCode;
+use axum::response::Response;
+use bytes::{Bytes, BytesMut};
+use highwater_broker::admission::{ByteBudget, BytePermit};
+use highwater_broker::service::{ApiError, Service};
+use highwater_types::ErrorCode;
+use http_body_util::BodyExt as _;
+use hyper::body::Body as _;
+use tokio::time::timeout;
+
+use crate::Context;
+use crate::problem::{Problem, Result};
+
+/// The largest body with messages.
+pub(crate) const MESSAGES_BYTES_MAX: usize = 8 << 20;
+/// The largest other body. Its request has to fit into a call between nodes.
+const CONTROL_BYTES_MAX: usize = 240 << 10;
+/// Answers up to this size fit into the buffer of a socket, so they hold no memory for long.
+const UNCOUNTED_BYTES_MAX: usize = 16 << 10;
+
+/// Reads a body with messages.
+pub(crate) async fn with_messages(service: &Service, body: Body) -> Result<(Bytes, BytePermit)> {
+    read(body, &service.produce_budget, MESSAGES_BYTES_MAX, service.client_timeout).await
+}
+
+/// Reads any other body.
+pub(crate) async fn small(context: &Context, body: Body) -> Result<Bytes> {
+    Ok(read(body, &context.control_budget, CONTROL_BYTES_MAX, context.service.client_timeout).await?.0)
+}
+
+/// Reads the body of somebody who has not logged in, and who may take nothing from the budgets of those who have.
+pub(crate) async fn before_login(body: Body) -> Result<Bytes> {
+    const BYTES_MAX: usize = 32 << 10;
+    Ok(read(body, &ByteBudget::new(2 * BYTES_MAX), BYTES_MAX, Duration::from_secs(5)).await?.0)
+}
+
+async fn read(mut body: Body, budget: &ByteBudget, bytes_max: usize, limit: Duration) -> Result<(Bytes, BytePermit)> {
+    let within_limit = |bytes: usize| match bytes <= bytes_max {
+        true => Ok(bytes),
+        false => Err(Problem::new(
+            StatusCode::PAYLOAD_TOO_LARGE,
+            "body-too-large",
+            format!("this body has at most {bytes_max} bytes; send less at once"),
+        )),
+    };
+    let announced = within_limit(size_of(&body))?;
+    let mut permit = budget.acquire(announced).await?;
+    let reading = async {
+        let mut bytes = BytesMut::with_capacity(announced);
+        while let Some(frame) = body.frame().await {
+            let frame = frame.map_err(|error| Problem::invalid(format!("the body is incomplete: {error}")))?;
+            let piece = frame.into_data().unwrap_or_default();
+            let needed = within_limit(bytes.len() + piece.len())?;
+            if needed > permit.bytes() {
+                // Without waiting, because bodies of unknown length that each hold a part could wait for each other.
+                let busy = || ApiError::new(ErrorCode::Overloaded, "the node is busy: retry, or send Content-Length");
+                permit = budget.try_acquire(needed).ok_or_else(busy)?;
+            }
+            bytes.extend_from_slice(&piece);
+        }
+        Ok((bytes.freeze(), permit))
+    };
+    timeout(limit, reading).await.unwrap_or_else(|_| {
+        let mut late = Problem::new(
+            StatusCode::REQUEST_TIMEOUT,
+            "body-too-slow",
+            format!("the body did not arrive within {limit:?}"),
+        );
+        late.retryable = true;
+        Err(late)
+    })
+}
+
+/// Counts a large answer as memory of readers until its client has taken it.
+pub(crate) async fn within_budget(service: &Service, response: Response) -> Result<Response> {
+    if size_of(response.body()) <= UNCOUNTED_BYTES_MAX {
+        return Ok(response);
+    }
+    let (head, body) = response.into_parts();
+    let bytes = body.collect().await.map_err(Problem::internal)?.to_bytes();
+    let permit = service.reader_memory.acquire(bytes.len()).await?;
+    Ok(Response::from_parts(head, holding(bytes, permit).into()))
+}
+
+/// Returns bytes that keep a permit for as long as they exist.
+pub(crate) fn holding(bytes: Bytes, permit: impl Send + 'static) -> Bytes {
+    struct Holding<P>(Bytes, P);
+
+    impl<P> AsRef<[u8]> for Holding<P> {
+        fn as_ref(&self) -> &[u8] {
+            &self.0
+        }
+    }
+
+    Bytes::from_owner(Holding(bytes, permit))
+}
+
+/// Returns the size of a body; 0 if that is not known in advance.
+fn size_of(body: &Body) -> usize {
+    usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX)
+}

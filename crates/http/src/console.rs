@@ -1,0 +1,117 @@
+//! The console: pages that the node renders, and that work without JavaScript.
+//!
+//! A [`Page`] shows something, and an [`Action`] changes something. Every action passes the same steps in `action`: the
+//! check against forged requests, a preview where it has one, and the command line that does the same.
+//!
+//! Invariant: what users wrote reaches a page only through maud, which escapes it.
+
+mod action;
+mod actions;
+mod chart;
+mod command;
+mod cookies;
+mod export;
+mod layout;
+mod login;
+mod page;
+mod pages;
+mod rates;
+mod records;
+mod search;
+mod widgets;
+
+use axum::Router;
+use axum::http::{StatusCode, Uri, header};
+use axum::response::{IntoResponse, Redirect, Response};
+use axum::routing::{MethodRouter, get, post};
+
+pub(crate) use self::cookies::session;
+pub(crate) use self::login::Guest;
+pub(crate) use self::rates::{Rates, sample};
+
+use self::action::Action;
+use self::page::Page;
+use crate::problem::Problem;
+
+/// The files that pages load: path, type and content.
+const ASSETS: [(&str, &str, &str); 3] = [
+    ("/console/style.css", "text/css; charset=utf-8", include_str!("console/assets/style.css")),
+    ("/console/script.js", "text/javascript; charset=utf-8", include_str!("console/assets/script.js")),
+    ("/favicon.ico", "image/svg+xml", include_str!("console/assets/icon.svg")),
+];
+
+pub(crate) fn routes() -> Router {
+    let home = || get(async || Redirect::to(pages::Overview::PATH));
+    let routes = [
+        ("/", home()),
+        ("/console/", home()),
+        (login::PATH, get(login::show).post(login::log_in)),
+        (login::LOGOUT_PATH, post(login::log_out)),
+        (export::PATH, get(export::download)),
+        page::<pages::Overview>(),
+        page::<pages::Topics>(),
+        page::<pages::Topic>(),
+        page::<pages::Messages>(),
+        page::<pages::Groups>(),
+        page::<pages::Group>(),
+        page::<pages::Queues>(),
+        page::<pages::Queue>(),
+        page::<pages::DeadQueues>(),
+        page::<pages::DeadLetters>(),
+        page::<pages::Nodes>(),
+        page::<pages::Users>(),
+        page::<pages::Rules>(),
+        page::<pages::Audit>(),
+        action::<actions::CreateTopic>(),
+        action::<actions::ChangeSetting>(),
+        action::<actions::AddPartitions>(),
+        action::<actions::DeleteTopic>(),
+        action::<actions::SendMessage>(),
+        action::<actions::Seek>(),
+        action::<actions::Pause>(),
+        action::<actions::MoveDeadLetters>(),
+        action::<actions::Drain>(),
+        action::<actions::MovePartition>(),
+        action::<actions::Balance>(),
+        action::<actions::CreateUser>(),
+        action::<actions::SetPassword>(),
+        action::<actions::SetRoles>(),
+        action::<actions::DeleteUser>(),
+        action::<actions::ChangeRule>(),
+    ];
+    let assets = ASSETS.map(|(path, kind, content)| {
+        (path, get(async move || ([(header::CONTENT_TYPE, kind), (header::CACHE_CONTROL, "max-age=300")], content)))
+    });
+    let unknown = async |uri: Uri| {
+        refusal(Problem::new(StatusCode::NOT_FOUND, "unknown-page", "the console has no such page"), &uri)
+    };
+    routes
+        .into_iter()
+        .chain(assets)
+        .fold(Router::new(), |router, (path, route)| router.route(path, route))
+        .fallback(unknown)
+}
+
+fn page<P: Page>() -> (&'static str, MethodRouter) {
+    (P::PATH, get(page::show::<P>))
+}
+
+/// The address of an action stays in the browser after a preview. Opened again, it leads to the action's section.
+fn action<A: Action>() -> (&'static str, MethodRouter) {
+    (A::PATH, post(action::perform::<A>).get(async || Redirect::to(A::SECTION.path())))
+}
+
+/// Returns whether a path is served without a login.
+pub(crate) fn is_public(path: &str) -> bool {
+    [login::PATH, login::LOGOUT_PATH].contains(&path) || ASSETS.iter().any(|(asset, ..)| *asset == path)
+}
+
+/// Answers a request that was not let in.
+pub(crate) fn refusal(problem: Problem, uri: &Uri) -> Response {
+    match problem.status() {
+        StatusCode::UNAUTHORIZED => {
+            Redirect::to(&widgets::address(login::PATH, &[("next", &uri.to_string())])).into_response()
+        }
+        status => (status, layout::bare(&page::View::of_problem(&problem))).into_response(),
+    }
+}

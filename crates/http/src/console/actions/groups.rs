@@ -1,0 +1,80 @@
+//! Moves a stream group to other offsets.
+
+use highwater_proto::v1;
+use maud::html;
+use serde::Deserialize;
+
+use crate::client::Client;
+use crate::console::action::{Action, Preview};
+use crate::console::command::Command;
+use crate::console::layout::Section;
+use crate::console::pages::Group;
+use crate::console::widgets::{PAGE_ROWS, counted, number, or_dash, table};
+use crate::problem::Result;
+use crate::reading::as_argument;
+
+#[derive(Deserialize)]
+pub(crate) struct Seek {
+    group: String,
+    topic: String,
+    partition: Option<u32>,
+    to: String,
+    #[serde(default)]
+    force: bool,
+}
+
+impl Seek {
+    async fn seek(&self, client: &Client, validate_only: bool) -> Result<Vec<v1::SeekChange>> {
+        let to = Some(v1::seek_target::To::Position(client.position(&self.to)?));
+        let targets = vec![v1::SeekTarget { topic: self.topic.clone(), partition: self.partition, to }];
+        Ok(client
+            .seek_group(v1::SeekGroupRequest { group: self.group.clone(), targets, force: self.force, validate_only })
+            .await?
+            .changes)
+    }
+}
+
+impl Action for Seek {
+    const PATH: &'static str = "/console/group/seek";
+    const SECTION: Section = Section::Groups;
+
+    fn command(&self) -> String {
+        let command =
+            Command::new("group seek", &[&self.group]).option("topic", &self.topic).number("partition", self.partition);
+        command.option("to", &as_argument(&self.to)).flag("force", self.force).line()
+    }
+
+    fn next(&self) -> String {
+        Group::address(&self.group)
+    }
+
+    async fn preview(&self, client: &Client) -> Result<Option<Preview>> {
+        let changes = self.seek(client, true).await?;
+        let body = html! {
+            p { (effect(&changes)) }
+            (table("Changes", &["Partition", "#From offset", "#To offset", "#Lag afterwards"], html! {
+                @for change in changes.iter().take(PAGE_ROWS) {
+                    tr {
+                        td { (change.topic) " / " (change.partition) }
+                        td.number { (or_dash(change.from)) }
+                        td.number { (change.to) }
+                        td.number { (number(change.log_end.abs_diff(change.to))) }
+                    }
+                }
+            }))
+            @if changes.len() > PAGE_ROWS { p.muted { "And " (changes.len() - PAGE_ROWS) " more." } }
+        };
+        Ok(Some(Preview { order: "Move the group".to_owned(), body }))
+    }
+
+    async fn run(&self, client: &Client) -> Result<String> {
+        Ok(format!("Moved. {}", effect(&self.seek(client, false).await?)))
+    }
+}
+
+fn effect(changes: &[v1::SeekChange]) -> String {
+    let shifts = || changes.iter().map(|change| change.to - change.from.unwrap_or(0).max(change.log_start));
+    let again = shifts().map(|shift| shift.min(0).unsigned_abs()).sum();
+    let skipped = shifts().map(|shift| shift.max(0).unsigned_abs()).sum();
+    format!("The group reads {} again, and skips {}.", counted(again, "message"), number(skipped))
+}

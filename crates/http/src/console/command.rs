@@ -1,0 +1,71 @@
+//! The command lines that pages show.
+
+/// A command line that can be pasted into a shell.
+pub(super) struct Command {
+    options: String,
+    arguments: Vec<String>,
+    verb: String,
+}
+
+impl Command {
+    pub(super) fn new(verb: &str, arguments: &[&str]) -> Self {
+        Self {
+            verb: verb.to_owned(),
+            arguments: arguments.iter().map(|&text| text.to_owned()).collect(),
+            options: String::new(),
+        }
+    }
+
+    /// Adds an option unless its value is empty.
+    pub(super) fn option(mut self, name: &str, value: &str) -> Self {
+        if !value.is_empty() {
+            self.options += &format!(" --{name}{}{}", if value.starts_with('-') { '=' } else { ' ' }, quoted(value));
+        }
+        self
+    }
+
+    pub(super) fn number(self, name: &str, value: Option<u32>) -> Self {
+        self.option(name, &value.map(|value| value.to_string()).unwrap_or_default())
+    }
+
+    pub(super) fn flag(mut self, name: &str, is_set: bool) -> Self {
+        if is_set {
+            self.options += &format!(" --{name}");
+        }
+        self
+    }
+
+    /// Returns the line with a filter for a text behind it, unless that is empty.
+    pub(super) fn filtered_line(self, text: &str) -> String {
+        if text.is_empty() { self.line() } else { format!("{} | grep -iF -- {}", self.line(), quoted(text)) }
+    }
+
+    pub(super) fn line(self) -> String {
+        let Self { verb, arguments, options } = self;
+        let words: String = arguments.iter().map(|argument| format!(" {}", quoted(argument))).collect();
+        match arguments.iter().any(|argument| argument.starts_with('-')) {
+            true => format!("highwater {verb}{options} --{words}"),
+            false => format!("highwater {verb}{words}{options}"),
+        }
+    }
+}
+
+/// Control characters are replaced, because a terminal acts on them even inside of quotes.
+fn quoted(text: &str) -> String {
+    let text = text.replace(|letter: char| letter.is_control() && letter != '\n', "\u{fffd}");
+    shlex::try_quote(&text).unwrap_or_default().into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_users_wrote_stays_one_argument() {
+        let line = Command::new("produce", &["t", "-$(id) 'x'"]).option("key", "-k;\x15").option("header", "").line();
+        assert_eq!(
+            shlex::split(&line).unwrap(),
+            ["highwater", "produce", "--key=-k;\u{fffd}", "--", "t", "-$(id) 'x'"]
+        );
+    }
+}

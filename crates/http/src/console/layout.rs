@@ -1,0 +1,115 @@
+//! The frame around every page: the navigation, and the numbers that must not be overlooked.
+
+use axum::response::Html;
+use highwater_broker::service::summary::Summary;
+use maud::{DOCTYPE, Markup, Render, html};
+
+use super::cookies::Notice;
+use super::login::LOGOUT_PATH;
+use super::page::{Page, View, Visit};
+use super::pages;
+use super::widgets::{command_line, counted};
+
+/// An entry of the navigation.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Section {
+    Overview,
+    Topics,
+    Groups,
+    Queues,
+    Dead,
+    Nodes,
+    Users,
+    Rules,
+    Audit,
+}
+
+const NAVIGATION: [(Section, &str, &str); 9] = [
+    (Section::Overview, "Overview", pages::Overview::PATH),
+    (Section::Topics, "Topics", pages::Topics::PATH),
+    (Section::Groups, "Groups", pages::Groups::PATH),
+    (Section::Queues, "Queues", pages::Queues::PATH),
+    (Section::Dead, "Dead letters", pages::DeadQueues::PATH),
+    (Section::Nodes, "Nodes", pages::Nodes::PATH),
+    (Section::Users, "Users", pages::Users::PATH),
+    (Section::Rules, "Permissions", pages::Rules::PATH),
+    (Section::Audit, "Audit", pages::Audit::PATH),
+];
+
+impl Section {
+    pub(super) fn path(self) -> &'static str {
+        NAVIGATION.iter().find(|(section, ..)| *section == self).map_or("/", |(.., path)| path)
+    }
+}
+
+/// Returns a page for a visitor who was let in.
+pub(super) fn whole(visit: &Visit, current: Section, view: &View) -> Html<String> {
+    let header = html! {
+        #vitals data-live { (vitals(&visit.summary)) }
+        label #live hidden { input type="checkbox" checked; span { "Live" } }
+        @if let Some(user) = visit.client.login.name() {
+            form method="post" action=(LOGOUT_PATH) { (visit.token) button { "Log out " (user) } }
+        }
+        nav aria-label="Sections" {
+            @for (section, name, path) in NAVIGATION {
+                a href=(path) aria-current=[(section == current).then_some("page")] { (name) }
+            }
+        }
+    };
+    document(view, &header, visit.notice.as_ref())
+}
+
+/// Returns a page that shows nothing of the cluster.
+pub(super) fn bare(view: &View) -> Html<String> {
+    document(view, &html! {}, None)
+}
+
+fn document(view: &View, header: &Markup, notice: Option<&Notice>) -> Html<String> {
+    let page = html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                title { (view.title) " · Highwater" }
+                link rel="stylesheet" href="/console/style.css";
+                script src="/console/script.js" defer {}
+            }
+            body {
+                header {
+                    a.skip href="#content" { "Skip to the content" }
+                    a.brand href=(pages::Overview::PATH) { img src="/favicon.ico" alt=""; "Highwater" }
+                    (header)
+                }
+                main #content {
+                    p #stale.notice.bad role="alert" hidden { "This page cannot be refreshed. What it shows may be old." }
+                    h1 { (view.title) }
+                    @if let Some(notice) = notice { (notice) }
+                    (view.body)
+                }
+            }
+        }
+    };
+    Html(page.into_string())
+}
+
+fn vitals(summary: &Summary) -> Markup {
+    let (nodes, silent) = (summary.nodes as u64, summary.nodes.saturating_sub(summary.nodes_answering));
+    let leaderless: u64 = summary.topics.values().map(|topic| u64::from(topic.leaderless)).sum();
+    let dead: u64 = summary.queues.values().map(|queue| queue.dead).sum();
+    html! {
+        @if silent == 0 {
+            a.badge.good href=(pages::Nodes::PATH) { (counted(nodes, "node")) " up" }
+        } @else {
+            a.badge.bad href=(pages::Nodes::PATH) { (silent) " of " (counted(nodes, "node")) " down" }
+        }
+        @if leaderless > 0 { a.badge.bad href=(pages::Nodes::PATH) { (counted(leaderless, "partition")) " without a leader" } }
+        @if dead > 0 { a.badge.warn href=(pages::DeadQueues::PATH) { (counted(dead, "dead letter")) } }
+    }
+}
+
+impl Render for Notice {
+    fn render(&self) -> Markup {
+        html! { .notice.good role="status" { p { (self.text) } (command_line(&self.command)) } }
+    }
+}

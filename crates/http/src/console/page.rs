@@ -1,0 +1,112 @@
+//! What all pages have in common: their query, the counts of the cluster, and the way in which they fail.
+
+use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::response::{IntoResponse, Response};
+use highwater_broker::service::permissions::Access;
+use highwater_broker::service::summary::Summary;
+use maud::{Markup, html};
+use serde::de::DeserializeOwned;
+
+use super::cookies::{FormToken, Notice};
+use super::layout::{self, Section};
+use super::widgets::{address, sentence};
+use crate::api::parse_form;
+use crate::client::Client;
+use crate::problem::{Outcome, Problem, Result};
+
+/// A page. Its fields are its query.
+pub(super) trait Page: DeserializeOwned + Send + 'static {
+    const PATH: &'static str;
+    const SECTION: Section;
+    /// True if the page needs the stream groups in [`Visit::summary`].
+    const HAS_GROUPS: bool = false;
+
+    fn view(self, visit: &Visit) -> impl Future<Output = Result<View>> + Send;
+}
+
+/// The part of a page below the navigation.
+pub(super) struct View {
+    pub(super) title: String,
+    pub(super) body: Markup,
+}
+
+impl View {
+    pub(super) fn new(title: impl Into<String>, body: Markup) -> Self {
+        Self { title: title.into(), body }
+    }
+
+    pub(super) fn of_problem(problem: &Problem) -> Self {
+        let body = html! {
+            .notice.bad role="alert" {
+                p { (sentence(&problem.detail)) }
+                @if problem.outcome == Outcome::Unknown {
+                    p { "It may have been done all the same. Look before you try again." }
+                } @else if problem.retryable {
+                    p { "This usually passes within seconds." }
+                }
+            }
+            p { a href="/console" data-back { "Back" } }
+        };
+        Self::new(&problem.title, body)
+    }
+}
+
+/// One request of a browser.
+pub(super) struct Visit {
+    pub(super) client: Client,
+    pub(super) summary: Summary,
+    pub(super) token: FormToken,
+    pub(super) notice: Option<Notice>,
+    uri: Uri,
+}
+
+impl Visit {
+    pub(super) async fn new(client: Client, uri: Uri, headers: &HeaderMap, with_groups: bool) -> Self {
+        let summary = Box::pin(client.service.summary(with_groups)).await;
+        // A refresh in the background, perhaps of another tab, leaves the notice for the page that it is meant for.
+        let notice = Notice::of(headers).filter(|_| !headers.contains_key("highwater-refresh"));
+        Self { client, summary, token: FormToken::of(headers), notice, uri }
+    }
+
+    /// Returns whether to offer something. The service checks it again when it is done.
+    pub(super) fn may(&self, access: &Access<'_>) -> bool {
+        self.client.service.may(access)
+    }
+
+    fn query(&self) -> Vec<(String, String)> {
+        parse_form(self.uri.query().unwrap_or_default().as_bytes()).unwrap_or_default()
+    }
+
+    /// Returns a parameter of the query; empty if it is missing.
+    pub(super) fn parameter(&self, name: &str) -> String {
+        self.query().into_iter().find(|(found, _)| found == name).unwrap_or_default().1
+    }
+
+    /// Returns the address of this page with other values for some parameters.
+    pub(super) fn with(&self, changes: &[(&str, &str)]) -> String {
+        let query = self.query();
+        let kept = query.iter().filter(|(name, _)| changes.iter().all(|(changed, _)| changed != name));
+        let all: Vec<_> =
+            kept.map(|(name, value)| (name.as_str(), value.as_str())).chain(changes.iter().copied()).collect();
+        address(self.uri.path(), &all)
+    }
+
+    pub(super) fn answer(&self, section: Section, view: Result<View>) -> Response {
+        let (status, view) = match view {
+            Ok(view) => (StatusCode::OK, view),
+            Err(problem) => (problem.status(), View::of_problem(&problem)),
+        };
+        let mut response = (status, layout::whole(self, section, &view)).into_response();
+        self.token.keep(&mut response);
+        if self.notice.is_some() {
+            Notice::clear(&mut response);
+        }
+        response
+    }
+}
+
+pub(super) async fn show<P: Page>(client: Client, uri: Uri, headers: HeaderMap) -> Response {
+    let page = parse_form::<P>(uri.query().unwrap_or_default().as_bytes());
+    let visit = Visit::new(client, uri, &headers, P::HAS_GROUPS).await;
+    visit.answer(P::SECTION, async { page?.view(&visit).await }.await)
+}

@@ -1,0 +1,188 @@
+//! The list of topics, and the page of one.
+
+use highwater_broker::service::permissions::{Access, Operation};
+use highwater_broker::service::summary::TopicSummary;
+use highwater_broker::service::topics::check_name;
+use highwater_notation::text::{list, rounded_duration, size};
+use highwater_proto::v1;
+use highwater_types::TopicName;
+use maud::{Markup, html};
+use serde::Deserialize;
+
+use super::{Group, Messages, Queue};
+use crate::console::action::{folded_form, form};
+use crate::console::actions::{AddPartitions, ChangeSetting, CreateTopic, DeleteTopic};
+use crate::console::chart::{chart, rate_text, rounded};
+use crate::console::layout::Section;
+use crate::console::page::{Page, View, Visit};
+use crate::console::widgets::{List, address, figures, number, or_dash, paged, table};
+use crate::problem::Result;
+
+#[derive(Deserialize)]
+pub(crate) struct Topics {}
+
+impl Page for Topics {
+    const PATH: &'static str = "/console/topics";
+    const SECTION: Section = Section::Topics;
+
+    async fn view(self, visit: &Visit) -> Result<View> {
+        let list = List::<(&TopicName, &TopicSummary, f32)> {
+            name: "Topics",
+            columns: &[
+                ("Topic", None),
+                ("Messages", Some(|(_, counts, _)| counts.records)),
+                ("Per second", Some(|(.., rate)| rounded(*rate * 10.0))),
+                ("Size", Some(|(_, counts, _)| counts.size_bytes)),
+                ("Partitions", Some(|(_, counts, _)| counts.partitions.into())),
+                ("Replicas", Some(|(_, counts, _)| counts.replicas.into())),
+            ],
+            text: |(name, ..)| name.to_string(),
+            when_empty: html! { "There are no topics yet. A topic keeps messages for any number of readers." },
+        };
+        let rate = |name: &TopicName| visit.client.context.rates.now(&(name.clone(), None));
+        let topics = visit.summary.topics.iter().map(|(name, counts)| (name, counts, rate(name))).collect();
+        let body = html! {
+            (folded_form::<CreateTopic>(visit, "Create a topic", &[], html! {
+                label { "Name" input name="topic" required maxlength="249" autocapitalize="none"; }
+                label { "Partitions" input name="partitions" type="number" min="1" placeholder="default"; }
+                label { "Replicas" input name="replicas" type="number" min="1" placeholder="default"; }
+                label { "Keep messages for" input name="retention" placeholder="7d"; }
+            }))
+            (list.show(visit, topics, |(name, counts, rate)| html! {
+                td { (Topic::link(name.as_str())) @if counts.leaderless > 0 { " " span.badge.bad { "no leader" } } }
+                td.number { a href=(Messages::address(name.as_str())) { (number(counts.records)) } }
+                td.number { (rate_text(*rate)) }
+                td.number { (size(counts.size_bytes)) }
+                td.number { (counts.partitions) }
+                td.number { (counts.replicas) }
+            }))
+        };
+        Ok(View::new("Topics", body))
+    }
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Topic {
+    topic: String,
+}
+
+impl Page for Topic {
+    const PATH: &'static str = "/console/topic";
+    const SECTION: Section = Section::Topics;
+    const HAS_GROUPS: bool = true;
+
+    async fn view(self, visit: &Visit) -> Result<View> {
+        let described = visit.client.describe_topic(v1::DescribeTopicRequest { name: self.topic.clone() }).await?;
+        let (name, partitions) = (check_name(&self.topic)?, described.topic.unwrap_or_default().partitions);
+        let counts = visit.summary.topics.get(&name).copied().unwrap_or_default();
+        let (may, fixed) = (|operation| visit.may(&Access::topic(operation, &self.topic)), [("topic", name.as_str())]);
+        let body = html! {
+            .row {
+                a.button.primary href=(Messages::address(&self.topic)) { "Messages" }
+                @if may(Operation::Delete) { (form::<DeleteTopic>(visit, &fixed, html! { button { "Delete…" } })) }
+            }
+            #state data-live {
+                (figures(&[
+                    ("Messages", &number(counts.records)),
+                    ("Size", &size(counts.size_bytes)),
+                    ("Partitions", &counts.partitions),
+                    ("Replicas", &counts.replicas),
+                ]))
+                (chart("Published per second", &visit.client.context.rates.sum([(name.clone(), None)])))
+                (readers(visit, &name))
+                h2 { "Partitions" }
+                (partition_table(visit, &partitions))
+            }
+            @if may(Operation::Alter) {
+                (folded_form::<AddPartitions>(visit, "Add partitions", &fixed, html! {
+                    label { "Partitions in all" input name="partitions" type="number" min=(partitions.len() + 1) required; }
+                }))
+            }
+            @if !described.config.is_empty() { h2 { "Settings" } }
+            @if may(Operation::AlterConfigs) {
+                (folded_form::<ChangeSetting>(visit, "Change a setting", &fixed, html! {
+                    label { "Setting" select name="setting" {
+                        @for setting in &described.config { option selected[setting.name == "retention.ms"] { (setting.name) } }
+                    } }
+                    label { "Value, or nothing for the default" input name="value" placeholder="3d, 10GiB"; }
+                }))
+            }
+            @if !described.config.is_empty() { (settings(&described.config)) }
+        };
+        Ok(View::new(format!("Topic {name}"), body))
+    }
+}
+
+impl Topic {
+    pub(crate) fn address(topic: &str) -> String {
+        address(Self::PATH, &[("topic", topic)])
+    }
+
+    pub(super) fn link(topic: &str) -> Markup {
+        html! { a href=(Self::address(topic)) { (topic) } }
+    }
+}
+
+fn readers(visit: &Visit, topic: &TopicName) -> Markup {
+    let queues = visit.summary.queues.iter().filter(|((of, _), _)| of == topic);
+    let queues =
+        queues.map(|((_, group), counts)| (group, Queue::address(topic.as_str(), group), "queue", counts.open));
+    let groups = visit.summary.groups.iter().filter_map(|(group, counts)| {
+        counts.lag_records.get(topic.as_str()).map(|lag| (group, Group::address(group), "consumer group", *lag))
+    });
+    let all: Vec<_> = queues.chain(groups).collect();
+    let (shown, links) = paged(visit, "readers", &all);
+    html! {
+        @if !all.is_empty() {
+            h2 { "Read by" }
+            (table("Read by", &["Name", "Kind", "#Messages left"], html! {
+                @for (name, link, kind, left) in shown {
+                    tr { td { a href=(link) { (name) } } td { (kind) } td.number { (number(*left)) } }
+                }
+            }))
+            (links)
+        }
+    }
+}
+
+fn partition_table(visit: &Visit, partitions: &[v1::Partition]) -> Markup {
+    let (shown, links) = paged(visit, "page", partitions);
+    let rows = html! {
+        @for partition in shown {
+            tr {
+                td { (partition.partition) }
+                td { @if let Some(node) = partition.leader { "node " (node) } @else { span.badge.bad { "no leader" } } }
+                td {
+                    (list(&partition.replicas))
+                    @for replica in partition.replica_status.iter().filter(|replica| replica.in_sync == Some(false)) {
+                        " " span.badge.warn { (replica.node) " is behind" }
+                    }
+                    @if !partition.target.is_empty() { " " span.badge { "moving to " (list(&partition.target)) } }
+                }
+                td.number { (or_dash(partition.log_start)) }
+                td.number { (or_dash(partition.high_watermark)) }
+                td.number { (or_dash(partition.size_bytes.map(size))) }
+            }
+        }
+    };
+    html! { (table("Partitions", &["Partition", "Leader", "On nodes", "#First offset", "#Next offset", "#Size"], rows)) (links) }
+}
+
+fn settings(settings: &[v1::ConfigValue]) -> Markup {
+    let readable = |setting: &v1::ConfigValue| match (setting.name.rsplit('.').next(), setting.value.parse()) {
+        (Some("ms"), Ok(ms)) => rounded_duration(ms),
+        (Some("bytes"), Ok(bytes)) => size(bytes),
+        _ if setting.value == "-1" => "unlimited".to_owned(),
+        _ => setting.value.clone(),
+    };
+    let rows = html! {
+        @for setting in settings {
+            tr {
+                td.whole { code { (setting.name) } }
+                td.whole title=(setting.value) { (readable(setting)) @if !setting.is_default { " " span.badge { "changed" } } }
+                td.muted.wide { (setting.description) }
+            }
+        }
+    };
+    table("Settings", &["Setting", "Value", "Meaning"], rows)
+}

@@ -1,0 +1,174 @@
+//! The one layer that every request passes: the name of the host, the origin, the login, and the quotas. Routes get a
+//! [`Client`] from here, and reach the service through nothing else.
+
+mod browsers;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::Request;
+use axum::http::request::Parts;
+use axum::http::{HeaderValue, Method, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use highwater_broker::config::HttpConfig;
+use highwater_broker::service::login::{Login, RemoteClient};
+use highwater_broker::service::permissions::{Access, Operation};
+use highwater_broker::service::{ApiError, Service};
+use highwater_types::{ErrorCode, QuotaKind};
+use hyper::body::Body as _;
+use tower_service::Service as _;
+
+use crate::client::Client;
+use crate::monitoring::PageState;
+use crate::problem::{Problem, Result};
+use crate::{api, body, console, monitoring};
+
+/// All routes, behind the checks.
+pub(crate) struct Gate {
+    config: HttpConfig,
+    pub(crate) state: Arc<PageState>,
+    monitoring: Router,
+    api: Router,
+    console: Router,
+}
+
+/// The other end of a connection.
+#[derive(Debug)]
+pub(crate) struct Visitor {
+    pub(crate) client: RemoteClient,
+    pub(crate) is_encrypted: bool,
+    /// True if it has shown a certificate that the node accepts.
+    pub(crate) has_certificate: bool,
+    /// True if clients need such a certificate.
+    pub(crate) needs_certificate: bool,
+    /// True if the connection is one of those that are kept free for metrics and health.
+    pub(crate) is_reserve: bool,
+    /// Set once the head of a request has arrived.
+    pub(crate) has_asked: AtomicBool,
+    /// Set once a request to the API or the console was let in. Only then does the connection stay open.
+    pub(crate) is_admitted: AtomicBool,
+}
+
+/// The parts of the port, which differ in whom they let in and how they say no.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Area {
+    Health,
+    Metrics,
+    Api,
+    Console,
+}
+
+impl Area {
+    fn of(path: &str) -> Self {
+        match path.split('/').nth(1) {
+            Some("healthz" | "readyz") => Self::Health,
+            Some("v1") => Self::Api,
+            Some("" | "console" | "favicon.ico") => Self::Console,
+            _ => Self::Metrics,
+        }
+    }
+}
+
+impl Gate {
+    pub(crate) fn new(config: HttpConfig, state: Arc<PageState>) -> Self {
+        let monitoring = monitoring::routes(Arc::clone(&state));
+        Self { config, state, monitoring, api: api::routes(), console: console::routes() }
+    }
+
+    pub(crate) async fn answer(&self, visitor: &Visitor, request: Request) -> Response {
+        visitor.has_asked.store(true, Ordering::Relaxed);
+        let (area, uri) = (Area::of(request.uri().path()), request.uri().clone());
+        let mut response = match (self.pass(area, visitor, request).await, area) {
+            (Ok(response), _) => response,
+            (Err(problem), Area::Api) => problem.into_response(),
+            (Err(problem), Area::Console) => console::refusal(problem, &uri),
+            (Err(problem), Area::Health | Area::Metrics) => problem.into_text(),
+        };
+        let headers = response.headers_mut();
+        headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+        headers.entry(header::CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
+        if area == Area::Console {
+            headers.insert(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(browsers::CONTENT_POLICY));
+        }
+        if !visitor.is_admitted.load(Ordering::Relaxed) {
+            headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
+        }
+        response
+    }
+
+    async fn pass(&self, area: Area, visitor: &Visitor, request: Request) -> Result<Response> {
+        let (mut head, body) = request.into_parts();
+        if visitor.client.address.is_some_and(|from| from.is_loopback()) {
+            browsers::check_host(&head.headers, &self.config.hosts)?;
+        }
+        if area != Area::Health && visitor.needs_certificate && !visitor.has_certificate {
+            let text = "this page needs a client certificate; without one there are only /healthz and /readyz";
+            return Err(Problem::new(StatusCode::FORBIDDEN, "certificate-needed", text));
+        }
+        if matches!(area, Area::Health | Area::Metrics) {
+            return self.monitor(area, visitor, head, body).await;
+        }
+        browsers::check_origin(&head)?;
+        if visitor.is_reserve {
+            return Err(ApiError::new(ErrorCode::Overloaded, "the node has too many connections; retry later").into());
+        }
+        let starting = || ApiError::new(ErrorCode::LeaderUnavailable, "the node is starting; retry or use another one");
+        let context = self.state.context().ok_or_else(starting)?;
+        if area == Area::Console && console::is_public(head.uri.path()) {
+            let (address, is_encrypted) = (visitor.client.address, visitor.is_encrypted);
+            head.extensions.insert(console::Guest { context, address, is_encrypted });
+            return Ok(call(&self.console, head, body).await);
+        }
+        let login = self.login(&context.service, area, visitor, &head).await?;
+        visitor.is_admitted.store(true, Ordering::Relaxed);
+        let client = Client::new(context, login, visitor.client.address, &head.headers);
+        client.service.pay(QuotaKind::RequestRate, 1).await;
+        head.extensions.insert(client.clone());
+        let response = call(if area == Area::Api { &self.api } else { &self.console }, head, body).await;
+        body::within_budget(&client.service, response).await
+    }
+
+    async fn monitor(&self, area: Area, visitor: &Visitor, head: Parts, body: Body) -> Result<Response> {
+        // Before the node runs nobody can log in, and the metrics name nothing of it.
+        if let (Area::Metrics, Some(context)) = (area, self.state.context()) {
+            let login = context.service.login_by_header(authorization(&head), &visitor.client).await?;
+            context.service.for_client(login, visitor.client.address).check(&Access::cluster(Operation::Describe))?;
+        }
+        if !body.is_end_stream() {
+            let text = format!("this path takes no body: {}", monitoring::PATHS);
+            return Err(Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "body-too-large", text));
+        }
+        Ok(call(&self.monitoring, head, body).await)
+    }
+
+    async fn login(&self, service: &Service, area: Area, visitor: &Visitor, head: &Parts) -> Result<Login> {
+        // A browser's `EventSource` sends no headers, so the session of the console also reads from the API.
+        let takes_session = authorization(head).is_none() && (area == Area::Console || head.method == Method::GET);
+        let session = takes_session.then(|| service.login_with_session(console::session(&head.headers)?)).flatten();
+        if let Some(login) = session {
+            visitor.client.note_login();
+            return Ok(login);
+        }
+        let login = service.login_by_header(authorization(head), &visitor.client).await?;
+        if login == Login::Anonymous && !visitor.has_certificate {
+            if !self.config.is_api_open {
+                let text = "on this address the API and the console need a login: create one with 'highwater user create \
+                            admin', or open them to everybody with the setting http.allow_insecure_api";
+                return Err(Problem::new(StatusCode::UNAUTHORIZED, "login-needed", text));
+            }
+            // Through the published port of a container, a browser on this machine has another address.
+            browsers::check_host(&head.headers, &self.config.hosts)?;
+        }
+        Ok(login)
+    }
+}
+
+fn authorization(head: &Parts) -> Option<&[u8]> {
+    head.headers.get(header::AUTHORIZATION).map(HeaderValue::as_bytes)
+}
+
+async fn call(router: &Router, head: Parts, body: Body) -> Response {
+    router.clone().call(Request::from_parts(head, body)).await.into_response()
+}

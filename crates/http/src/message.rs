@@ -1,0 +1,94 @@
+//! Records as the API and the console take and return them.
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use bytes::Bytes;
+use highwater_broker::service::check_header;
+use highwater_notation::json::{TextOrBase64, serialize_headers};
+use highwater_notation::text;
+use highwater_proto::v1;
+use highwater_types::Timestamp;
+use serde::{Serialize, Serializer};
+use serde_json::value::RawValue;
+use utoipa::ToSchema;
+
+use crate::problem::{Problem, Result};
+use crate::value::Value;
+
+/// A stored message.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct Message<'a> {
+    partition: u32,
+    offset: i64,
+    #[schema(format = DateTime)]
+    time: String,
+    /// Text, null, or `{"base64": "…"}`.
+    #[schema(value_type = serde_json::Value)]
+    key: Option<TextOrBase64<'a>>,
+    /// JSON as it was sent, or text as a string. Missing for other bytes, and for a message without a value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<serde_json::Value>)]
+    value: Option<Readable<'a>>,
+    /// A value that is neither JSON nor text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_base64: Option<String>,
+    /// Each in the form of `key`, or a list of these if its name occurs several times.
+    #[schema(value_type = Object)]
+    headers: Headers<'a>,
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+pub(crate) enum Readable<'a> {
+    Json(&'a RawValue),
+    Text(&'a str),
+}
+
+pub(crate) struct Headers<'a>(pub(crate) &'a [v1::Header]);
+
+impl Serialize for Headers<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serialize_headers(self.0.iter().map(|header| (header.name.as_str(), header.value.as_deref())), serializer)
+    }
+}
+
+impl<'a> Message<'a> {
+    pub(crate) fn new(partition: u32, record: &'a v1::Record) -> Self {
+        let (value, value_base64) = fields_of(Value::of_record(record));
+        let (key, headers) = (record.key.as_deref().map(TextOrBase64), Headers(&record.headers));
+        Self { partition, offset: record.offset, time: time(record.timestamp_ms()), key, value, value_base64, headers }
+    }
+
+    /// Returns the message without line breaks. In JSON they only occur where a space means the same.
+    pub(crate) fn to_line(&self) -> String {
+        serde_json::to_string(self).unwrap_or_default().replace(['\n', '\r'], " ")
+    }
+}
+
+/// Returns a value as it is, or else in base64.
+pub(crate) fn fields_of(value: Option<Value<'_>>) -> (Option<Readable<'_>>, Option<String>) {
+    match value {
+        None => (None, None),
+        Some(Value::Json(json)) => (Some(Readable::Json(json)), None),
+        Some(Value::Text(text)) => (Some(Readable::Text(text)), None),
+        Some(Value::Binary(bytes)) => (None, Some(BASE64_STANDARD.encode(bytes))),
+    }
+}
+
+pub(crate) fn time(ms: i64) -> String {
+    text::time(Timestamp::from_ms(ms))
+}
+
+/// Returns a header for a record. Refuses a value that queues would pass over, such as a delay of "soon".
+pub(crate) fn new_header(name: &str, value: &str) -> Result<v1::Header> {
+    let known = check_header(name, value)
+        .map_err(|forms| Problem::invalid(format!("{value:?} is no valid {name}: {forms}")))?;
+    Ok(v1::Header { name: known.unwrap_or(name).to_owned(), value: Some(Bytes::copy_from_slice(value.as_bytes())) })
+}
+
+/// Reads a header that is written as `NAME=VALUE`.
+pub(crate) fn parse_header(text: &str) -> Result<v1::Header> {
+    let parts = text.split_once('=').filter(|(name, _)| !name.is_empty());
+    let (name, value) = parts.ok_or_else(|| Problem::invalid(format!("a header is NAME=VALUE, not {text:?}")))?;
+    new_header(name, value)
+}

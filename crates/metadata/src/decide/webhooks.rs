@@ -1,0 +1,35 @@
+//! Decisions about webhooks.
+
+use highwater_types::{FeatureLevel, TopicName};
+
+use super::done;
+use super::topics::existing;
+use crate::command::{CommandError, Context, Decision};
+use crate::image::MetadataImage;
+use crate::record::MetadataRecord;
+use crate::webhook::{WEBHOOKS_MAX, Webhook};
+
+pub(super) fn set(image: &MetadataImage, webhook: &Webhook, context: &Context) -> Result<Decision, CommandError> {
+    context.require(image, FeatureLevel::FOUR, "a webhook")?;
+    if let Some(reason) = webhook.invalid() {
+        return Err(CommandError::InvalidWebhook { name: webhook.name.clone(), reason });
+    }
+    existing(image, &webhook.topic)?;
+    if image.webhooks().filter(|known| known.name != webhook.name).count() >= WEBHOOKS_MAX {
+        return Err(CommandError::TooManyWebhooks);
+    }
+    done(vec![MetadataRecord::WebhookSet(webhook.clone())])
+}
+
+pub(super) fn remove(image: &MetadataImage, name: &str) -> Result<Decision, CommandError> {
+    done(image.webhooks().filter(|webhook| webhook.name == name).map(removed).collect())
+}
+
+/// Returns the records that remove the webhooks of a topic, so that a later topic of the same name is sent nowhere.
+pub(super) fn removed_with(image: &MetadataImage, topic: &TopicName) -> impl Iterator<Item = MetadataRecord> {
+    image.webhooks().filter(move |webhook| webhook.topic == *topic).map(removed)
+}
+
+fn removed(webhook: &Webhook) -> MetadataRecord {
+    MetadataRecord::WebhookRemoved { name: webhook.name.clone() }
+}

@@ -1,0 +1,8 @@
+//! How people write and read positions, times, sizes and bytes: the same in the command line, the HTTP API and the
+//! console.
+//!
+//! Never: reads a clock.
+
+pub mod json;
+pub mod position;
+pub mod text;

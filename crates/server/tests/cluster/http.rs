@@ -1,0 +1,66 @@
+//! Any node answers over HTTP, also for a leader that was killed.
+
+use highwater_tests::http::{Http, Receiver};
+use serde_json::json;
+
+use super::harness::{Cluster, Wire, node, run, until, with_three};
+use crate::http::{each, event_lines};
+
+fn http(cluster: &Cluster, number: usize) -> Http {
+    Http::new(cluster.server(number).http_address().unwrap())
+}
+
+#[test]
+fn a_worker_that_does_not_wait_gets_what_another_node_has() {
+    with_three(Wire::Memory, async |cluster| {
+        cluster.create_topic("orders", 1, 1).await;
+        for number in [1, 2, 3, 1, 2, 3] {
+            let http = http(cluster, number);
+            http.post("/v1/topics/orders/messages", number).await.is(201);
+            let received = http.post("/v1/queues/orders/mail/receive", "").await.is(200);
+            assert_eq!(each(&received["messages"], "value"), json!([number]));
+        }
+    });
+}
+
+#[test]
+fn keys_results_events_and_webhooks_outlive_their_leader() {
+    run(async {
+        let (mut cluster, mut receiver) = (Cluster::of(3, Wire::Memory), Receiver::start().await);
+        cluster.set("http.webhook_networks", "127.0.0.1/32");
+        cluster.start_all().await;
+        cluster.create_topic("orders", 1, 3).await;
+        let submit = async |http: &Http, key: u8| {
+            http.with("idempotency-key", key).post("/v1/queues/orders/pdf/jobs", key).await
+        };
+        submit(&http(&cluster, 1), 1).await.is(202);
+        let topic = http(&cluster, 1).get("/v1/topics/orders").await.is(200);
+        let leader = cluster.number_of(node(topic["partitions"][0]["leader"].as_u64().unwrap())).unwrap();
+        let [one, other] = [0, 1].map(|step| http(&cluster, (leader + step) % 3 + 1));
+        let events = one.open("GET", "/v1/topics/orders/events?from=start&max=2", ().into()).await;
+        let received = one.post("/v1/queues/orders/pdf/receive", json!({"wait": "20s"})).await.is(200);
+        other
+            .post(
+                "/v1/queues/orders/pdf/settle",
+                json!({"ack": [{"lease": received["messages"][0]["lease"], "result": 7}]}),
+            )
+            .await
+            .is(200);
+        one.put("/v1/webhooks/shop", json!({"topic": "orders", "url": format!("http://127.0.0.1:{}", receiver.port)}))
+            .await
+            .is(201);
+        let unanswered = receiver.call().await;
+
+        cluster.kill(leader).await;
+        assert_eq!(receiver.call().await.header("webhook-id"), unanswered.header("webhook-id"));
+        until("a new job is accepted", async || submit(&other, 2).await.status == 202).await;
+        assert_eq!(
+            submit(&other, 1).await.is(202),
+            json!({"location": "/v1/jobs/orders/pdf/0/0", "partition": 0, "offset": 0, "duplicate": true})
+        );
+        assert_eq!(one.get("/v1/jobs/orders/pdf/0/0").await.is(200), json!({"state": "done", "result": 7}));
+        assert_eq!(event_lines(&Http::finish(events).await.text, "id"), ["0:0", "0:1", "0:2"]);
+        assert_eq!(one.get("/v1/topics/orders/0/messages").await.is(200)["high_watermark"], 2);
+        cluster.stop_all().await;
+    });
+}

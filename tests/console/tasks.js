@@ -1,0 +1,177 @@
+// The daily tasks of an operator, in Chromium, on three nodes of which one is killed: tasks.js HTTP OTHER_HTTP PID.
+"use strict";
+const assert = require("node:assert/strict");
+const { execFileSync } = require("node:child_process");
+const { Person, launch, until } = require("./browser");
+
+const [address, otherAddress, victim] = process.argv.slice(2);
+const markup = (name) => `"'></pre><img src=x onerror=alert(1)><script>alert('${name}')</script>`;
+const GROUP = markup("group");
+const QUEUE = `queues/orders/${encodeURIComponent(GROUP)}`;
+const [api, otherApi] = [address, otherAddress].map(require("./api"));
+
+// Runs a command line that the console has shown.
+function shell(command) {
+  const env = { ...process.env, HIGHWATER_USER: "admin", HIGHWATER_PASSWORD: "pencil" };
+  return execFileSync("bash", ["-ec", `highwater() { "$HIGHWATER_BINARY" "$@"; }\n${command}`], { env }).toString();
+}
+
+async function fillTheCluster() {
+  const order = (number) => ({ partition: 0, key: `customer-${number}`, value: { number } });
+  await api("topics/orders/batch", { messages: [0, 1, 2, 3].map(order) });
+  await api(`groups/${encodeURIComponent(GROUP)}/commit`, { topic: "orders", partition: 0, offset: 1 });
+  const { messages } = await api(`${QUEUE}/receive`, { max: 3, wait: "20s", worker: markup("worker") });
+  const reject = messages.map(({ lease }, index) => ({ lease, reason: index < 2 ? markup("reason") : "timeout" }));
+  await api(`${QUEUE}/settle`, { reject });
+}
+
+const tasks = {
+  async "see that all is well, and that a node dies"(person) {
+    await api("topics", { name: "orders", partitions: 3, replicas: 3 });
+    await person.page.goto("/");
+    await person.page.getByText("All is well.").waitFor();
+    await fillTheCluster();
+    process.kill(Number(victim), "SIGKILL");
+    await until("the open page shows it, and new leaders", async () => {
+      const text = await person.text();
+      return /1 of 3 nodes down 3 dead letters.*(Warning|Critical).*has no members/.test(text);
+    });
+    await person.sees(`${GROUP} on orders has 3 dead letters`, "Published per second");
+    await person.checkAccessibility();
+    await person.follow("Nodes");
+    await person.sees("does not answer");
+    await person.checkAccessibility();
+    await person.send("Drain…");
+    await person.send("Drain node 1");
+    await person.sees("drained", "highwater cluster drain 1");
+    await person.act("Move a partition…", { topic: "orders", to: "3, 2, 1" });
+    await person.sees("highwater cluster move orders --partition 0 --to '3,2,1'");
+  },
+
+  async "create and change a topic"(person) {
+    await person.follow("Topics");
+    await person.act("Create a topic", { topic: markup("topic") });
+    await person.sees("Invalid topic name");
+    await person.follow("Topics");
+    await person.act("Create a topic", { topic: "mails", replicas: "2", retention: "3d" });
+    await person.sees("Topic mails", "retention.ms 3d changed", "highwater topic create mails --replicas 2");
+    await person.act("Change a setting", { value: "5d" });
+    await person.send("Change the retention");
+    await person.sees("retention.ms 5d changed");
+    shell(await person.command());
+    await person.checkAccessibility();
+  },
+
+  async "find a topic and a queue"(person) {
+    await person.follow("Topics");
+    await person.send("Find", { search: "ORD" });
+    assert.deepEqual(await person.page.locator("td:first-child").allInnerTexts(), ["orders"]);
+    await person.checkAccessibility();
+    await otherApi(`${QUEUE}/receive`, { wait: "20s", worker: markup("worker") });
+    await person.follow("Queues", GROUP);
+    await person.sees(`with ${markup("worker")} for`);
+    await person.act("Pause the queue", { reason: markup("pause") });
+    await person.sees("Paused by hand", markup("pause"));
+    await person.checkAccessibility();
+    await person.send("Resume");
+    assert.equal((await api(QUEUE)).paused, null);
+  },
+
+  async "see who is behind, and move the group"(person) {
+    await person.follow("Groups");
+    await person.sees(`${GROUP} 3 0 orders`);
+    await person.follow(GROUP);
+    await person.sees("Lag in messages 3", "Lag in time");
+    await person.checkAccessibility();
+    await person.act("Move the group…", { to: "-1h" });
+    await person.sees("reads 1 message again, and skips 0");
+    assert.equal((await api("groups")).groups[0].lag_records.orders, 3, "a preview changes nothing");
+    await person.checkAccessibility();
+    await person.send("Move the group");
+    await person.sees("Lag in messages 4");
+    shell(await person.command());
+  },
+
+  async "send, look at and export messages"(person) {
+    await person.follow("orders", "Messages");
+    const value = { text: markup("value") };
+    const fields = { key: `=1+1${markup("key")}`, value: JSON.stringify(value), headers: `<script>=${markup("header")}` };
+    await person.act("Send a message", fields);
+    shell(await person.command());
+    await person.send("Show", { search: "alert('header')", from: "start" });
+    await person.unfold("text");
+    await person.sees("Found 2 in 6 messages", fields.key, `"text": ${JSON.stringify(value.text)}`, markup("header"));
+    const time = await person.page.locator("time").first().evaluate((it) => [it.dateTime, it.title, it.textContent]);
+    assert.ok(time[1].endsWith(`${time[0].slice(11, 19)} UTC`));
+    assert.ok(time[2].endsWith(new Date(Date.parse(time[0]) + 9 * 3600e3).toISOString().slice(11, 19)), "in Tokyo");
+    await person.checkAccessibility();
+    const exported = (await person.download("Export JSON")).trim().split("\n");
+    assert.deepEqual(exported.map((line) => JSON.parse(line).value), [value, value]);
+    assert.match(await person.download("Export CSV"), /,"'=1\+1/);
+    assert.equal(shell(await person.command()).trim().split("\n").length, 2);
+  },
+
+  async "learn why messages died, and redrive them"(person) {
+    await person.follow("Dead letters", GROUP);
+    await person.unfold("1 attempt");
+    await person.sees(`${markup("reason")} 2`, "timeout 1", markup("worker"));
+    await person.checkAccessibility();
+    await person.follow(markup("reason"));
+    await person.send("Redrive all that match…");
+    await person.send("Redrive 2 messages");
+    await person.sees("Redrove 2 messages");
+    shell(await person.command());
+    assert.equal((await api(QUEUE)).dead, 1);
+  },
+
+  async "drop a dead letter on a phone without JavaScript"(_, browser) {
+    const person = await Person.at(browser, otherAddress, { javaScriptEnabled: false, viewport: { width: 390, height: 800 } });
+    await person.page.goto("/");
+    await person.follow("1 dead letter", GROUP);
+    await person.sees(" UTC");
+    await person.send("Drop selected…", { selected: true });
+    await person.send("Drop 1 message");
+    await person.sees("There are no dead letters here", "--partition 0 --offset 2 --yes");
+    await person.page.close();
+  },
+
+  async "manage users and permissions"(person) {
+    await person.follow("Users");
+    await person.act("Create a user", { user: "admin", password: "pencil", admin: true });
+    await person.checkAccessibility();
+    await person.send("Log in", { user: "admin", password: "pencil" });
+    await person.act("Create a user", { user: "<script>", password: "paper" });
+    await person.checkAccessibility();
+    await person.follow("Permissions");
+    await person.act("Add a rule", { user: "<script>", name: "ord*" });
+    await person.sees("<script> may read topic ord*");
+    shell(await person.command());
+    await person.checkAccessibility();
+    await person.page.goto(`http://${otherAddress}/console/audit`);
+    await person.page.getByText("user:<script>").waitFor();
+    await person.checkAccessibility();
+    await person.send("Log out admin");
+    await person.send("Log in", { user: "<script>", password: "paper" });
+    await person.follow("Topics");
+    assert.deepEqual(await person.page.locator("td:first-child").allInnerTexts(), ["orders"]);
+    await person.page.goto(`/console/topic?topic=${encodeURIComponent(markup("topic"))}`);
+    await person.sees("Permission denied", markup("topic"));
+  },
+};
+
+(async () => {
+  const browser = await launch();
+  try {
+    const person = await Person.at(browser, address, { timezoneId: "Asia/Tokyo" });
+    for (const [name, task] of Object.entries(tasks)) {
+      console.log(name);
+      await task(person, browser).catch(async (error) => {
+        console.log(await person.text());
+        throw error;
+      });
+    }
+    console.log("all tasks done");
+  } finally {
+    await browser.close();
+  }
+})();
