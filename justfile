@@ -42,6 +42,10 @@ fuzz TARGET SECONDS="60":
 fuzz-kafka SECONDS="3600":
     HIGHWATER_FUZZ_SECONDS={{ SECONDS }} cargo test --locked --workspace --test server kafka::mutations -- --nocapture
 
+# run Kafka Connect and Kafka Streams on three nodes, and kill each; needs Java, Maven and Python
+kafka-systems:
+    cargo test --locked --workspace --test system -- --ignored --nocapture connect_and_streams
+
 # run the storage model test for a long time: random operations, with a crash at every disk operation
 crash POINTS="1000000":
     HIGHWATER_CRASH_POINTS={{ POINTS }} cargo test --locked --release -p highwater-storage --lib log::tests::model -- --nocapture

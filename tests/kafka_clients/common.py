@@ -65,6 +65,15 @@ def kill_leader(topic, partition):
     assert answer.startswith("KILLED "), f"the harness answers {answer!r}"
 
 
+def kill_all_nodes():
+    equal(input("KILL NODES\n"), "DONE", "the answer of the harness")
+
+
+def start_nodes():
+    """Requests that the killed nodes are started, and waits until they are ready."""
+    equal(input("START NODES\n"), "DONE", "the answer of the harness")
+
+
 def check_owners(assigned, partitions):
     """Returns whether each partition has one owner, and each member owns some; `assigned` has one set per member."""
     owned = [partition for of_member in assigned for partition in of_member]

@@ -1,4 +1,4 @@
-//! The commands of `docs/http.md` as they stand, and the console in a real browser. What cannot be had prints SKIPPED.
+//! The commands of the docs as they stand, and the console in a real browser. What cannot be had prints SKIPPED.
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 #![allow(clippy::disallowed_methods, reason = "these tests read the source tree, and wait for programs")]
 
@@ -35,12 +35,27 @@ async fn curl_prints_what_the_page_says() {
     let receiver = Receiver::start().await;
     let page = std::fs::read_to_string(root().join("docs/http.md")).expect("the page");
     let page = page.replace("localhost:7480", cluster.http_address(2)).replace(":8080", &format!(":{}", receiver.port));
-    let session = format!("\n{}", blocks(&page).concat());
+    prints_what_it_says(&page, 30, &cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_command_line_prints_what_the_page_about_compaction_says() {
+    let mut cluster = Cluster::new(&highwater_binary(), 1, &[]).await;
+    cluster.start().await;
+    let page = std::fs::read_to_string(root().join("docs/compaction.md")).expect("the page");
+    prints_what_it_says(&page.replace(" highwater ", &format!(" '{}' ", cluster.binary().display())), 3, &cluster)
+        .await;
+}
+
+/// Runs the commands of a page, of which it has more than `least`.
+async fn prints_what_it_says(page: &str, least: usize, cluster: &Cluster) {
+    let session = format!("\n{}", blocks(page).concat());
     let steps: Vec<_> = session.split("\n$ ").skip(1).map(|step| step.split_once('\n').unwrap_or((step, ""))).collect();
-    assert!(steps.len() > 30, "the commands were not found");
+    assert!(steps.len() > least, "the commands were not found");
     let mut shell = Command::new("bash");
     shell
         .env("no_proxy", "*")
+        .env("HIGHWATER_SERVER", cluster.addresses())
         .arg("-ec")
         .arg(steps.iter().map(|(command, _)| format!("{command}\nprintf '\\f'\n")).collect::<String>());
     for ((command, wanted), printed) in steps.iter().zip(output(shell).await.split('\x0c')) {

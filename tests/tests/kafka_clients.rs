@@ -14,7 +14,9 @@ use highwater_tests::kafka_clients::{Script, Tap, Tool, installed, run};
 /// Runs one script against this number of nodes.
 async fn works(script: &str, tool: Tool, nodes: u64) {
     let tools = Path::new(env!("CARGO_TARGET_TMPDIR"));
-    if let Err(why) = installed(tool, tools) {
+    if let Err(why) = installed(tool, tools)
+        .and_then(|found| if tool == Tool::Java { installed(Tool::Python, tools) } else { Ok(found) })
+    {
         // Written directly to standard error, because the test runner captures `println`.
         let _ = writeln!(std::io::stderr(), "SKIPPED: 1 test, {script} against {nodes} nodes: {why}");
         return;
@@ -85,4 +87,15 @@ async fn kcat_works_with_one_node() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn kcat_works_with_three_nodes() {
     works("kcat.py", Tool::Kcat, 3).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn four_clients_process_exactly_once_through_kills() {
+    works("exactly_once.py", Tool::Java, 3).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "takes both cores for minutes: just kafka-systems"]
+async fn connect_and_streams_count_exactly_through_kills() {
+    works("systems.py", Tool::Java, 3).await;
 }

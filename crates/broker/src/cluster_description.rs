@@ -20,13 +20,14 @@ use futures_util::stream::{self, StreamExt};
 use highwater_metadata::{Assignment, MetadataImage};
 use highwater_proto::internal::v1::control_request::Kind as Ask;
 use highwater_proto::internal::v1::control_response::Kind as Answer;
-use highwater_proto::internal::v1::{ControlRequest, DescribeReplicas, ReplicasDescribed};
+use highwater_proto::internal::v1::{ControlRequest, DescribeReplicas, ReplicaDescription, ReplicasDescribed};
 use highwater_types::{FeatureLevel, NodeId, TopicPartition};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use self::departure::Departure;
 use crate::clock::Clock;
+use crate::controller::METADATA_LOG;
 use crate::controller::health::{MoveAges, Moves};
 use crate::net::Tls;
 use crate::node::LocalReplicas;
@@ -211,6 +212,16 @@ impl ClusterDescription {
         let mut answers = self.ask(others, &request).await;
         answers.push((self.router.node(), self.answer(&request)));
         answers
+    }
+
+    /// Returns the report of a node about its replica of the metadata.
+    pub(crate) async fn metadata_replica(&self, node: NodeId) -> Option<ReplicaDescription> {
+        let request = DescribeReplicas { keys: vec![METADATA_LOG.to_bytes().to_vec().into()], ..Default::default() };
+        self.ask([node].into(), &request).await.pop()?.1.replicas.pop()
+    }
+
+    pub(crate) fn is_reachable(&self, node: NodeId) -> bool {
+        node == self.router.node() || self.peers.is_connected(node)
     }
 
     /// Returns the other nodes that this node is connected to. Waiting for unreachable ones would be useless.

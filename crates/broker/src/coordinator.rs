@@ -1,4 +1,5 @@
-//! A coordinator on this node: one task over one Raft group that decides for stream groups, and handles for the fronts.
+//! A coordinator on this node: two tasks over one Raft group, which decide for stream groups and for transactions, and
+//! handles for the fronts.
 //!
 //! Owns: the path of a command through the engine of crate `groups` as a replicated decision (see `decisions`), and
 //! the events that the leader itself reports to the engine: the passing of time, and changes of topics.
@@ -19,6 +20,7 @@ mod handle;
 mod notifier;
 mod state;
 mod topics;
+mod transactions;
 
 #[cfg(test)]
 mod tests;
@@ -28,9 +30,10 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use highwater_groups::stream::Config;
-use highwater_metadata::MetadataImage;
+use highwater_metadata::{GROUPS_TOPIC, MetadataImage};
 use highwater_storage::{Log, LogKey, RetentionPolicy, VoteFile};
-use highwater_types::{NodeId, Offset};
+use highwater_types::partitioner::partition_of;
+use highwater_types::{NodeId, Offset, TopicName, TopicPartition};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -38,9 +41,12 @@ use tokio_util::sync::CancellationToken;
 pub use error::CoordinatorError;
 pub use handle::{CoordinatorHandle, Reply, received};
 
+use self::transactions::TransactionalIds;
 use crate::clock::Clock;
 use crate::decisions::{DecisionTask, SharedImage};
+use crate::partition::Space;
 use crate::raft::{PeerNetwork, Replica, ReplicaError, ReplicaFailure, ReplicaSpec};
+use crate::transactions::Transactions;
 use decider::StreamGroups;
 use notifier::RebalanceNotifier;
 use state::CoordinatorState;
@@ -81,6 +87,8 @@ pub struct CoordinatorSpec {
     pub images: watch::Receiver<Arc<MetadataImage>>,
     /// The operator's settings for stream groups.
     pub config: Config,
+    /// The connection to the participants of transactions.
+    pub calls: Transactions,
 }
 
 /// A running coordinator. Its owner stops it; everything else uses a [`Coordinator::handle`].
@@ -102,7 +110,7 @@ impl Coordinator {
     /// # Errors
     /// When the replica cannot start from the data on disk.
     pub async fn open(spec: CoordinatorSpec) -> Result<Self, ReplicaError> {
-        let CoordinatorSpec { name, key, log, votes, node, first_voters, network, clock, images, config } = spec;
+        let CoordinatorSpec { name, key, log, votes, node, first_voters, network, clock, images, config, calls } = spec;
         let image = SharedImage::default();
         let state = Box::new(CoordinatorState::new(image.clone()));
         let spec =
@@ -111,16 +119,20 @@ impl Coordinator {
         replica.initialize_at_open(&first_voters).await?;
         let (requests, queue) = mpsc::channel(REQUESTS_WAITING_MAX);
         let notifier = RebalanceNotifier::default();
-        let decider = StreamGroups::new(image.clone(), images, clock.clone(), config, notifier.clone());
-        let handle = CoordinatorHandle { requests, replica: replica.clone(), log: log.clone(), image, notifier };
+        let ((transactions, commands), space) = (mpsc::channel(REQUESTS_WAITING_MAX), Space::default());
+        let ids = TransactionalIds { image: image.clone(), calls, clock: clock.clone(), space: space.clone() };
+        let ids = DecisionTask::new(ids, replica.clone(), log.clone(), clock.clone(), commands);
+        let decider = StreamGroups::new(image.clone(), images, clock.clone(), config, notifier.clone(), space);
+        let handle =
+            CoordinatorHandle { requests, transactions, replica: replica.clone(), log: log.clone(), image, notifier };
         let stop = CancellationToken::new();
         let task = DecisionTask::new(decider, replica, log.clone(), clock.clone(), queue);
         let task_gone = CancellationToken::new();
-        let (reports_end, stopping) = (task_gone.clone().drop_guard(), stop.clone().cancelled_owned());
+        let (reports_end, stopping) = (task_gone.clone().drop_guard(), stop.clone());
         let task = tokio::spawn(async move {
             // The guard cancels the token even when the task panics.
             let _reports_end = reports_end;
-            task.run(stopping).await;
+            tokio::join!(task.run(stopping.cancelled()), ids.run(stopping.cancelled()));
         });
         Ok(Self { handle, log, clock, stop, task, task_gone, maintenance_rounds: AtomicU32::new(0) })
     }
@@ -186,4 +198,10 @@ impl Coordinator {
     fn replica(&self) -> &Replica {
         self.handle.replica()
     }
+}
+
+/// Returns the coordinator of a group or a transactional id; `None` before the first use of any.
+pub(crate) fn of_name(image: &MetadataImage, name: &str) -> Option<TopicPartition> {
+    let topic = image.topic(&TopicName::new(GROUPS_TOPIC).ok()?)?;
+    Some(TopicPartition { topic: topic.id, partition: partition_of(name.as_bytes(), topic.partition_count()) })
 }

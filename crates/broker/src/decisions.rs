@@ -29,8 +29,10 @@ mod time;
 
 use bytes::Bytes;
 use highwater_storage::EntryKind;
+use highwater_types::Term;
 use tokio::time::Instant;
 
+use crate::raft::Replica;
 pub(crate) use image::SharedImage;
 pub(crate) use replies::{PendingReplies, ReplySender};
 pub(crate) use requests::{GatedRequests, Refusable, Refusal, leader_hint};
@@ -125,4 +127,10 @@ impl<D: Decider> Batch<D> {
         self.bytes += records.iter().map(Record::weight_bytes).sum::<usize>();
         self.records.extend(records);
     }
+}
+
+/// Confirms that this node has led since it saw `term`, so that an answer which it gave in between without a record holds.
+pub(crate) async fn confirm_term(replica: &Replica, term: Term) -> Result<(), Refusal> {
+    replica.read_barrier().await?;
+    if replica.leadership().borrow().term == term { Ok(()) } else { Err(Refusal::NotLeader { leader: None }) }
 }

@@ -23,6 +23,7 @@ pub mod service;
 #[path = "../../replication/src/raft/tests/rig.rs"]
 mod test_rig;
 pub mod traces;
+pub mod transactions;
 pub mod usage;
 
 #[doc(hidden)]

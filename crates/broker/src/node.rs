@@ -18,6 +18,7 @@
 
 mod address_book;
 mod background_tasks;
+mod compaction;
 mod conditions;
 mod desired_partitions;
 mod disk;
@@ -57,6 +58,7 @@ use crate::router::Router;
 use crate::runtime;
 use crate::shutdown::Shutdown;
 use crate::traces;
+use crate::transactions::Transactions;
 
 pub use error::{GroupName, StartError};
 pub use formation::{ClusterOptions, FormationError};
@@ -91,6 +93,7 @@ pub struct Node {
     /// The task that accepts links from other nodes.
     listening: Shutdown,
     router: Router,
+    transactions: Transactions,
     cluster_description: ClusterDescription,
     freshness: Freshness,
     metadata: Arc<Metadata>,
@@ -149,6 +152,16 @@ impl Node {
     #[must_use]
     pub fn metadata(&self) -> &Replica {
         &self.metadata.replica
+    }
+
+    /// Returns the connection to the coordinators of transactions.
+    #[must_use]
+    pub const fn transactions(&self) -> &Transactions {
+        &self.transactions
+    }
+
+    pub(crate) fn group_config(&self) -> highwater_groups::stream::Config {
+        self.partitions.group_config()
     }
 
     /// Returns the router, which finds partitions.

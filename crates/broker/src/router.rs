@@ -225,6 +225,11 @@ impl Router {
         }
     }
 
+    /// Returns the partition or the coordinator with this id, if it is open here.
+    pub(crate) fn opened(&self, id: TopicPartition) -> Option<Open> {
+        self.partitions.borrow().get(&id).cloned()
+    }
+
     /// Returns the handle of a partition by its id, if it runs on this node.
     #[must_use]
     pub fn open_partition(&self, id: TopicPartition) -> Option<PartitionHandle> {

@@ -12,7 +12,7 @@ use crate::console::remark;
 use crate::error::CliError;
 use crate::{
     acl, bench, cert, cluster, completions, config, consume, dev, dlq, dump, group, health, man, message, produce,
-    profile, queue, quota, restore, server, token, topic, user,
+    profile, queue, quota, restore, server, token, topic, transaction, user,
 };
 
 const FOOTER: &str = "\
@@ -48,6 +48,9 @@ pub(crate) enum Verb {
     Dev(dev::DevArgs),
     /// Start a node from a configuration file
     Server(server::ServerArgs),
+    /// List, describe and abort transactions
+    #[command(alias = "transactions")]
+    Transaction(OnCluster<transaction::TransactionVerb>),
     /// Show, grow, shrink and balance a cluster
     Cluster(OnCluster<cluster::ClusterVerb>),
     /// Create, list, describe, alter and delete topics

@@ -6,6 +6,7 @@
 //! Invariant: all records that were read are written to standard output before the command waits for more.
 
 mod group;
+mod latest;
 mod plain;
 
 use std::io::{self, IsTerminal as _};
@@ -13,7 +14,7 @@ use std::time::Duration;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, ValueEnum};
-use highwater_client::{Position, ReadRecord};
+use highwater_client::{Position, ReadError, ReadRecord};
 use highwater_types::TopicName;
 
 use crate::args::ConnectArgs;
@@ -80,6 +81,9 @@ pub(crate) struct ConsumeArgs {
     /// Stop after the last record that exists at the start; with --group, of the partitions that this member has
     #[arg(long)]
     exit_at_end: bool,
+    /// Read to the end, then print only the newest record of each key that is not deleted
+    #[arg(long, conflicts_with = "group")]
+    latest_by_key: bool,
     #[command(flatten)]
     pub(crate) connect: ConnectArgs,
 }
@@ -175,6 +179,23 @@ impl Printer {
             Some(format) => format.print(&mut self.sink.buffer, &record),
             None => record_json::print(&mut self.sink.buffer, &record),
         }
+    }
+
+    /// Prints records up to the count. Returns false if the output is closed.
+    async fn print_each(
+        &mut self,
+        records: impl Iterator<Item = Result<ReadRecord, ReadError>>,
+    ) -> Result<bool, ReadError> {
+        for record in records {
+            if self.left == 0 {
+                break;
+            }
+            self.print(&record?);
+            if self.sink.is_full() && !self.sink.write().await {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// Shows how many records were read so far. Called for each batch.

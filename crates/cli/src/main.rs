@@ -48,6 +48,7 @@ mod signals;
 mod sink;
 mod token;
 mod topic;
+mod transaction;
 mod user;
 
 use std::error::Error as _;
@@ -100,6 +101,7 @@ fn run(verb: Verb) -> Result<(), CliError> {
         Verb::Group(args) => on_cluster(args.connect.clone(), group::run(args)),
         Verb::Acl(args) => on_cluster(args.connect.clone(), acl::run(args)),
         Verb::Quota(args) => on_cluster(args.connect.clone(), quota::run(args)),
+        Verb::Transaction(args) => on_cluster(args.connect.clone(), transaction::run(args)),
         Verb::Token(args) => on_cluster(args.connect.clone(), token::run(args)),
         Verb::User(args) => on_cluster(args.connect.clone(), user::run(args)),
         Verb::Queue(args) => on_cluster(args.connect.clone(), queue::run(args)),

@@ -56,6 +56,9 @@ pub(crate) struct ProduceArgs {
     /// The key of every record
     #[arg(short, long, conflicts_with = "key_separator")]
     key: Option<String>,
+    /// Send one record without a value, which deletes its key in a compacted topic
+    #[arg(long, requires = "key", conflicts_with_all = ["values", "files", "delimiter", "key_separator"])]
+    tombstone: bool,
     /// Take the key from each line: the text before this separator; a line without the separator has no key
     #[arg(short = 'K', long, value_name = "SEPARATOR", value_parser = parse_separator)]
     key_separator: Option<Bytes>,
@@ -106,11 +109,13 @@ pub(crate) async fn run(args: ProduceArgs) -> Result<(), CliError> {
         .compression(args.sending.compression)
         .delivery_timeout(args.timeout)
         .build();
-    let source = Source::new(args.values, args.files, args.delimiter.as_deref());
+    let values = if args.tombstone { vec![String::new()] } else { args.values };
+    let source = Source::new(values, args.files, args.delimiter.as_deref());
     let builder = RecordBuilder {
         partition: args.partition.map(PartitionId::new),
         key: args.key.map(Bytes::from),
         separator: args.key_separator.map(|separator| memchr::memmem::Finder::new(&separator).into_owned()),
+        is_tombstone: args.tombstone,
         headers: args.headers,
         compression: args.sending.compression,
         batch_bytes_max: batch_bytes_max(&found),

@@ -9,6 +9,7 @@ mod model;
 mod queues;
 mod quotas;
 mod tokens;
+mod transactions;
 mod users;
 
 use highwater_proto::v1;
@@ -22,7 +23,7 @@ use crate::unknown_topic;
 use crate::wire::{FromWire, Required};
 
 // `lib.rs` lists the names that programs see.
-pub use {cluster::*, groups::*, model::*, queues::*, quotas::Quota, tokens::Token, users::User};
+pub use {cluster::*, groups::*, model::*, queues::*, quotas::Quota, tokens::Token, transactions::*, users::User};
 
 /// Manages topics, offsets, stream groups, queue groups and the cluster. Created by [`Client::admin`]; cheap to clone.
 ///

@@ -51,6 +51,7 @@ mod reader;
 mod record;
 mod request;
 mod stream;
+mod table;
 #[cfg_attr(not(feature = "opentelemetry"), path = "telemetry/off.rs")]
 mod telemetry;
 #[cfg(test)]
@@ -68,7 +69,8 @@ pub use admin::{
     MessageStatus, MovedDead, NewTopic, Node, NodeState, NodeUsage, OnExpiry, Partition, PartitionOffset, PausedBy,
     PeekQueue, PeekedMessage, PlannedMove, Problem, QueueAttempt, QueueBackoff, QueueBreaker, QueueDescription,
     QueueListing, QueueOrder, QueuePartition, QueuePause, QueueSettings, QueueStart, Quota, RefusedOffset, ReplicaRole,
-    ReplicaStatus, SeekChange, SeekGroup, SeekTo, Severity, Token, Topic, TopicChange, TopicDescription, User,
+    ReplicaStatus, SeekChange, SeekGroup, SeekTo, Severity, Token, Topic, TopicChange, TopicDescription,
+    TransactionDescription, TransactionPartition, User,
 };
 pub use broadcast::{Broadcast, BroadcastBuilder};
 pub use client::{Client, ClientBuilder, ConnectError};
@@ -87,6 +89,7 @@ pub use queue::{IntoOutcome, MessageOutcome, MessageToken, Queue, QueueMessage, 
 pub use reader::{OutOfRange, ReadBatch, ReadError, ReadRecord, ReadRecords, Reader, ReaderBuilder};
 pub use record::Record;
 pub use request::RequestError;
+pub use table::Table;
 pub use tls::Tls;
 pub use topic_partition::TopicPartitionName;
 pub use worker::{SettledMessage, WorkError, Worker, WorkerBuilder, WorkerHandle, WorkerStats};

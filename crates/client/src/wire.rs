@@ -104,6 +104,8 @@ macro_rules! wire_enums {
 pub(crate) use {wire_enums, wire_structs, wire_values};
 
 wire_values! {
+    number: i32 => i32 = Ok(number);
+    number: i64 => i64 = Ok(number);
     _nothing: () => () = Ok(());
     value: bool => bool = Ok(value);
     value: u32 => u32 = Ok(value);

@@ -1,5 +1,5 @@
 //! Consumption of partitions: stream groups ([`stream`]), whose members share partitions, and queue groups ([`queue`]),
-//! whose workers share messages. Both can read the same topics.
+//! whose workers share messages. Both can read the same topics, and take part in a [`transaction`].
 //!
 //! Owns: the decisions about groups, the records that persist these decisions, and the image that the replayed records
 //! build.
@@ -12,3 +12,4 @@ mod outbox;
 pub mod planted;
 pub mod queue;
 pub mod stream;
+pub mod transaction;

@@ -163,6 +163,9 @@ calls! {
     "/highwater.v1.AdminService/CreateToken" => create_token,
     "/highwater.v1.AdminService/DeleteToken" => delete_token,
     "/highwater.v1.AdminService/ListTokens" => list_tokens,
+    "/highwater.v1.AdminService/ListTransactions" => list_transactions,
+    "/highwater.v1.AdminService/DescribeTransaction" => describe_transaction,
+    "/highwater.v1.AdminService/AbortTransaction" => abort_transaction,
     "/highwater.v1.AdminService/AlterQuota" => alter_quota,
     "/highwater.v1.AdminService/ListQuotas" => list_quotas,
 }

@@ -23,7 +23,10 @@ fn grpc_code(code: ErrorCode) -> Code {
         | ErrorCode::InvalidTimestamp
         | ErrorCode::BatchTooLarge
         | ErrorCode::UnsupportedCompression => Code::InvalidArgument,
-        ErrorCode::UnknownTopic | ErrorCode::UnknownPartition | ErrorCode::UnknownGroup => Code::NotFound,
+        ErrorCode::UnknownTopic
+        | ErrorCode::UnknownPartition
+        | ErrorCode::UnknownTransactionalId
+        | ErrorCode::UnknownGroup => Code::NotFound,
         ErrorCode::TopicExists | ErrorCode::DuplicateSequence => Code::AlreadyExists,
         ErrorCode::OffsetOutOfRange => Code::OutOfRange,
         ErrorCode::OutOfOrderSequence
@@ -35,10 +38,14 @@ fn grpc_code(code: ErrorCode) -> Code {
         | ErrorCode::GroupNotEmpty
         | ErrorCode::InconsistentProtocol
         | ErrorCode::NotAssigned
+        | ErrorCode::TransactionNotOpen
         | ErrorCode::LeaseLost
         | ErrorCode::MessageSettled
         | ErrorCode::NotLeader => Code::FailedPrecondition,
-        ErrorCode::RebalanceInProgress | ErrorCode::MessageBusy | ErrorCode::MessageLeased => Code::Aborted,
+        ErrorCode::RebalanceInProgress
+        | ErrorCode::TransactionEnding
+        | ErrorCode::MessageBusy
+        | ErrorCode::MessageLeased => Code::Aborted,
         ErrorCode::LeaderUnavailable | ErrorCode::ShuttingDown => Code::Unavailable,
         ErrorCode::DiskFull | ErrorCode::Overloaded | ErrorCode::GroupLimit => Code::ResourceExhausted,
         ErrorCode::OutcomeUnknown => Code::Unknown,

@@ -40,7 +40,10 @@ impl<S: Sync> FromRequestParts<S> for Client {
 
 impl Client {
     pub(crate) fn new(context: Arc<Context>, login: Login, address: Option<IpAddr>, headers: &HeaderMap) -> Self {
-        let service = Arc::new(context.service.for_client(login.clone(), address));
+        let service = match login == Login::Anonymous && !context.service.is_audited() {
+            true => Arc::clone(&context.service),
+            false => Arc::new(context.service.for_client(login.clone(), address)),
+        };
         let span = service.traces.of_call(|| headers.get(TRACEPARENT)?.to_str().ok());
         Self { service, caller: Caller { address, origin: Origin::Client, span }, login, context }
     }
@@ -66,7 +69,7 @@ impl Client {
 
     /// Publishes a request with a single message.
     pub(crate) async fn publish_one(&self, request: Publish) -> Result<Published> {
-        self.publish(request).await?.pop().ok_or_else(|| ApiError::invalid("the request has no message"))?
+        self.service.publish_one(self.caller, request).await
     }
 }
 

@@ -51,7 +51,7 @@ macro_rules! apis {
 
 apis! {
     /// Stores records.
-    Produce = 0, 3..=11, flexible from 9;
+    Produce = 0, 3..=12, flexible from 9;
     /// Reads records.
     Fetch = 1, 4..=16, flexible from 12;
     /// Finds offsets by timestamp, and the start and end of partitions.
@@ -87,9 +87,19 @@ apis! {
     /// Deletes the oldest records of partitions.
     DeleteRecords = 21, 0..=2, flexible from 2;
     /// Allocates an id for an idempotent producer.
-    InitProducerId = 22, 0..=4, flexible from 2;
+    InitProducerId = 22, 0..=5, flexible from 2;
     /// Finds where the records of a leader epoch end.
     OffsetForLeaderEpoch = 23, 2..=4, flexible from 4;
+    /// Adds partitions to a transaction.
+    AddPartitionsToTxn = 24, 0..=3, flexible from 3;
+    /// Adds the offsets of a group to a transaction.
+    AddOffsetsToTxn = 25, 0..=4, flexible from 3;
+    /// Commits or aborts a transaction.
+    EndTxn = 26, 0..=5, flexible from 3;
+    /// Aborts a transaction that hangs.
+    WriteTxnMarkers = 27, 1..=1, flexible from 1;
+    /// Commits offsets in a transaction.
+    TxnOffsetCommit = 28, 0..=5, flexible from 3;
     /// Lists the rules about permissions.
     DescribeAcls = 29, 1..=3, flexible from 2;
     /// Adds rules about permissions.
@@ -126,10 +136,16 @@ apis! {
     DescribeUserScramCredentials = 50, 0..=0, flexible from 0;
     /// Creates, changes and deletes users.
     AlterUserScramCredentials = 51, 0..=0, flexible from 0;
+    /// Describes the Raft group of the metadata.
+    DescribeQuorum = 55, 0..=1, flexible from 0;
     /// Lists the nodes.
     DescribeCluster = 60, 0..=2, flexible from 0;
     /// Lists the producers that partitions remember.
     DescribeProducers = 61, 0..=0, flexible from 0;
+    /// Describes transactions.
+    DescribeTransactions = 65, 0..=0, flexible from 0;
+    /// Lists transactional ids.
+    ListTransactions = 66, 0..=1, flexible from 0;
     /// Lists the resources with settings.
     ListConfigResources = 74, 0..=1, flexible from 0;
     /// Lists the leaders and replicas of partitions, in pages.

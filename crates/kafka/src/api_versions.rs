@@ -1,11 +1,15 @@
 //! `ApiVersions`: the versions that are served. Clients send this request first.
 
+use highwater_broker::service::topics::cluster;
+use highwater_types::FeatureLevel;
+
 use super::api::Api;
 use super::call::Call;
+use super::context::Context;
 use super::error::KafkaCode;
 use super::wire::{Malformed, Writer};
 
-pub(super) fn answer(mut call: Call) -> Result<Writer, Malformed> {
+pub(super) fn answer(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
     if !call.api.serves(call.version) {
         return Ok(of_unknown_version());
     }
@@ -19,8 +23,33 @@ pub(super) fn answer(mut call: Call) -> Result<Writer, Malformed> {
     if call.version >= 1 {
         body.i32(0);
     }
-    body.tags();
+    if call.version >= 3 {
+        write_features(&mut body, cluster::metadata(&context.service).feature_level());
+    }
     Ok(body)
+}
+
+/// Writes the supported features, the epoch of the finalized ones, and those. All follow from the feature level.
+fn write_features(body: &mut Writer, level: FeatureLevel) {
+    let features = |level: FeatureLevel| {
+        let own = ("highwater.version", i16::try_from(level.get()).unwrap_or(i16::MAX));
+        let transactions = ("transaction.version", if level >= FeatureLevel::FIVE { 2 } else { 0 });
+        // Older clients refuse a feature with the version 0.
+        [own, transactions].into_iter().filter(|(_, version)| *version > 0).collect::<Vec<_>>()
+    };
+    let [mut supported, mut epoch, mut finalized] = [true; 3].map(Writer::new);
+    supported.structs(features(FeatureLevel::NEWEST), |body, (name, newest)| {
+        body.text(name);
+        body.i16(1);
+        body.i16(newest);
+    });
+    epoch.i64(level.get().into());
+    finalized.structs(features(level), |body, (name, version)| {
+        body.text(name);
+        body.i16(version);
+        body.i16(version);
+    });
+    body.tagged([supported, epoch, finalized]);
 }
 
 /// Returns whether the client's name and version are valid; older versions of the request do not contain them.

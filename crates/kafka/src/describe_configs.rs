@@ -3,14 +3,16 @@
 use super::call::Call;
 use super::context::{Context, node_number};
 use super::error::{KafkaCode, Refusal, code_of, message_of};
-use super::node_settings;
 use super::wire::{Malformed, Reader, Writer};
+use super::{groups, node_settings};
+use highwater_broker::service::permissions::Access;
 use highwater_broker::service::topics::{self, Setting, Topic, Unit, cluster};
 use highwater_types::Operation;
 
 /// The types of resources that have settings.
 pub(super) const TOPIC: i8 = 2;
 pub(super) const BROKER: i8 = 4;
+pub(super) const GROUP: i8 = 32;
 
 struct Resource {
     kind: i8,
@@ -57,6 +59,7 @@ pub(super) enum Kind {
     Int,
     /// A 64-bit integer.
     Long,
+    Double,
     List,
 }
 
@@ -67,6 +70,7 @@ impl Kind {
             Self::Text => 2,
             Self::Int => 3,
             Self::Long => 5,
+            Self::Double => 6,
             Self::List => 7,
         }
     }
@@ -116,6 +120,14 @@ fn find(resource: &Resource, context: &Context) -> Result<Vec<ConfigEntry>, Refu
             check_node(&resource.name, context)?;
             node_settings::of(context)
         }
+        // All groups have the settings of the node.
+        GROUP => {
+            context
+                .service
+                .check(&Access::group(Operation::DescribeConfigs, &resource.name))
+                .map_err(groups::refused)?;
+            node_settings::of_groups(context)
+        }
         other => {
             let message = format!("resources of type {other} have no settings");
             return Err(Refusal::new(KafkaCode::INVALID_REQUEST, message));
@@ -159,11 +171,12 @@ fn one_of_topic(topic: &Topic, setting: Setting) -> ConfigEntry {
 
 pub(super) fn kind_of(setting: Setting) -> Kind {
     match (setting, setting.definition().unit) {
-        (Setting::CleanupPolicy, _) => Kind::List,
-        (Setting::UncleanLeaderElectionEnable, _) => Kind::Boolean,
+        (_, Unit::Policy) => Kind::List,
+        (_, Unit::Ratio) => Kind::Double,
+        (Setting::UncleanLeaderElectionEnable | Setting::RemoteStorageEnable, _) => Kind::Boolean,
         (_, Unit::Replicas) => Kind::Int,
         (Setting::FlushMessages, _) | (_, Unit::Milliseconds | Unit::Bytes) => Kind::Long,
-        (_, Unit::Fixed | Unit::Queues | Unit::TimestampType) => Kind::Text,
+        (_, Unit::Fixed | Unit::OneOf(_) | Unit::Unused | Unit::Queues | Unit::TimestampType) => Kind::Text,
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use highwater_types::{Operation, ProducerEpoch, TopicPartition};
+use highwater_types::{Offset, Operation, ProducerEpoch, TopicPartition};
 
 use super::call::Call;
 use super::context::Context;
@@ -27,7 +27,7 @@ pub(super) fn answer(mut call: Call, context: &Context) -> Result<Writer, Malfor
             body.i32(partition);
             body.i16(code_of(&found));
             body.nullable_text(message_of(&found));
-            body.structs(found.unwrap_or_default(), |body, producer| write(body, &producer));
+            body.structs(found.unwrap_or_default(), |body, (producer, open_since)| write(body, &producer, open_since));
         });
     });
     body.tags();
@@ -42,7 +42,12 @@ struct Answer {
 }
 
 impl Answer {
-    fn find(&mut self, topic: &str, partition: i32, context: &Context) -> Result<Vec<ProducerSummary>, Refusal> {
+    fn find(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        context: &Context,
+    ) -> Result<Vec<(ProducerSummary, Option<Offset>)>, Refusal> {
         let at = context.partition_at(Operation::Read, topic, partition)?;
         let replica = context.leader(Operation::Read, topic, partition)?;
         if !self.partitions.insert(at) {
@@ -55,16 +60,17 @@ impl Answer {
                 format!("the answer would have more than {PRODUCERS_MAX} producers; request fewer partitions");
             return Err(Refusal::new(KafkaCode::INVALID_REQUEST, message));
         }
-        Ok(producers)
+        let open_since = |id| replica.open_transaction(id).map(|(_, first_offset)| first_offset);
+        Ok(producers.into_iter().map(|producer| (producer, open_since(producer.id))).collect())
     }
 }
 
-fn write(body: &mut Writer, producer: &ProducerSummary) {
+fn write(body: &mut Writer, producer: &ProducerSummary, open_since: Option<Offset>) {
     body.i64(producer.id.get());
     body.i32(ProducerEpoch::get(producer.epoch).into());
     body.i32(producer.last_sequence.get());
     body.i64(producer.last_seen.as_ms());
-    // The coordinator's epoch and the start of the open transaction: there are no transactions.
+    // The coordinator's epoch, which markers do not need here.
     body.i32(-1);
-    body.i64(-1);
+    body.i64(open_since.map_or(-1, Offset::to_wire));
 }

@@ -6,10 +6,10 @@ use super::context::Context;
 use super::wire::{Malformed, Writer};
 use super::{
     acls, alter_configs, alter_partition_reassignments, api_versions, create_partitions, create_topics, delete_records,
-    delete_topics, describe_cluster, describe_configs, describe_log_dirs, describe_producers,
+    delete_topics, describe_cluster, describe_configs, describe_log_dirs, describe_producers, describe_quorum,
     describe_topic_partitions, elect_leaders, fetch, groups, incremental_alter_configs, init_producer_id,
     list_config_resources, list_offsets, list_partition_reassignments, metadata, offset_for_leader_epoch, produce,
-    quotas, scram_credentials,
+    quotas, scram_credentials, transactions,
 };
 use highwater_broker::admission::BytePermit;
 
@@ -31,7 +31,7 @@ async fn answer(call: Call, context: &Context) -> Result<Writer, Malformed> {
         Api::Fetch => fetch::answer(call, context).await,
         Api::ListOffsets => list_offsets::answer(call, context).await,
         Api::Metadata => metadata::answer(call, context).await,
-        Api::OffsetCommit => groups::offset_commit::answer(call, context).await,
+        Api::OffsetCommit | Api::TxnOffsetCommit => groups::offset_commit::answer(call, context).await,
         Api::OffsetFetch => groups::offset_fetch::answer(call, context).await,
         Api::FindCoordinator => groups::find_coordinator::answer(call, context).await,
         Api::JoinGroup => groups::join::answer(call, context).await,
@@ -42,7 +42,14 @@ async fn answer(call: Call, context: &Context) -> Result<Writer, Malformed> {
         Api::ListGroups => groups::list::answer(call, context).await,
         Api::DeleteGroups => groups::delete::answer(call, context).await,
         Api::OffsetDelete => groups::offset_delete::answer(call, context).await,
-        Api::ApiVersions => api_versions::answer(call),
+        Api::ApiVersions => api_versions::answer(call, context),
+        Api::AddPartitionsToTxn => transactions::producer::add_partitions(call, context).await,
+        Api::AddOffsetsToTxn => transactions::producer::add_offsets(call, context).await,
+        Api::EndTxn => transactions::producer::end(call, context).await,
+        Api::WriteTxnMarkers => transactions::admin::write_markers(call, context).await,
+        Api::DescribeTransactions => transactions::admin::describe(call, context).await,
+        Api::ListTransactions => transactions::admin::list(call, context),
+        Api::DescribeQuorum => describe_quorum::answer(call, context).await,
         Api::CreateTopics => create_topics::answer(call, context).await,
         Api::DeleteRecords => delete_records::answer(call, context).await,
         Api::DeleteTopics => delete_topics::answer(call, context).await,

@@ -64,8 +64,13 @@ kafka_codes! {
     OUT_OF_ORDER_SEQUENCE_NUMBER = 45;
     DUPLICATE_SEQUENCE_NUMBER = 46;
     INVALID_PRODUCER_EPOCH = 47;
+    INVALID_TXN_STATE = 48;
+    INVALID_PRODUCER_ID_MAPPING = 49;
+    INVALID_TRANSACTION_TIMEOUT = 50;
+    CONCURRENT_TRANSACTIONS = 51;
     TRANSACTIONAL_ID_AUTHORIZATION_FAILED = 53;
     SECURITY_DISABLED = 54;
+    OPERATION_NOT_ATTEMPTED = 55;
     KAFKA_STORAGE_ERROR = 56;
     SASL_AUTHENTICATION_FAILED = 58;
     UNKNOWN_PRODUCER_ID = 59;
@@ -84,8 +89,11 @@ kafka_codes! {
     NO_REASSIGNMENT_IN_PROGRESS = 85;
     GROUP_SUBSCRIBED_TO_TOPIC = 86;
     INVALID_RECORD = 87;
+    UNSTABLE_OFFSET_COMMIT = 88;
+    PRODUCER_FENCED = 90;
     RESOURCE_NOT_FOUND = 91;
     UNKNOWN_TOPIC_ID = 100;
+    TRANSACTIONAL_ID_NOT_FOUND = 105;
     MISMATCHED_ENDPOINT_TYPE = 114;
     UNSUPPORTED_ENDPOINT_TYPE = 115;
 }
@@ -181,8 +189,10 @@ impl From<ErrorCode> for KafkaCode {
                 Self::NOT_LEADER_OR_FOLLOWER
             }
             ErrorCode::DiskFull | ErrorCode::StorageFailed => Self::KAFKA_STORAGE_ERROR,
-            ErrorCode::Overloaded | ErrorCode::OutcomeUnknown => Self::REQUEST_TIMED_OUT,
+            ErrorCode::Overloaded | ErrorCode::OutcomeUnknown | ErrorCode::TransactionEnding => Self::REQUEST_TIMED_OUT,
             ErrorCode::Unsupported => Self::UNSUPPORTED_FOR_MESSAGE_FORMAT,
+            ErrorCode::UnknownTransactionalId => Self::INVALID_PRODUCER_ID_MAPPING,
+            ErrorCode::TransactionNotOpen => Self::INVALID_TXN_STATE,
             ErrorCode::UnknownGroup => Self::GROUP_ID_NOT_FOUND,
             ErrorCode::UnknownMember => Self::UNKNOWN_MEMBER_ID,
             ErrorCode::IllegalGeneration => Self::ILLEGAL_GENERATION,

@@ -58,6 +58,7 @@ async fn read(request: &FetchRequest, context: &Context) -> Results {
         bytes_max: request.bytes_max,
         bytes_min: request.bytes_min,
         wait: Duration::from_millis(wait_ms.into()),
+        view: if request.reads_committed { fetch::View::Stable } else { fetch::View::Uncommitted },
         turn: context.turns.fetch_add(1, Ordering::Relaxed),
     };
     let mut fetched = fetch::fetch(&context.service, fetch_request).await.into_iter();

@@ -5,7 +5,8 @@ use super::call::Call;
 use super::context::Context;
 use super::error::{KafkaCode, Refusal};
 use super::wire::{Malformed, Reader, Writer};
-use highwater_broker::service::topics::Setting;
+use highwater_broker::service::topics::{Setting, cluster};
+use highwater_types::TopicName;
 
 const SET: i8 = 0;
 const DELETE: i8 = 1;
@@ -25,26 +26,23 @@ pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
         let step =
             |body: &mut Reader| Ok(Step { name: body.text()?, operation: body.i8()?, value: body.nullable_text()? });
         let steps = body.structs(step)?;
-        Ok(Resource { kind, name, change: change(steps) })
+        // A missing topic or permission is reported when the change is made.
+        let topic =
+            TopicName::new(&name).ok().and_then(|name| cluster::metadata(&context.service).topic(&name).cloned());
+        let policy = topic.map(|topic| topic.setting(Setting::CleanupPolicy).to_string()).unwrap_or_default();
+        Ok(Resource { kind, name, change: change(steps, &policy) })
     })?;
     alter(call, resources, context).await
 }
 
-/// Adds words to the cleanup policy, the only list among the settings, or removes them. Returns `None` if nothing
-/// changes.
-fn policy_with(name: &str, is_more: bool, value: Option<String>) -> Result<Option<(String, String)>, Refusal> {
-    let value = value.ok_or_else(|| no_value(name))?;
-    let does = Setting::CleanupPolicy.definition().default.to_string();
-    let (known, other): (Vec<&str>, Vec<&str>) = value.split(',').map(str::trim).partition(|word| *word == does);
-    Ok(match is_more {
-        true if other.is_empty() => None,
-        true => Some((name.to_owned(), format!("{does},{}", other.join(",")))),
-        false if known.is_empty() => None,
-        false => Some((name.to_owned(), String::new())),
-    })
+/// Returns the cleanup policy of a topic after words were added to it or removed from it.
+fn policy_with(current: &str, is_more: bool, words: &str) -> String {
+    let given: Vec<&str> = words.split(',').map(str::trim).collect();
+    let others = current.split(',').filter(|word| !given.contains(word));
+    others.chain(given.iter().copied().filter(|_| is_more)).collect::<Vec<_>>().join(",")
 }
 
-fn change(steps: Vec<Step>) -> Result<Change, Refusal> {
+fn change(steps: Vec<Step>, policy: &str) -> Result<Change, Refusal> {
     check_once(steps.iter().map(|step| &step.name))?;
     let mut change = Change::default();
     for Step { name, operation, value } in steps {
@@ -55,7 +53,8 @@ fn change(steps: Vec<Step>) -> Result<Change, Refusal> {
             }
             DELETE => change.unset.push(name),
             APPEND | SUBTRACT if name == Setting::CleanupPolicy.name() => {
-                change.set.extend(policy_with(&name, operation == APPEND, value)?);
+                let words = value.ok_or_else(|| no_value(&name))?;
+                change.set.push((name, policy_with(policy, operation == APPEND, &words)));
             }
             APPEND | SUBTRACT => {
                 let message = format!("'{name}' is not a list, so nothing can be added to it or removed from it");

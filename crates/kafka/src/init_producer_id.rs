@@ -1,46 +1,41 @@
-//! `InitProducerId`: allocates an id for an idempotent producer.
-//!
-//! Transactions are not supported. A client with a transactional id gets an error after which it does not retry, here
-//! and when it searches for its coordinator.
+//! `InitProducerId`: allocates an id for an idempotent producer, or starts an instance of a transactional one.
 
-use highwater_types::{Operation, ProducerEpoch, ProducerId};
+use highwater_broker::service::transactions::Producer;
+use highwater_types::Operation;
 
 use super::call::Call;
 use super::context::Context;
 use super::error::{KafkaCode, Refusal, code_of};
+use super::transactions::{self, read_producer, write_producer};
 use super::wire::{Malformed, Writer};
 use highwater_broker::service::append::allocate_producer_id;
 use highwater_broker::service::error::ApiError;
 
 pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
     let transactional_id = call.body.nullable_text()?;
-    let _timeout_ms = call.body.i32()?;
-    if call.version >= 3 {
-        // A client that wants a new epoch of its id gets a new id, which works just as well.
-        let (_id, _epoch) = (call.body.i64()?, call.body.i16()?);
-    }
+    let timeout_ms = u32::try_from(call.body.i32()?).unwrap_or(0);
+    let current =
+        (call.version >= 3).then(|| read_producer(&mut call.body)).transpose()?.filter(|own| own.id.get() >= 0);
     call.body.tags()?;
     let allocated = match transactional_id {
+        // A client that wants a new epoch of its id gets a new id, which works just as well.
         None => match context.check_cluster(Operation::IdempotentWrite) {
-            Ok(()) => allocate_producer_id(&context.service).await.map_err(refused),
+            Ok(()) => {
+                allocate_producer_id(&context.service).await.map(|(id, epoch)| Producer { id, epoch }).map_err(refused)
+            }
             Err(refusal) => Err(refusal),
         },
-        Some(_) => Err(no_transactions()),
+        Some(id) => {
+            let started = context.service.init_transactions(&id, timeout_ms, current).await;
+            started.map_err(transactions::refused(call.version >= 4))
+        }
     };
     let mut body = call.writer();
     body.i32(0);
     body.i16(code_of(&allocated));
-    let (id, epoch) = allocated.unwrap_or((ProducerId::NONE, ProducerEpoch::NONE));
-    body.i64(id.get());
-    body.i16(epoch.get());
+    write_producer(&mut body, allocated.ok());
     body.tags();
     Ok(body)
-}
-
-/// Returns an error that clients treat as permanent; after other codes they retry until their timeout.
-pub(super) fn no_transactions() -> Refusal {
-    let code = KafkaCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
-    Refusal::new(code, "transactions are not supported; remove transactional.id")
 }
 
 fn refused(failure: ApiError) -> Refusal {

@@ -32,6 +32,7 @@ mod describe_cluster;
 mod describe_configs;
 mod describe_log_dirs;
 mod describe_producers;
+mod describe_quorum;
 mod describe_topic_partitions;
 mod dispatch;
 mod elect_leaders;
@@ -55,6 +56,7 @@ mod quotas;
 mod repeated;
 mod sasl;
 mod scram_credentials;
+mod transactions;
 mod unset;
 mod wire;
 

@@ -2,7 +2,7 @@
 
 use super::call::Call;
 use super::context::Context;
-use super::describe_configs::{BROKER, TOPIC};
+use super::describe_configs::{BROKER, GROUP, TOPIC};
 use super::error::{KafkaCode, Refusal, code_of};
 use super::wire::{Malformed, Reader, Writer};
 use highwater_broker::service::topics;
@@ -11,7 +11,6 @@ use highwater_types::Operation;
 /// Resource types of Kafka that do not exist here.
 const BROKER_LOGGER: i8 = 8;
 const CLIENT_METRICS: i8 = 16;
-const GROUP: i8 = 32;
 
 pub(super) fn answer(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
     let version = call.version;

@@ -21,6 +21,7 @@ struct Partition {
     index: i32,
     current_epoch: i32,
     timestamp: i64,
+    reads_committed: bool,
 }
 
 /// The offset of a record or of an end, with the record's timestamp if it was looked up.
@@ -52,13 +53,11 @@ pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
 
 fn read(body: &mut Reader, version: i16) -> Result<ByTopic<Partition>, Malformed> {
     let _replica = body.i32()?;
-    if version >= 2 {
-        let _isolation = body.i8()?;
-    }
+    let reads_committed = version >= 2 && body.bool()?;
     let topics = body.topics(|body| {
         let index = body.i32()?;
         let current_epoch = if version >= 4 { body.i32()? } else { -1 };
-        Ok(Partition { index, current_epoch, timestamp: body.i64()? })
+        Ok(Partition { index, current_epoch, timestamp: body.i64()?, reads_committed })
     })?;
     if version >= 10 {
         let _timeout_ms = body.i32()?;
@@ -82,7 +81,7 @@ async fn find(context: &Context, topic: &str, partition: &Partition) -> Result<O
             return Err(Refusal::new(KafkaCode::UNSUPPORTED_VERSION, message));
         }
     };
-    let found = replica.find_offset(spec).await?;
+    let found = replica.find_offset(spec, partition.reads_committed).await?;
     Ok(found.map(|(offset, timestamp)| Found { offset, timestamp, epoch }))
 }
 

@@ -6,6 +6,7 @@ use super::context::{Context, node_number};
 use super::describe_configs::{ConfigEntry, Kind, Source, kind_of};
 use super::frame::REQUEST_BYTES_MAX;
 use highwater_broker::service::topics::{Setting, SettingValue, cluster};
+use highwater_broker::service::transactions::{ID_EXPIRY_MS, TIMEOUT_MS_MAX};
 
 /// Returns the settings of this node, sorted by name.
 pub(super) fn of(context: &Context) -> Vec<ConfigEntry> {
@@ -26,6 +27,9 @@ pub(super) fn of(context: &Context) -> Vec<ConfigEntry> {
         by_file("log.dirs", context.data_dir.to_string_lossy().into_owned(), Kind::Text),
         by_file("node.id", node.to_string(), Kind::Int),
         by_file("num.partitions", defaults.partitions.to_string(), Kind::Int),
+        fixed("log.cleaner.enable", "true", Kind::Boolean),
+        fixed("transaction.max.timeout.ms", &TIMEOUT_MS_MAX.to_string(), Kind::Int),
+        fixed("transactional.id.expiration.ms", &ID_EXPIRY_MS.to_string(), Kind::Int),
         fixed("delete.topic.enable", "true", Kind::Boolean),
         fixed("socket.request.max.bytes", &REQUEST_BYTES_MAX.to_string(), Kind::Int),
     ];
@@ -37,9 +41,23 @@ pub(super) fn of(context: &Context) -> Vec<ConfigEntry> {
         };
         Some(entry(name_of(*setting)?, default, kind_of(*setting), Source::Default))
     });
-    settings.extend(of_topics);
+    settings.extend(of_topics.chain(of_groups(context)));
     settings.sort_unstable_by_key(|setting| setting.name);
     settings
+}
+
+/// Returns the settings that apply to every group.
+pub(super) fn of_groups(context: &Context) -> Vec<ConfigEntry> {
+    let groups = context.service.group_config;
+    let values = [
+        ("group.initial.rebalance.delay.ms", groups.initial_rebalance_delay_ms),
+        ("group.max.session.timeout.ms", groups.session_timeout_ms_max.into()),
+        ("group.max.size", groups.members_max as u64),
+        ("group.min.session.timeout.ms", groups.session_timeout_ms_min.into()),
+        ("offset.metadata.max.bytes", groups.offset_metadata_bytes_max as u64),
+        ("offsets.retention.minutes", groups.offsets_retention_ms / 60_000),
+    ];
+    values.map(|(name, value)| entry(name, value.to_string(), Kind::Int, Source::Node)).into()
 }
 
 fn entry(name: &'static str, value: String, kind: Kind, source: Source) -> ConfigEntry {
@@ -62,6 +80,10 @@ const fn name_of(setting: Setting) -> Option<&'static str> {
         Setting::CompressionType | Setting::MinInsyncReplicas | Setting::UncleanLeaderElectionEnable => {
             Some(setting.name())
         }
-        Setting::RetentionQueues => None,
+        Setting::DeleteRetentionMs => Some("log.cleaner.delete.retention.ms"),
+        Setting::MaxCompactionLagMs => Some("log.cleaner.max.compaction.lag.ms"),
+        Setting::MinCleanableDirtyRatio => Some("log.cleaner.min.cleanable.ratio"),
+        Setting::MinCompactionLagMs => Some("log.cleaner.min.compaction.lag.ms"),
+        _ => None,
     }
 }

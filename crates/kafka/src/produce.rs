@@ -12,13 +12,16 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_types::batch::BatchError;
+use highwater_broker::service::permissions::Access;
+use highwater_broker::service::transactions::{Admission, Producer};
+use highwater_types::batch::{BatchError, BatchHeader};
 use highwater_types::{ErrorCode, Offset, Operation, QuotaKind, Timestamp};
 use tokio::time::sleep;
 
 use super::call::{Call, Envelope, Outcome, Pending};
 use super::context::Context;
 use super::error::{KafkaCode, Refusal, code_of, message_of};
+use super::transactions;
 use super::wire::{ByTopic, Malformed, Omitted, Reader, Writer};
 use highwater_broker::admission::BytePermit;
 use highwater_broker::service::append::{Acks, AppendOptions, FirstSequence, PendingAppend};
@@ -64,7 +67,11 @@ struct Stored {
 /// Accepts a request: its batches are queued when this returns.
 pub(super) async fn accept(mut call: Call, mut permit: BytePermit, context: &Context) -> Result<Pending, Malformed> {
     let ProduceRequest { transactional_id, acks, timeout_ms, topics } = read(&mut call.body)?;
-    let durability = acks_of(acks, transactional_id.as_deref());
+    let durability = acks_of(acks, transactional_id.as_deref(), context);
+    let transaction = match transactional_id.filter(|_| durability.is_ok()) {
+        Some(id) => Box::pin(admit(&id, &topics, call.version >= 12, context)).await,
+        None => None,
+    };
     let sizes = topics.iter().flat_map(|(_, batches)| batches).filter_map(|(_, batch)| batch.as_ref().ok()?.as_ref());
     let throttle_ms = call.charge(QuotaKind::ProducerByteRate, sizes.map(Bytes::len).sum(), context);
     let mut accepted = Vec::with_capacity(topics.len());
@@ -73,9 +80,9 @@ pub(super) async fn accept(mut call: Call, mut permit: BytePermit, context: &Con
         for (index, batch) in batches {
             let found = context.replica(Operation::Write, &topic, index);
             let result = match (&durability, &found) {
-                (Ok(acks), Ok(replica)) => {
-                    append(context, replica, batch, *acks, &mut permit).await.map_err(Refusal::from)
-                }
+                (Ok(acks), Ok(replica)) => append(context, replica, batch, *acks, transaction.clone(), &mut permit)
+                    .await
+                    .map_err(Refusal::from),
                 (Ok(_), Err(failure)) => Err(failure.clone().into()),
                 (Err(refusal), _) => Err(refusal.clone()),
             };
@@ -99,10 +106,21 @@ fn read(body: &mut Reader) -> Result<ProduceRequest, Malformed> {
     Ok(ProduceRequest { transactional_id, acks, timeout_ms, topics })
 }
 
-fn acks_of(acks: i16, transactional_id: Option<&str>) -> Result<Acks, Refusal> {
-    if transactional_id.is_some() {
-        let code = KafkaCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
-        return Err(Refusal::new(code, "transactions are not supported"));
+/// Asks once for all partitions of the request. Returns `None` if it has no transactional batch.
+async fn admit(id: &str, topics: &ByTopic<(i32, Received)>, may_add: bool, context: &Context) -> Option<Admission> {
+    let (mut producer, mut replicas) = (None, Vec::new());
+    for (topic, batches) in topics {
+        for (index, batch) in batches {
+            producer = producer.or_else(|| Producer::of(&BatchHeader::read(batch.as_ref().ok()?.as_ref()?).ok()?));
+            replicas.extend(context.replica(Operation::Write, topic, *index));
+        }
+    }
+    Some(context.service.admit_to_transaction(id, producer?, &replicas, may_add).await)
+}
+
+fn acks_of(acks: i16, transactional_id: Option<&str>, context: &Context) -> Result<Acks, Refusal> {
+    if let Some(id) = transactional_id {
+        context.service.check(&Access::transactional_id(Operation::Write, id)).map_err(transactions::refused(false))?;
     }
     match acks {
         0 => Ok(Acks::None),
@@ -118,6 +136,7 @@ async fn append(
     replica: &LocalReplica,
     batch: Received,
     acks: Acks,
+    transaction: Option<Admission>,
     permit: &mut BytePermit,
 ) -> Result<PendingAppend, ApiError> {
     let batch = batch.map_err(|omitted| too_large(omitted.bytes, replica.message_bytes_max()))?;
@@ -125,7 +144,7 @@ async fn append(
     // The batches are parts of the request, so its permit always covers them.
     let own = permit.split_off(batch.len());
     let permit = own.ok_or_else(|| ApiError::new(ErrorCode::Internal, "a batch is larger than its request"))?;
-    let options = AppendOptions { first_sequence: FirstSequence::Any, acks, permit };
+    let options = AppendOptions { first_sequence: FirstSequence::Any, acks, permit, transaction };
     replica.append(&context.service, batch, options).await
 }
 

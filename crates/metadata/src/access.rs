@@ -39,6 +39,12 @@ impl<'a> Access<'a> {
         Self { operation, resource: ResourceKind::Group, name: name.into(), is_prefix: false }
     }
 
+    /// Returns the access to the transactional id of a producer.
+    #[must_use]
+    pub fn transactional_id(operation: Operation, name: &'a str) -> Self {
+        Self { operation, resource: ResourceKind::TransactionalId, name: name.into(), is_prefix: false }
+    }
+
     /// Returns the access to the cluster as a whole.
     #[must_use]
     pub fn cluster(operation: Operation) -> Self {

@@ -43,7 +43,9 @@ pub use placement::PlacementError;
 pub use plan::{Leading, PlanLimits, better_leader, metadata_voters, next_steps};
 pub use quota::{Quota, QuotaChange};
 pub use record::{DecodeError, MetadataRecord};
-pub use settings::{QueueRetention, Setting, SettingError, SettingValue, TimestampRules, TimestampType, TopicSettings};
+pub use settings::{
+    CompactionPolicy, QueueRetention, Setting, SettingError, SettingValue, TimestampRules, TimestampType, TopicSettings,
+};
 pub use token::Token;
 pub use topic::{GROUPS_TOPIC, Topic, is_internal};
 pub use user::{User, Verifier};

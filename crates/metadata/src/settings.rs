@@ -5,6 +5,7 @@
 //!
 //! Invariant: a [`TopicSettings`] holds known settings only, and each value was in range when a command set it.
 
+mod compaction;
 mod table;
 mod timestamps;
 mod value;
@@ -12,15 +13,19 @@ mod value;
 use std::collections::BTreeMap;
 use std::fmt;
 
-use highwater_types::limits;
 use highwater_types::wire::{DecodeError, Field, Fields};
+use highwater_types::{FeatureLevel, limits};
 
+pub use self::compaction::CompactionPolicy;
 pub(crate) use self::table::majority;
 pub use self::table::{Definition, Setting, Unit};
 pub use self::timestamps::{TimestampRules, TimestampType};
 pub use self::value::{QueueRetention, SettingValue};
 use crate::nearest::nearest;
 use crate::units;
+
+/// The longest value that is kept as it was given.
+const TEXT_BYTES_MAX: usize = 4_096;
 
 impl Setting {
     /// Returns its name.
@@ -50,20 +55,36 @@ impl Setting {
             SettingValue::Number(number) => (definition.min..=definition.max).contains(number),
             SettingValue::Majority
             | SettingValue::Fixed(_)
+            | SettingValue::Text(_)
             | SettingValue::Queues(_)
             | SettingValue::TimestampType(_) => true,
         };
         if is_in_range { Ok(value) } else { Err(SettingError::OutOfRange { setting: self, value: text.to_owned() }) }
     }
 
+    /// Returns the feature level from which every node knows the setting with this value.
+    pub(crate) fn level_of(self, text: &str) -> FeatureLevel {
+        let Definition { unit, default, level, .. } = self.definition();
+        // Before, these settings had only their defaults.
+        let is_new =
+            matches!(unit, Unit::Policy | Unit::OneOf(_)) && self.read(text).is_some_and(|value| value != *default);
+        if is_new { FeatureLevel::FIVE } else { *level }
+    }
+
     /// Parses a value without checking its range: a value in a record was in range when it was written.
     pub(crate) fn read(self, text: &str) -> Option<SettingValue> {
         let definition = self.definition();
         match (text.trim(), definition.unit) {
-            (text, Unit::Fixed) => match definition.default {
-                SettingValue::Fixed(value) if value.eq_ignore_ascii_case(text) => Some(SettingValue::Fixed(value)),
-                _ => None,
-            },
+            (text, _) if matches!(definition.default, SettingValue::Fixed(word) if word.eq_ignore_ascii_case(text)) => {
+                Some(definition.default.clone())
+            }
+            (_, Unit::Fixed) => None,
+            (text, Unit::OneOf(words)) => one_of(words, text),
+            (text, Unit::Policy) => {
+                one_of(&["delete", "compact", "compact,delete", "delete,compact"], &text.replace(' ', ""))
+            }
+            (text, Unit::Ratio) => text.parse().is_ok_and(|ratio| (0.0..=1.0).contains(&ratio)).then(|| plain(text))?,
+            (text, Unit::Unused) => plain(text),
             ("majority", Unit::Replicas) => Some(SettingValue::Majority),
             (text, Unit::Replicas) => text.parse().ok().map(SettingValue::Number),
             (text, Unit::Queues) => QueueRetention::read(text).map(SettingValue::Queues),
@@ -73,6 +94,14 @@ impl Setting {
             (text, Unit::Bytes) => units::parse_size_bytes(text).map(SettingValue::Number),
         }
     }
+}
+
+fn one_of(words: &[&'static str], text: &str) -> Option<SettingValue> {
+    words.iter().copied().find(|word| word.eq_ignore_ascii_case(text)).map(SettingValue::Fixed)
+}
+
+fn plain(text: &str) -> Option<SettingValue> {
+    (text.len() <= TEXT_BYTES_MAX && !text.contains(char::is_control)).then(|| SettingValue::Text(text.to_owned()))
 }
 
 impl fmt::Display for Setting {
@@ -116,13 +145,13 @@ impl TopicSettings {
     /// Returns how long records are kept at least, in milliseconds; `None` means for ever.
     #[must_use]
     pub fn retention_ms(&self) -> Option<u64> {
-        self.get(Setting::RetentionMs).limit()
+        self.get(Setting::RetentionMs).limit().filter(|_| self.has_policy("delete"))
     }
 
     /// Returns how many bytes of a partition are kept at least; `None` means all.
     #[must_use]
     pub fn retention_bytes(&self) -> Option<u64> {
-        self.get(Setting::RetentionBytes).limit()
+        self.get(Setting::RetentionBytes).limit().filter(|_| self.has_policy("delete"))
     }
 
     /// Returns how many replicas must have a record before it is acknowledged, where the topic sets this.
@@ -245,7 +274,8 @@ fn meant(typed: &str) -> String {
 }
 
 fn known_names() -> String {
-    Setting::ALL.iter().map(|setting| setting.name()).collect::<Vec<_>>().join(", ")
+    let used = Setting::ALL.iter().filter(|setting| setting.definition().unit != Unit::Unused);
+    used.map(|setting| setting.name()).collect::<Vec<_>>().join(", ")
 }
 
 /// Describes the values that a setting accepts.
@@ -256,6 +286,10 @@ fn expected(setting: Setting) -> String {
         Unit::Bytes => "bytes, or with a unit as in 64KiB, 512MiB, 1GiB",
         Unit::Replicas => "replicas, or majority",
         Unit::Fixed => return format!("it takes {} only. {}", definition.default, definition.description),
+        Unit::OneOf(words) => return format!("it takes one of {}", words.join(", ")),
+        Unit::Policy => return "it takes delete, compact, or compact,delete".to_owned(),
+        Unit::Ratio => return "it takes a fraction from 0 to 1".to_owned(),
+        Unit::Unused => return format!("it takes one line of up to {TEXT_BYTES_MAX} bytes"),
         Unit::Queues => return "it takes none, interest, or ack:GROUP,GROUP".to_owned(),
         Unit::TimestampType => return "it takes CreateTime or LogAppendTime".to_owned(),
     };
@@ -300,15 +334,14 @@ mod tests {
         let kind = Setting::MessageTimestampType.parse("logappendtime").unwrap_err().to_string();
         assert!(kind.contains("CreateTime or LogAppendTime"), "{kind}");
         assert!(Setting::MaxMessageBytes.parse("9MiB").is_err());
-        let compact = Setting::CleanupPolicy.parse("compact").unwrap_err().to_string();
-        assert!(compact.contains("'compact'") && compact.contains("no compaction"), "{compact}");
+        let policy = Setting::CleanupPolicy.parse("shred").unwrap_err().to_string();
+        assert!(policy.contains("'shred'") && policy.contains("compact,delete"), "{policy}");
     }
 
     #[test]
     fn what_is_done_anyway_can_be_asked_for_and_nothing_else() {
         let done = [
-            (Setting::CleanupPolicy, "delete", "compact"),
-            (Setting::CompressionType, "producer", "gzip"),
+            (Setting::RemoteStorageEnable, "false", "true"),
             (Setting::FlushMessages, "1", "9223372036854775807"),
             (Setting::UncleanLeaderElectionEnable, "false", "true"),
         ];

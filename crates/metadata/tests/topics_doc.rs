@@ -6,8 +6,11 @@ use highwater_metadata::settings::{Setting, Unit};
 fn the_page_has_a_line_for_every_setting() {
     let page = include_str!("../../../docs/topics.md");
     let lines: Vec<&str> = page.lines().filter(|line| line.starts_with("| `")).collect();
-    assert_eq!(lines.len(), Setting::ALL.len());
-    for (setting, line) in Setting::ALL.iter().zip(lines) {
+    let (unused, used): (Vec<Setting>, Vec<_>) =
+        Setting::ALL.iter().partition(|one| one.definition().unit == Unit::Unused);
+    unused.iter().for_each(|setting| assert!(page.contains(&format!("`{setting}`")), "{setting}"));
+    assert_eq!(lines.len(), used.len());
+    for (setting, line) in used.iter().zip(lines) {
         let definition = setting.definition();
         let default = definition.default.to_string();
         let max = if definition.max == u64::MAX >> 1 { String::new() } else { format!(" to {}", definition.max) };
@@ -21,7 +24,9 @@ fn the_page_has_a_line_for_every_setting() {
             Unit::Fixed => format!("`{default}`"),
             Unit::Queues => "`none`, `interest`, `ack:G,H`".to_owned(),
             Unit::TimestampType => "`CreateTime`, `LogAppendTime`".to_owned(),
-            Unit::Bytes | Unit::Milliseconds => range,
+            Unit::OneOf(words) => format!("`{}`", words.join("`, `")),
+            Unit::Policy => "`delete`, `compact`, `compact,delete`".to_owned(),
+            Unit::Ratio | Unit::Unused | Unit::Bytes | Unit::Milliseconds => range,
         };
         let expected = format!("| `{}` | {default} | {range} | {} |", definition.name, definition.description);
         assert_eq!(line, expected);

@@ -24,6 +24,14 @@ pub enum Bug {
     AnswerBeforeCommit,
     /// Messages are delivered to workers without a check that this replica still leads.
     GivenByOldLeader,
+    /// Readers get the records of aborted transactions.
+    AbortedRead,
+    /// A transaction is over although one participant lacks its marker.
+    MarkerLost,
+    /// A tombstone is removed before every replica has compacted the older records of its key.
+    TombstoneLost,
+    /// A transaction that its producer has left stays open.
+    TimeoutIgnored,
 }
 
 #[cfg(debug_assertions)]

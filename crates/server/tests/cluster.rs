@@ -14,3 +14,4 @@ mod operations;
 mod queues;
 mod records;
 mod restart;
+mod transactions;

@@ -29,8 +29,12 @@ pub(crate) async fn create(address: SocketAddr) -> Admin {
         admin.create_user(user, user).await.unwrap();
     }
     let everything = |user: &str, topic: &str, group: &str| {
-        let things =
-            [(ResourceKind::Topic, topic), (ResourceKind::Group, group), (ResourceKind::Cluster, "kafka-cluster")];
+        let things = [
+            (ResourceKind::Topic, topic),
+            (ResourceKind::Group, group),
+            (ResourceKind::TransactionalId, group),
+            (ResourceKind::Cluster, "kafka-cluster"),
+        ];
         things.map(|(kind, name)| AccessRule::allow(user, Operation::All, kind, name)).to_vec()
     };
     let denials = everything("denied", TOPIC, GROUP).into_iter().map(AccessRule::denied).collect();

@@ -25,7 +25,9 @@ pub enum EntryKind {
     Groups = 6,
     /// The new first offset of a partition, after records were deleted.
     RecordsDeleted = 7,
-    // 8 to 11 are reserved for transactions, compaction and tiered storage.
+    /// The beginning of a transaction in a partition.
+    TransactionBegun = 8,
+    // 9 to 11 are reserved for compaction and tiered storage.
     /// The idempotency key of the next batch.
     IdempotencyKey = 12,
 }
@@ -42,6 +44,7 @@ impl EntryKind {
             5 => Some(Self::GroupDelta),
             6 => Some(Self::Groups),
             7 => Some(Self::RecordsDeleted),
+            8 => Some(Self::TransactionBegun),
             12 => Some(Self::IdempotencyKey),
             _ => None,
         }

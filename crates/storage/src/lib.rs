@@ -38,7 +38,7 @@ pub use flush::{DIRTY_FILES_MAX, DirtyFile, FlushCounts, Flushable, Flusher, OnD
 pub use identity::{Identity, SetIdentityError};
 pub use log::{
     AppendError, Appended, BatchSlices, Flushed, Log, LogError, LogOptions, LogState, OpenLogError, ReadError,
-    RecoveryReport, ReserveError, RetentionPolicy, TornTail, framed_bytes,
+    RecoveryReport, ReserveError, RetentionPolicy, Rewritable, TornTail, framed_bytes,
 };
 pub use log_key::{LogKey, NotALogKey};
 pub use poison::{Poison, PoisonHook, Poisoned};

@@ -34,6 +34,7 @@ mod options;
 mod read;
 mod recovery;
 mod retention;
+mod rewrite;
 mod roll;
 pub(crate) mod scan;
 mod segment;
@@ -59,6 +60,7 @@ pub use options::{APPEND_BYTES_MAX, LogOptions, SEGMENT_BYTES_LIMIT};
 pub use read::BatchSlices;
 pub use recovery::{RecoveryReport, TornTail};
 pub use retention::{RetentionPolicy, STAY_MS_MIN, SealedSegment, came_too_old, segments_to_drop};
+pub use rewrite::Rewritable;
 pub use segment_header::{EncodedHeader, SegmentHeader, SegmentHeaderError};
 pub use writer::Flushed;
 

@@ -25,8 +25,10 @@ mod cursor;
 mod each;
 mod error;
 mod header;
+mod marker;
 mod record;
 mod records;
+mod retain;
 mod valid;
 
 pub use builder::{BatchBuilder, NO_HEADERS};
@@ -35,7 +37,9 @@ pub use crc::verify_crc;
 pub use each::{EachRecord, each_record};
 pub use error::{BatchError, RecordProblem};
 pub use header::{BatchHeader, HEADER_BYTES, ProducerStamp, stamp};
+pub use marker::Marker;
 pub use records::{HeaderName, Record, RecordHeader, Records, records};
+pub use retain::{RecordKey, each_key, empty_batch, retain};
 pub use valid::{PackedBatch, ValidBatch};
 
 #[cfg(test)]

@@ -137,6 +137,12 @@ codes! {
     Unauthenticated = 40, "UNAUTHENTICATED", false;
     /// The user has no permission for this. Nothing was done, and the thing that the request names may not exist.
     PermissionDenied = 41, "PERMISSION_DENIED", false;
+    /// No producer has this transactional id.
+    UnknownTransactionalId = 42, "UNKNOWN_TRANSACTIONAL_ID", false;
+    /// The producer's last transaction is still ending.
+    TransactionEnding = 43, "TRANSACTION_ENDING", true;
+    /// The producer has no open transaction that the request fits.
+    TransactionNotOpen = 44, "TRANSACTION_NOT_OPEN", false;
 }
 
 impl fmt::Display for ErrorCode {

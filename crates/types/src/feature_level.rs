@@ -30,6 +30,8 @@ impl FeatureLevel {
     pub const THREE: Self = Self::new(3);
     /// Level with idempotency keys, results of queue messages, and webhooks.
     pub const FOUR: Self = Self::new(4);
+    /// Level with compaction, transactions, and the rest of Kafka's topic settings.
+    pub const FIVE: Self = Self::new(5);
     /// Highest level that this version supports.
-    pub const NEWEST: Self = Self::FOUR;
+    pub const NEWEST: Self = Self::FIVE;
 }

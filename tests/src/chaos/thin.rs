@@ -114,6 +114,7 @@ impl Producing<'_> {
         let record = v1::Record { value: Some(bytes), ..Default::default() };
         v1::ProduceRequest {
             idempotency_key: String::new(),
+            transactional_id: String::new(),
             correlation: value.number,
             topic: self.setting.topic.clone(),
             partition: Some(partition),

@@ -14,7 +14,7 @@ use crate::node::{lines_of, text_of};
 use crate::wait::Deadline;
 
 /// The timeout of a script; the scripts themselves end earlier, with a traceback.
-const TIMEOUT: Duration = Duration::from_secs(200);
+const TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The polling interval.
 const LOOK: Duration = Duration::from_millis(10);
@@ -52,13 +52,14 @@ pub struct Script<'a> {
 pub async fn run(script: Script<'_>, cluster: &mut Cluster) -> Result<(), String> {
     let Script { name, tool, tools, bootstrap, is_session } = script;
     let program = installed(tool, tools)?;
-    let python = if tool == Tool::Python { program.clone() } else { PathBuf::from("python3") };
+    let python = if tool == Tool::Kcat { PathBuf::from("python3") } else { installed(Tool::Python, tools)? };
     let nodes = cluster.ids().len();
     let mut command = Command::new(python);
     let bootstrap = bootstrap.map_or_else(|| cluster.kafka_addresses(), str::to_owned);
     command.arg("-B").arg(folder().join(name)).arg(bootstrap).arg(nodes.to_string());
     command.args(is_session.then_some("session"));
-    command.env("HIGHWATER_BINARY", cluster.binary()).env("HIGHWATER_SERVER", cluster.addresses()).env("KCAT", program);
+    command.env("HIGHWATER_BINARY", cluster.binary()).env("HIGHWATER_SERVER", cluster.addresses());
+    command.env(if tool == Tool::Java { "JARS" } else { "KCAT" }, program);
     let mut script = Running::start(&mut command);
     let deadline = Instant::now() + TIMEOUT;
     let status = loop {
@@ -67,6 +68,16 @@ pub async fn run(script: Script<'_>, cluster: &mut Cluster) -> Result<(), String
                 if let Some(partition) = line.strip_prefix(KILL) {
                     let node = kill_leader(cluster, partition).await;
                     script.answer(&format!("KILLED {node}"));
+                } else if line == "KILL NODES" {
+                    cluster.ids().into_iter().for_each(|id| cluster.kill(id));
+                    script.answer("DONE");
+                } else if line == "START NODES" {
+                    let down: Vec<u64> = cluster.ids().into_iter().filter(|id| !cluster.is_alive(*id)).collect();
+                    down.iter().for_each(|id| cluster.spawn(*id));
+                    for id in down {
+                        cluster.wait_ready(id).await;
+                    }
+                    script.answer("DONE");
                 }
                 script.said.push(line);
             }

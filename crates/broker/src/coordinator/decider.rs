@@ -22,6 +22,7 @@ use crate::clock::Clock;
 use crate::decisions::{
     Batch, Decider, Limits, PendingReplies, Record, Refusable, Refusal, ReplySender, SharedImage, TaskClock,
 };
+use crate::partition::{Space, Writes};
 use crate::planted::{Bug, is_planted};
 
 /// The longest wait for a deadline, which is checked again after it.
@@ -63,6 +64,7 @@ pub(super) struct StreamGroups {
     time: TaskClock,
     config: Config,
     notifier: RebalanceNotifier,
+    space: Space,
 }
 
 /// The state of a term: the sessions of members, and the answers that wait for a commit.
@@ -128,6 +130,10 @@ impl Decider for StreamGroups {
         }
     }
 
+    fn claim(&self, bytes: u64) -> u64 {
+        self.space.claim(Writes::Groups, bytes)
+    }
+
     async fn next_requests(&mut self, _: &mut State) -> Vec<Request> {
         if self.images.changed().await.is_err() {
             // The node is stopping, and stops this task as well.
@@ -144,9 +150,10 @@ impl StreamGroups {
         clock: Clock,
         config: Config,
         notifier: RebalanceNotifier,
+        space: Space,
     ) -> Self {
         let topics = Topics::of(&images.borrow());
-        Self { image, images, topics, time: TaskClock::new(clock), config, notifier }
+        Self { image, images, topics, time: TaskClock::new(clock), config, notifier, space }
     }
 
     /// Returns commands that report the latest changes of topics to the engine.
@@ -195,10 +202,16 @@ impl Record for GroupRecord {
         HEAD + match self {
             Self::GenerationStarted(started) => started.members.iter().map(|member| member.weight_bytes()).sum(),
             Self::Assigned { assignments, .. } => assignments.iter().map(|(_, bytes)| HEAD + bytes.len()).sum(),
-            Self::OffsetsCommitted { offsets, .. } | Self::OffsetsBegun { offsets, .. } => {
+            Self::OffsetsCommitted { offsets, .. }
+            | Self::OffsetsBegun { offsets, .. }
+            | Self::OffsetsPending { offsets, .. } => {
                 offsets.iter().map(|(_, committed)| 40 + committed.metadata.len()).sum()
             }
             Self::OffsetsDeleted { partitions, .. } | Self::OffsetsExpired { partitions, .. } => partitions.len() * 24,
+            Self::TransactionChanged { id, status } => {
+                2 * id.as_str().len() + status.as_ref().map_or(0, |status| status.participants.len() * 24)
+            }
+            Self::TransactionEnded { transaction, .. } => transaction.id.as_str().len(),
             Self::MembersRemoved { members, .. } => members.len() * HEAD,
             Self::MemberReplaced { member, .. } => member.weight_bytes(),
             Self::GroupDeleted { .. } | Self::GroupExpired { .. } | Self::TopicDeleted { .. } => 0,

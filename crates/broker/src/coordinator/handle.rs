@@ -1,13 +1,18 @@
 //! The handle through which fronts use a coordinator.
 
+use std::collections::BTreeSet;
+
 use highwater_groups::stream::{Answer, Command, GroupId, GroupsImage};
+use highwater_groups::transaction::{self, TransactionError, TransactionalId};
 use highwater_storage::Log;
+use highwater_types::TopicPartition;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::decider::Request;
 use super::error::CoordinatorError;
 use super::notifier::RebalanceNotifier;
-use crate::decisions::{Refusal, SharedImage};
+use super::transactions;
+use crate::decisions::{Refusal, SharedImage, confirm_term};
 use crate::raft::{Leadership, Replica};
 
 /// A pending answer.
@@ -17,6 +22,7 @@ pub type Reply = oneshot::Receiver<Result<Answer, CoordinatorError>>;
 #[derive(Clone, Debug)]
 pub struct CoordinatorHandle {
     pub(super) requests: mpsc::Sender<Request>,
+    pub(super) transactions: mpsc::Sender<transactions::Request>,
     pub(super) replica: Replica,
     pub(super) log: Log,
     pub(super) image: SharedImage<GroupsImage>,
@@ -41,6 +47,27 @@ impl CoordinatorHandle {
         let (reply, answer) = oneshot::channel();
         self.requests.send(Request { command, reply: Some(reply) }).await.map_err(|_| CoordinatorError::Stopped)?;
         Ok(answer)
+    }
+
+    /// Sends a command about a transactional id, and waits for the answer.
+    pub(crate) async fn decide_transaction(
+        &self,
+        id: TransactionalId,
+        command: transaction::Command,
+    ) -> Result<Result<transaction::Answer, TransactionError>, CoordinatorError> {
+        let (term, (reply, decided)) = (self.leadership().borrow().term, oneshot::channel());
+        let request = transactions::Request { id, command, reply: Some(reply) };
+        self.transactions.send(request).await.map_err(|_| CoordinatorError::Stopped)?;
+        let decided = decided.await.map_err(|_| CoordinatorError::OutcomeUnknown)??;
+        if !decided.is_committed {
+            confirm_term(&self.replica, term).await?;
+        }
+        Ok(decided.answer)
+    }
+
+    /// Returns the partitions whose offset in a group waits for the end of a transaction.
+    pub(crate) fn unstable_offsets(&self, group: &GroupId) -> BTreeSet<TopicPartition> {
+        self.image.lock().unstable_offsets(group).collect()
     }
 
     /// Confirms that this node still leads, so that the caller can trust what it reads here.

@@ -11,6 +11,8 @@ use highwater_storage::disk::sim::CrashMode;
 use highwater_types::{Offset, PartitionId, TopicId, TopicPartition};
 
 use super::*;
+use crate::disk_gate::DiskGate;
+use crate::router::{OpenPartitions, Router};
 use crate::test_rig::{KEY, NODE, Rig};
 
 struct Running {
@@ -28,6 +30,8 @@ impl Running {
     async fn on(rig: Rig) -> Self {
         let images = watch::Sender::new(Arc::default());
         let config = Config { initial_rebalance_delay_ms: 0, ..Config::default() };
+        let router =
+            Router::new(NODE, images.subscribe(), watch::channel(OpenPartitions::new()).1, DiskGate::without_floor());
         let spec = CoordinatorSpec {
             name: "groups-0".to_owned(),
             key: KEY,
@@ -39,6 +43,7 @@ impl Running {
             clock: rig.clock.clone(),
             images: images.subscribe(),
             config,
+            calls: Transactions::new(router, None),
         };
         let coordinator = Coordinator::open(spec).await.unwrap();
         coordinator.replica().wait_until_serving().await.unwrap();
@@ -220,7 +225,7 @@ async fn topics_that_go_take_their_offsets_along() {
     running.commit("readers", 7).await.unwrap();
     let topic = |id: TopicId| highwater_metadata::Topic {
         id,
-        name: highwater_types::TopicName::new("orders").unwrap(),
+        name: TopicName::new("orders").unwrap(),
         created_at: highwater_types::Timestamp::from_ms(0),
         replicas: 1,
         partitions: Vec::new(),

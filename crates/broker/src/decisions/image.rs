@@ -6,8 +6,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 /// share state.
 ///
 /// Locked only briefly, never across an await.
-#[derive(Clone, Debug, Default)]
+#[derive(Debug, Default)]
 pub(crate) struct SharedImage<T>(Arc<Mutex<T>>);
+
+impl<T> Clone for SharedImage<T> {
+    fn clone(&self) -> Self {
+        Self(Arc::clone(&self.0))
+    }
+}
 
 impl<T> SharedImage<T> {
     pub(crate) fn lock(&self) -> MutexGuard<'_, T> {

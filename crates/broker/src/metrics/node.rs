@@ -7,7 +7,7 @@
 
 use futures_util::future::BoxFuture;
 use highwater_storage::Identity;
-use highwater_types::{LeaderEpoch, PartitionId, TopicName, Watermarks};
+use highwater_types::{LeaderEpoch, Offset, PartitionId, TopicName, Watermarks};
 use tokio::sync::watch;
 
 use super::{Family, Labels, Source, Value};
@@ -62,6 +62,10 @@ pub struct PartitionReading {
     pub partition: PartitionId,
     /// The start and the ends of its log.
     pub watermarks: Watermarks,
+    /// The first offset whose transaction is undecided.
+    pub last_stable: Offset,
+    /// The offset below which it is compacted.
+    pub compacted_below: Offset,
     /// The size of its log.
     pub size_bytes: u64,
     /// True if this node leads it.
@@ -110,6 +114,8 @@ impl NodeSource {
                 topic,
                 partition: id.partition,
                 watermarks: handle.watermarks(),
+                last_stable: handle.last_stable(),
+                compacted_below: handle.compacted_below(),
                 size_bytes: handle.size_bytes(),
                 is_leader: handle.leads(),
                 epoch: handle.leadership().epoch,
@@ -168,14 +174,20 @@ impl Reading {
 }
 
 /// Returns one family for each value of partitions.
-fn of_partitions(partitions: &[PartitionReading]) -> [Family; 6] {
+fn of_partitions(partitions: &[PartitionReading]) -> [Family; 8] {
     type Read = fn(&PartitionReading) -> Value;
-    let families: [(&'static str, &'static str, Read); 6] = [
+    let families: [(&'static str, &'static str, Read); 8] = [
         ("partition_log_start_offset", "The first offset that is still kept", |at| {
             at.watermarks.log_start.get().into()
         }),
         ("partition_high_watermark", "The first offset that is not committed, as this node knows", |at| {
             at.watermarks.committed.get().into()
+        }),
+        ("partition_last_stable_offset", "The first offset whose transaction is undecided", |at| {
+            at.last_stable.get().into()
+        }),
+        ("partition_compacted_offset", "The offset below which the replica here is compacted", |at| {
+            at.compacted_below.get().into()
         }),
         ("partition_log_end_offset", "The next offset that will be written here", |at| {
             at.watermarks.log_end.get().into()

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use highwater_proto::internal::v1::NodeHeartbeat;
 use highwater_types::{FeatureLevel, Timestamp};
 
 use super::metadata::Metadata;
 use super::partition_lifecycle::maintain_metadata;
 use super::supervise::NodeFailure;
-use super::{Node, address_book, disk_watch, membership};
+use super::{Node, address_book, compaction, disk_watch, membership};
 use crate::clock::Clock;
 use crate::controller::HeartbeatSource;
 
@@ -46,6 +47,15 @@ impl Node {
         let (replica, log, stop) = (replica.clone(), log.clone(), tasks.requested());
         let metadata = maintain_metadata(replica, log, clock.clone(), failures.clone(), maintenance_pause, stop);
         failures.spawn_vital(tasks, "metadata", metadata);
+        let compaction =
+            compaction::run(self.router.clone(), self.cluster_description.clone(), failures.clone(), maintenance_pause);
+        failures.spawn_vital(
+            tasks,
+            "compaction",
+            tasks.token().clone().run_until_cancelled_owned(compaction).map(drop),
+        );
+        let orphans = self.transactions.clone().abort_orphans(maintenance_pause);
+        failures.spawn_vital(tasks, "transactions", tasks.token().clone().run_until_cancelled_owned(orphans).map(drop));
         let heartbeats = controller.clone().send_heartbeats(self.heartbeat(clock.clone()), tasks.requested());
         failures.spawn_vital(tasks, "heartbeats", heartbeats);
         failures.spawn_vital(tasks, "controller", controller.clone().reconcile(tasks.requested()));

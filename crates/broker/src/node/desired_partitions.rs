@@ -114,9 +114,10 @@ impl DesiredPartition {
         }
         let settings = &self.topic.settings;
         let retention_ms = settings.retention_ms().unwrap_or(u64::MAX);
+        let lag_ms_max = settings.compaction().map_or(u64::MAX, |policy| policy.lag_ms_max);
         LogOptions {
             segment_bytes_max: settings.segment_bytes(),
-            segment_age_ms_max: settings.segment_ms().min(retention_ms).max(SEGMENT_AGE_MS_MIN),
+            segment_age_ms_max: settings.segment_ms().min(retention_ms).min(lag_ms_max).max(SEGMENT_AGE_MS_MIN),
             ..LogOptions::default()
         }
     }

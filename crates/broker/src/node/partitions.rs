@@ -40,6 +40,7 @@ use crate::raft::{PeerNetwork, ReplicaError};
 use crate::router::{Open, OpenPartitions};
 use crate::runtime::{blocking, is_simulated};
 use crate::shutdown::Shutdown;
+use crate::transactions::Transactions;
 
 /// The maximum number of partitions that are opened or closed concurrently. They wait for the same flush rounds, so
 /// many cost as much as one.
@@ -89,6 +90,7 @@ pub(super) struct PartitionsSpec {
     pub(super) network: PeerNetwork,
     /// The operator's settings about stream groups.
     pub(super) groups: Config,
+    pub(super) transactions: Transactions,
 }
 
 /// The partitions of this node, which follow the image.
@@ -119,6 +121,10 @@ impl Partitions {
             peers,
             upkeep: failures.upkeep.clone(),
         })
+    }
+
+    pub(super) const fn group_config(&self) -> Config {
+        self.spec.groups
     }
 
     /// Notes that the image is current from now on.
@@ -328,6 +334,7 @@ impl Partitions {
             clock: self.spec.clock.clone(),
             images: self.spec.images.clone(),
             config: self.spec.groups,
+            calls: self.spec.transactions.clone(),
         })
         .await
     }

@@ -24,6 +24,7 @@ use crate::cluster_description::ClusterDescription;
 use crate::controller::{ControllerError, ControllerHandle};
 use crate::peer::{ControlService, Refusal};
 use crate::raft::Replica;
+use crate::transactions::Transactions;
 
 /// The time in which the newest metadata has to be confirmed.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
@@ -45,6 +46,7 @@ pub(super) struct Running {
     pub(super) image: watch::Receiver<Arc<MetadataImage>>,
     pub(super) controller: ControllerHandle,
     pub(super) cluster_description: ClusterDescription,
+    pub(super) transactions: Transactions,
 }
 
 /// The handler as the links hold it: weakly, so that they do not keep the data directory open.
@@ -106,6 +108,9 @@ impl PeerRequestHandler {
                 Ok(Answer::ReplicasDescribed(self.running(STARTING)?.cluster_description.answer(&request)))
             }
             Some(Ask::SubmitCommand(command)) => Ok(self.running(STARTING)?.controller.answer_command(command).await),
+            Some(Ask::Transaction(call)) => {
+                self.running(STARTING)?.transactions.answer_peer(&call).await.map(Answer::Transaction)
+            }
             Some(Ask::NodeHeartbeat(beat)) => Ok(self.running(STARTING)?.controller.answer_heartbeat(beat)),
             None => {
                 let message = "this version does not know that request; start the newer one on all nodes";

@@ -24,6 +24,7 @@ use crate::peer::Peers;
 use crate::raft::PeerNetwork;
 use crate::router::{OpenPartitions, Router};
 use crate::shutdown::Shutdown;
+use crate::transactions::Transactions;
 
 /// The parts that exist before the node has a place in a cluster.
 struct Base {
@@ -135,7 +136,9 @@ impl Node {
         let router = Router::new(identity.node, image.clone(), open, gate);
         let cluster_description =
             ClusterDescription::new(router.clone(), replicas.clone(), peers.clone(), clock.clone(), tls.clone());
+        let transactions = Transactions::new(router.clone(), Some(peers.clone()));
         base.requests.set_running(Running {
+            transactions: transactions.clone(),
             replica,
             image: image.clone(),
             controller,
@@ -151,6 +154,7 @@ impl Node {
             maintenance_pause: options.maintenance_pause,
             network: network.clone(),
             groups: options.groups,
+            transactions: transactions.clone(),
         });
         Self {
             identity,
@@ -162,6 +166,7 @@ impl Node {
             network,
             listening: base.listening.clone(),
             router,
+            transactions,
             cluster_description,
             freshness,
             metadata: Arc::new(metadata),

@@ -27,6 +27,12 @@ pub enum AppendError {
     /// The table of idempotency keys is full of recent ones. Nothing was stored.
     #[error("the partition has {KEYS_MAX} recent idempotency keys, which is its limit: retry later, or add partitions")]
     TooManyKeys,
+    /// The transaction of the batch is not open here. Nothing was stored. Its coordinator tells a retry why.
+    #[error("the transaction of this batch is not open in the partition: send the batch again")]
+    NoTransaction,
+    /// The partition has as many open transactions as it can have. Nothing was stored.
+    #[error("the partition has too many open transactions: retry later")]
+    TooManyTransactions,
     /// Free disk space is below the configured floor. Nothing was stored.
     #[error(transparent)]
     BelowFloor(#[from] BelowFloor),
@@ -58,9 +64,9 @@ impl AppendError {
     pub const fn code(&self) -> ErrorCode {
         match self {
             Self::NotLeader { leader: Some(_) } => ErrorCode::NotLeader,
-            Self::NotLeader { leader: None } | Self::OutOfTurn => ErrorCode::LeaderUnavailable,
+            Self::NotLeader { leader: None } | Self::NoTransaction | Self::OutOfTurn => ErrorCode::LeaderUnavailable,
             Self::KeyReused => ErrorCode::InvalidRequest,
-            Self::TooManyKeys => ErrorCode::Overloaded,
+            Self::TooManyTransactions | Self::TooManyKeys => ErrorCode::Overloaded,
             Self::Sequence(refusal) => refusal.code(),
             Self::DiskFull { .. } | Self::BelowFloor(_) => ErrorCode::DiskFull,
             Self::Stopped => ErrorCode::ShuttingDown,

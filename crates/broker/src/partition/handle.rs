@@ -1,20 +1,22 @@
 //! The handle through which fronts append to a partition, read it and inspect it.
 
+use highwater_groups::transaction::Transaction;
 use highwater_storage::Log;
-use highwater_types::batch::{Record, ValidBatch};
-use highwater_types::{Offset, Timestamp, Watermarks};
+use highwater_types::batch::{Marker, Record, ValidBatch};
+use highwater_types::{Offset, ProducerId, Timestamp, Watermarks};
 use tokio::sync::{mpsc, watch};
 
+use super::compaction::SharedProgress;
 use super::deletions::Deleter;
 use super::error::{AppendError, DeleteError, ReadError};
 use super::future_timestamps::FutureTimestampLimit;
-use super::idempotency_keys::IdempotencyKey;
 use super::producers::ProducerSummary;
 use super::read::{Position, ReadFrom, ReadResult, Reader, ResolvedOffset};
 use super::records::RecordsError;
 use super::state::SharedProducers;
 use super::ticket::{self, Acks, AppendTicket};
-use super::writer::{Append, FirstSequence};
+use super::view::View;
+use super::writer::{Append, Conditions};
 use crate::admission::BytePermit;
 use crate::clock::Clock;
 use crate::disk_gate::DiskGate;
@@ -32,6 +34,7 @@ pub struct PartitionHandle {
     pub(super) deleter: Deleter,
     pub(super) disk_gate: DiskGate,
     pub(super) future_limit: FutureTimestampLimit,
+    pub(super) compaction: SharedProgress,
 }
 
 impl PartitionHandle {
@@ -44,21 +47,19 @@ impl PartitionHandle {
     /// When the partition is stopping. With [`Acks::None`] no answer follows, so this call also fails when the
     /// partition takes no writes at the moment. All other errors come through the ticket.
     pub async fn append(&self, batch: ValidBatch, acks: Acks, permit: BytePermit) -> Result<AppendTicket, AppendError> {
-        self.append_from(FirstSequence::default(), None, batch, acks, permit).await
+        self.append_from(Conditions::default(), batch, acks, Some(permit)).await
     }
 
-    /// Appends like [`PartitionHandle::append`], with another rule for the first sequence of an unknown producer, or
-    /// with an idempotency key.
+    /// Appends like [`PartitionHandle::append`], on conditions. Only a marker needs no permit.
     ///
     /// # Errors
     /// As [`PartitionHandle::append`].
     pub async fn append_from(
         &self,
-        first_sequence: FirstSequence,
-        key: Option<IdempotencyKey>,
+        conditions: Conditions,
         batch: ValidBatch,
         acks: Acks,
-        permit: BytePermit,
+        permit: Option<BytePermit>,
     ) -> Result<AppendTicket, AppendError> {
         let led = self.leadership();
         if acks == Acks::None {
@@ -70,10 +71,7 @@ impl PartitionHandle {
         let epoch = led.epoch;
         let records = batch.header().record_count;
         let (ticket, reply, on_append) = ticket::ticket(acks, self.clock.now(), records, epoch, permit);
-        self.queue
-            .send(Append { batch, reply, on_append, first_sequence, key })
-            .await
-            .map_err(|_| AppendError::Stopped)?;
+        self.queue.send(Append { batch, reply, on_append, conditions }).await.map_err(|_| AppendError::Stopped)?;
         Ok(ticket)
     }
 
@@ -83,6 +81,35 @@ impl PartitionHandle {
     /// When the offset is out of range, this replica does not lead, or the log cannot be read.
     pub async fn read(&self, request: ReadFrom) -> Result<ReadResult, ReadError> {
         self.reader.read(request).await
+    }
+
+    /// Reads what can be read at once, in another view than that of [`PartitionHandle::read`].
+    pub(crate) async fn read_now(&self, view: View, request: ReadFrom) -> Result<ReadResult, ReadError> {
+        self.reader.read_now(view, &request).await
+    }
+
+    /// Returns the first offset whose transaction is undecided; the high watermark if there is none.
+    #[must_use]
+    pub fn last_stable(&self) -> Offset {
+        self.reader.last_stable()
+    }
+
+    /// Returns the open transaction of a producer, and its first offset.
+    #[must_use]
+    pub fn open_transaction(&self, producer: ProducerId) -> Option<(Transaction, Offset)> {
+        self.reader.transactions.lock().open().get(&producer).cloned()
+    }
+
+    pub(crate) fn open_transactions(&self) -> Vec<Transaction> {
+        self.reader.transactions.lock().open().values().map(|(open, _)| open.clone()).collect()
+    }
+
+    /// Writes the marker of a transaction, unless the partition has it.
+    pub(crate) async fn end_transaction(&self, transaction: &Transaction, is_commit: bool) -> Result<(), AppendError> {
+        let Transaction { producer, number, .. } = *transaction;
+        let marker = Marker { producer: producer.id, epoch: producer.epoch, number, is_commit };
+        let batch = marker.to_batch(self.clock.now()).map_err(|_| AppendError::NoTransaction)?;
+        self.append_from(Conditions::default(), batch, Acks::Quorum, None).await?.await.map(drop)
     }
 
     /// Returns the records at the `requested` offsets (sorted), in that order, until they add up to `bytes_max`, and

@@ -110,9 +110,10 @@ impl IdempotencyKeys {
         self.waiting = Some((term, entry));
     }
 
-    pub(super) fn apply_batch(&mut self, term: Term, crc: u32, base_offset: Offset) {
+    /// Applies a batch. One that compaction has changed has no checksum to compare.
+    pub(super) fn apply_batch(&mut self, term: Term, crc: Option<u32>, base_offset: Offset) {
         if let Some((key_term, KeyEntry { key, at, batch_crc })) = self.waiting.take()
-            && (key_term, batch_crc) == (term, crc)
+            && (key_term, batch_crc) == (term, crc.unwrap_or(batch_crc))
         {
             self.push(StoredKey { key, base_offset, at });
         }
@@ -178,7 +179,7 @@ mod tests {
 
     fn store(table: &mut IdempotencyKeys, number: u8, at: Timestamp) {
         table.apply_key(TERM, entry(number, at));
-        table.apply_batch(TERM, 7, Offset::new(number.into()).unwrap());
+        table.apply_batch(TERM, Some(7), Offset::new(number.into()).unwrap());
     }
 
     fn offset(table: &IdempotencyKeys, number: u8) -> Option<u64> {
@@ -190,8 +191,8 @@ mod tests {
         for (term, crc) in [(Term::new(2), 7), (TERM, 8)] {
             let mut table = IdempotencyKeys::default();
             table.apply_key(TERM, entry(1, hour(0)));
-            table.apply_batch(term, crc, Offset::ZERO);
-            table.apply_batch(TERM, 7, Offset::ZERO);
+            table.apply_batch(term, Some(crc), Offset::ZERO);
+            table.apply_batch(TERM, Some(7), Offset::ZERO);
             assert!(table.is_empty());
         }
     }
@@ -221,7 +222,7 @@ mod tests {
         assert_eq!(bytes, [waiting.concat(), stored.concat()].concat(), "the format on disk");
         assert!((0..bytes.len()).all(|end| IdempotencyKeys::decode(&mut &bytes[..end]).is_none()));
         let mut restored = IdempotencyKeys::decode(&mut &bytes[..]).unwrap();
-        restored.apply_batch(TERM, 7, Offset::new(2).unwrap());
+        restored.apply_batch(TERM, Some(7), Offset::new(2).unwrap());
         assert_eq!([1, 2].map(|number| offset(&restored, number)), [Some(1), Some(2)]);
     }
 }

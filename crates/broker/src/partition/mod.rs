@@ -10,6 +10,7 @@
 //!        └──read───────────────────────────────────────────────────────────► Log, below the high watermark
 //! ```
 
+mod compaction;
 mod decode_batches;
 mod deletions;
 mod error;
@@ -28,6 +29,8 @@ mod state;
 #[cfg(test)]
 mod tests;
 mod ticket;
+mod transactions;
+mod view;
 mod writer;
 
 use std::sync::Arc;
@@ -40,6 +43,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
+use self::compaction::SharedProgress;
 pub(crate) use self::decode_batches::decode_batches;
 use self::deletions::{DeletedBelow, Deleter};
 pub use self::error::{AppendError, DeleteError, ReadError};
@@ -53,8 +57,10 @@ pub(crate) use self::records::RecordsError;
 pub(crate) use self::space::{Space, Writes};
 use self::state::{PartitionState, SharedProducers};
 pub use self::ticket::{Acks, AppendAck, AppendTicket};
-pub use self::writer::FirstSequence;
+pub use self::transactions::Aborted;
+pub use self::view::View;
 use self::writer::Writer;
+pub use self::writer::{Conditions, FirstSequence};
 use crate::clock::Clock;
 use crate::queues::{QueueHandle, QueueTask, REQUESTS_WAITING_MAX, SharedQueues};
 use crate::raft::{PeerNetwork, Replica, ReplicaError, ReplicaFailure, ReplicaSpec};
@@ -114,7 +120,7 @@ impl Partition {
         let (producers, queues) = (SharedProducers::new(limits), SharedQueues::default());
         let deleted_below = DeletedBelow::default();
         let state = PartitionState::new(producers.clone(), queues.clone(), deleted_below.clone(), limits);
-        let keys = state.keys();
+        let (keys, transactions) = (state.keys(), state.transactions());
         let replica = Replica::open(ReplicaSpec {
             group: name,
             key,
@@ -133,6 +139,7 @@ impl Partition {
             log,
             committed: replica.committed(),
             deleted_below,
+            transactions,
             leadership: replica.leadership(),
             cold: cold_reads,
             stop: stop.clone(),
@@ -153,6 +160,7 @@ impl Partition {
             deleter,
             disk_gate,
             future_limit,
+            compaction: SharedProgress::default(),
         };
         let task_ended = CancellationToken::new();
         let writer = spawn_watched(&task_ended, writer.run());

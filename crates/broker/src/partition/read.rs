@@ -10,15 +10,21 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_storage::Log;
+use highwater_types::batch::BatchHeader;
 use highwater_types::{Offset, OffsetRange, Timestamp};
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::deletions::DeletedBelow;
 use super::error::ReadError;
+use super::transactions::{Aborted, SharedTransactions};
+use super::view::{Selection, View};
 use crate::planted::{Bug, is_planted};
 use crate::raft::{Leadership, ReadBarrierError, Replica};
 use crate::runtime::blocking;
+
+/// The size of the further reads with which a read gets past batches that compaction has emptied.
+const SKIPPED_BYTES: usize = 256 * 1024;
 
 /// A read request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,6 +55,10 @@ pub struct ReadResult {
     pub log_start: Offset,
     /// The first offset that is not committed.
     pub high_watermark: Offset,
+    /// The first offset whose transaction is undecided; the high watermark if there is none.
+    pub last_stable: Offset,
+    /// In [`View::Stable`]: the aborted transactions among the batches.
+    pub aborted: Vec<Aborted>,
 }
 
 /// A position in a partition.
@@ -103,6 +113,7 @@ pub(crate) struct Reader {
     pub(crate) log: Log,
     pub(crate) committed: watch::Receiver<Offset>,
     pub(crate) deleted_below: DeletedBelow,
+    pub(super) transactions: SharedTransactions,
     pub(super) leadership: watch::Receiver<Leadership>,
     pub(super) cold: ColdReads,
     pub(super) stop: CancellationToken,
@@ -116,17 +127,25 @@ impl Reader {
         self.log.state().log_start.max(deleted_below)
     }
 
+    pub(crate) fn last_stable(&self) -> Offset {
+        let high_watermark = *self.committed.borrow();
+        let last_stable = self.transactions.lock().last_stable(high_watermark);
+        // Retention does not wait for transactions.
+        if last_stable < high_watermark { last_stable.max(self.log_start()) } else { last_stable }
+    }
+
+    /// Reads in [`View::Committed`].
     pub(crate) async fn read(&self, request: ReadFrom) -> Result<ReadResult, ReadError> {
-        let mut result = self.read_now(&request).await?;
+        let mut result = self.read_now(View::Committed, &request).await?;
         if !is_enough(&request, &result) && !request.wait.is_zero() {
             result = self.read_later(&request, result).await?;
         }
-        if request.may_follow || result.bytes > 0 || result.next_offset < result.high_watermark {
+        if request.may_follow || result.bytes > 0 || result.next_offset < result.last_stable {
             return Ok(result);
         }
         // The reader takes this result for the end of the partition, so confirm it.
         let end = self.confirmed_end().await?;
-        if end > result.high_watermark { self.read_now(&request).await } else { Ok(result) }
+        if end > result.high_watermark { self.read_now(View::Committed, &request).await } else { Ok(result) }
     }
 
     /// Waits until more than `result` can be read, or the request's time is over.
@@ -145,34 +164,59 @@ impl Reader {
                 () = self.stop.cancelled() => return Err(ReadError::Stopped),
                 () = &mut deadline => return Ok(result),
             }
-            result = self.read_now(request).await?;
+            result = self.read_now(View::Committed, request).await?;
             if is_enough(request, &result) {
                 return Ok(result);
             }
         }
     }
 
-    async fn read_now(&self, request: &ReadFrom) -> Result<ReadResult, ReadError> {
+    pub(super) async fn read_now(&self, view: View, request: &ReadFrom) -> Result<ReadResult, ReadError> {
         let from = request.from;
         let valid = self.range_around(from, request.may_follow).await?;
         let (log_start, high_watermark) = (valid.start, valid.end);
-        let nothing = ReadResult { next_offset: from, log_start, high_watermark, ..ReadResult::default() };
-        if from >= high_watermark {
-            return Ok(nothing);
+        let last_stable = self.last_stable().min(high_watermark);
+        let nothing = ReadResult { next_offset: from, log_start, high_watermark, last_stable, ..ReadResult::default() };
+        let (mut selection, mut bytes_max) = (Selection::new(view, request, nothing), request.bytes_max);
+        while selection.needs_more() {
+            let forgotten_below = self.transactions.lock().forgotten_below();
+            let wanted = OffsetRange::new(selection.result.next_offset, selection.end());
+            let batches = self.stored(wanted, bytes_max, valid).await?;
+            if batches.is_empty() {
+                break;
+            }
+            // The table must not have forgotten a transaction since these batches were read.
+            if let Some(table) =
+                Some(self.transactions.lock()).filter(|table| table.forgotten_below() == forgotten_below)
+            {
+                selection.add(batches, &table);
+            }
+            bytes_max = SKIPPED_BYTES;
+            tokio::task::consume_budget().await;
         }
-        if self.log.is_cold(from) {
-            let (log, bytes) = (self.log.clone(), request.bytes_max);
-            self.cold.run(move || log.populate(from, bytes)).await?;
+        Ok(selection.finish())
+    }
+
+    /// Reads batches as the log has them.
+    async fn stored(
+        &self,
+        wanted: OffsetRange,
+        bytes_max: usize,
+        valid: OffsetRange,
+    ) -> Result<Vec<(BatchHeader, Bytes)>, ReadError> {
+        if self.log.is_cold(wanted.start) {
+            let log = self.log.clone();
+            self.cold.run(move || log.populate(wanted.start, bytes_max)).await?;
         }
-        let slices = self.log.read_batches(from, high_watermark, request.bytes_max);
-        let slices = match slices {
+        let slices = match self.log.read_batches(wanted.start, wanted.end, bytes_max) {
             Err(highwater_storage::ReadError::Corrupt(damage)) => {
                 self.replica.report_damage(&damage.to_string()).await;
                 return Err(ReadError::Storage(damage.into()));
             }
             slices => slices.map_err(|error| read_error(error, valid))?,
         };
-        Ok(ReadResult { batches: slices.batches, bytes: slices.bytes, next_offset: slices.next_offset, ..nothing })
+        // The log takes no batch whose header cannot be read.
+        Ok(slices.batches.into_iter().map_while(|batch| Some((BatchHeader::read(&batch).ok()?, batch))).collect())
     }
 
     /// Returns the readable range, if `from` lies in it or may do so soon.
@@ -253,7 +297,7 @@ fn is_enough(request: &ReadFrom, result: &ReadResult) -> bool {
     let bytes_min = request.bytes_min.clamp(1, request.bytes_max.max(1));
     result.bytes >= bytes_min
         // More records exist, but they do not fit.
-        || result.next_offset < result.high_watermark
+        || result.next_offset < result.last_stable
 }
 
 fn read_error(error: highwater_storage::ReadError, valid: OffsetRange) -> ReadError {

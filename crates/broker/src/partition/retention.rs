@@ -64,6 +64,7 @@ impl Partition {
         match by_policy.into_iter().chain(by_queues).chain(by_deletion).max_by_key(|boundary| boundary.next_offset) {
             Some(boundary) => {
                 self.replica.trim(boundary).await?;
+                self.handle.reader.transactions.lock().forget_below(log.state().log_start);
                 self.handle.queues.trimmed();
                 Ok(())
             }

@@ -9,14 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The bytes in flight of each writer. Cheap to clone; clones share state.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Space(Arc<All>);
-
-#[derive(Debug, Default)]
-struct All {
-    records: AtomicU64,
-    queues: AtomicU64,
-    deletions: AtomicU64,
-}
+pub(crate) struct Space(Arc<[AtomicU64; 5]>);
 
 /// One of the writers to a partition's log.
 #[derive(Clone, Copy, Debug)]
@@ -27,19 +20,19 @@ pub(crate) enum Writes {
     Queues,
     /// Deletions of records.
     Deletions,
+    /// In a coordinator: changes of stream groups.
+    Groups,
+    /// In a coordinator: changes of transactions.
+    Transactions,
 }
 
 impl Space {
     /// Sets the bytes that one writer has in flight, and returns the sum over all writers.
     pub(crate) fn claim(&self, who: Writes, bytes: u64) -> u64 {
-        let All { records, queues, deletions } = &*self.0;
-        let (own, others) = match who {
-            Writes::Records => (records, [queues, deletions]),
-            Writes::Queues => (queues, [records, deletions]),
-            Writes::Deletions => (deletions, [records, queues]),
-        };
         // Sequentially consistent, so that of two concurrent callers at least one sees the other's bytes.
-        own.store(bytes, Ordering::SeqCst);
-        others.iter().fold(bytes, |sum, other| sum.saturating_add(other.load(Ordering::SeqCst)))
+        if let Some(own) = self.0.get(who as usize) {
+            own.store(bytes, Ordering::SeqCst);
+        }
+        self.0.iter().fold(0, |sum, one| sum.saturating_add(one.load(Ordering::SeqCst)))
     }
 }

@@ -1,5 +1,5 @@
 //! The replicated state of a partition: its producer table, the image of its queues, the offset below which its
-//! records were deleted, and its idempotency keys.
+//! records were deleted, its idempotency keys, and its transactions.
 //!
 //! The encoding, all numbers little endian. Without queues it is the producer table alone, which begins with its own
 //! version, 1. Otherwise:
@@ -19,19 +19,21 @@
 //! | 8 | the offset below which records were deleted |
 //! | the rest | one of the forms above |
 //!
-//! With idempotency keys, the version 4 and their table precede any of these three forms.
+//! With idempotency keys, the version 4 and their table precede any of these three forms. With transactions, the
+//! version 5, the length of their table in 4 bytes and the table precede all that.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use highwater_groups::queue::{QueuesImage, record};
 use highwater_storage::{Entry, EntryKind};
-use highwater_types::Offset;
-use highwater_types::batch::BatchHeader;
+use highwater_types::batch::{BatchHeader, Marker};
+use highwater_types::{Offset, wire};
 
 use super::deletions::{self, DeletedBelow};
 use super::idempotency_keys::{IdempotencyKeys, KeyEntry};
 use super::producers::{ProducerLimits, Producers, codec};
+use super::transactions::{self, SharedTransactions, Transactions};
 use crate::decisions::SharedImage;
 use crate::queues::SharedQueues;
 use crate::raft::{ApplyError, GroupState, RestoreError};
@@ -62,6 +64,8 @@ const VERSION_WITH_QUEUES: u8 = 2;
 const VERSION_WITH_DELETIONS: u8 = 3;
 /// The version of a state that includes idempotency keys.
 const VERSION_WITH_KEYS: u8 = 4;
+/// The version of a state that includes transactions.
+const VERSION_WITH_TRANSACTIONS: u8 = 5;
 
 /// A partition as a [`GroupState`].
 #[derive(Debug)]
@@ -70,6 +74,7 @@ pub(super) struct PartitionState {
     queues: SharedQueues,
     deleted_below: DeletedBelow,
     keys: SharedKeys,
+    transactions: SharedTransactions,
     limits: ProducerLimits,
 }
 
@@ -80,11 +85,31 @@ impl PartitionState {
         deleted_below: DeletedBelow,
         limits: ProducerLimits,
     ) -> Self {
-        Self { producers, queues, deleted_below, keys: SharedKeys::default(), limits }
+        Self {
+            producers,
+            queues,
+            deleted_below,
+            keys: SharedKeys::default(),
+            transactions: SharedTransactions::default(),
+            limits,
+        }
     }
 
     pub(super) fn keys(&self) -> SharedKeys {
         self.keys.clone()
+    }
+
+    pub(super) fn transactions(&self) -> SharedTransactions {
+        self.transactions.clone()
+    }
+
+    /// Splits off the transactions.
+    fn split_transactions(bytes: &[u8]) -> Option<(Transactions, &[u8])> {
+        let Some(rest) = bytes.strip_prefix(&[VERSION_WITH_TRANSACTIONS]) else {
+            return Some((Transactions::default(), bytes));
+        };
+        let (table, rest) = split_counted(rest)?;
+        Some((wire::decode(transactions::FORMAT, table).ok()?, rest))
     }
 
     /// Splits off the idempotency keys.
@@ -108,10 +133,7 @@ impl PartitionState {
 
     fn parts(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
         match bytes {
-            [VERSION_WITH_QUEUES, rest @ ..] => {
-                let (length, rest) = rest.split_first_chunk::<4>()?;
-                rest.split_at_checked(usize::try_from(u32::from_le_bytes(*length)).ok()?)
-            }
+            [VERSION_WITH_QUEUES, rest @ ..] => split_counted(rest),
             before_queues => Some((before_queues, &[])),
         }
     }
@@ -134,6 +156,12 @@ impl PartitionState {
     }
 }
 
+/// Splits off a part that follows its length.
+fn split_counted(rest: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (length, rest) = rest.split_first_chunk::<4>()?;
+    rest.split_at_checked(usize::try_from(u32::from_le_bytes(*length)).ok()?)
+}
+
 impl GroupState for PartitionState {
     fn apply(&mut self, entry: &Entry) -> Result<(), ApplyError> {
         let fails = |reason: String| ApplyError { id: entry.id, reason };
@@ -141,7 +169,17 @@ impl GroupState for PartitionState {
             EntryKind::Data => {
                 let header = BatchHeader::read(&entry.payload).map_err(|error| fails(error.to_string()))?;
                 self.producers.lock().apply(entry.base_offset, &header);
-                self.keys.lock().apply_batch(entry.id.term, header.crc, entry.base_offset);
+                let crc = (!header.is_compacted()).then_some(header.crc);
+                self.keys.lock().apply_batch(entry.id.term, crc, entry.base_offset);
+                if header.is_control {
+                    let unknown = || fails("unknown format of a marker; start a newer highwater".to_owned());
+                    self.transactions.lock().end(Marker::read(&entry.payload).ok_or_else(unknown)?, entry.base_offset);
+                }
+            }
+            EntryKind::TransactionBegun => {
+                let begun =
+                    wire::decode(transactions::FORMAT, &entry.payload).map_err(|error| fails(error.to_string()))?;
+                self.transactions.lock().begin(begun, entry.base_offset);
             }
             EntryKind::IdempotencyKey => {
                 let unknown = || fails("unknown format of an idempotency key; start a newer highwater".to_owned());
@@ -164,6 +202,11 @@ impl GroupState for PartitionState {
     fn encode(&self) -> Bytes {
         let (deleted_below, rest) = (self.deleted_below.get(), self.encode_rest());
         let (keys, mut out) = (self.keys.lock(), BytesMut::new());
+        if let Some(table) = self.transactions.lock().to_bytes() {
+            out.put_u8(VERSION_WITH_TRANSACTIONS);
+            out.put_u32_le(u32::try_from(table.len()).unwrap_or(u32::MAX));
+            out.put_slice(&table);
+        }
         if !keys.is_empty() {
             out.put_u8(VERSION_WITH_KEYS);
             keys.encode(&mut out);
@@ -182,6 +225,7 @@ impl GroupState for PartitionState {
     fn restore(&mut self, bytes: &[u8]) -> Result<(), RestoreError> {
         let fails = |reason: String| RestoreError { reason };
         let ends_early = || fails("the state of the partition ends early".to_owned());
+        let (transactions, bytes) = Self::split_transactions(bytes).ok_or_else(ends_early)?;
         let (keys, bytes) = Self::split_keys(bytes).ok_or_else(ends_early)?;
         let (deleted_below, bytes) = Self::split_deletions(bytes).ok_or_else(ends_early)?;
         let (producers, queues) = Self::parts(bytes).ok_or_else(ends_early)?;
@@ -193,6 +237,7 @@ impl GroupState for PartitionState {
         *self.producers.lock() = table;
         *self.queues.lock() = queues;
         *self.keys.lock() = keys;
+        *self.transactions.lock() = transactions;
         // The restored offset is never behind the one applied so far.
         self.deleted_below.advance(deleted_below);
         Ok(())

@@ -17,6 +17,7 @@ mod cluster;
 mod crashes;
 mod deletions;
 mod order;
+mod transactions;
 mod unknown_entry;
 
 use super::*;

@@ -94,7 +94,7 @@ pub(super) fn ticket(
     timestamp: Timestamp,
     record_count: u32,
     epoch: LeaderEpoch,
-    permit: BytePermit,
+    permit: Option<BytePermit>,
 ) -> (AppendTicket, Reply, Option<oneshot::Sender<Appended>>) {
     let (answered, is_answered) = oneshot::channel();
     let (stage, on_append) = match acks {
@@ -106,7 +106,7 @@ pub(super) fn ticket(
         Acks::Quorum => (Stage::Answered(is_answered), None),
     };
     let ack = AppendAck { base_offset: None, timestamp, record_count, duplicate: false, acks, leader_epoch: epoch };
-    (AppendTicket { ack, stage }, Reply { answered, permit: Some(permit) }, on_append)
+    (AppendTicket { ack, stage }, Reply { answered, permit }, on_append)
 }
 
 impl Future for AppendTicket {

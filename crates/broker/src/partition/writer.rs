@@ -22,15 +22,18 @@
 
 mod keys;
 mod order;
+mod transactions;
 
 use std::collections::HashMap;
 use std::time::Duration;
 
+use bytes::Bytes;
+use highwater_groups::transaction::Transaction;
 use highwater_storage::log::APPEND_BYTES_MAX;
 use highwater_storage::{EntryKind, Log, ReserveError, framed_bytes};
-use highwater_types::Term;
 use highwater_types::batch::ValidBatch;
 use highwater_types::limits::BATCH_BYTES_MAX;
+use highwater_types::{ProducerId, Term};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
@@ -45,6 +48,7 @@ use super::retries::Retries;
 use super::space::{Space, Writes};
 use super::state::{SharedKeys, SharedProducers};
 use super::ticket::Reply;
+use super::transactions::{Newest, SharedTransactions};
 use crate::clock::Clock;
 use crate::disk_gate::DiskGate;
 use crate::raft::{
@@ -75,8 +79,18 @@ pub(super) struct Append {
     pub(super) batch: ValidBatch,
     pub(super) reply: Reply,
     pub(super) on_append: Option<oneshot::Sender<Appended>>,
-    pub(super) first_sequence: FirstSequence,
-    pub(super) key: Option<IdempotencyKey>,
+    pub(super) conditions: Conditions,
+}
+
+/// What a batch is judged by, besides its header.
+#[derive(Debug, Default)]
+pub struct Conditions {
+    /// The rule for an unknown producer.
+    pub first_sequence: FirstSequence,
+    /// The name under which the batch is stored once.
+    pub key: Option<IdempotencyKey>,
+    /// The transaction in which its coordinator allows the batch.
+    pub transaction: Option<Transaction>,
 }
 
 /// The first sequence that the partition accepts from an idempotent producer that it does not know.
@@ -99,6 +113,7 @@ pub(super) struct Writer {
     writes_paused: watch::Receiver<bool>,
     producers: SharedProducers,
     keys: SharedKeys,
+    transactions: SharedTransactions,
     queue: mpsc::Receiver<Append>,
     stop: CancellationToken,
     checks: Interval,
@@ -109,6 +124,8 @@ pub(super) struct Writer {
     in_flight_producers: InFlightProducers,
     /// The idempotency keys in flight behind the same guard, with the numbers of their batches.
     in_flight_keys: HashMap<Digest, (IdempotencyKey, u64)>,
+    /// The same for the beginnings and markers of transactions.
+    in_flight_transactions: HashMap<ProducerId, (Newest, u64)>,
     retries: Retries,
     /// The term in which this replica leads, and when it began.
     serves_since: Option<(Term, Instant)>,
@@ -134,6 +151,7 @@ struct Accepted {
 #[derive(Clone, Copy, Default)]
 struct Identity {
     stamped: Option<Stamped>,
+    transaction_of: Option<ProducerId>,
     key: Option<IdempotencyKey>,
     number: u64,
 }
@@ -159,6 +177,7 @@ impl Writer {
             clock,
             producers,
             keys,
+            transactions: reader.transactions.clone(),
             queue,
             stop: reader.stop.clone(),
             checks,
@@ -166,6 +185,7 @@ impl Writer {
             guard: ProposalGuard::default(),
             in_flight_producers: InFlightProducers::default(),
             in_flight_keys: HashMap::new(),
+            in_flight_transactions: HashMap::new(),
             retries: Retries::default(),
             serves_since: None,
             refused_at: None,
@@ -261,6 +281,7 @@ impl Writer {
         if is_new_term || (self.guard.is_closed() && self.in_flight.is_empty()) {
             self.in_flight_producers.clear();
             self.in_flight_keys.clear();
+            self.in_flight_transactions.clear();
             self.guard = ProposalGuard::default();
         }
         self.led = led;
@@ -286,12 +307,18 @@ impl Writer {
     /// Judges one batch. Returns it if it is to be proposed.
     fn judge(&mut self, producers: &Producers, append: Append, refusal: Option<&AppendError>) -> Option<Append> {
         let stamped = Stamped::of(append.batch.header());
-        let earlier = match (stamped, append.key) {
+        let earlier = match (stamped, append.conditions.key) {
             // After the guard has closed it is unknown what is stored, so even a repeat cannot be recognised.
             _ if !self.led.serves_writes || self.guard.is_closed() => Ok(None),
-            (Some(stamped), _) => self.check_order(producers, stamped, append.first_sequence),
+            (Some(stamped), _) => self.check_order(producers, stamped, append.conditions.first_sequence),
             (None, Some(key)) => self.check_key(key),
             (None, None) => Ok(None),
+        };
+        let earlier = match earlier {
+            Ok(None) if refusal.is_none() && append.batch.header().is_transactional => {
+                self.check_transaction(&append).inspect_err(|_| self.expect_again(stamped))
+            }
+            earlier => earlier,
         };
         match earlier {
             Ok(Some(Place::InFlight(number))) => self.pending.repeat(append.reply, number),
@@ -315,17 +342,26 @@ impl Writer {
 
     /// Notes a batch as in flight, and adds its entries to those that are to be proposed.
     fn accept(&mut self, producers: &Producers, append: Append, accepted: &mut Vec<Accepted>) {
-        let Append { batch, reply, on_append, key, .. } = append;
+        let Append { batch, reply, on_append, conditions: Conditions { key, transaction, .. } } = append;
+        accepted.extend(transaction.and_then(|transaction| self.accept_beginning(&transaction)));
         accepted.extend(key.map(|key| self.accept_key(key, batch.header().crc)));
         let (stamped, number) = (Stamped::of(batch.header()), self.pending.accept(reply));
         if let Some(stamped) = stamped {
             self.in_flight_producers.accept(producers, stamped, number);
         }
         self.in_flight_keys.extend(key.map(|key| (key.digest, (key, number))));
+        let transaction_of = self.note_marker(&batch, number);
         let bytes = framed_bytes(batch.bytes().len());
         let (kind, payload, term) = (EntryKind::Data, batch.into_bytes(), Some(self.led.term));
         let proposal = Proposal { kind, payload, term, on_append, guard: Some(self.guard.clone()) };
-        accepted.push(Accepted { proposal, identity: Identity { stamped, key, number }, bytes });
+        accepted.push(Accepted { proposal, identity: Identity { stamped, transaction_of, key, number }, bytes });
+    }
+
+    /// Accepts an entry that the writer itself puts before a batch.
+    fn accept_own(&mut self, kind: EntryKind, payload: Bytes) -> Accepted {
+        let identity = Identity { number: self.pending.accept(Reply::to_nobody()), ..Identity::default() };
+        let (bytes, term, guard) = (framed_bytes(payload.len()), Some(self.led.term), Some(self.guard.clone()));
+        Accepted { proposal: Proposal { kind, payload, term, on_append: None, guard }, identity, bytes }
     }
 
     fn is_unnumbered_paused(&self) -> bool {
@@ -344,6 +380,9 @@ impl Writer {
         self.space.claim(Writes::Records, self.in_flight.bytes());
         if let Some(key) = identity.key {
             self.settle_key(key, identity.number);
+        }
+        if let Some(producer) = identity.transaction_of {
+            self.settle_transaction(producer, identity.number);
         }
         if self.given_up > 0 {
             // Already answered as unknown.
@@ -401,5 +440,7 @@ impl Writer {
 }
 
 fn framed(append: &Append) -> u64 {
-    framed_bytes(append.batch.bytes().len()) + append.key.map_or(0, |_| framed_bytes(ENTRY_BYTES))
+    let Conditions { key, transaction, .. } = &append.conditions;
+    let beginning = transaction.as_ref().map_or(0, |begun| framed_bytes(begun.id.as_str().len() + 64));
+    framed_bytes(append.batch.bytes().len()) + key.map_or(0, |_| framed_bytes(ENTRY_BYTES)) + beginning
 }

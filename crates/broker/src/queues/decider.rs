@@ -286,7 +286,7 @@ impl QueueGroups {
     }
 
     fn context(&self) -> Context {
-        Context { now: self.time.moment(), wall: self.time.clock.now(), log_end: *self.committed.borrow() }
+        Context { now: self.time.moment(), wall: self.time.clock.now(), log_end: self.reader.last_stable() }
     }
 
     fn nonce(&self) -> Nonce {
@@ -311,6 +311,7 @@ impl Record for QueueRecord {
             Change::Died { attempt, .. } => HEAD + attempt.as_ref().map_or(0, |attempt| attempt.reason.as_str().len()),
             Change::Configured { .. }
             | Change::Rescheduled { .. }
+            | Change::AckedIn { .. }
             | Change::Paused { .. }
             | Change::Trimmed { .. }
             | Change::Deleted => HEAD,

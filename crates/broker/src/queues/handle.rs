@@ -4,6 +4,7 @@ use highwater_groups::queue::{
     Acquired, Answer, Command, Context, Entry, GroupId, LeaseTable, MessageResult, Outcome, Queue, QueueConfig,
     QueuesImage, WorkerId,
 };
+use highwater_groups::transaction::{QueueAck, Transaction};
 use highwater_metadata::QueueRetention;
 use highwater_types::{Offset, Timestamp};
 use tokio::sync::{mpsc, oneshot};
@@ -11,7 +12,7 @@ use tokio::sync::{mpsc, oneshot};
 use super::active::{Inspected, Inspection};
 use super::decider::{GroupRequest, Request, SharedQueues};
 use super::error::QueueError;
-use crate::decisions::Refusal;
+use crate::decisions::{Refusal, confirm_term};
 use crate::planted::{Bug, is_planted};
 use crate::raft::Replica;
 
@@ -51,6 +52,22 @@ impl QueueHandle {
         let outcomes = acquired.leases.iter().map(|lease| (lease.token, Outcome::Unsent)).collect();
         let _nobody_waits = self.send(group, Command::Settle { worker, outcomes }).await;
         Err(QueueError::NotLeader { leader })
+    }
+
+    /// Tries the ack on which a transaction depends, and returns whether this call or an earlier one succeeded. A `false`
+    /// is final too, because a lease that has ended never comes back.
+    pub(crate) async fn ack_in(&self, transaction: Transaction, ack: QueueAck) -> Result<bool, QueueError> {
+        let term = self.replica.leadership().borrow().term;
+        let outcomes = vec![(ack.token, Outcome::AckIn(Box::new(transaction.clone())))];
+        match self.ask(&ack.group, Command::Settle { worker: ack.worker, outcomes }).await {
+            Ok(_) | Err(QueueError::UnknownGroup { .. }) => {}
+            Err(error) => return Err(error),
+        }
+        if self.image.lock().has_ack_of(&transaction) {
+            return Ok(true);
+        }
+        confirm_term(&self.replica, term).await?;
+        Ok(false)
     }
 
     /// Sends a command to a queue group, and waits for the answer.
@@ -123,6 +140,10 @@ impl QueueHandle {
     #[must_use]
     pub fn config(&self, group: &GroupId) -> Option<QueueConfig> {
         self.image.lock().queue(group).map(|queue| *queue.config())
+    }
+
+    pub(crate) fn is_done(&self, group: &GroupId, offset: Offset) -> bool {
+        self.image.lock().queue(group).is_some_and(|queue| queue.is_done(offset))
     }
 
     /// Returns whether a message of an existing queue group is neither done nor dead.

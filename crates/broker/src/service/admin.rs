@@ -8,6 +8,7 @@ mod describe;
 use std::collections::HashMap;
 use std::time::Duration;
 
+use highwater_metadata::settings::Unit;
 use highwater_metadata::{Access, AlterTopic, Command, CreateTopic, Setting, Topic};
 use highwater_proto::v1;
 use highwater_types::{Operation, TopicName, TopicPartition};
@@ -81,7 +82,9 @@ impl Service {
     ) -> Result<v1::DescribeTopicResponse> {
         let topic = self.router.topic(&TopicName::new(&request.name)?)?;
         let has_settings = self.may(&Access::topic(Operation::DescribeConfigs, &request.name));
-        let settings = Setting::ALL.iter().filter(|_| has_settings);
+        let matters =
+            |setting: Setting| setting.definition().unit != Unit::Unused || !topic.settings.is_default(setting);
+        let settings = Setting::ALL.iter().filter(|setting| has_settings && matters(**setting));
         let config = settings.map(|setting| config_value(&topic, *setting)).collect();
         let replicas = self.cluster_description.replicas(Some(partitions_of(&topic))).await;
         Ok(v1::DescribeTopicResponse { topic: Some(topic_of(&topic, &replicas, true)), config })

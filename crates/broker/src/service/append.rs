@@ -9,15 +9,17 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
-use highwater_types::batch::ValidBatch;
-use highwater_types::{ProducerEpoch, ProducerId, Timestamp};
+use highwater_groups::transaction::Producer;
+use highwater_types::batch::{BatchError, Compression, ValidBatch, each_key};
+use highwater_types::{ErrorCode, ProducerEpoch, ProducerId, Timestamp};
 
 use super::Service;
 use super::error::ApiError;
 use super::local_replica::LocalReplica;
 use super::timestamps::{Timed, timed};
+use super::transactions::Admission;
 use crate::admission::BytePermit;
-use crate::partition::{AppendTicket, IdempotencyKey};
+use crate::partition::{AppendTicket, Conditions, IdempotencyKey, decode_batches};
 use crate::traces::Publishing;
 
 pub use crate::partition::{Acks, AppendAck, FirstSequence};
@@ -32,6 +34,8 @@ pub struct AppendOptions {
     pub acks: Acks,
     /// Covers the bytes of the batch, and is held until the batch is decided.
     pub permit: BytePermit,
+    /// For a transactional batch: the result of [`Service::admit_to_transaction`].
+    pub transaction: Option<Admission>,
 }
 
 /// A batch in the partition's queue. Resolves when the batch is acknowledged or refused. Dropping it does not cancel the
@@ -43,13 +47,16 @@ pub struct PendingAppend {
     /// The timestamp that all records got, if the topic uses the node's time.
     pub stamped_at: Option<Timestamp>,
     span: Publishing,
+    /// The reason why the partition is going to refuse the batch, if only the coordinator knows it.
+    refusal: Option<Box<ApiError>>,
 }
 
 impl Future for PendingAppend {
     type Output = Result<AppendAck, ApiError>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        let outcome = ready!(Pin::new(&mut self.ticket).poll(context)).map_err(ApiError::from);
+        let outcome = ready!(Pin::new(&mut self.ticket).poll(context));
+        let outcome = outcome.map_err(|error| self.refusal.take().map_or_else(|| error.into(), |refusal| *refusal));
         self.span.end(&outcome);
         Poll::Ready(outcome)
     }
@@ -87,11 +94,40 @@ impl LocalReplica {
         key: Option<IdempotencyKey>,
         options: AppendOptions,
     ) -> Result<PendingAppend, ApiError> {
-        let AppendOptions { first_sequence, acks, permit } = options;
+        let AppendOptions { first_sequence, acks, permit, transaction } = options;
+        let transaction = transaction.map(|admission| admission.to(self.id()));
+        // A batch that the coordinator has refused goes to the partition too, which then lets no later one overtake it.
+        let (transaction, refusal, acks) = match (Producer::of(batch.header()), transaction) {
+            (None, _) => (None, None, acks),
+            (Some(producer), Some(Ok(open))) if open.producer == producer => (Some(open), None, Acks::Quorum),
+            (Some(_), Some(Err(refusal))) => (None, Some(Box::new(refusal)), Acks::Quorum),
+            (Some(_), _) => return Err(BatchError::Transactional.into()),
+        };
+        if self.topic.settings.is_compacted() {
+            self.check_keys(service, &batch).await?;
+        }
         let rules = self.topic.settings.timestamps();
         let Timed { batch, stamped_at } = timed(batch, rules, service.clock.now()).await?;
-        let ticket = self.handle.append_from(first_sequence, key, batch, acks, permit).await?;
-        Ok(PendingAppend { ticket, stamped_at, span: Publishing::default() })
+        let ticket =
+            self.handle.append_from(Conditions { first_sequence, key, transaction }, batch, acks, Some(permit)).await?;
+        Ok(PendingAppend { ticket, stamped_at, span: Publishing::default(), refusal })
+    }
+
+    /// Refuses a batch with a record that has no key, because compaction could never remove it.
+    async fn check_keys(&self, service: &Service, batch: &ValidBatch) -> Result<(), ApiError> {
+        let _place = match batch.header().compression {
+            Compression::None => None,
+            _ => Some(service.intake.place().await?),
+        };
+        let keyless = decode_batches(vec![batch.bytes().clone()], |batches| {
+            let mut has_keys = Vec::new();
+            let walked =
+                batches.iter().try_for_each(|batch| each_key(batch, |record| has_keys.push(record.key.is_some())));
+            walked.map(|()| has_keys.iter().position(|has_key| !has_key))
+        });
+        let Some(index) = keyless.await.map_err(|_| ApiError::shutting_down())?? else { return Ok(()) };
+        let message = format!("record {index} has no key, and topic '{}' is compacted; give it one", self.topic.name);
+        Err(ApiError { record: u32::try_from(index).ok(), ..ApiError::new(ErrorCode::InvalidBatch, message) })
     }
 }
 

@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use highwater_groups::stream::GroupId;
 use highwater_metadata::{CreateTopic, GROUPS_TOPIC};
-use highwater_types::partitioner::partition_of;
-use highwater_types::{ErrorCode, PartitionId, TopicName, TopicPartition};
+use highwater_types::{ErrorCode, NodeId, PartitionId, TopicName, TopicPartition};
 
+use super::Service;
 use super::error::{ApiError, Result};
 use crate::controller::ControllerHandle;
-use crate::coordinator::CoordinatorHandle;
+use crate::coordinator::{self, CoordinatorHandle};
 use crate::router::Router;
 
 /// The number of coordinators in a cluster. Each is a Raft group, which costs little while it is idle.
@@ -36,33 +36,42 @@ pub fn count(router: &Router) -> Option<u32> {
 
 /// Returns the coordinator of a group, and creates the coordinators if necessary.
 pub async fn of_group(router: &Router, controller: &ControllerHandle, group: &GroupId) -> Result<TopicPartition> {
-    let name = topic_name()?;
-    let topic = match router.topic(&name) {
-        Ok(topic) => topic,
-        Err(_) => {
-            let topic = CreateTopic {
-                name: name.clone(),
-                partitions: COORDINATORS,
-                replicas: 0,
-                settings: Vec::new(),
-                is_validate_only: false,
-            };
-            let created = controller.create_topic(topic).await.map_err(ApiError::from);
-            if let Err(error) = created
-                && error.code != ErrorCode::TopicExists
-            {
-                return Err(error);
-            }
-            let Ok(topic) = router.topic(&name) else {
-                let message = "the coordinators of groups are being created; try again";
-                return Err(ApiError::new(ErrorCode::LeaderUnavailable, message));
-            };
-            router.wait_until_open(topic.id, OPEN_TIMEOUT).await;
-            topic
-        }
+    of_name(router, controller, group.as_str()).await
+}
+
+/// Returns the coordinator of a group or a transactional id.
+pub(super) async fn of_name(router: &Router, controller: &ControllerHandle, name: &str) -> Result<TopicPartition> {
+    if let Some(found) = coordinator::of_name(&router.image(), name) {
+        return Ok(found);
+    }
+    let topic = CreateTopic {
+        name: topic_name()?,
+        partitions: COORDINATORS,
+        replicas: 0,
+        settings: Vec::new(),
+        is_validate_only: false,
     };
-    let partition = partition_of(group.as_str().as_bytes(), topic.partition_count());
-    Ok(TopicPartition { topic: topic.id, partition })
+    if let Err(error) = controller.create_topic(topic).await.map_err(ApiError::from)
+        && error.code != ErrorCode::TopicExists
+    {
+        return Err(error);
+    }
+    let not_yet =
+        || ApiError::new(ErrorCode::LeaderUnavailable, "the coordinators of groups are being created; try again");
+    let found = coordinator::of_name(&router.image(), name).ok_or_else(not_yet)?;
+    router.wait_until_open(found.topic, OPEN_TIMEOUT).await;
+    Ok(found)
+}
+
+/// Returns the node that coordinates a group or a transactional id; `None` while there is none.
+pub(super) async fn node_of(service: &Service, name: &str) -> Result<Option<NodeId>> {
+    let id = of_name(&service.router, &service.controller, name).await?;
+    if let Some(leader) = service.router.opened(id).and_then(|open| open.replica().leadership().borrow().leader) {
+        // Some clients do not recover from a coordinator that refuses their connection.
+        return Ok(service.cluster_description.is_reachable(leader).then_some(leader));
+    }
+    let replicas = service.cluster_description.replicas(Some(vec![id])).await;
+    Ok(replicas.leader(id).map(|(leader, _)| leader))
 }
 
 /// Returns a coordinator if this node leads it.

@@ -15,6 +15,7 @@ use crate::admission::AdmissionError;
 use crate::controller::ControllerError;
 use crate::partition::{AppendError, DeleteError, ReadError, RecordsError, SequenceError};
 use crate::router::RouteError;
+use crate::transactions::CallError;
 use crate::usage::UsageError;
 
 /// The result of a request.
@@ -159,6 +160,12 @@ impl From<ControllerError> for ApiError {
             ControllerError::NotController { leader } => Self { leader, ..api_error },
             _ => api_error,
         }
+    }
+}
+
+impl From<CallError> for ApiError {
+    fn from(error: CallError) -> Self {
+        Self::new(error.code, error.message)
     }
 }
 

@@ -15,7 +15,7 @@ use super::local_replica::LocalReplica;
 use crate::partition::ReadFrom;
 use crate::traces::Delivered;
 
-pub use crate::partition::ReadResult;
+pub use crate::partition::{ReadResult, View};
 
 /// The maximum size of the records in one answer; a larger batch is still returned whole.
 const ANSWER_BYTES_MAX: usize = 2 * limits::READ_BYTES_MAX;
@@ -34,6 +34,8 @@ pub struct FetchRequest {
     /// Counts the requests. The partition that is read first gets the largest share, so each request starts with another
     /// one.
     pub turn: usize,
+    /// What the reader sees of transactions.
+    pub view: View,
 }
 
 /// A partition to read.
@@ -89,7 +91,7 @@ async fn read_once(request: &FetchRequest) -> FetchResults {
     let numbered = (later.len()..).zip(sooner).chain((0..).zip(later));
     let mut is_first = true;
     for (index, partition) in numbered {
-        let result = read_one(partition, bytes_left, is_first).await;
+        let result = read_one(partition, request.view, bytes_left, is_first).await;
         if let Ok(result) = &result {
             bytes_left = bytes_left.saturating_sub(result.bytes);
             is_first &= result.bytes == 0;
@@ -101,11 +103,16 @@ async fn read_once(request: &FetchRequest) -> FetchResults {
     results.into_iter().flatten().collect()
 }
 
-async fn read_one(partition: &FetchPartition, bytes_left: usize, is_first: bool) -> Result<ReadResult, ApiError> {
+async fn read_one(
+    partition: &FetchPartition,
+    view: View,
+    bytes_left: usize,
+    is_first: bool,
+) -> Result<ReadResult, ApiError> {
     let FetchPartition { replica, from, bytes_max } = partition;
     let bytes_max = (*bytes_max).min(bytes_left).min(limits::READ_BYTES_MAX);
     let request = ReadFrom { from: *from, bytes_max, bytes_min: 0, wait: Duration::ZERO, may_follow: true };
-    let result = replica.handle.read(request).await?;
+    let result = replica.handle.read_now(view, request).await?;
     let fits = is_first || result.bytes <= bytes_left;
     Ok(if fits { result } else { ReadResult { batches: Vec::new(), bytes: 0, next_offset: *from, ..result } })
 }

@@ -3,9 +3,10 @@
 //! Highwater's own sessions use the same coordinators, so both protocols see the same groups. The requests and answers
 //! are those of the engine in crate `groups`, under the names that Kafka gives them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_groups::stream::{Answer, Command};
+use highwater_groups::transaction::Transaction;
 use highwater_metadata::{Access, MetadataImage};
 use highwater_types::{ErrorCode, NodeId, Operation, PartitionId, TopicPartition};
 
@@ -36,13 +37,7 @@ pub struct GroupCoordinator<'a> {
 /// Returns the node that coordinates a group; `None` if there is none at the moment.
 pub async fn coordinator_node(service: &Service, group: &GroupId) -> Result<Option<NodeId>, ApiError> {
     service.check(&Access::group(Operation::Describe, group.as_str()))?;
-    let id = coordinators::of_group(&service.router, &service.controller, group).await?;
-    let held = service.router.coordinator(&coordinators::topic_name()?, id.partition).ok();
-    if let Some(leader) = held.and_then(|handle| handle.leadership().borrow().leader) {
-        return Ok(Some(leader));
-    }
-    let replicas = service.cluster_description.replicas(Some(vec![id])).await;
-    Ok(replicas.leader(id).map(|(leader, _)| leader))
+    coordinators::node_of(service, group.as_str()).await
 }
 
 /// Lists the groups that this node coordinates and the client may see, sorted by name.
@@ -104,8 +99,16 @@ impl<'a> GroupCoordinator<'a> {
     }
 
     /// Commits offsets, and returns those that were refused.
-    pub async fn commit_offsets(&self, request: OffsetCommitRequest) -> Result<Vec<RefusedOffset>, ApiError> {
-        match self.ask(Command::CommitOffsets(request)).await? {
+    pub async fn commit_offsets(
+        &self,
+        request: OffsetCommitRequest,
+        within: Option<Transaction>,
+    ) -> Result<Vec<RefusedOffset>, ApiError> {
+        let command = match within {
+            Some(transaction) => Command::CommitInTransaction(request, transaction),
+            None => Command::CommitOffsets(request),
+        };
+        match self.ask(command).await? {
             Answer::Commit(committed) => Ok(committed?.refused),
             other => Err(mismatched(&other)),
         }
@@ -122,6 +125,13 @@ impl<'a> GroupCoordinator<'a> {
             Answer::Fetch(offsets) => Ok(offsets?),
             other => Err(mismatched(&other)),
         }
+    }
+
+    /// Returns the partitions whose offset waits for the end of a transaction. Offsets that are fetched afterwards include
+    /// all other transactions that have ended.
+    pub async fn unstable_offsets(&self, group: &GroupId) -> Result<BTreeSet<TopicPartition>, ApiError> {
+        self.handle.confirm().await?;
+        Ok(self.handle.unstable_offsets(group))
     }
 
     /// Deletes committed offsets, and returns those that were kept because a member reads their topic. Fails if members

@@ -9,8 +9,9 @@ mod offsets;
 
 use std::sync::Arc;
 
+use highwater_groups::transaction::Transaction;
 use highwater_metadata::Topic;
-use highwater_types::{ErrorCode, LeaderEpoch, Offset, PartitionId, TopicName, TopicPartition};
+use highwater_types::{ErrorCode, LeaderEpoch, Offset, PartitionId, ProducerId, TopicName, TopicPartition};
 
 use super::Service;
 use super::error::ApiError;
@@ -59,6 +60,10 @@ impl LocalReplica {
         Ok(Self { topic: found?, partition, handle })
     }
 
+    pub(super) fn id(&self) -> TopicPartition {
+        TopicPartition { topic: self.topic.id, partition: self.partition }
+    }
+
     /// Checks that this node leads the partition.
     pub fn check_leader(&self) -> Result<(), ApiError> {
         let led = self.handle.leadership();
@@ -93,6 +98,12 @@ impl LocalReplica {
     /// Returns the first offset that the partition still holds.
     pub fn log_start(&self) -> Offset {
         self.handle.watermarks().log_start
+    }
+
+    /// Returns the open transaction of a producer, and its first offset.
+    #[must_use]
+    pub fn open_transaction(&self, producer: ProducerId) -> Option<(Transaction, Offset)> {
+        self.handle.open_transaction(producer)
     }
 
     /// Returns the idempotent producers that the partition remembers, sorted by id.

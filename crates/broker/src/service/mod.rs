@@ -36,6 +36,7 @@ mod reader_memory;
 pub mod summary;
 pub mod timestamps;
 pub mod topics;
+pub mod transactions;
 pub mod webhooks;
 
 use std::sync::Arc;
@@ -57,6 +58,7 @@ use crate::raft::Leadership;
 use crate::router::Router;
 use crate::shutdown::Shutdown;
 use crate::traces::Traces;
+use crate::transactions::Transactions;
 
 pub use crate::queues::check_header;
 pub use answers::{Answer, Answers, Encoded, Requests};
@@ -105,6 +107,11 @@ pub struct Service {
     /// What clients have used of their quotas.
     usage: Arc<quotas::Usage>,
     audit: audit::Audit,
+    /// The settings of stream groups.
+    pub group_config: highwater_groups::stream::Config,
+    transactions: Transactions,
+    own_producers: Arc<transactions::OwnProducers>,
+    singles: produce::Singles,
 }
 
 /// What a [`Service`] needs beside its node.
@@ -136,6 +143,10 @@ impl Service {
         let service = Self {
             router: node.router().clone(),
             listener: None,
+            transactions: node.transactions().clone(),
+            own_producers: Arc::default(),
+            group_config: node.group_config(),
+            singles: produce::Singles::default(),
             controller: node.controller().clone(),
             controller_leadership: node.controller_leadership(),
             cluster_description: node.cluster_description(),

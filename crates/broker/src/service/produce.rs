@@ -13,7 +13,9 @@ mod forward;
 mod idempotency;
 mod lanes;
 mod plain;
+mod publications;
 mod publish;
+mod singles;
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -22,6 +24,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{BoxStream, StreamExt};
+use highwater_groups::transaction::Producer;
 use highwater_proto::v1::produce_response::Result as Outcome;
 use highwater_proto::{methods, v1};
 use highwater_types::batch::ValidBatch;
@@ -43,7 +46,9 @@ use crate::partition::{Acks, AppendAck};
 use crate::traces::{Publishing, Traced};
 
 pub(super) use self::plain::PartitionChooser;
+pub(super) use self::publications::Publications;
 pub use self::publish::{Publish, Published};
+pub(super) use self::singles::Singles;
 
 /// The maximum number of unanswered requests of one stream. The memory budget bounds their bytes; this bounds the rest
 /// of their cost.
@@ -71,6 +76,7 @@ struct CheckedBatch {
     acks: Acks,
     /// Empty if the request has none.
     idempotency_key: String,
+    transactional_id: String,
 }
 
 impl Service {
@@ -154,7 +160,7 @@ impl Service {
             _ => self.require(FeatureLevel::FOUR, "an idempotency key"),
         });
         let acks = acks_of(request.acks());
-        let v1::ProduceRequest { topic, partition, payload, idempotency_key, .. } = request;
+        let v1::ProduceRequest { topic, partition, payload, idempotency_key, transactional_id, .. } = request;
         let checked = match allowed {
             Ok(()) => {
                 let checked = self.batch_of(&topic, partition, payload, &idempotency_key).await;
@@ -167,7 +173,7 @@ impl Service {
         let unknown = PartitionId::new(partition.unwrap_or_default());
         let lane_partition = checked.as_ref().map_or(unknown, |(id, _)| id.partition);
         let lane = Lane { topic: topic.clone(), partition: lane_partition };
-        (lane, checked.map(|(id, batch)| CheckedBatch { topic, id, batch, acks, idempotency_key }))
+        (lane, checked.map(|(id, batch)| CheckedBatch { topic, id, batch, acks, idempotency_key, transactional_id }))
     }
 
     async fn batch_of(
@@ -199,7 +205,22 @@ impl Service {
     /// Queues a batch at the partition on this node; waits while the queue is full.
     async fn queue_batch(&self, batch: CheckedBatch, permit: BytePermit) -> Result<PendingAppend> {
         let replica = LocalReplica::find(self, &TopicName::new(&batch.topic)?, batch.id.partition)?;
-        let options = AppendOptions { first_sequence: FirstSequence::Zero, acks: batch.acks, permit };
+        let transaction = match Producer::of(batch.batch.header()).filter(|_| !batch.transactional_id.is_empty()) {
+            Some(producer) => {
+                replica.check_leader()?;
+                Some(
+                    Box::pin(self.admit_to_transaction(
+                        &batch.transactional_id,
+                        producer,
+                        std::slice::from_ref(&replica),
+                        false,
+                    ))
+                    .await,
+                )
+            }
+            None => None,
+        };
+        let options = AppendOptions { first_sequence: FirstSequence::Zero, acks: batch.acks, permit, transaction };
         let key = Some(&batch.idempotency_key).filter(|text| !text.is_empty());
         let key = key.map(|text| idempotency::key_of(text, &batch.batch)).transpose()?;
         replica.append_checked(self, batch.batch, key, options).await
@@ -321,6 +342,7 @@ fn request_of(batch: &CheckedBatch, correlation: u64) -> v1::ProduceRequest {
         acks: wire_acks_of(batch.acks).into(),
         payload: Some(v1::produce_request::Payload::Batch(batch.batch.bytes().clone())),
         idempotency_key: batch.idempotency_key.clone(),
+        transactional_id: batch.transactional_id.clone(),
     }
 }
 

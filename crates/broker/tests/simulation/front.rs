@@ -136,7 +136,7 @@ type Pending = BoxFuture<'static, Result<Response, Response>>;
 /// The parts of a node that answer requests.
 #[derive(Clone)]
 pub struct Front {
-    service: Service,
+    pub service: Service,
     router: Router,
     controller: ControllerHandle,
     budget: ByteBudget,
@@ -195,7 +195,7 @@ impl Front {
         let is_of_kafka = producer.is_some_and(|producer| producer.id.get() % 2 == 1);
         let first_sequence = if is_of_kafka { FirstSequence::Any } else { FirstSequence::Zero };
         let permit = self.budget.acquire(batch.len()).await.unwrap();
-        let options = AppendOptions { first_sequence, acks: Acks::Quorum, permit };
+        let options = AppendOptions { first_sequence, acks: Acks::Quorum, permit, transaction: None };
         let pending = replica.append(&self.service, batch, options).await?;
         Ok(Box::pin(async move { Ok(Response::Stored { base: pending.await?.base_offset.unwrap().get() }) }))
     }

@@ -7,14 +7,17 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use highwater_broker::clock::Clock;
+use highwater_broker::controller::ControllerHandle;
 use highwater_broker::node::{Node, NodeFailure, NodeOptions};
 use highwater_broker::raft::Leadership;
 use highwater_broker::router::Router;
+use highwater_broker::service::Service;
+use highwater_broker::transactions::Transactions;
 use highwater_storage::disk::Disk;
 use highwater_storage::disk::sim::{CrashMode, SimDisk};
 use highwater_tests::Dice;
 use highwater_types::{PartitionId, Timestamp, TopicName, TopicPartition};
-use tokio::runtime::{Builder, RngSeed, Runtime};
+use tokio::runtime::{Builder, Handle, RngSeed, Runtime};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::front::Front;
@@ -71,9 +74,28 @@ struct Running {
     stop: Option<oneshot::Sender<()>>,
 }
 
+/// The way into a running node for clients that call its service.
+#[derive(Clone)]
+pub struct Entrance {
+    pub runtime: Handle,
+    pub router: Router,
+    pub controller: ControllerHandle,
+    pub service: Service,
+    pub calls: Transactions,
+}
+
+impl Entrance {
+    fn to(node: &Node, service: Service) -> Self {
+        let (router, controller, calls) =
+            (node.router().clone(), node.controller().clone(), node.transactions().clone());
+        Self { runtime: Handle::current(), router, controller, service, calls }
+    }
+}
+
 #[derive(Default)]
 struct Seen {
     router: Mutex<Option<Router>>,
+    entrance: Mutex<Option<Entrance>>,
     controller: Mutex<Option<watch::Receiver<Leadership>>>,
     end: Mutex<Option<End>>,
 }
@@ -134,6 +156,10 @@ impl Host {
     }
 
     /// Returns the leader of the metadata, as the node sees it.
+    pub fn entrance(&self) -> Option<Entrance> {
+        self.running.as_ref()?.seen.entrance.lock().unwrap().clone()
+    }
+
     pub fn controller(&self) -> Option<Leadership> {
         self.running.as_ref()?.seen.controller.lock().unwrap().as_ref().map(|leadership| *leadership.borrow())
     }
@@ -334,16 +360,18 @@ async fn live(
             }
             note!("machine {machine} serves");
             let (listener, calls) = mpsc::channel(1_024);
+            let front = Front::new(&node, clock);
+            *seen.entrance.lock().unwrap() = Some(Entrance::to(&node, Service::clone(&front.service)));
             *seen.router.lock().unwrap() = Some(node.router().clone());
             *seen.controller.lock().unwrap() = Some(node.controller_leadership());
             network.set_listener(machine, Some(listener));
-            tokio::spawn(Front::new(&node, clock).serve(calls));
+            tokio::spawn(front.serve(calls));
             tokio::select! {
                 biased;
                 failure = node.failed() => End::Failed(failure),
                 _ = &mut stopping => {
                     network.set_listener(machine, None);
-                    *seen.router.lock().unwrap() = None;
+                    *seen.router.lock().unwrap() = None; *seen.entrance.lock().unwrap() = None;
                     match node.shutdown().await {
                         Ok(()) => End::Stopped,
                         Err(failure) => End::Failed(failure),

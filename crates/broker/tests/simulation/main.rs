@@ -21,6 +21,7 @@ mod network;
 mod panics;
 mod peers;
 mod trace;
+mod transactions;
 mod translation;
 mod watchdog;
 mod workload;
@@ -80,6 +81,15 @@ fn three_nodes() {
     sweep("three nodes", THREE, 100);
 }
 
+#[test]
+fn three_nodes_with_transactions_and_compaction() {
+    let first = number("HIGHWATER_SEED").or(number("HIGHWATER_FIRST_SEED")).unwrap_or(1);
+    for seed in first..first + if shows() { 1 } else { number("HIGHWATER_SEEDS").unwrap_or(6) } {
+        let report = run_life(seed, Plan { shows: shows(), ..THREE }, transactions::live);
+        assert!(report.violations.is_empty(), "HIGHWATER_SEED={seed}: {:#?}", report.violations);
+    }
+}
+
 /// A follower that has no space for an append must keep running.
 #[test]
 fn full_disks_end_no_node() {
@@ -125,6 +135,10 @@ mod planted_bugs_are_caught {
 
     /// Checks that random runs of one node catch a bug, by violating one of these invariants.
     fn caught(bug: Bug, plan: Plan, invariants: &[&str]) {
+        caught_in(run, bug, plan, invariants);
+    }
+
+    fn caught_in(run: impl Fn(u64, Plan) -> Report, bug: Bug, plan: Plan, invariants: &[&str]) {
         let caught = (1..=50).find_map(|seed| {
             let report = run(seed, Plan { bug: Some(bug), ..plan });
             report.violations.into_iter().next().map(|violation| (seed, violation))
@@ -132,6 +146,18 @@ mod planted_bugs_are_caught {
         let Some((seed, violation)) = caught else { panic!("{bug:?} was planted, but 50 seeds did not catch it") };
         eprintln!("{bug:?} is caught by seed {seed}: {violation:?}");
         assert!(invariants.contains(&violation.invariant), "caught for another reason: {violation:?}");
+    }
+
+    #[test]
+    fn faults_of_transactions_and_compaction() {
+        for (bug, invariant) in [
+            (InBroker::AbortedRead, "no_aborted_reads"),
+            (InBroker::MarkerLost, "no_torn_transactions"),
+            (InBroker::TombstoneLost, "no_lost_tombstones"),
+            (InBroker::TimeoutIgnored, "no_stuck_readers"),
+        ] {
+            caught_in(|seed, plan| run_life(seed, plan, transactions::live), Bug::Broker(bug), THREE, &[invariant]);
+        }
     }
 
     #[test]

@@ -172,8 +172,7 @@ impl World {
             admin::run(clients).await;
         });
         self.steps(500);
-        self.is_healed = false;
-        self.faults.begin_at(self.now);
+        self.begin_faults();
         self.steps(plan.faults_ms);
         if self.is_over {
             return;
@@ -199,6 +198,11 @@ impl World {
             self.start(self.hosts[index].machine);
         }
         self.until("the cluster is formed", |world| world.hosts.iter().all(|host| host.router().is_some()))
+    }
+
+    pub fn begin_faults(&mut self) {
+        self.is_healed = false;
+        self.faults.begin_at(self.now);
     }
 
     /// Ends every fault, and starts the machines that are down.

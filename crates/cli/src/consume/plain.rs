@@ -1,10 +1,10 @@
 //! Reads a topic without a group: a single reader that starts at a given position.
 
 use futures_util::FutureExt as _;
-use highwater_client::{Client, Position, ReadBatch, ReadError, Reader};
+use highwater_client::{Client, Position, ReadError, Reader};
 use highwater_types::PartitionId;
 
-use super::{ConsumeArgs, Printer, Start, tell_of_waiting};
+use super::{ConsumeArgs, Printer, Start, latest, tell_of_waiting};
 use crate::args::report_missing_quorum;
 use crate::error::{About as _, CliError};
 
@@ -20,7 +20,7 @@ pub(super) async fn run(mut args: ConsumeArgs) -> Result<(), CliError> {
     if let Some(partition) = args.partition {
         builder = builder.partitions([PartitionId::new(partition)]);
     }
-    if args.exit_at_end {
+    if args.exit_at_end || args.latest_by_key {
         builder = builder.stop_at_end();
     }
     let mut reader = builder.build().await.about(&args.topic)?;
@@ -28,7 +28,10 @@ pub(super) async fn run(mut args: ConsumeArgs) -> Result<(), CliError> {
         go_back(&client, &mut reader, count).await.about(&args.topic)?;
     }
     let mut printer = Printer::new(&mut args);
-    let printed = print_all(&mut reader, &mut printer).await;
+    let printed = match args.latest_by_key {
+        true => latest::print(&mut reader, &mut printer).await,
+        false => print_all(&mut reader, &mut printer).await,
+    };
     printer.sink.write().await;
     printer.finish().await?;
     printed.about(&args.topic)
@@ -62,24 +65,10 @@ async fn print_all(reader: &mut Reader, printer: &mut Printer) -> Result<(), Rea
             }
         };
         let Some(batch) = batch else { return Ok(()) };
-        if !print_batch(printer, &batch?).await? {
+        if !printer.print_each(batch?.records()?).await? {
             return Ok(());
         }
         printer.show_progress();
     }
     Ok(())
-}
-
-/// Prints the records of a batch. Returns whether standard output still has a reader.
-async fn print_batch(printer: &mut Printer, batch: &ReadBatch) -> Result<bool, ReadError> {
-    for record in batch.records()? {
-        if printer.left == 0 {
-            break;
-        }
-        printer.print(&record?);
-        if printer.sink.is_full() && !printer.sink.write().await {
-            return Ok(false);
-        }
-    }
-    Ok(true)
 }

@@ -176,6 +176,7 @@ fn kind_name(kind: EntryKind) -> &'static str {
         EntryKind::GroupDelta => "queue",
         EntryKind::Groups => "groups",
         EntryKind::RecordsDeleted => "records deleted",
+        EntryKind::TransactionBegun => "transaction begun",
         EntryKind::IdempotencyKey => "idempotency key",
         _ => "unknown",
     }

@@ -15,6 +15,7 @@ pub(super) struct RecordBuilder {
     pub(super) partition: Option<PartitionId>,
     pub(super) key: Option<Bytes>,
     pub(super) separator: Option<memchr::memmem::Finder<'static>>,
+    pub(super) is_tombstone: bool,
     pub(super) headers: Vec<Header>,
     pub(super) compression: Compression,
     /// The maximum size of a batch for the topic.
@@ -26,7 +27,7 @@ impl RecordBuilder {
         let (key, value) = self.parts(value);
         let mut record = Record::new(value);
         if let Some(key) = key {
-            record = record.key(key);
+            record = if self.is_tombstone { Record::tombstone(key) } else { record.key(key) };
         }
         if let Some(partition) = self.partition {
             record = record.partition(partition);
@@ -76,6 +77,7 @@ mod tests {
             partition: None,
             key: None,
             separator: None,
+            is_tombstone: false,
             headers: Vec::new(),
             compression: Compression::None,
             batch_bytes_max: 1_000,

@@ -53,7 +53,6 @@ fn help_lists_what_there_is_and_nothing_else() {
     for verb in verbs.split(' ').chain(["Exit codes"]) {
         assert!(help.text().contains(verb), "{verb}");
     }
-    assert!(!help.text().contains("\n  transaction"), "there is no such subcommand");
     assert_eq!(alone(&["--version"]).ok().text(), concat!("highwater ", env!("CARGO_PKG_VERSION"), "\n"));
 }
 

@@ -202,6 +202,7 @@ impl Sender {
             while let Some((correlation, batch)) = self.window.next_request(now) {
                 let request = v1::ProduceRequest {
                     idempotency_key: String::new(),
+                    transactional_id: String::new(),
                     correlation,
                     topic: self.accumulator.name.topic.as_str().to_owned(),
                     partition: Some(self.accumulator.name.partition.get()),

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use highwater_proto::v1;
 use highwater_proto::v1::outcome::Kind;
-use highwater_types::ErrorCode;
 use highwater_types::queue::REASON_BYTES_MAX;
+use highwater_types::{ErrorCode, PartitionId, Timestamp};
 
 use super::message::MessageToken;
+use crate::Record;
 use crate::error::ServerError;
 use crate::wire::millis;
 
@@ -25,6 +26,9 @@ pub enum MessageOutcome {
         /// The time for which it is kept; at most 7 days.
         keep_for: Duration,
     },
+    /// The message is done and these records are published, each to its topic, or neither. So the results of a message are
+    /// published once, however often it is processed. Together they may have 250 KiB.
+    AckAndPublish(Vec<(String, Record)>),
     /// The message goes back to the queue, and the attempt is not counted.
     Release,
     /// The attempt failed. The message is retried later; after the maximum number of attempts it is dead.
@@ -42,6 +46,11 @@ pub enum MessageOutcome {
 }
 
 impl MessageOutcome {
+    /// Creates an ack that publishes records to one topic.
+    pub fn ack_and_publish(topic: &str, records: impl IntoIterator<Item = Record>) -> Self {
+        Self::AckAndPublish(records.into_iter().map(|record| (topic.to_owned(), record)).collect())
+    }
+
     /// Creates a failure with the back-off of the queue group.
     pub fn fail(reason: impl fmt::Display) -> Self {
         Self::Fail { reason: reason_text(&reason), retry_after: None }
@@ -90,12 +99,15 @@ impl<T: IntoOutcome, E: fmt::Display> IntoOutcome for Result<T, E> {
 
 /// The outcome of one message, to be sent with [`Queue::settle`](crate::Queue::settle). Created by the methods of
 /// [`QueueMessage`](crate::QueueMessage).
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 #[must_use = "it has no effect until it is passed to `Queue::settle`"]
 pub struct Settle {
     token: MessageToken,
     kind: Kind,
 }
+
+// No outcome has a floating-point number.
+impl Eq for Settle {}
 
 impl Settle {
     pub(crate) fn new(token: MessageToken, outcome: MessageOutcome) -> Self {
@@ -104,6 +116,9 @@ impl Settle {
             MessageOutcome::AckWithResult { value, keep_for } => {
                 let result = v1::MessageResult { value, keep_ms: millis(keep_for), content_type: String::new() };
                 Kind::Ack(v1::Ack { result: Some(result) })
+            }
+            MessageOutcome::AckAndPublish(records) => {
+                Kind::AckAndPublish(v1::AckAndPublish { publications: records.into_iter().map(publication).collect() })
             }
             MessageOutcome::Release => Kind::Release(v1::Release::default()),
             MessageOutcome::Fail { reason, retry_after } => {
@@ -124,12 +139,24 @@ impl Settle {
 
     /// Returns whether sending it twice has the same effect as sending it once.
     pub(crate) fn is_idempotent(&self) -> bool {
-        matches!(self.kind, Kind::Extend(_) | Kind::Ack(_))
+        matches!(self.kind, Kind::Extend(_) | Kind::Ack(_) | Kind::AckAndPublish(_))
+    }
+
+    /// Returns the most bytes that it takes in a request.
+    pub(crate) fn wire_bytes(&self) -> usize {
+        self.token.0.len() + self.kind.encoded_len() + 8
     }
 
     pub(crate) fn into_wire(self) -> v1::Outcome {
         v1::Outcome { token: self.token.0, kind: Some(self.kind) }
     }
+}
+
+fn publication((topic, record): (String, Record)) -> v1::Publication {
+    let Record { key, value, headers, timestamp, partition } = record;
+    let headers = headers.into_iter().map(|(name, value)| v1::Header { name, value }).collect();
+    let record = v1::Record { key, value, headers, timestamp_ms: timestamp.map(Timestamp::as_ms), offset: 0 };
+    v1::Publication { topic, partition: partition.map(PartitionId::get), record: Some(record) }
 }
 
 /// The server's answer to an outcome.

@@ -22,6 +22,8 @@ use crate::queue::{MessageOutcome, MessageToken, Settle, Settled, missing_result
 
 /// The most outcomes in one message to the server.
 const BATCH_OUTCOMES_MAX: usize = 1_024;
+/// The most bytes of them. A node ends a stream on which a request has more than 256 KiB.
+const BATCH_BYTES_MAX: usize = 254 * 1024;
 /// While this many batches are unanswered, outcomes gather for the next one.
 const BATCHES_MAX: usize = 2;
 /// Credit is granted when this fraction of the concurrency is free, or after the pause: a request for one message costs
@@ -184,7 +186,12 @@ impl InFlightMessages {
     /// Notes the outcome of a handler. If the message is not leased any more, it already has one.
     pub(super) fn finish(&mut self, serial: Serial, outcome: MessageOutcome) {
         if let Some(leased) = self.leased.remove(&serial) {
-            self.queue(leased.received, Settle::new(leased.token, outcome));
+            let mut settle = Settle::new(leased.token.clone(), outcome);
+            if settle.wire_bytes() > BATCH_BYTES_MAX {
+                let reason = format!("its results have {} bytes; an ack takes {BATCH_BYTES_MAX}", settle.wire_bytes());
+                settle = Settle::new(leased.token, MessageOutcome::reject(reason));
+            }
+            self.queue(leased.received, settle);
         }
     }
 
@@ -224,7 +231,12 @@ impl InFlightMessages {
             return None;
         }
         self.requests += 1;
-        let count = self.outbox.len().min(BATCH_OUTCOMES_MAX);
+        let mut bytes = 0;
+        let fitting = self.outbox.iter().take(BATCH_OUTCOMES_MAX).take_while(|outcome| {
+            bytes += outcome.settle.wire_bytes();
+            bytes <= BATCH_BYTES_MAX
+        });
+        let count = fitting.count();
         let outcomes: Vec<PendingOutcome> = self.outbox.drain(..count).collect();
         let settles = outcomes.iter().map(|outcome| outcome.settle.clone().into_wire()).collect();
         self.batches.push_back(Batch { request: self.requests, sent_at: now, outcomes });

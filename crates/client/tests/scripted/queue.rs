@@ -49,7 +49,7 @@ pub fn outcome_text(outcome: &v1::Outcome) -> String {
     use v1::outcome::Kind;
     let token = String::from_utf8_lossy(&outcome.token);
     match outcome.kind.as_ref().unwrap() {
-        Kind::Ack(_) => format!("ack {token}"),
+        Kind::Ack(_) | Kind::AckAndPublish(_) => format!("ack {token}"),
         Kind::Release(_) => format!("release {token}"),
         Kind::Fail(fail) => match fail.retry_after_ms {
             Some(ms) => format!("fail {token}: {} ({ms})", fail.reason),
@@ -151,7 +151,7 @@ impl Work {
 pub fn default_answer(outcome: &v1::Outcome) -> v1::Settled {
     use v1::outcome::Kind;
     settled(match outcome.kind.as_ref().unwrap() {
-        Kind::Ack(_) => v1::SettledState::Acked,
+        Kind::Ack(_) | Kind::AckAndPublish(_) => v1::SettledState::Acked,
         Kind::Release(_) => v1::SettledState::Released,
         Kind::Fail(_) => v1::SettledState::WillRetry,
         Kind::Reject(_) => v1::SettledState::Dead,

@@ -44,6 +44,9 @@ macro_rules! unimplemented_operator_methods {
             create_token(CreateTokenRequest) -> CreateTokenResponse;
             delete_token(DeleteTokenRequest) -> DeleteTokenResponse;
             list_tokens(ListTokensRequest) -> ListTokensResponse;
+            list_transactions(ListTransactionsRequest) -> ListTransactionsResponse;
+            describe_transaction(DescribeTransactionRequest) -> DescribeTransactionResponse;
+            abort_transaction(AbortTransactionRequest) -> AbortTransactionResponse;
             alter_quota(AlterQuotaRequest) -> AlterQuotaResponse;
             list_quotas(ListQuotasRequest) -> ListQuotasResponse;
         }

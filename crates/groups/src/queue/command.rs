@@ -11,6 +11,7 @@ use super::ids::{AckToken, Reason, WorkerId};
 use super::record::{PausedBy, QueueRecord};
 use super::results::MessageResult;
 use crate::stream::ids::{Moment, Ticket};
+use crate::transaction::Transaction;
 
 pub use error::{MoveError, SettleError, TooLarge};
 
@@ -99,6 +100,8 @@ pub enum Outcome {
     Ack,
     /// The message is done, and this is kept beside it.
     AckWithResult(Box<MessageResult>),
+    /// The message is done, and that commits a transaction.
+    AckIn(Box<Transaction>),
     /// The message goes back without counting as a failed attempt. A message that is released repeatedly backs off, see
     /// [`Backoff::after_releases_ms`](super::Backoff::after_releases_ms).
     Release,

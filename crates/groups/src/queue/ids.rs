@@ -6,7 +6,7 @@ use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use highwater_types::queue::PRIORITY_MAX;
-use highwater_types::wire::{DecodeError, Raw, Value};
+use highwater_types::wire::{DecodeError, Raw, Value, malformed};
 use highwater_types::{Offset, number, text};
 
 use super::limits;
@@ -129,6 +129,16 @@ pub struct AckToken {
     pub nonce: Nonce,
     /// The lease.
     pub serial: Serial,
+}
+
+impl Value for AckToken {
+    fn encode(&self, out: &mut Vec<u8>) {
+        out.extend(self.to_bytes());
+    }
+
+    fn decode(raw: Raw<'_>) -> Result<Self, DecodeError> {
+        Self::from_bytes(raw.bytes()?).ok_or_else(|| malformed("the token of a message is invalid"))
+    }
 }
 
 impl AckToken {

@@ -28,6 +28,7 @@ use super::ranges::RangeSet;
 use super::record::{Change, Pause, QueueRecord};
 use super::results::{MessageResult, Results};
 use crate::stream::ids::GroupId;
+use crate::transaction::{Transaction, TransactionalId};
 use entries::Entries;
 
 /// The committed state of one queue: one queue group of one partition.
@@ -214,7 +215,7 @@ impl Queue {
                 }
             }
             Change::Trimmed { start } => self.trim(*start),
-            Change::ResultKept { .. } | Change::Deleted => {}
+            Change::ResultKept { .. } | Change::AckedIn { .. } | Change::Deleted => {}
         }
     }
 
@@ -282,6 +283,8 @@ pub struct QueuesImage {
     revision: Option<LogIndex>,
     queues: BTreeMap<GroupId, Arc<Queue>>,
     results: Arc<Results>,
+    /// The last transaction of each id that an ack here has decided. Only nodes have such ids, a few each.
+    acked_in: BTreeMap<TransactionalId, Transaction>,
 }
 
 impl QueuesImage {
@@ -306,6 +309,12 @@ impl QueuesImage {
     #[must_use]
     pub fn retained(&self, offset: Offset) -> Option<&Bytes> {
         self.queues.values().find_map(|queue| queue.retained(offset))
+    }
+
+    /// Returns whether a queue took the ack on which a transaction depends.
+    #[must_use]
+    pub fn has_ack_of(&self, transaction: &Transaction) -> bool {
+        self.acked_in.get(&transaction.id) == Some(transaction)
     }
 
     /// Returns the result that a worker left with the ack of a message, until it expires.
@@ -338,6 +347,7 @@ impl QueuesImage {
                 self.queues.remove(&record.group);
                 Arc::make_mut(&mut self.results).remove_group(&record.group);
             }
+            Change::AckedIn { transaction } => drop(self.acked_in.insert(transaction.id.clone(), transaction.clone())),
             Change::ResultKept { offset, result, at } if self.queues.contains_key(&record.group) => {
                 Arc::make_mut(&mut self.results).keep((record.group.clone(), *offset), result.clone(), *at);
             }

@@ -19,6 +19,7 @@ use super::ranges::columns;
 use super::results::MessageResult;
 use crate::stream::ids::GroupId;
 use crate::stream::record::Words;
+use crate::transaction::Transaction;
 
 pub use highwater_types::wire::DecodeError;
 
@@ -105,6 +106,11 @@ pub enum Change {
         /// Its record, in an encoding that the caller chose.
         record: Bytes,
     },
+    /// The ack that follows decides a transaction.
+    AckedIn {
+        /// The transaction, which is therefore committed.
+        transaction: Transaction,
+    },
     /// A worker left a result with the ack of a message.
     ResultKept {
         /// The message.
@@ -137,6 +143,7 @@ oneof! {
         Deleted {} = 11,
         Retained { offset = 1, record = 2 } = 12,
         ResultKept { offset = 1, result = 2, at = 3 } = 13,
+        AckedIn { transaction = 1 } = 14,
     }
 }
 
@@ -247,6 +254,7 @@ impl fmt::Display for QueueRecord {
             Change::ResultKept { offset, result, at } => {
                 write!(f, "result group={group} offset={offset} at={at} bytes={}", result.value.len())
             }
+            Change::AckedIn { transaction } => write!(f, "acked-in group={group} {transaction}"),
             Change::Trimmed { start } => write!(f, "trimmed group={group} start={start}"),
             Change::Deleted => write!(f, "deleted group={group}"),
         }

@@ -9,6 +9,7 @@ use highwater_types::{LeaderEpoch, Offset, Timestamp, TopicId, TopicPartition};
 
 use super::ids::{GenerationId, GroupId, InstanceId, MemberId, Moment, ProtocolName, ProtocolType};
 use super::member::{Client, Protocol};
+use crate::transaction::Transaction;
 
 pub use answer::{
     Answer, Committed, Decision, Description, GroupState, Joined, JoinedMember, Left, Listing, MemberDescription,
@@ -55,6 +56,15 @@ pub enum Command {
     },
     /// Commits offsets.
     CommitOffsets(CommitOffsets),
+    /// Commits offsets that count once a transaction is committed.
+    CommitInTransaction(CommitOffsets, Transaction),
+    /// Commits or drops the offsets of a transaction.
+    EndTransaction {
+        /// The transaction.
+        transaction: Transaction,
+        /// False if it was aborted.
+        is_commit: bool,
+    },
     /// Fetches committed offsets.
     FetchOffsets {
         /// The stream group.

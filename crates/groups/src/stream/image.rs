@@ -13,6 +13,7 @@
 //!   be written while further records are replayed.
 
 mod snapshot;
+mod transactions;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -98,6 +99,7 @@ pub struct GroupsImage {
     revision: Option<LogIndex>,
     deleted_generation: GenerationId,
     groups: BTreeMap<GroupId, Arc<Group>>,
+    transactions: Arc<transactions::Transactions>,
 }
 
 impl GroupsImage {
@@ -200,6 +202,11 @@ impl GroupsImage {
                 }
             }
             GroupRecord::TopicDeleted { topic } => self.remove_topic(*topic),
+            GroupRecord::TransactionChanged { id, status } => self.set_status(id, status.as_ref()),
+            GroupRecord::OffsetsPending { group, offsets, transaction, .. } => {
+                self.add_pending((transaction.clone(), group.clone()), offsets);
+            }
+            GroupRecord::TransactionEnded { transaction, is_commit } => self.end_pending(transaction, *is_commit),
         }
     }
 
@@ -223,6 +230,7 @@ impl GroupsImage {
     }
 
     fn remove_topic(&mut self, topic: TopicId) {
+        self.remove_pending_of(topic);
         let holds = |group: &Group| group.offsets.topics().any(|(held, _)| held == topic);
         for group in self.groups.values_mut().filter(|group| holds(group)) {
             Arc::make_mut(group).offsets.remove_topic(topic);

@@ -10,6 +10,7 @@
 //!   stays.
 
 use std::fmt;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use highwater_types::{Timestamp, TopicId, TopicPartition, message, oneof, wire};
@@ -18,6 +19,7 @@ use super::columns::{by_topic, offsets_of_record};
 use super::ids::{GenerationId, GroupId, MemberId, ProtocolName, ProtocolType};
 use super::member::{Assignment, Member};
 use super::offsets::CommittedOffset;
+use crate::transaction::{Status, Transaction, TransactionalId};
 
 pub use highwater_types::wire::DecodeError;
 
@@ -96,6 +98,31 @@ pub enum GroupRecord {
         /// The stream group.
         group: GroupId,
     },
+    /// The status of a transactional id changed.
+    TransactionChanged {
+        /// The id.
+        id: TransactionalId,
+        /// Its new status; `None` if the id is forgotten.
+        status: Option<Arc<Status>>,
+    },
+    /// Offsets were committed in a transaction, and count once that is committed.
+    OffsetsPending {
+        /// The stream group.
+        group: GroupId,
+        /// The time of the commit.
+        committed_at: Timestamp,
+        /// The offsets.
+        offsets: Vec<(TopicPartition, CommittedOffset)>,
+        /// The transaction.
+        transaction: Transaction,
+    },
+    /// The marker of a transaction that may have pending offsets here.
+    TransactionEnded {
+        /// The transaction.
+        transaction: Transaction,
+        /// False if it was aborted.
+        is_commit: bool,
+    },
     /// A topic is deleted, with all offsets in it.
     TopicDeleted {
         /// The topic.
@@ -137,6 +164,9 @@ oneof! {
         GroupExpired { group = 1 } = 9,
         TopicDeleted { topic = 1 } = 10,
         OffsetsBegun { group = 1, committed_at = 2, offsets = 3 with offsets_of_record } = 11,
+        TransactionChanged { id = 1, status = 2 } = 12,
+        OffsetsPending { group = 1, committed_at = 2, offsets = 3 with offsets_of_record, transaction = 4 } = 13,
+        TransactionEnded { transaction = 1, is_commit = 2 } = 14,
     }
 }
 
@@ -189,6 +219,23 @@ impl fmt::Display for GroupRecord {
             }
             Self::OffsetsExpired { group, committed_until, partitions } => {
                 write!(f, "offsets-expired group={group} committed_until={committed_until}{}", Words(partitions))
+            }
+            Self::TransactionChanged { id, status: None } => write!(f, "transactional-id-forgotten id={id}"),
+            Self::TransactionChanged { status: Some(status), .. } => {
+                write!(
+                    f,
+                    "transaction-changed {} state={}{}",
+                    status.transaction,
+                    status.phase.name(),
+                    Words(&status.participants)
+                )
+            }
+            Self::OffsetsPending { group, offsets, transaction, .. } => {
+                write!(f, "offsets-pending group={group} {transaction}")?;
+                offsets.iter().try_for_each(|(at, committed)| write!(f, " {at}={committed}"))
+            }
+            Self::TransactionEnded { transaction, is_commit } => {
+                write!(f, "transaction-ended {transaction} is_commit={is_commit}")
             }
             Self::GroupDeleted { group } => write!(f, "group-deleted group={group}"),
             Self::GroupExpired { group } => write!(f, "group-expired group={group}"),

@@ -77,7 +77,14 @@ impl Sessions {
             Command::Sync(command) => self.sync(&mut step, ticket, command),
             Command::Heartbeat { group, by } => self.heartbeat(&mut step, ticket, &group, &by),
             Command::Leave { group, members } => self.leave(&mut step, ticket, &group, members),
-            Command::CommitOffsets(command) => self.commit(image, &mut step, ticket, command),
+            Command::CommitOffsets(command) => self.commit(image, &mut step, ticket, command, None),
+            Command::CommitInTransaction(command, within) => {
+                self.commit(image, &mut step, ticket, command, Some(within))
+            }
+            Command::EndTransaction { transaction, is_commit } => {
+                step.record(super::record::GroupRecord::TransactionEnded { transaction, is_commit });
+                step.answer(ticket, Answer::Done);
+            }
             Command::FetchOffsets { group, partitions } => {
                 step.answer_now(ticket, Answer::Fetch(offsets::fetch(image, &group, partitions)));
             }

@@ -106,6 +106,8 @@ mod tests {
     fn partition(number: u32, is_leader: bool) -> PartitionReading {
         let offset = |value| Offset::new(value).unwrap();
         PartitionReading {
+            last_stable: Default::default(),
+            compacted_below: Default::default(),
             topic: TopicName::new("orders").unwrap(),
             partition: PartitionId::new(number),
             watermarks: Watermarks {

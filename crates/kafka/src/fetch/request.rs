@@ -12,6 +12,7 @@ pub(super) struct FetchRequest {
     pub(super) bytes_min: usize,
     pub(super) bytes_max: usize,
     pub(super) session_epoch: i32,
+    pub(super) reads_committed: bool,
     pub(super) topics: Vec<Topic>,
 }
 
@@ -60,7 +61,7 @@ pub(super) fn read(body: &mut Reader, version: i16) -> Result<FetchRequest, Malf
         let _replica = body.i32()?;
     }
     let (wait_ms, bytes_min, bytes_max) = (body.i32()?, body.i32()?, body.i32()?);
-    let _isolation = body.i8()?;
+    let reads_committed = body.bool()?;
     if version >= 7 {
         let _session_id = body.i32()?;
     }
@@ -84,7 +85,14 @@ pub(super) fn read(body: &mut Reader, version: i16) -> Result<FetchRequest, Malf
     }
     body.tags()?;
     let wait_ms = u32::try_from(wait_ms).unwrap_or(0);
-    Ok(FetchRequest { wait_ms, bytes_min: size(bytes_min), bytes_max: size(bytes_max), session_epoch, topics })
+    Ok(FetchRequest {
+        wait_ms,
+        bytes_min: size(bytes_min),
+        bytes_max: size(bytes_max),
+        session_epoch,
+        reads_committed,
+        topics,
+    })
 }
 
 fn partition(body: &mut Reader, version: i16) -> Result<Partition, Malformed> {

@@ -58,13 +58,14 @@ fn write_partition(body: &mut Writer, version: i16, partition: i32, result: Resu
         Err(_) => (-1, -1),
     };
     body.i64(high_watermark);
-    // The last stable offset: without transactions, it is the high watermark.
-    body.i64(high_watermark);
+    body.i64(result.as_ref().map_or(-1, |read| read.last_stable.to_wire()));
     if version >= 5 {
         body.i64(log_start);
     }
-    // Aborted transactions.
-    body.empty_array();
+    body.structs(result.as_ref().map_or(&[][..], |read| &read.aborted), |body, aborted| {
+        body.i64(aborted.producer.get());
+        body.i64(aborted.first_offset.to_wire());
+    });
     if version >= 11 {
         body.i32(NO_PREFERRED_REPLICA);
     }

@@ -1,10 +1,10 @@
-//! `FindCoordinator`: finds the node that coordinates a consumer group.
+//! `FindCoordinator`: finds the node that coordinates a consumer group or a transactional id.
 
 use super::{group_id, refused};
 use crate::call::Call;
 use crate::context::{Broker, Context, node_number};
 use crate::error::{KafkaCode, Refusal, code_of, message_of};
-use crate::init_producer_id::no_transactions;
+use crate::transactions;
 use crate::wire::{Malformed, Reader, Writer};
 use highwater_broker::service::kafka_groups::coordinator_node;
 
@@ -51,14 +51,13 @@ fn read(body: &mut Reader, version: i16) -> Result<(i8, Vec<String>), Malformed>
 }
 
 async fn find(kind: i8, key: &str, listener: Option<&str>, context: &Context) -> Result<Broker, Refusal> {
-    match kind {
-        GROUP => {}
-        TRANSACTION => return Err(no_transactions()),
-        _ => return Err(Refusal::new(KafkaCode::INVALID_REQUEST, "this server only has coordinators of groups")),
-    }
-    let coordinator = coordinator_node(&context.service, &group_id(key)?).await.map_err(refused)?;
+    let coordinator = match kind {
+        GROUP => coordinator_node(&context.service, &group_id(key)?).await.map_err(refused)?,
+        TRANSACTION => context.service.transaction_coordinator(key).await.map_err(transactions::refused(false))?,
+        _ => return Err(Refusal::new(KafkaCode::INVALID_REQUEST, "only groups and transactions have coordinators")),
+    };
     let broker = |node| context.brokers(listener).into_iter().find(|broker| broker.node == node);
-    let none = || Refusal::new(KafkaCode::COORDINATOR_NOT_AVAILABLE, "the group has no coordinator at the moment");
+    let none = || Refusal::new(KafkaCode::COORDINATOR_NOT_AVAILABLE, "there is no coordinator at the moment");
     coordinator.and_then(broker).ok_or_else(none)
 }
 

@@ -37,7 +37,7 @@ async fn coordinator<'a>(
 }
 
 /// Converts a failure at a coordinator to a code after which clients search for the coordinator again.
-fn refused(failure: impl Into<ApiError>) -> Refusal {
+pub(super) fn refused(failure: impl Into<ApiError>) -> Refusal {
     let failure = failure.into();
     Refusal::new(KafkaCode::of_coordinator(failure.code), failure.message)
 }
@@ -57,7 +57,7 @@ fn assignment_bytes(assignment: &MemberAssignment) -> &[u8] {
     }
 }
 
-fn group_id(text: &str) -> Result<GroupId, Refusal> {
+pub(super) fn group_id(text: &str) -> Result<GroupId, Refusal> {
     GroupId::new(text).map_err(|error| Refusal::new(KafkaCode::INVALID_GROUP_ID, error.to_string()))
 }
 

@@ -2,7 +2,7 @@
 //!
 //! For a group that does not exist, every offset is -1 and the answer is no error. Clients rely on this.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use highwater_types::{LeaderEpoch, Offset, Operation, TopicPartition};
 
@@ -25,10 +25,10 @@ type Offsets = ByTopic<(i32, Result<Option<CommittedOffset>, KafkaCode>)>;
 
 pub(crate) async fn answer(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
     let version = call.version;
-    let groups = read(&mut call.body, version)?;
+    let (groups, needs_stable) = read(&mut call.body, version)?;
     let mut results = Vec::with_capacity(groups.len());
     for group in groups {
-        let found = find(&group, context).await;
+        let found = find(&group, needs_stable, context).await;
         let found = found.map_err(|refusal| Refusal { code: refusal.code.in_offset_fetch(), ..refusal });
         results.push((group, found));
     }
@@ -55,35 +55,34 @@ pub(crate) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
     Ok(body)
 }
 
-fn read(body: &mut Reader, version: i16) -> Result<Vec<Group>, Malformed> {
+fn read(body: &mut Reader, version: i16) -> Result<(Vec<Group>, bool), Malformed> {
     let groups = match version >= 8 {
         true => body.structs(read_group)?,
         false => vec![read_group(body)?],
     };
-    if version >= 7 {
-        // Without transactions, every offset is stable.
-        let _stable = body.bool()?;
-    }
+    let needs_stable = version >= 7 && body.bool()?;
     body.tags()?;
-    Ok(groups)
+    Ok((groups, needs_stable))
 }
 
 fn read_group(body: &mut Reader) -> Result<Group, Malformed> {
     Ok(Group { id: body.text()?, topics: body.nullable_array(Reader::topic_partitions)? })
 }
 
-async fn find(group: &Group, context: &Context) -> Result<Offsets, Refusal> {
+async fn find(group: &Group, needs_stable: bool, context: &Context) -> Result<Offsets, Refusal> {
     let (id, coordinator) = coordinator(context, Operation::Describe, &group.id).await?;
     let partitions = group.topics.as_ref().map(|topics| context.existing(topics).collect());
+    let unstable =
+        if needs_stable { coordinator.unstable_offsets(&id).await.map_err(refused)? } else { BTreeSet::new() };
     let offsets = coordinator.fetch_offsets(id, partitions).await.map_err(refused)?;
-    let Some(topics) = &group.topics else { return Ok(by_topic(offsets, context)) };
+    let Some(topics) = &group.topics else { return Ok(by_topic(offsets, &unstable, context)) };
     let mut known: HashMap<TopicPartition, CommittedOffset> =
         offsets.into_iter().filter_map(|(at, offset)| Some((at, offset?))).collect();
     let mut found = Offsets::with_capacity(topics.len());
     for (topic, partitions) in topics {
         let offset = |partition: &i32| {
             let found = match context.partition_at(Operation::Describe, topic, *partition) {
-                Ok(at) => Ok(known.remove(&at)),
+                Ok(at) => if_stable(&unstable, at, known.remove(&at)),
                 Err(refusal) if refusal.code == KafkaCode::TOPIC_AUTHORIZATION_FAILED => Err(refusal.code),
                 // A partition that does not exist has no offset.
                 Err(_) => Ok(None),
@@ -96,14 +95,25 @@ async fn find(group: &Group, context: &Context) -> Result<Offsets, Refusal> {
 }
 
 /// Returns all offsets of a group in the topics that the client may see.
-fn by_topic(offsets: Vec<(TopicPartition, Option<CommittedOffset>)>, context: &Context) -> Offsets {
+fn by_topic(
+    offsets: Vec<(TopicPartition, Option<CommittedOffset>)>,
+    unstable: &BTreeSet<TopicPartition>,
+    context: &Context,
+) -> Offsets {
     let mut found: BTreeMap<String, Vec<_>> = BTreeMap::new();
     for (at, offset) in offsets {
         if let Ok(topic) = topics::find_by_id(&context.service, Operation::Describe, at.topic) {
-            found.entry(topic.name.to_string()).or_default().push((partition_number(at.partition), Ok(offset)));
+            found
+                .entry(topic.name.to_string())
+                .or_default()
+                .push((partition_number(at.partition), if_stable(unstable, at, offset)));
         }
     }
     found.into_iter().collect()
+}
+
+fn if_stable<T>(unstable: &BTreeSet<TopicPartition>, at: TopicPartition, offset: T) -> Result<T, KafkaCode> {
+    if unstable.contains(&at) { Err(KafkaCode::UNSTABLE_OFFSET_COMMIT) } else { Ok(offset) }
 }
 
 fn write_topics(body: &mut Writer, version: i16, group: Group, found: Result<Offsets, Refusal>) {

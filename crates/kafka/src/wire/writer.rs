@@ -143,6 +143,18 @@ impl Writer {
         }
     }
 
+    /// Ends a flexible structure with tagged fields, numbered from 0.
+    pub(crate) fn tagged<const N: usize>(&mut self, fields: [Self; N]) {
+        let number = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
+        self.unsigned_varint(number(N));
+        for (tag, field) in (0..).zip(fields) {
+            let bytes = field.into_pieces().concat();
+            self.unsigned_varint(tag);
+            self.unsigned_varint(number(bytes.len()));
+            self.buffer.put_slice(&bytes);
+        }
+    }
+
     fn cut(&mut self) {
         if !self.buffer.is_empty() {
             self.pieces.push(self.buffer.split().freeze());

@@ -137,8 +137,8 @@ fn place(image: &MetadataImage, own: Option<&Topic>, context: &Context) -> Place
 
 /// Refuses settings that some nodes of the cluster may not support.
 fn check_known(set: &[(String, String)], image: &MetadataImage, context: &Context) -> Result<(), CommandError> {
-    for setting in set.iter().filter_map(|(name, _)| Setting::from_name(name).ok()) {
-        context.require(image, setting.definition().level, format!("the topic setting '{setting}'"))?;
+    for (setting, value) in set.iter().filter_map(|(name, value)| Some((Setting::from_name(name).ok()?, value))) {
+        context.require(image, setting.level_of(value), format!("the topic setting '{setting}'"))?;
     }
     Ok(())
 }

@@ -16,6 +16,14 @@ pub enum Unit {
     Replicas,
     /// No number: the setting has one value, which applies whether a topic sets it or not.
     Fixed,
+    /// No number: one of some words.
+    OneOf(&'static [&'static str]),
+    /// No number: `delete`, `compact`, or both.
+    Policy,
+    /// A fraction from 0 to 1.
+    Ratio,
+    /// Any short text: the setting is one of Kafka's that has nothing to control here.
+    Unused,
     /// No number: a [`QueueRetention`] as text.
     Queues,
     /// No number: the name of a [`TimestampType`].
@@ -54,7 +62,8 @@ pub(crate) const fn majority(replicas: u32) -> u32 {
 
 macro_rules! settings {
     ($(
-        $(#[$doc:meta])* $setting:ident: $name:literal, $unit:ident, $default:ident $(($value:expr))?,
+        $(#[$doc:meta])* $setting:ident: $name:literal,
+        $unit:ident $(($words:expr))?, $default:ident $(($value:expr))?,
         $min:expr => $max:expr, $may_be_unlimited:literal, $level:ident,
         $description:literal;
     )+) => {
@@ -75,7 +84,7 @@ macro_rules! settings {
                     Self::$setting => {
                         static ROW: Definition = Definition {
                             name: $name,
-                            unit: Unit::$unit,
+                            unit: Unit::$unit $(($words))?,
                             default: SettingValue::$default $(($value))?,
                             min: $min,
                             max: $max,
@@ -98,18 +107,60 @@ macro_rules! settings {
 // that send it are served, and tools that list settings show it.
 settings! {
     /// `cleanup.policy`
-    CleanupPolicy: "cleanup.policy", Fixed, Fixed("delete"), 0 => 0, false, ONE,
-        "Old segments are deleted, by age and by size. There is no compaction.";
+    CleanupPolicy: "cleanup.policy", Policy, Fixed("delete"), 0 => 0, false, ONE,
+        "With delete, old segments go by age and by size. With compact, the newest record of each key stays.";
+    /// `compression.gzip.level`
+    CompressionGzipLevel: "compression.gzip.level", Unused, Fixed("-1"), 0 => 0, false, FIVE,
+        "Has no effect.";
+    /// `compression.lz4.level`
+    CompressionLz4Level: "compression.lz4.level", Unused, Fixed("9"), 0 => 0, false, FIVE,
+        "Has no effect.";
     /// `compression.type`
-    CompressionType: "compression.type", Fixed, Fixed("producer"), 0 => 0, false, ONE,
-        "Batches are stored as their producers compressed them.";
+    CompressionType: "compression.type",
+        OneOf(&["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"]), Fixed("producer"), 0 => 0, false, ONE,
+        "Batches are stored as their producers compressed them, whatever this says.";
+    /// `compression.zstd.level`
+    CompressionZstdLevel: "compression.zstd.level", Unused, Fixed("3"), 0 => 0, false, FIVE,
+        "Has no effect.";
+    /// `delete.retention.ms`
+    DeleteRetentionMs: "delete.retention.ms", Milliseconds, Number(86_400_000), 0 => NUMBER_MAX, false, FIVE,
+        "A tombstone stays at least this long after compaction has removed the older records of its key.";
+    /// `file.delete.delay.ms`
+    FileDeleteDelayMs: "file.delete.delay.ms", Unused, Fixed("60000"), 0 => 0, false, FIVE,
+        "Has no effect.";
     /// `flush.messages`
     FlushMessages: "flush.messages", Fixed, Fixed("1"), 0 => 0, false, ONE,
         "Every record is synced to disk before it is acknowledged.";
+    /// `follower.replication.throttled.replicas`
+    FollowerReplicationThrottledReplicas: "follower.replication.throttled.replicas",
+        Unused, Fixed(""), 0 => 0, false, FIVE,
+        "Has no effect.";
+    /// `index.interval.bytes`
+    IndexIntervalBytes: "index.interval.bytes", Unused, Fixed("4096"), 0 => 0, false, FIVE,
+        "Has no effect.";
+    /// `leader.replication.throttled.replicas`
+    LeaderReplicationThrottledReplicas: "leader.replication.throttled.replicas",
+        Unused, Fixed(""), 0 => 0, false, FIVE,
+        "Has no effect.";
+    /// `local.retention.bytes`
+    LocalRetentionBytes: "local.retention.bytes", Unused, Fixed("-2"), 0 => 0, false, FIVE,
+        "Has no effect.";
+    /// `local.retention.ms`
+    LocalRetentionMs: "local.retention.ms", Unused, Fixed("-2"), 0 => 0, false, FIVE,
+        "Has no effect.";
+    /// `max.compaction.lag.ms`
+    MaxCompactionLagMs: "max.compaction.lag.ms", Milliseconds, Number(NUMBER_MAX), 1 => NUMBER_MAX, false, FIVE,
+        "A record that arrived this long ago is compacted, however little else there is to compact.";
     /// `max.message.bytes`
     MaxMessageBytes: "max.message.bytes", Bytes, Number(limits::BATCH_BYTES_DEFAULT as u64),
         1_024 => limits::BATCH_BYTES_MAX as u64, false, ZERO,
         "The largest record batch that the topic accepts, in bytes as sent (compressed).";
+    /// `message.downconversion.enable`
+    MessageDownconversionEnable: "message.downconversion.enable", Unused, Fixed("false"), 0 => 0, false, FIVE,
+        "Has no effect.";
+    /// `message.format.version`
+    MessageFormatVersion: "message.format.version", Unused, Fixed("3.0-IV1"), 0 => 0, false, FIVE,
+        "Has no effect.";
     /// `message.timestamp.after.max.ms`
     MessageTimestampAfterMaxMs: "message.timestamp.after.max.ms", Milliseconds, Number(3_600_000),
         0 => NUMBER_MAX, true, ONE,
@@ -122,11 +173,23 @@ settings! {
     MessageTimestampType: "message.timestamp.type", TimestampType, TimestampType(TimestampType::CreateTime),
         0 => 0, false, ZERO,
         "Whose time records have: the producer's, or that of the node that took them in.";
+    /// `min.cleanable.dirty.ratio`
+    MinCleanableDirtyRatio: "min.cleanable.dirty.ratio", Ratio, Fixed("0.5"), 0 => 1, false, FIVE,
+        "A partition is compacted when this share of its closed segments is not compacted yet.";
+    /// `min.compaction.lag.ms`
+    MinCompactionLagMs: "min.compaction.lag.ms", Milliseconds, Number(0), 0 => NUMBER_MAX, false, FIVE,
+        "Compaction leaves records alone that are younger than this.";
     /// `min.insync.replicas`
     MinInsyncReplicas: "min.insync.replicas", Replicas, Majority,
         1 => majority(limits::REPLICAS_MAX) as u64, false, ONE,
         "So many replicas at least have a record on disk before it is acknowledged with acks=all. They are always \
          more than half of them, so that is the most that can be asked for.";
+    /// `preallocate`
+    Preallocate: "preallocate", Unused, Fixed("false"), 0 => 0, false, FIVE,
+        "Has no effect.";
+    /// `remote.storage.enable`
+    RemoteStorageEnable: "remote.storage.enable", Fixed, Fixed("false"), 0 => 0, false, FIVE,
+        "All records are on the disks of the nodes.";
     /// `retention.bytes`
     RetentionBytes: "retention.bytes", Bytes, Unlimited, 1 => NUMBER_MAX, true, ZERO,
         "Whole old segments of a partition are deleted while the rest still holds this many bytes.";
@@ -140,6 +203,12 @@ settings! {
     /// `segment.bytes`
     SegmentBytes: "segment.bytes", Bytes, Number(256 << 20), 1 << 20 => 1 << 30, false, ZERO,
         "A partition begins a new segment file when the present one would grow beyond this.";
+    /// `segment.index.bytes`
+    SegmentIndexBytes: "segment.index.bytes", Unused, Fixed("10485760"), 0 => 0, false, FIVE,
+        "Has no effect.";
+    /// `segment.jitter.ms`
+    SegmentJitterMs: "segment.jitter.ms", Unused, Fixed("0"), 0 => 0, false, FIVE,
+        "Has no effect.";
     /// `segment.ms`
     SegmentMs: "segment.ms", Milliseconds, Number(7 * 86_400_000), 1_000 => NUMBER_MAX, false, ZERO,
         "A partition begins a new segment file when the present one is older than this.";

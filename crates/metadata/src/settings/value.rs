@@ -13,8 +13,10 @@ pub enum SettingValue {
     Unlimited,
     /// More than half of the replicas; written `majority`.
     Majority,
-    /// The only value that the setting accepts.
+    /// A value from the table of settings.
     Fixed(&'static str),
+    /// A value that is kept as it was given.
+    Text(String),
     /// The queue groups whose progress allows segments to be deleted.
     Queues(QueueRetention),
     /// The source of record timestamps.
@@ -27,7 +29,12 @@ impl SettingValue {
     pub const fn limit(&self) -> Option<u64> {
         match self {
             Self::Number(number) => Some(*number),
-            Self::Unlimited | Self::Majority | Self::Fixed(_) | Self::Queues(_) | Self::TimestampType(_) => None,
+            Self::Unlimited
+            | Self::Majority
+            | Self::Fixed(_)
+            | Self::Text(_)
+            | Self::Queues(_)
+            | Self::TimestampType(_) => None,
         }
     }
 }
@@ -40,6 +47,7 @@ impl fmt::Display for SettingValue {
             Self::Unlimited => f.write_str("-1"),
             Self::Majority => f.write_str("majority"),
             Self::Fixed(value) => f.write_str(value),
+            Self::Text(value) => f.write_str(value),
             Self::Queues(retention) => retention.fmt(f),
             Self::TimestampType(kind) => kind.fmt(f),
         }

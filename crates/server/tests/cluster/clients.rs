@@ -27,6 +27,7 @@ fn request(correlation: u64, topic: &str, partition: u32, value: String) -> v1::
     let record = v1::Record { value: Some(Bytes::from(value)), ..Default::default() };
     v1::ProduceRequest {
         idempotency_key: String::new(),
+        transactional_id: String::new(),
         correlation,
         topic: topic.to_owned(),
         partition: Some(partition),

@@ -14,7 +14,7 @@ use super::groups::{Worker as Reader, check};
 use super::harness::{TIMEOUT, Wire, until, with_three};
 
 const TOPIC: &str = "orders";
-const GROUP: &str = "mail";
+pub(super) const GROUP: &str = "mail";
 const PARTITIONS: u32 = 3;
 const MESSAGES: u32 = 150;
 /// The worker that fails every message.
@@ -67,7 +67,7 @@ fn start(client: &Client, name: &'static str, books: &Arc<Mutex<Books>>) -> (Wor
 }
 
 /// Returns the numbers of acknowledged and dead messages, over all partitions.
-async fn counts(client: &Client) -> Option<(u64, u64)> {
+pub(super) async fn counts(client: &Client) -> Option<(u64, u64)> {
     let described = client.admin().describe_queue(TOPIC, GROUP).await.ok()?;
     let sum = |of: fn(&QueuePartition) -> u64| described.partitions.iter().map(of).sum();
     Some((sum(|at| at.acked), sum(|at| at.dead)))

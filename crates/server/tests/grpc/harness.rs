@@ -151,6 +151,7 @@ impl Fixture {
 pub(crate) fn produce(correlation: u64, partition: u32, batch: Bytes) -> v1::ProduceRequest {
     v1::ProduceRequest {
         idempotency_key: String::new(),
+        transactional_id: String::new(),
         correlation,
         topic: TOPIC.to_owned(),
         partition: Some(partition),

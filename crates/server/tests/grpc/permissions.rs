@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use highwater_client::{Client, ErrorCode, MessageOutcome, NewTopic, Record, Settled};
 use highwater_proto::v1;
 use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint};
@@ -16,7 +17,12 @@ use super::raw::{call_as, ended, first_bytes, framed};
 use crate::users::{self, GROUP, TOPIC, USERS};
 
 /// The calls for every user: what they list is only what the user may see.
-const FOR_EVERYBODY: [&str; 3] = ["AdminService/DescribeCluster", "AdminService/ListTopics", "GroupService/ListGroups"];
+const FOR_EVERYBODY: [&str; 4] = [
+    "AdminService/ListTransactions",
+    "AdminService/DescribeCluster",
+    "AdminService/ListTopics",
+    "GroupService/ListGroups",
+];
 /// It answers each batch, and goes on.
 const PRODUCE_STREAM: &str = "ProduceService/ProduceStream";
 /// A stream that was allowed does not end.
@@ -28,7 +34,7 @@ fn filled(schema: &BTreeMap<String, DescriptorProto>, message: &str, depth: usiz
     for field in &schema[message].field {
         let content = match (field.r#type(), field.name()) {
             (Type::String, "topic" | "topics" | "name") => TOPIC.as_bytes().to_vec(),
-            (Type::String, "group") => GROUP.as_bytes().to_vec(),
+            (Type::String, "group" | "transactional_id") => GROUP.as_bytes().to_vec(),
             // Of the kinds of a stream's requests, the first opens the stream.
             (Type::Message, _) if depth < 3 && (field.oneof_index.is_none() || field.number() == 1) => {
                 filled(schema, field.type_name(), depth + 1)
@@ -113,4 +119,20 @@ async fn what_a_user_may_not_see_does_not_show_that_it_exists() {
     }
     assert_eq!(answers[0], answers[1]);
     assert_eq!(answers[0], "user 'no-rule' has no permission 'describe' for topic '…'");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_ack_publishes_only_where_its_worker_may_write() {
+    let fixture = Fixture::new().await;
+    let admin = users::create(fixture.server.address()).await;
+    admin.create_topic(NewTopic::new("secret")).await.unwrap();
+    let client =
+        Client::builder().server(fixture.server.address().to_string()).login("allowed", "allowed").build().unwrap();
+    client.producer().build().send_and_wait(TOPIC, Record::new("tea")).await.unwrap();
+    let queue = client.queue(TOPIC, GROUP);
+    let message = queue.receive(1, Duration::from_secs(20)).await.unwrap().remove(0);
+    for (topic, due) in [("secret", Err(ErrorCode::PermissionDenied)), (TOPIC, Ok(Settled::Acked))] {
+        let outcome = message.settle(MessageOutcome::ack_and_publish(topic, [Record::new("result")]));
+        assert_eq!(queue.settle([outcome]).await.unwrap().remove(0).map_err(|error| error.code), due);
+    }
 }

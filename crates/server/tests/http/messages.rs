@@ -161,3 +161,22 @@ async fn events_resume_without_a_gap_and_end_with_their_topic() {
     http.send("DELETE", "/v1/topics/orders", ()).await.is(204);
     assert_eq!(event_lines(&Http::finish(endless).await.text, "event"), ["problem"]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn messages_that_arrive_together_each_get_their_own_answer() {
+    let fixture = Fixture::with_topic(&[("cleanup.policy", "compact")]).await;
+    let http = &fixture.http();
+    join_all((0..80).map(|number| async move {
+        if number % 10 == 5 {
+            http.post(PUBLISH, json!("without a key")).await.is(400);
+            return;
+        }
+        let stored = http.post(&format!("{PUBLISH}&key={number}"), json!(number)).await.is(201);
+        assert_eq!(
+            http.get(&format!("{READ}?from={}", stored["offset"])).await.is(200)["messages"][0]["value"],
+            number
+        );
+    }))
+    .await;
+    assert_eq!(http.get(&format!("{READ}?from=0")).await.is(200)["next_offset"], 72);
+}

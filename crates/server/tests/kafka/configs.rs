@@ -110,7 +110,7 @@ fn all_settings_are_given_at_once() {
         assert_eq!(alter(&mut client, 1, false, vec![whole(TOPIC, "t", &[])])[0].0, 0);
         assert_eq!(settings(&mut client, "t"), []);
         let refused = [
-            (whole(TOPIC, "t", &[("cleanup.policy", Some("compact"))]), 40, "no compaction"),
+            (whole(TOPIC, "t", &[("cleanup.policy", Some("shred"))]), 40, "compact,delete"),
             (whole(TOPIC, "t", &[("retention.ms", Some("soon"))]), 40, "'soon'"),
             (whole(TOPIC, "t", &[("segment.bytes", Some("1"))]), 40, "segment.bytes"),
             (whole(TOPIC, "t", &[("retention.ms", None)]), 42, "'retention.ms'"),
@@ -213,7 +213,7 @@ async fn settings_are_told_by_name_and_an_empty_list_names_all() {
 }
 
 #[test]
-fn what_is_done_anyway_can_be_asked_for_and_nothing_else() {
+fn settings_are_reported_as_given_and_impossible_ones_are_refused() {
     with_client(|mut client| {
         let anyway = [
             ("cleanup.policy", "delete"),
@@ -237,9 +237,11 @@ fn what_is_done_anyway_can_be_asked_for_and_nothing_else() {
         // An unset policy is not reported, because Kafka Connect would reject the topic.
         assert_eq!((code, told.into_iter().collect::<Vec<_>>()), (0, pairs(&anyway[1..])));
         let others = [
-            ("cleanup.policy", "compact"),
-            ("cleanup.policy", "compact,delete"),
-            ("compression.type", "gzip"),
+            ("cleanup.policy", "shred"),
+            ("compression.type", "rar"),
+            ("min.cleanable.dirty.ratio", "1.5"),
+            ("remote.storage.enable", "true"),
+            ("flush.ms", "10"),
             ("flush.messages", "9223372036854775807"),
             ("min.insync.replicas", "2"),
             ("unclean.leader.election.enable", "true"),
@@ -249,6 +251,15 @@ fn what_is_done_anyway_can_be_asked_for_and_nothing_else() {
             assert!(told[0].0 == 40 && told[0].1.contains(name), "{name}={value}: {told:?}");
         }
         assert_eq!(settings(&mut client, "u"), []);
+        let given = [
+            ("cleanup.policy", "compact,delete"),
+            ("compression.type", "gzip"),
+            ("min.cleanable.dirty.ratio", "0.01"),
+            ("segment.jitter.ms", "5"),
+        ];
+        let steps = given.map(|(name, value)| (name, SET, Some(value)));
+        assert_eq!(adjust(&mut client, 1, false, vec![part(TOPIC, "u", &steps)])[0].0, 0);
+        assert_eq!(settings(&mut client, "u"), pairs(&given));
     });
 }
 
@@ -271,7 +282,9 @@ fn every_setting_of_kafka_can_be_reset() {
         );
         assert_eq!(
             (step("cleanup.policy", APPEND, Some("compact")), step("cleanup.policy", SUBTRACT, Some("delete"))),
-            (40, 40)
+            (0, 0)
         );
+        assert_eq!(step("cleanup.policy", SUBTRACT, Some("compact")), 40, "a topic needs some policy");
+        assert_eq!(settings(&mut client, "t"), pairs(&[("cleanup.policy", "compact")]));
     });
 }

@@ -39,16 +39,23 @@ use kafka_protocol::protocol::Request;
 
 use super::harness::{Client, Fixture, text};
 use super::requests::{fetch_request, name, produce_request};
+use super::transactions::{Producer, quorum_request};
 use super::transcripts::error_codes;
 use crate::batches::batch;
 use crate::users::{self, GROUP, TOPIC, USERS};
 
-/// The codes after which clients say that a permission is missing: for a topic, a group, and the cluster.
-const REFUSED: [i16; 3] = [29, 30, 31];
+/// The codes after which clients say that a permission is missing: for a topic, a group, the cluster, a transactional id.
+const REFUSED: [i16; 4] = [29, 30, 31, 53];
 
 /// The answers of these have only what the user may see, or are for everybody.
-const FOR_EVERYBODY: [Api; 5] =
-    [Api::ApiVersions, Api::SaslHandshake, Api::SaslAuthenticate, Api::ListGroups, Api::DescribeCluster];
+const FOR_EVERYBODY: [Api; 6] = [
+    Api::ApiVersions,
+    Api::SaslHandshake,
+    Api::SaslAuthenticate,
+    Api::ListGroups,
+    Api::ListTransactions,
+    Api::DescribeCluster,
+];
 
 fn group() -> GroupId {
     GroupId(text(GROUP))
@@ -179,6 +186,14 @@ fn ask(client: &mut Client, api: Api) -> Vec<i16> {
             let deletion = ScramCredentialDeletion::default().with_name(text("absent")).with_mechanism(1);
             call.codes(&AlterUserScramCredentialsRequest::default().with_deletions(vec![deletion]))
         }
+        Api::AddPartitionsToTxn
+        | Api::AddOffsetsToTxn
+        | Api::EndTxn
+        | Api::WriteTxnMarkers
+        | Api::TxnOffsetCommit
+        | Api::DescribeTransactions
+        | Api::ListTransactions => vec![Producer::default().call(call.client, api, version)],
+        Api::DescribeQuorum => call.codes(&quorum_request()),
         Api::DescribeCluster => call.codes(&DescribeClusterRequest::default()),
         Api::DescribeProducers => {
             let topic = describe_producers_request::TopicRequest::default().with_name(name(TOPIC));

@@ -161,7 +161,7 @@ fn idempotent_batches_are_stored_once_and_in_order() {
         assert_eq!(client.produce(TOPIC, 0, sequenced(id, 1, 0)), (0, 5), "a new epoch begins at 0");
         assert_eq!(client.produce(TOPIC, 0, sequenced(id, 0, 5)).0, 47, "the old one is fenced");
         let refused = client.call(4, &InitProducerIdRequest::default().with_transactional_id(Some(text("t").into())));
-        assert_eq!(refused.error_code, 53);
+        assert_eq!(refused.error_code, 50, "transactions need a timeout");
     });
 }
 

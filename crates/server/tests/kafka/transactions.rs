@@ -1,40 +1,179 @@
-//! Transactions are not supported: requests for them fail at once, with an error code after which clients do not retry.
+//! Transactions over Kafka's protocol, request by request.
 
-use std::time::{Duration, Instant};
+use highwater_kafka::api::Api;
+use highwater_types::batch::ValidBatch;
+use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
+use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
+use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestTopic;
+use kafka_protocol::messages::txn_offset_commit_request::{
+    TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
+};
+use kafka_protocol::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
+use kafka_protocol::messages::{
+    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, DeleteTopicsRequest, DescribeQuorumRequest,
+    DescribeTransactionsRequest, EndTxnRequest, GroupId, InitProducerIdRequest, JoinGroupRequest,
+    ListTransactionsRequest, OffsetFetchRequest, ProducerId, TransactionalId, TxnOffsetCommitRequest,
+    WriteTxnMarkersRequest, describe_quorum_request,
+};
 
-use kafka_protocol::messages::{FindCoordinatorRequest, InitProducerIdRequest};
+use super::harness::{Client, text, until_some, with_client};
+use super::requests::{fetch_request, name, produce_request};
+use crate::batches::sequenced;
+use crate::users::{GROUP, TOPIC};
 
-use super::harness::{text, with_client};
+/// An instance of the producer whose transactional id is the name of the group.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Producer {
+    id: ProducerId,
+    epoch: i16,
+}
 
-const GROUP: i8 = 0;
-const TRANSACTION: i8 = 1;
-const SHARE: i8 = 2;
+fn id() -> TransactionalId {
+    text(GROUP).into()
+}
+
+impl Producer {
+    fn start(client: &mut Client, timeout_ms: i32) -> Self {
+        let request = InitProducerIdRequest::default().with_transactional_id(Some(id()));
+        let request = request.with_transaction_timeout_ms(timeout_ms);
+        let started =
+            until_some("it starts", || Some(client.call(5, &request)).filter(|answer| answer.error_code == 0));
+        Self { id: started.producer_id, epoch: started.producer_epoch }
+    }
+
+    /// Calls an API about partition 0 of the topic and about the group, and returns the error code.
+    pub(super) fn call(self, client: &mut Client, api: Api, version: i16) -> i16 {
+        let group = GroupId(text(GROUP));
+        match api {
+            Api::AddPartitionsToTxn => {
+                let topic = AddPartitionsToTxnTopic::default().with_name(name(TOPIC)).with_partitions(vec![0]);
+                let mut request = AddPartitionsToTxnRequest::default().with_v3_and_below_transactional_id(id());
+                (request.v3_and_below_producer_id, request.v3_and_below_producer_epoch) = (self.id, self.epoch);
+                let answer = client.call(version, &request.with_v3_and_below_topics(vec![topic]));
+                answer.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code
+            }
+            Api::AddOffsetsToTxn => {
+                let request = AddOffsetsToTxnRequest::default().with_transactional_id(id()).with_group_id(group);
+                client.call(version, &request.with_producer_id(self.id).with_producer_epoch(self.epoch)).error_code
+            }
+            Api::TxnOffsetCommit => {
+                let offset = TxnOffsetCommitRequestPartition::default().with_committed_offset(self.epoch.into());
+                let topic = TxnOffsetCommitRequestTopic::default().with_name(name(TOPIC)).with_partitions(vec![offset]);
+                let request = TxnOffsetCommitRequest::default().with_transactional_id(id()).with_group_id(group);
+                let request = request.with_producer_id(self.id).with_producer_epoch(self.epoch);
+                client.call(version, &request.with_topics(vec![topic])).topics[0].partitions[0].error_code
+            }
+            Api::EndTxn => self.end(client, version, true),
+            Api::WriteTxnMarkers => {
+                let topic = WritableTxnMarkerTopic::default().with_name(name(TOPIC)).with_partition_indexes(vec![0]);
+                let marker = WritableTxnMarker::default().with_producer_id(self.id).with_producer_epoch(self.epoch);
+                let request = WriteTxnMarkersRequest::default().with_markers(vec![marker.with_topics(vec![topic])]);
+                client.call(version, &request).markers[0].topics[0].partitions[0].error_code
+            }
+            Api::DescribeTransactions => {
+                let request = DescribeTransactionsRequest::default().with_transactional_ids(vec![id()]);
+                client.call(version, &request).transaction_states[0].error_code
+            }
+            _ => client.call(version, &ListTransactionsRequest::default()).error_code,
+        }
+    }
+
+    fn end(self, client: &mut Client, version: i16, is_commit: bool) -> i16 {
+        let request = EndTxnRequest::default().with_transactional_id(id()).with_committed(is_commit);
+        client.call(version, &request.with_producer_id(self.id).with_producer_epoch(self.epoch)).error_code
+    }
+
+    fn produce(self, client: &mut Client, version: i16, sequence: i32) -> i16 {
+        let batch = ValidBatch::check(sequenced(self.id.0, self.epoch, sequence), usize::MAX).unwrap();
+        let batch = batch.clone().in_transaction(batch.header().producer.unwrap()).into_bytes();
+        let request = produce_request(TOPIC, -1, &[(0, batch)]).with_transactional_id(Some(id()));
+        client.call(version, &request).responses[0].partition_responses[0].error_code
+    }
+}
+
+/// Calls an API in a transaction that has a partition and a group, and no record.
+pub(super) fn ask(client: &mut Client, api: Api, version: i16) {
+    let producer = Producer::start(client, 60_000);
+    for (api, version) in [(Api::AddPartitionsToTxn, 0), (Api::AddOffsetsToTxn, 0), (api, version)] {
+        assert_eq!(producer.call(client, api, version), 0, "{api:?}, version {version}");
+    }
+}
+
+pub(super) fn quorum_request() -> DescribeQuorumRequest {
+    let topic = describe_quorum_request::TopicData::default().with_topic_name(name("__cluster_metadata"));
+    DescribeQuorumRequest::default().with_topics(vec![topic.with_partitions(vec![Default::default()])])
+}
+
+/// Returns the last stable offset, and the first offsets of the aborted transactions below it.
+fn stable(client: &mut Client) -> (i64, Vec<i64>) {
+    let answer = client.call(12, &fetch_request(TOPIC, 0, 1 << 20, &[(0, 0)]).with_isolation_level(1));
+    let read = &answer.responses[0].partitions[0];
+    (read.last_stable_offset, read.aborted_transactions.iter().flatten().map(|aborted| aborted.first_offset).collect())
+}
 
 #[test]
-fn transactional_producers_are_refused_for_good_at_their_first_question() {
+fn a_timeout_a_new_instance_and_a_tool_each_abort_the_transaction_and_fence_its_producer() {
     with_client(|mut client| {
-        let began = Instant::now();
-        let mut find = |version: i16, kind: i8| {
-            let request = FindCoordinatorRequest::default().with_key_type(kind);
-            let request = match version >= 4 {
-                true => request.with_coordinator_keys(vec![text("t")]),
-                false => request.with_key(text("t")),
-            };
-            let mut answer = client.call(version, &request);
-            match answer.coordinators.pop() {
-                Some(found) => (found.error_code, found.error_message, found.node_id.0),
-                None => (answer.error_code, answer.error_message, answer.node_id.0),
+        let client = &mut client;
+        client.create(TOPIC, 1);
+        for (first_offset, timeout_ms) in [(0, 1_000), (2, 60_000), (4, 60_000)] {
+            let producer = Producer::start(client, timeout_ms);
+            assert_eq!(producer.produce(client, 11, 0), 48, "in version 1, the partition has to be added first");
+            assert_eq!(producer.produce(client, 12, 0), 0);
+            match first_offset {
+                2 => assert_eq!((stable(client).0, Producer::start(client, 1).id), (2, producer.id)),
+                4 => assert_eq!(producer.call(client, Api::WriteTxnMarkers, 1), 0),
+                _ => {}
             }
-        };
-        for version in 1..=4 {
-            let (code, words, node) = find(version, TRANSACTION);
-            assert_eq!((code, node), (53, -1), "version {version}");
-            assert!(words.unwrap().contains("transactions are not supported"));
-            assert_eq!(find(version, SHARE).0, 42, "version {version}");
-            assert_eq!(find(version, GROUP).0, 0, "version {version}");
+            until_some("the marker is written", || (stable(client).0 == first_offset + 2).then_some(()));
+            assert_eq!(
+                [producer.produce(client, 12, 1), producer.end(client, 1, true), producer.end(client, 5, true)],
+                [47, 47, 90]
+            );
         }
-        let named = InitProducerIdRequest::default().with_transactional_id(Some(text("t").into()));
-        assert_eq!(client.call(4, &named).error_code, 53);
-        assert!(began.elapsed() < Duration::from_secs(15));
+        assert_eq!(stable(client), (6, vec![0, 2, 4]));
+    });
+}
+
+#[test]
+fn offsets_count_with_the_commit_also_while_their_group_rebalances() {
+    with_client(|mut client| {
+        let client = &mut client;
+        client.create(TOPIC, 1);
+        let fetch = |client: &mut Client| {
+            let topic = OffsetFetchRequestTopic::default().with_name(name(TOPIC)).with_partition_indexes(vec![0]);
+            let request = OffsetFetchRequest::default().with_group_id(text(GROUP).into()).with_require_stable(true);
+            let found = &client.call(7, &request.with_topics(Some(vec![topic]))).topics[0].partitions[0];
+            (found.error_code != 88).then_some(found.committed_offset)
+        };
+        for is_commit in [false, true] {
+            let producer = Producer::start(client, 60_000);
+            assert_eq!(producer.call(client, Api::TxnOffsetCommit, 5), 0);
+            assert_eq!(fetch(client), None);
+            if is_commit {
+                // The member never asks for its assignment, so the rebalance does not end.
+                let join =
+                    JoinGroupRequest::default().with_group_id(text(GROUP).into()).with_protocol_type(text("any"));
+                let join = join.with_protocols(vec![JoinGroupRequestProtocol::default().with_name(text("any"))]);
+                assert_eq!(client.call(0, &join.with_session_timeout_ms(60_000)).error_code, 0);
+            }
+            assert_eq!(producer.end(client, 5, is_commit), 0);
+            let offset = until_some("the offset is stable", || fetch(client));
+            assert_eq!(offset, if is_commit { producer.epoch.into() } else { -1 });
+        }
+    });
+}
+
+#[test]
+fn a_transaction_whose_topic_was_deleted_ends() {
+    with_client(|mut client| {
+        let client = &mut client;
+        client.create(TOPIC, 1);
+        let producer = Producer::start(client, 60_000);
+        assert_eq!(producer.produce(client, 12, 0), 0);
+        let deletion = DeleteTopicsRequest::default().with_topic_names(vec![name(TOPIC)]).with_timeout_ms(20_000);
+        assert_eq!(client.call(5, &deletion).responses[0].error_code, 0);
+        assert_eq!(producer.end(client, 5, true), 0);
+        assert!(Producer::start(client, 60_000).epoch > producer.epoch);
     });
 }

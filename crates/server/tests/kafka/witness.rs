@@ -23,10 +23,11 @@ use uuid::Uuid;
 
 use super::harness::{Client, Fixture, text, until_some};
 use super::requests::{fetch_request, name, produce_request};
-use super::{configs, deletions, groups, looks, replicas};
+use super::{configs, deletions, groups, looks, replicas, transactions};
 use crate::batches::batch;
 
 /// Calls one API in one version.
+#[allow(clippy::too_many_lines, reason = "one arm for each API")]
 fn ask(client: &mut Client, api: Api, version: i16, id: Uuid) {
     match api {
         Api::ApiVersions => {
@@ -79,6 +80,16 @@ fn ask(client: &mut Client, api: Api, version: i16, id: Uuid) {
         | Api::ListGroups
         | Api::DeleteGroups
         | Api::OffsetDelete => groups::ask(client, api, version),
+        Api::AddPartitionsToTxn
+        | Api::AddOffsetsToTxn
+        | Api::EndTxn
+        | Api::WriteTxnMarkers
+        | Api::TxnOffsetCommit
+        | Api::DescribeTransactions
+        | Api::ListTransactions => transactions::ask(client, api, version),
+        Api::DescribeQuorum => {
+            assert_eq!(client.call(version, &transactions::quorum_request()).topics[0].partitions[0].leader_id, 1)
+        }
         Api::DeleteRecords => deletions::ask(client, version),
         Api::AlterConfigs | Api::IncrementalAlterConfigs => configs::ask(client, api, version),
         Api::DescribeLogDirs

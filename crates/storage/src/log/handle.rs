@@ -1,5 +1,5 @@
 //! Handle of a log: opening, closing, its state, and what retention may delete. Each other operation is in the file of
-//! its own job: `append`, `read`, `roll`, `trim` and `checkpoint`.
+//! its own job: `append`, `read`, `rewrite`, `roll`, `trim` and `checkpoint`.
 
 use std::fmt;
 use std::path::Path;
@@ -222,7 +222,7 @@ impl fmt::Debug for Log {
 
 impl Inner {
     /// Returns the sealed segments, oldest first.
-    fn sealed(&self, view: &View, now: Timestamp) -> Vec<SealedSegment> {
+    pub(super) fn sealed(&self, view: &View, now: Timestamp) -> Vec<SealedSegment> {
         let first_age_check = *self.first_age_check.get_or_init(|| now);
         let mut sealed = Vec::with_capacity(view.segments.len());
         // Entries arrive in order. So the earliest creation time of all later segments limits when a segment's entries

@@ -188,7 +188,8 @@ impl Inner {
         segment.written_from = 0;
         segment.is_sealed = false.into();
         segment.index = Slot::new(Some(Index::default()));
-        writer.next_segment = number.next();
+        // A rewrite may have taken a higher number since the file was prepared.
+        writer.next_segment = writer.next_segment.max(number.next());
         writer.is_manifest_due = true;
         writer.active = Some(Active {
             segment: Arc::new(segment),

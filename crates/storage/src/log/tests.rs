@@ -8,6 +8,7 @@ mod full_disk;
 mod maps;
 mod model;
 mod options;
+mod rewrite;
 mod threads;
 
 use super::{LogOptions, conformance};

@@ -161,8 +161,7 @@ impl Inner {
             last.cut(end);
             writer.unindexed.push(Arc::clone(last));
         }
-        writer.unindexed.retain(|waiting| segments.iter().any(|segment| Arc::ptr_eq(segment, waiting)));
-        writer.sealed_bytes = segments.iter().filter(|segment| segment.is_sealed()).map(|one| one.readable()).sum();
+        writer.count_sealed(segments);
         if kept.loses_end {
             writer.active = None;
             let end = segments.last().map(|segment| segment.end());
@@ -190,7 +189,7 @@ impl Inner {
 
     /// Removes the files of a segment that the manifest no longer lists. Slices that readers hold stay valid. The next
     /// open removes any file that cannot be removed now.
-    fn remove_files(&self, segment: &Arc<Segment>) {
+    pub(super) fn remove_files(&self, segment: &Arc<Segment>) {
         // The caller's list holds one reference. Any other may belong to a reader.
         if Arc::strong_count(segment) > 1 {
             segment.outlive_file();

@@ -146,6 +146,12 @@ impl Writer {
         self.last.map(|id| Flushed { id, next_offset: self.next_offset })
     }
 
+    /// Notes that the log now consists of these segments.
+    pub(super) fn count_sealed(&mut self, segments: &[Arc<Segment>]) {
+        self.unindexed.retain(|waiting| segments.iter().any(|segment| Arc::ptr_eq(segment, waiting)));
+        self.sealed_bytes = segments.iter().filter(|segment| segment.is_sealed()).map(|one| one.readable()).sum();
+    }
+
     pub(super) fn active_bytes(&self) -> u64 {
         self.active.as_ref().map_or(0, |active| active.position)
     }

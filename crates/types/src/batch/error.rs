@@ -69,8 +69,8 @@ pub enum BatchError {
     /// A client sent a control batch.
     #[error("a control batch (attribute bit 5) may not be produced by a client")]
     Control,
-    /// A client sent a transactional batch.
-    #[error("transactional batches (attribute bit 4) are not supported; produce without a transactional id")]
+    /// A client sent a transactional batch outside a transaction.
+    #[error("a transactional batch (attribute bit 4) needs a producer id, and a transactional id in its request")]
     Transactional,
     /// A client used the timestamp type that is reserved for brokers.
     #[error("a client may not set the timestamp type to log-append time (attribute bit 3)")]

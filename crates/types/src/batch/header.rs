@@ -76,10 +76,10 @@ impl ProducerStamp {
 
     /// Decodes the three fields. Without an id, the batch has no producer, and epoch and sequence are ignored:
     /// widespread Kafka clients set them to 0 then.
-    fn from_wire(id: i64, epoch: i16, sequence: i32) -> Result<Option<Self>, BatchError> {
+    fn from_wire(id: i64, epoch: i16, sequence: i32, is_control: bool) -> Result<Option<Self>, BatchError> {
         match id {
             -1 => Ok(None),
-            0.. if epoch >= 0 && sequence >= 0 => Ok(Some(Self {
+            0.. if epoch >= 0 && (sequence >= 0 || is_control) => Ok(Some(Self {
                 id: ProducerId::new(id),
                 epoch: ProducerEpoch::new(epoch),
                 first_sequence: Sequence::new(sequence),
@@ -187,7 +187,12 @@ impl BatchHeader {
             last_offset_delta,
             base_timestamp: Timestamp::from_ms(fields.base_timestamp),
             max_timestamp: Timestamp::from_ms(fields.max_timestamp),
-            producer: ProducerStamp::from_wire(fields.producer_id, fields.producer_epoch, fields.first_sequence)?,
+            producer: ProducerStamp::from_wire(
+                fields.producer_id,
+                fields.producer_epoch,
+                fields.first_sequence,
+                fields.attributes & CONTROL != 0,
+            )?,
             record_count,
         })
     }
@@ -196,6 +201,12 @@ impl BatchHeader {
     #[must_use]
     pub const fn next_offset(&self) -> Offset {
         self.base_offset.saturating_add(self.last_offset_delta as u64 + 1)
+    }
+
+    /// Returns whether compaction has removed records from the batch.
+    #[must_use]
+    pub const fn is_compacted(&self) -> bool {
+        self.record_count <= self.last_offset_delta
     }
 
     pub(super) fn attributes(&self) -> u16 {

@@ -10,7 +10,7 @@ use super::compression::Compression;
 use super::crc;
 use super::cursor::Cursor;
 use super::error::{BatchError, RecordProblem};
-use super::header::{self, BatchHeader, HEADER_BYTES};
+use super::header::{self, BatchHeader, HEADER_BYTES, ProducerStamp};
 use super::record::RawRecord;
 use crate::{Timestamp, limits};
 
@@ -109,6 +109,17 @@ impl ValidBatch {
     #[must_use]
     pub fn stamped(self, now: Timestamp) -> Self {
         let header = BatchHeader { log_append_time: true, max_timestamp: now, ..self.header };
+        self.with_header(header)
+    }
+
+    /// Returns a copy of the batch as a part of a producer's transaction.
+    #[must_use]
+    pub fn in_transaction(self, producer: ProducerStamp) -> Self {
+        let header = BatchHeader { is_transactional: true, producer: Some(producer), ..self.header };
+        self.with_header(header)
+    }
+
+    pub(super) fn with_header(self, header: BatchHeader) -> Self {
         let mut bytes = BytesMut::from(&*self.bytes);
         // The header was read from a batch of this size, so it fits.
         if header.write(&mut bytes).is_none() {
@@ -153,7 +164,7 @@ fn check_client_rules(header: &BatchHeader) -> Result<(), BatchError> {
     if header.log_append_time {
         return Err(BatchError::LogAppendTime);
     }
-    if header.is_transactional {
+    if header.is_transactional && header.producer.is_none() {
         return Err(BatchError::Transactional);
     }
     if header.has_delete_horizon {

@@ -9,11 +9,11 @@ use super::{
     DecodeError, Field, Fields, Raw, Value, malformed, put, put_bytes, put_key, put_number, put_value, take_number,
 };
 use crate::{
-    ClusterId, FeatureLevel, LeaderEpoch, LogIndex, NodeId, NodeUuid, Offset, PartitionId, ProducerId, Timestamp,
-    TopicId, TopicName, TopicPartition, message, numbers,
+    ClusterId, FeatureLevel, LeaderEpoch, LogIndex, NodeId, NodeUuid, Offset, PartitionId, ProducerEpoch, ProducerId,
+    Timestamp, TopicId, TopicName, TopicPartition, message, numbers,
 };
 
-numbers! { NodeId, PartitionId, ProducerId, LogIndex, FeatureLevel }
+numbers! { NodeId, ProducerEpoch, PartitionId, ProducerId, LogIndex, FeatureLevel }
 
 message! { TopicPartition { topic = 1, partition = 2 } }
 
@@ -43,6 +43,7 @@ number_values! {
     u32: u64::from, |bits| bits.try_into().ok();
     u64: |value| value, Some;
     usize: |value| value as u64, |bits| bits.try_into().ok();
+    i16: |value| i64::from(value).cast_unsigned(), |bits| bits.cast_signed().try_into().ok();
     i32: |value| i64::from(value).cast_unsigned(), |bits| bits.cast_signed().try_into().ok();
     i64: i64::cast_unsigned, |bits| Some(bits.cast_signed());
     Offset: Offset::get, Offset::new;

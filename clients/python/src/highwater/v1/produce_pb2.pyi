@@ -7,7 +7,7 @@ from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Map
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class ProduceRequest(_message.Message):
-    __slots__ = ("correlation", "topic", "partition", "acks", "batch", "records", "idempotency_key")
+    __slots__ = ("correlation", "topic", "partition", "acks", "batch", "records", "idempotency_key", "transactional_id")
     CORRELATION_FIELD_NUMBER: _ClassVar[int]
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
@@ -15,6 +15,7 @@ class ProduceRequest(_message.Message):
     BATCH_FIELD_NUMBER: _ClassVar[int]
     RECORDS_FIELD_NUMBER: _ClassVar[int]
     IDEMPOTENCY_KEY_FIELD_NUMBER: _ClassVar[int]
+    TRANSACTIONAL_ID_FIELD_NUMBER: _ClassVar[int]
     correlation: int
     topic: str
     partition: int
@@ -22,7 +23,8 @@ class ProduceRequest(_message.Message):
     batch: bytes
     records: PlainRecords
     idempotency_key: str
-    def __init__(self, correlation: _Optional[int] = ..., topic: _Optional[str] = ..., partition: _Optional[int] = ..., acks: _Optional[_Union[_common_pb2.Acks, str]] = ..., batch: _Optional[bytes] = ..., records: _Optional[_Union[PlainRecords, _Mapping]] = ..., idempotency_key: _Optional[str] = ...) -> None: ...
+    transactional_id: str
+    def __init__(self, correlation: _Optional[int] = ..., topic: _Optional[str] = ..., partition: _Optional[int] = ..., acks: _Optional[_Union[_common_pb2.Acks, str]] = ..., batch: _Optional[bytes] = ..., records: _Optional[_Union[PlainRecords, _Mapping]] = ..., idempotency_key: _Optional[str] = ..., transactional_id: _Optional[str] = ...) -> None: ...
 
 class PlainRecords(_message.Message):
     __slots__ = ("records",)

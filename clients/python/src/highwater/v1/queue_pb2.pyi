@@ -138,20 +138,38 @@ class SettleBatch(_message.Message):
     def __init__(self, request: _Optional[int] = ..., outcomes: _Optional[_Iterable[_Union[Outcome, _Mapping]]] = ...) -> None: ...
 
 class Outcome(_message.Message):
-    __slots__ = ("token", "ack", "release", "fail", "reject", "extend")
+    __slots__ = ("token", "ack", "release", "fail", "reject", "extend", "ack_and_publish")
     TOKEN_FIELD_NUMBER: _ClassVar[int]
     ACK_FIELD_NUMBER: _ClassVar[int]
     RELEASE_FIELD_NUMBER: _ClassVar[int]
     FAIL_FIELD_NUMBER: _ClassVar[int]
     REJECT_FIELD_NUMBER: _ClassVar[int]
     EXTEND_FIELD_NUMBER: _ClassVar[int]
+    ACK_AND_PUBLISH_FIELD_NUMBER: _ClassVar[int]
     token: bytes
     ack: Ack
     release: Release
     fail: Fail
     reject: Reject
     extend: Extend
-    def __init__(self, token: _Optional[bytes] = ..., ack: _Optional[_Union[Ack, _Mapping]] = ..., release: _Optional[_Union[Release, _Mapping]] = ..., fail: _Optional[_Union[Fail, _Mapping]] = ..., reject: _Optional[_Union[Reject, _Mapping]] = ..., extend: _Optional[_Union[Extend, _Mapping]] = ...) -> None: ...
+    ack_and_publish: AckAndPublish
+    def __init__(self, token: _Optional[bytes] = ..., ack: _Optional[_Union[Ack, _Mapping]] = ..., release: _Optional[_Union[Release, _Mapping]] = ..., fail: _Optional[_Union[Fail, _Mapping]] = ..., reject: _Optional[_Union[Reject, _Mapping]] = ..., extend: _Optional[_Union[Extend, _Mapping]] = ..., ack_and_publish: _Optional[_Union[AckAndPublish, _Mapping]] = ...) -> None: ...
+
+class AckAndPublish(_message.Message):
+    __slots__ = ("publications",)
+    PUBLICATIONS_FIELD_NUMBER: _ClassVar[int]
+    publications: _containers.RepeatedCompositeFieldContainer[Publication]
+    def __init__(self, publications: _Optional[_Iterable[_Union[Publication, _Mapping]]] = ...) -> None: ...
+
+class Publication(_message.Message):
+    __slots__ = ("topic", "partition", "record")
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    RECORD_FIELD_NUMBER: _ClassVar[int]
+    topic: str
+    partition: int
+    record: _common_pb2.Record
+    def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., record: _Optional[_Union[_common_pb2.Record, _Mapping]] = ...) -> None: ...
 
 class Ack(_message.Message):
     __slots__ = ("result",)

@@ -100,7 +100,7 @@ impl Stamped {
     /// Extracts the parts from a batch's header; `None` when the batch is not from an idempotent producer.
     #[must_use]
     pub fn of(header: &BatchHeader) -> Option<Self> {
-        let stamp = header.producer?;
+        let stamp = header.producer.filter(|_| !header.is_control)?;
         Some(Self { stamp, last: stamp.first_sequence.wrapping_add(header.last_offset_delta) })
     }
 

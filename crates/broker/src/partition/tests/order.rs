@@ -10,7 +10,15 @@ impl Running {
     async fn send_from_kafka(&self, bytes: Bytes) -> AppendTicket {
         let permit = self.budget.acquire(bytes.len()).await.unwrap();
         let valid = ValidBatch::check(bytes, usize::MAX).unwrap();
-        self.handle.append_from(FirstSequence::Any, None, valid, Acks::Quorum, permit).await.unwrap()
+        self.handle
+            .append_from(
+                Conditions { first_sequence: FirstSequence::Any, ..Conditions::default() },
+                valid,
+                Acks::Quorum,
+                Some(permit),
+            )
+            .await
+            .unwrap()
     }
 
     async fn append_from_kafka(&self, bytes: Bytes) -> Result<AppendAck, AppendError> {

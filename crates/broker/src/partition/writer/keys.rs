@@ -1,13 +1,11 @@
 //! Judges batches by their idempotency keys.
 
-use highwater_storage::{EntryKind, framed_bytes};
+use highwater_storage::EntryKind;
 
-use super::{Accepted, Identity, Writer};
+use super::{Accepted, Writer};
 use crate::partition::error::AppendError;
-use crate::partition::idempotency_keys::{ENTRY_BYTES, IdempotencyKey, KeyEntry};
+use crate::partition::idempotency_keys::{IdempotencyKey, KeyEntry};
 use crate::partition::producers::Place;
-use crate::partition::ticket::Reply;
-use crate::raft::Proposal;
 
 impl Writer {
     /// Returns the place of the earlier batch with this key; `None` if the key is new.
@@ -25,15 +23,7 @@ impl Writer {
 
     /// Accepts the entry that has to precede the batch of a key.
     pub(super) fn accept_key(&mut self, key: IdempotencyKey, batch_crc: u32) -> Accepted {
-        self.pending.accept(Reply::to_nobody());
-        let proposal = Proposal {
-            kind: EntryKind::IdempotencyKey,
-            payload: KeyEntry { key, at: self.clock.trusted(), batch_crc }.encode(),
-            term: Some(self.led.term),
-            on_append: None,
-            guard: Some(self.guard.clone()),
-        };
-        Accepted { proposal, identity: Identity::default(), bytes: framed_bytes(ENTRY_BYTES) }
+        self.accept_own(EntryKind::IdempotencyKey, KeyEntry { key, at: self.clock.trusted(), batch_crc }.encode())
     }
 
     /// Forgets the key of a batch that is no longer in flight, unless a later term has accepted the key again.

@@ -6,7 +6,7 @@ use highwater_types::batch::BatchHeader;
 use highwater_types::{ErrorCode, LeaderEpoch, Offset, Timestamp};
 
 use super::LocalReplica;
-use crate::partition::{Position, ReadFrom};
+use crate::partition::{Position, ReadFrom, View};
 use crate::service::error::ApiError;
 
 /// The position of a wanted offset, as in Kafka's admin client.
@@ -26,14 +26,19 @@ type Record = Option<(Offset, Timestamp)>;
 
 impl LocalReplica {
     /// Finds an offset, with the timestamp of its record if that was looked up; `None` if no record matches.
-    pub async fn find_offset(&self, spec: OffsetSpec) -> Result<Option<(Offset, Option<Timestamp>)>, ApiError> {
+    pub async fn find_offset(
+        &self,
+        spec: OffsetSpec,
+        reads_committed: bool,
+    ) -> Result<Option<(Offset, Option<Timestamp>)>, ApiError> {
+        let end = || if reads_committed { self.handle.last_stable() } else { Offset::MAX };
         let record = match spec {
             OffsetSpec::Earliest => return Ok(Some((self.handle.resolve(Position::Start).await?.offset, None))),
-            OffsetSpec::Latest => return Ok(Some((self.handle.resolve(Position::End).await?.offset, None))),
+            OffsetSpec::Latest => return Ok(Some((self.handle.resolve(Position::End).await?.offset.min(end()), None))),
             OffsetSpec::MaxTimestamp => self.newest_record().await?,
             OffsetSpec::Timestamp(timestamp) => self.record_since(timestamp).await?,
         };
-        Ok(record.map(|(offset, timestamp)| (offset, Some(timestamp))))
+        Ok(record.filter(|(offset, _)| *offset < end()).map(|(offset, timestamp)| (offset, Some(timestamp))))
     }
 
     /// Returns the first record that is not older than `timestamp`; `None` if all are older.
@@ -89,7 +94,7 @@ impl LocalReplica {
     /// Returns the header of the batch that contains an offset.
     async fn header_at(&self, offset: Offset) -> Result<BatchHeader, ApiError> {
         let request = ReadFrom { from: offset, bytes_max: 1, bytes_min: 0, wait: Duration::ZERO, may_follow: true };
-        let result = self.handle.read(request).await?;
+        let result = self.handle.read_now(View::Stored, request).await?;
         let missing =
             || ApiError::new(ErrorCode::LeaderUnavailable, "the log changed while it was searched; try again");
         let batch = result.batches.first().ok_or_else(missing)?;

@@ -46,7 +46,10 @@ macro_rules! queue {
 }
 
 needs! {
-    ProduceRequest(it) => [Access::topic(Write, &it.topic)];
+    ProduceRequest(it) => match it.transactional_id.as_str() {
+        "" => vec![Access::topic(Write, &it.topic)],
+        id => vec![Access::topic(Write, &it.topic), Access::transactional_id(Write, id)],
+    };
     InitProducerRequest(_) => [Access::cluster(IdempotentWrite)];
 
     ReadRequest(it) => [Access::topic(Read, &it.topic)];
@@ -123,6 +126,11 @@ needs! {
     CreateTokenRequest(_) about(it) format!("token:{}", it.name) => [Access::cluster(Alter)];
     DeleteTokenRequest(_) about(it) format!("token:{}", it.name) => [Access::cluster(Alter)];
     ListTokensRequest(_) => [Access::cluster(Describe)];
+
+    ListTransactionsRequest(_) => [];
+    DescribeTransactionRequest(it) => [Access::transactional_id(Describe, &it.transactional_id)];
+    AbortTransactionRequest(_) about(it) format!("abort the transaction of {}", it.transactional_id)
+        => [Access::cluster(Alter)];
     AlterQuotaRequest(_) about(it) quota_of(it) => [Access::cluster(AlterConfigs)];
     ListQuotasRequest(_) => [Access::cluster(DescribeConfigs)];
 }

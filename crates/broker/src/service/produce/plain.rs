@@ -55,6 +55,14 @@ impl PartitionChooser {
         })
     }
 
+    /// Chooses the partition of one record.
+    pub(super) fn of_record(&self, record: &v1::Record, partitions: u32) -> PartitionId {
+        record
+            .key
+            .as_ref()
+            .map_or_else(|| self.keyless("", partitions), |key| partitioner::partition_of(key, partitions))
+    }
+
     /// Chooses by the idempotency key, so that a retry goes to the same partition, or else round-robin.
     pub(super) fn keyless(&self, idempotency_key: &str, partitions: u32) -> PartitionId {
         match idempotency_key {

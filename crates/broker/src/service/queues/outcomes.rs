@@ -2,12 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use futures_util::future::join_all;
 use highwater_groups::queue::command::SettleError;
 use highwater_groups::queue::{AckToken, Answer, Command, GroupId, MessageResult, Outcome, Reason, Settled, WorkerId};
+use highwater_groups::transaction::QueueAck;
+use highwater_metadata::Access;
 use highwater_proto::v1;
 use highwater_proto::v1::outcome::Kind;
 use highwater_types::queue::{RESULT_BYTES_MAX, RESULT_KEEP_MS_DEFAULT, RESULT_KEEP_MS_MAX};
-use highwater_types::{ErrorCode, FeatureLevel, PartitionId};
+use highwater_types::{ErrorCode, FeatureLevel, Operation, PartitionId, TopicPartition};
 
 use super::token;
 use crate::queues::{QueueError, QueueHandle, received};
@@ -26,6 +29,10 @@ pub(super) struct TokenOutcome {
 fn with_token(service: &Service, index: usize, outcome: v1::Outcome) -> Result<TokenOutcome, Box<v1::Settled>> {
     if let Some(Kind::Ack(v1::Ack { result: Some(result) })) = &outcome.kind {
         check_result(service, result).map_err(|error| Box::new(refused(&error)))?;
+    }
+    if let Some(Kind::AckAndPublish(ack)) = &outcome.kind {
+        let may_write = |to: &v1::Publication| service.check(&Access::topic(Operation::Write, &to.topic));
+        ack.publications.iter().try_for_each(may_write).map_err(|error| Box::new(refused(&error)))?;
     }
     match token::from_wire(&outcome.token) {
         Ok(_) if outcome.kind.is_none() => {
@@ -68,9 +75,10 @@ pub(super) fn by_partition(
 }
 
 /// Converts an outcome for the queue.
-pub(super) fn outcome_of(outcome: &v1::Outcome) -> Outcome {
+fn outcome_of(outcome: &v1::Outcome) -> Outcome {
     match &outcome.kind {
-        Some(Kind::Ack(v1::Ack { result: None })) => Outcome::Ack,
+        // With publications, the outcome does not come here.
+        Some(Kind::Ack(v1::Ack { result: None }) | Kind::AckAndPublish(_)) => Outcome::Ack,
         Some(Kind::Ack(v1::Ack { result: Some(result) })) => Outcome::AckWithResult(Box::new(MessageResult {
             value: result.value.clone(),
             content_type: result.content_type.clone(),
@@ -84,6 +92,48 @@ pub(super) fn outcome_of(outcome: &v1::Outcome) -> Outcome {
         Some(Kind::Release(v1::Release { unsent: true })) => Outcome::Unsent,
         // An outcome without a kind was refused before.
         Some(Kind::Release(_)) | None => Outcome::Release,
+    }
+}
+
+impl TokenOutcome {
+    fn publications(&self) -> &[v1::Publication] {
+        match &self.outcome.kind {
+            Some(Kind::AckAndPublish(ack)) => &ack.publications,
+            _ => &[],
+        }
+    }
+}
+
+impl Service {
+    /// Settles the outcomes that a worker has reported to a queue of this node, and returns their results in order.
+    pub(super) async fn settle_reported(
+        &self,
+        at: TopicPartition,
+        queues: &QueueHandle,
+        group: &GroupId,
+        worker: &WorkerId,
+        outcomes: &[TokenOutcome],
+    ) -> Vec<v1::Settled> {
+        let (plain, publishing): (Vec<_>, Vec<_>) = outcomes.iter().partition(|one| one.publications().is_empty());
+        let plain = plain.iter().map(|one| (one.token, outcome_of(&one.outcome))).collect();
+        let plain = settle(queues, group, worker, plain).await;
+        if publishing.is_empty() {
+            return plain;
+        }
+        let published = publishing.into_iter().map(|one| async move {
+            let ack = QueueAck { at, group: group.clone(), worker: worker.clone(), token: one.token };
+            let is_done = || queues.is_done(group, one.token.offset);
+            match if is_done() { Ok(false) } else { Box::pin(self.ack_and_publish(ack, one.publications())).await } {
+                Ok(true) => settled(Ok(Settled::Acked), 0),
+                Ok(false) => settled(if is_done() { Ok(Settled::AlreadyDone) } else { Err(SettleError::Stale) }, 0),
+                Err(error) => refused(&error),
+            }
+        });
+        let (mut plain, mut published) = (plain.into_iter(), join_all(published).await.into_iter());
+        outcomes
+            .iter()
+            .filter_map(|one| if one.publications().is_empty() { plain.next() } else { published.next() })
+            .collect()
     }
 }
 

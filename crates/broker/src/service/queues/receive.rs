@@ -13,7 +13,7 @@ use tokio::time::timeout_at;
 
 use super::delivery::{Delivery, Event, Grant, Request};
 use super::limits::ANSWER_BYTES;
-use super::outcomes::{by_partition, outcome_of, refused, settle};
+use super::outcomes::{by_partition, refused};
 use super::partitions::LedPartition;
 use super::records::bytes_of;
 use crate::service::error::{ApiError, Result};
@@ -61,8 +61,10 @@ impl Service {
             let (part, outcomes) = (&part, &outcomes);
             let local = |led: LedPartition| async move {
                 let (group, worker) = (GroupId::new(&part.group)?, self.worker_id(&part.worker)?);
-                let outcomes = outcomes.iter().map(|token| (token.token, outcome_of(&token.outcome))).collect();
-                Ok(v1::SettleResponse { results: settle(led.handle.queues(), &group, &worker, outcomes).await })
+                let at = self.partition_id(&part.topic, partition.get())?;
+                Ok(v1::SettleResponse {
+                    results: self.settle_reported(at, led.handle.queues(), &group, &worker, outcomes).await,
+                })
             };
             let settled = self.at_partition(caller, &part.topic, partition.get(), methods::SETTLE, part, local).await;
             let settled = match settled {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use highwater_groups::queue::Lease;
+use highwater_groups::queue::{AckToken, Lease};
 use highwater_proto::v1;
 use highwater_types::batch::Record;
 use highwater_types::{Offset, PartitionId};
@@ -15,6 +15,12 @@ use crate::queues::retained_record;
 use crate::service::error::Result;
 use crate::service::read::message_of;
 
+pub(super) struct Delivered {
+    pub(super) messages: Vec<v1::QueueMessage>,
+    /// The leases of records that compaction has removed since the queue saw them.
+    pub(super) compacted: Vec<AckToken>,
+}
+
 /// Returns the leased messages in the order of their leases. Leaves out those whose records retention has deleted, and
 /// those that do not fit into one answer.
 pub(super) async fn deliver(
@@ -23,10 +29,10 @@ pub(super) async fn deliver(
     partition: PartitionId,
     leases: Vec<Lease>,
     lease_ms: u64,
-) -> Result<Vec<v1::QueueMessage>> {
+) -> Result<Delivered> {
     let mut wanted: Vec<Offset> = leases.iter().map(|lease| lease.offset).collect();
     wanted.sort_unstable();
-    let (mut records, _) = read_within(handle, &wanted, ANSWER_BYTES).await?;
+    let (mut records, searched) = read_within(handle, &wanted, ANSWER_BYTES).await?;
     // Kept apart, because the records are moved out of the vector below.
     let offsets: Vec<i64> = records.iter().map(|record| record.offset).collect();
     let tokens = token::to_wire(partition, leases.iter().map(|lease| lease.token));
@@ -42,7 +48,14 @@ pub(super) async fn deliver(
             lease_ms,
         })
     };
-    Ok(leases.iter().zip(tokens).filter_map(message).collect())
+    let messages = leases.iter().zip(tokens).filter_map(message).collect();
+    // What retention has removed is counted as lost, not as done.
+    let in_log = handle.watermarks().log_start..wanted.get(searched).copied().unwrap_or(Offset::MAX);
+    let is_gone = |offset: Offset| in_log.contains(&offset) && offsets.binary_search(&offset.to_wire()).is_err();
+    Ok(Delivered {
+        messages,
+        compacted: leases.iter().filter(|lease| is_gone(lease.offset)).map(|lease| lease.token).collect(),
+    })
 }
 
 /// Returns the records at these offsets, in order. Leaves out those that retention has deleted, unless the queue keeps

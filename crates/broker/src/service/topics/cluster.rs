@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use highwater_metadata::MetadataImage;
-use highwater_types::{LeaderEpoch, NodeId, TopicName, TopicPartition};
+use highwater_types::{LeaderEpoch, NodeId, Term, Timestamp, TopicName, TopicPartition};
 
 use crate::service::Service;
 
@@ -81,4 +81,46 @@ pub fn disk_usage(service: &Service) -> DiskUsage {
     });
     let gate = service.router.disk_gate();
     DiskUsage { total_bytes: gate.total_bytes(), free_bytes: gate.free_bytes(), replicas: replicas.collect() }
+}
+
+/// The Raft group of the metadata, as its leader sees it.
+#[derive(Clone, Debug)]
+pub struct Quorum {
+    /// The controller.
+    pub leader: NodeId,
+    /// Its term.
+    pub epoch: LeaderEpoch,
+    /// The number of committed entries.
+    pub committed_entries: u64,
+    /// All replicas, the leader first.
+    pub members: Vec<QuorumMember>,
+}
+
+/// A replica of the metadata.
+#[derive(Clone, Copy, Debug)]
+pub struct QuorumMember {
+    /// Its node.
+    pub node: NodeId,
+    /// Whether it votes.
+    pub is_voter: bool,
+    /// The number of entries that it is known to have.
+    pub entries: u64,
+    /// When it last answered the leader.
+    pub heard_at: Option<Timestamp>,
+}
+
+/// Returns the Raft group of the metadata; `None` if its leader does not answer.
+pub async fn quorum(service: &Service) -> Option<Quorum> {
+    let leader = controller(service)?;
+    let (led, now) =
+        (service.cluster_description.metadata_replica(leader).await.filter(|led| led.is_leader)?, service.clock.now());
+    let own = QuorumMember { node: leader, is_voter: true, entries: led.last_index + 1, heard_at: Some(now) };
+    let peers = led.peers.iter().map(|peer| QuorumMember {
+        node: NodeId::new(peer.node),
+        is_voter: peer.is_voter,
+        entries: peer.matched_index.map_or(0, |index| index + 1),
+        heard_at: peer.heard_ms.map(|ago| Timestamp::from_ms(now.as_ms().saturating_sub_unsigned(ago))),
+    });
+    let members = std::iter::once(own).chain(peers).collect();
+    Some(Quorum { leader, epoch: Term::new(led.term).into(), committed_entries: led.committed_index + 1, members })
 }

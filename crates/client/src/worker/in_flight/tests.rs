@@ -188,3 +188,17 @@ fn a_stopped_worker_returns_new_and_unfinished_messages() {
     );
     assert!(messages.on_settled(settled(9, []), now).is_empty(), "an answer to nothing");
 }
+
+#[test]
+fn no_request_is_larger_than_a_node_takes() {
+    let (mut messages, now, _) = start(3, false);
+    for kibibytes in [150, 150, 300] {
+        let serial = take(&mut messages, "a", now).unwrap();
+        messages.finish(serial, MessageOutcome::ack_and_publish("t", [crate::Record::new(vec![0; kibibytes << 10])]));
+    }
+    let mut next = || {
+        messages.next_batch(now).unwrap().outcomes.into_iter().filter_map(|outcome| outcome.kind).collect::<Vec<_>>()
+    };
+    assert!(matches!(next()[..], [Kind::AckAndPublish(_)]));
+    assert!(matches!(next()[..], [Kind::AckAndPublish(_), Kind::Reject(_)]));
+}

@@ -7,7 +7,7 @@ use super::{Queue, QueuesImage};
 use crate::queue::record::{DecodeError, FORMAT};
 use crate::queue::results;
 
-message! { QueuesImage { revision = 1, queues = 2 with queues, results = 3 with results } }
+message! { QueuesImage { revision = 1, queues = 2 with queues, results = 3 with results, acked_in = 4 } }
 
 // Field 1 is the queue group: see `queues`.
 message! {

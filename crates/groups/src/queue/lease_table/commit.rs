@@ -36,7 +36,7 @@ impl LeaseTable {
                     self.remove_range(view, gone);
                 }
             }
-            Change::Retained { .. } | Change::ResultKept { .. } => {}
+            Change::Retained { .. } | Change::ResultKept { .. } | Change::AckedIn { .. } => {}
             Change::Died { offset, .. } => {
                 self.locked.remove(offset);
                 self.remove(view, *offset);

@@ -72,6 +72,10 @@ impl LeaseTable {
                 step.record(Change::ResultKept { offset: token.offset, result: *result, at: step.view.wall() });
                 Ok(self.ack(step, &lease))
             }
+            Outcome::AckIn(transaction) => {
+                step.record(Change::AckedIn { transaction: *transaction });
+                Ok(self.ack(step, &lease))
+            }
             Outcome::Release => {
                 let releases = self.slots.count_release(token.offset);
                 let backoff_ms = step.view.config().backoff.after_releases_ms(releases);
@@ -111,7 +115,8 @@ impl LeaseTable {
         token: AckToken,
         outcome: &Outcome,
     ) -> Result<Option<ActiveLease>, SettleError> {
-        let (queue, is_ack) = (step.view.queue, matches!(outcome, Outcome::Ack | Outcome::AckWithResult(_)));
+        let (queue, is_ack) =
+            (step.view.queue, matches!(outcome, Outcome::Ack | Outcome::AckWithResult(_) | Outcome::AckIn(_)));
         if queue.is_done(token.offset) {
             return if is_ack { Ok(None) } else { Err(SettleError::Done) };
         }

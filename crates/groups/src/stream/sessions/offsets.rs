@@ -19,27 +19,42 @@ use crate::stream::image::GroupsImage;
 use crate::stream::limits;
 use crate::stream::offsets::CommittedOffset;
 use crate::stream::record::GroupRecord;
+use crate::transaction::Transaction;
 
 type NewOffsets = Vec<(TopicPartition, NewOffset)>;
 
 impl Sessions {
-    pub(super) fn commit(&mut self, image: &GroupsImage, step: &mut Step<'_>, ticket: Ticket, command: CommitOffsets) {
+    pub(super) fn commit(
+        &mut self,
+        image: &GroupsImage,
+        step: &mut Step<'_>,
+        ticket: Ticket,
+        command: CommitOffsets,
+        within: Option<Transaction>,
+    ) {
         let CommitOffsets { group, by, retention_ms, offsets, is_beginning } = command;
         if let Err(refused) = check_size(&offsets) {
             return step.answer_now(ticket, Answer::Commit(Err(refused)));
         }
-        let may_commit = self.may_commit(step, &group, by.as_ref());
+        let may_commit = match self.may_commit(step, &group, by.as_ref()) {
+            // Older producers do not name the member for which they commit, and none expects to hear of a rebalance.
+            Err(CommitError::NotEmpty(_) | CommitError::RebalanceInProgress(_)) if within.is_some() => Ok(()),
+            may_commit => may_commit,
+        };
         if let Err(refused) = may_commit.and_then(|()| self.has_room(image, &group, &offsets)) {
             return step.answer(ticket, Answer::Commit(Err(refused)));
         }
         let (offsets, refused) = split(offsets, step.config.offset_metadata_bytes_max);
         if !offsets.is_empty() {
             self.revive(&group);
-            step.record(match committed(step, group, retention_ms, offsets) {
-                GroupRecord::OffsetsCommitted { group, committed_at, offsets } if is_beginning => {
+            step.record(match (committed(step, group, retention_ms, offsets), within) {
+                (GroupRecord::OffsetsCommitted { group, committed_at, offsets }, Some(transaction)) => {
+                    GroupRecord::OffsetsPending { group, committed_at, offsets, transaction }
+                }
+                (GroupRecord::OffsetsCommitted { group, committed_at, offsets }, None) if is_beginning => {
                     GroupRecord::OffsetsBegun { group, committed_at, offsets }
                 }
-                committed => committed,
+                (committed, _) => committed,
             });
         }
         step.answer(ticket, Answer::Commit(Ok(Committed { refused })));

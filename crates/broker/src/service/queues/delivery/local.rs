@@ -1,5 +1,6 @@
 //! Delivers messages of a partition that this node leads.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -16,7 +17,7 @@ use crate::partition::PartitionHandle;
 use crate::queues::QueueError;
 use crate::service::error::Result;
 use crate::service::queues::limits::ANSWER_BYTES;
-use crate::service::queues::outcomes::{TokenOutcome, outcome_of, settle};
+use crate::service::queues::outcomes::{TokenOutcome, settle};
 use crate::service::queues::records::{bytes_of, deliver};
 
 /// The time limit for returning messages when a session ends. The rest returns to the queue when its leases expire.
@@ -148,7 +149,12 @@ impl Delivery {
         expected_bytes: usize,
     ) -> Result<(Vec<v1::QueueMessage>, BytePermit)> {
         let permit = self.service.reader_memory.acquire(expected_bytes).await?;
-        Ok((deliver(handle, &self.topic, self.id.partition, leases, lease_ms).await?, permit))
+        let delivered = deliver(handle, &self.topic, self.id.partition, leases, lease_ms).await?;
+        if !delivered.compacted.is_empty() {
+            let outcomes = delivered.compacted.into_iter().map(|token| (token, Outcome::Ack)).collect();
+            let _results = settle(handle.queues(), &self.group, &self.worker, outcomes).await;
+        }
+        Ok((delivered.messages, permit))
     }
 
     /// Rejects messages that are too large to send to any worker; they were stored before sizes were checked.
@@ -176,9 +182,9 @@ impl Delivery {
     ) -> BoxFuture<'static, (u64, Results)> {
         let (queues, group, worker) = (handle.queues().clone(), self.group.clone(), self.worker.clone());
         let places = places(&outcomes);
-        let outcomes = outcomes.iter().map(|token| (token.token, outcome_of(&token.outcome))).collect();
+        let (service, at) = (Arc::clone(&self.service), self.id);
         Box::pin(async move {
-            let results = settle(&queues, &group, &worker, outcomes).await;
+            let results = service.settle_reported(at, &queues, &group, &worker, &outcomes).await;
             (number, places.into_iter().zip(results).collect())
         })
     }

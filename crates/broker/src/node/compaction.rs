@@ -1,0 +1,57 @@
+//! Compacts the partitions of this node, one after the other, so that one table of keys is all the memory it takes.
+//!
+//! Owns: asking the other replicas how far they are compacted.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use highwater_storage::{LogError, ReadError};
+use highwater_types::{Offset, TopicPartition};
+
+use super::supervise::Failures;
+use crate::cluster_description::ClusterDescription;
+use crate::router::Router;
+
+/// Runs a round after each pause, and at once after a round that had work.
+pub(super) async fn run(router: Router, cluster: ClusterDescription, failures: Failures, pause: Duration) {
+    loop {
+        let (mut has_worked, mut result) = (false, Ok(()));
+        for (id, handle) in router.open_partitions() {
+            let policy = router.image().topic_by_id(id.topic).and_then(|topic| topic.settings.compaction());
+            let Some(policy) = policy else { continue };
+            let everywhere_below = match handle.waits_for_replicas() {
+                // Twice, because a replica may be filled anew from another one between the answers of these two.
+                true => compacted_everywhere(&cluster, id).await.min(compacted_everywhere(&cluster, id).await),
+                false => Offset::ZERO,
+            };
+            match handle.compact(policy, everywhere_below).await {
+                Ok(was_due) => has_worked |= was_due,
+                Err(LogError::Closed) => {}
+                Err(error) => {
+                    if let LogError::Read(ReadError::Corrupt(damage)) = &error {
+                        handle.replica().report_damage(&damage.to_string()).await;
+                    }
+                    result = Err(error);
+                }
+            }
+        }
+        let has_failed = result.is_err();
+        failures.upkeep.note("compaction", result);
+        if !has_worked || has_failed {
+            tokio::time::sleep(pause).await;
+        }
+    }
+}
+
+/// Returns the offset below which every replica of a partition is compacted; zero if one does not answer.
+async fn compacted_everywhere(cluster: &ClusterDescription, id: TopicPartition) -> Offset {
+    let (mut members, mut progress) = (BTreeSet::new(), BTreeMap::new());
+    for (node, described) in cluster.described(Some(vec![id])).await {
+        for replica in described.replicas {
+            progress.insert(node.get(), replica.compacted_below);
+            members.extend([replica.voters, replica.incoming, replica.learners].concat());
+        }
+    }
+    let least = members.iter().map(|member| progress.get(member).copied().unwrap_or(0)).min();
+    least.and_then(Offset::new).unwrap_or_default()
+}

@@ -1,0 +1,117 @@
+//! Compaction: keeps the newest record of each key. Each replica compacts its own log.
+//!
+//! ```text
+//!   log start        every replica is compacted      this one is          last stable offset
+//!   |── tombstones may go ──|──── one record a key ──────|──── dirty ────|── active segment ──|
+//! ```
+//!
+//! Owns: when a pass is due, and how far it may go; the pass itself is in `pass`.
+//!
+//! Invariants:
+//! - No entry and no offset changes: a batch only loses records. So replication and the state of producers, queues and
+//!   transactions do not depend on how far a replica is compacted.
+//! - A tombstone goes only when no replica has an older record of its key. Otherwise a replica could get that record
+//!   from one leader and the log without the tombstone from the next.
+//! - The progress is not stored, so it cannot disagree with the files. After a start, the first pass reads the whole log.
+
+mod pass;
+
+use std::collections::VecDeque;
+
+use highwater_metadata::CompactionPolicy;
+use highwater_storage::{LogError, Rewritable};
+use highwater_types::{Offset, Timestamp};
+
+use self::pass::Pass;
+use super::PartitionHandle;
+use crate::decisions::SharedImage;
+use crate::planted::{Bug, is_planted};
+use crate::runtime::blocking;
+
+/// Into how many steps the time for which tombstones stay is divided. Each step may cost a pass.
+const TOMBSTONE_STEPS: u64 = 4;
+
+pub(super) type SharedProgress = SharedImage<Progress>;
+
+/// How far this replica is compacted.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Progress {
+    /// Below this offset no key occurs twice, and no record is aborted.
+    compacted_below: Offset,
+    /// The first tombstone in that part.
+    first_tombstone: Option<Offset>,
+    /// Earlier values of `compacted_below`, each with a time by which it was reached. Oldest first.
+    reached: VecDeque<(Timestamp, Offset)>,
+    /// Below this offset, tombstones have outlived the older records of their keys for long enough.
+    expired_below: Offset,
+}
+
+impl Progress {
+    fn advance_time(&mut self, policy: &CompactionPolicy, now: Timestamp) {
+        let step_ms = policy.tombstone_ms / TOMBSTONE_STEPS;
+        if self.reached.back().is_none_or(|(at, below)| *below < self.compacted_below && now.ms_since(*at) >= step_ms) {
+            self.reached.push_back((now, self.compacted_below));
+        }
+        while let Some((_, below)) = self.reached.pop_front_if(|(at, _)| now.ms_since(*at) >= policy.tombstone_ms) {
+            self.expired_below = below;
+        }
+    }
+
+    fn has_tombstone_below(&self, offset: Offset) -> bool {
+        self.first_tombstone.is_some_and(|first| first < offset)
+    }
+
+    fn is_dirty(&self, segments: &[Rewritable], policy: &CompactionPolicy, now: Timestamp) -> bool {
+        let dirty = segments.iter().filter(|segment| segment.sealed.next_offset > self.compacted_below);
+        let Some(oldest) = dirty.clone().next() else { return false };
+        let bytes = |segment: &Rewritable| segment.sealed.bytes;
+        let (dirty_bytes, all_bytes): (u64, u64) = (dirty.map(bytes).sum(), segments.iter().map(bytes).sum());
+        #[allow(clippy::cast_precision_loss, reason = "a ratio")]
+        let ratio = dirty_bytes as f64 / all_bytes as f64;
+        ratio >= policy.dirty_ratio_min || now.ms_since(oldest.created) >= policy.lag_ms_max
+    }
+}
+
+impl PartitionHandle {
+    /// Returns the offset below which this replica has one record of each key at most.
+    #[must_use]
+    pub fn compacted_below(&self) -> Offset {
+        self.compaction.lock().compacted_below
+    }
+
+    /// Returns whether tombstones, or the memory of aborted transactions, could go if all replicas were as far as this.
+    pub(crate) fn waits_for_replicas(&self) -> bool {
+        let progress = self.compaction.lock().clone();
+        progress.has_tombstone_below(progress.expired_below)
+            || self.reader.transactions.lock().has_aborted_below(progress.compacted_below)
+    }
+
+    /// Runs a pass if one is due, and returns whether it did. Every replica is compacted below `everywhere_below`.
+    pub(crate) async fn compact(&self, policy: CompactionPolicy, everywhere_below: Offset) -> Result<bool, LogError> {
+        let (now, mut progress) = (self.clock.trusted(), self.compaction.lock().clone());
+        progress.advance_time(&policy, now);
+        self.compaction.lock().clone_from(&progress);
+        self.reader.transactions.lock().forget_below(everywhere_below.min(progress.compacted_below));
+
+        let everywhere_below = if is_planted(Bug::TombstoneLost) { Offset::MAX } else { everywhere_below };
+        let (last_stable, applied) = (self.reader.last_stable(), self.status().applied_index);
+        // Readers that compare the offset of a record with the end of the log need the last record.
+        let last_record = Offset::new(last_stable.get().saturating_sub(1)).unwrap_or_default();
+        let tombstones_below = progress.expired_below.min(everywhere_below).min(last_record);
+        let is_ready = |segment: &Rewritable| {
+            let is_old = now.ms_since(segment.sealed.newest.min(segment.sealed.arrived_by)) >= policy.lag_ms_min;
+            let end = segment.sealed.next_offset;
+            Some(segment.last_index) <= applied && end <= last_stable && (is_old || end <= progress.compacted_below)
+        };
+        let segments: Vec<_> = self.reader.log.rewritable(now).into_iter().take_while(is_ready).collect();
+        if !progress.is_dirty(&segments, &policy, now) && !progress.has_tombstone_below(tombstones_below) {
+            return Ok(false);
+        }
+        let pass = Pass::new(self.reader.clone(), progress.compacted_below, tombstones_below);
+        let done = blocking(move || pass.run(&segments, policy.merged_bytes_max)).await;
+        let Some(done) = done.map_err(|_| LogError::Closed)?? else { return Ok(false) };
+        let mut progress = self.compaction.lock();
+        (progress.compacted_below, progress.first_tombstone) = (done.compacted_below, done.first_tombstone);
+        Ok(true)
+    }
+}

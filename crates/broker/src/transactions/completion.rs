@@ -1,0 +1,69 @@
+//! Carries out what a coordinator has decided: asks the queue, or writes the markers. Tries until it succeeds.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::{StreamExt, stream};
+use highwater_groups::transaction::{Command, Phase, Status};
+use highwater_proto::internal::v1::control_request::Kind as Ask;
+use highwater_proto::internal::v1::control_response::Kind as Answer;
+use highwater_proto::internal::v1::{ConfirmRevision, ControlRequest};
+use highwater_types::TopicPartition;
+
+use super::{Call, Reply, Transactions};
+use crate::planted::{Bug, is_planted};
+
+/// The most markers of one transaction that are under way at once.
+const MARKERS_MAX: usize = 64;
+const PAUSE_MIN: Duration = Duration::from_millis(10);
+const PAUSE_MAX: Duration = Duration::from_millis(250);
+
+impl Transactions {
+    /// Takes a transaction in the phase `Acking` or `Ending` one step further, and returns the report of that.
+    pub(crate) async fn complete(self, status: Arc<Status>) -> Command {
+        let transaction = status.transaction.clone();
+        if let Phase::Acking(ack) = &status.phase {
+            let reply = self.insist(ack.at, Call::Ack { transaction: transaction.clone(), ack: ack.clone() }).await;
+            return Command::Acked { transaction, is_taken: matches!(reply, Some(Reply::Acked { is_taken: true })) };
+        }
+        let is_commit = status.phase == Phase::Ending { is_commit: true };
+        let (this, call) = (&self, &Call::Mark { transaction: transaction.clone(), is_commit });
+        let participants = status.participants.clone().into_iter().skip(is_planted(Bug::MarkerLost).into());
+        let mark = |at| async move { drop(this.insist(at, call.clone()).await) };
+        stream::iter(participants).for_each_concurrent(MARKERS_MAX, mark).await;
+        Command::Marked(transaction)
+    }
+
+    /// Repeats a call until it is answered. Returns `None` if the topic was deleted.
+    async fn insist(&self, at: TopicPartition, call: Call) -> Option<Reply> {
+        let mut pause = PAUSE_MIN;
+        loop {
+            match self.call(at, call.clone()).await {
+                Ok(reply) => return Some(reply),
+                Err(error) => tracing::debug!(partition = %at, %error, "cannot end a transaction yet"),
+            }
+            // This node may not have heard of a new topic yet.
+            let is_unknown = || self.router.image().topic_by_id(at.topic).is_none();
+            if is_unknown() && self.is_metadata_current().await && is_unknown() {
+                return None;
+            }
+            tokio::time::sleep(pause).await;
+            pause = (pause * 2).min(PAUSE_MAX);
+        }
+    }
+
+    /// Returns whether this node has all changes of the metadata that were made before the call.
+    async fn is_metadata_current(&self) -> bool {
+        let Some(peers) = &self.peers else { return true };
+        let nodes: Vec<_> = self.router.image().nodes().map(|node| node.node).collect();
+        for node in nodes.into_iter().filter(|node| *node == self.router.node() || peers.is_connected(*node)) {
+            let request = ControlRequest { kind: Some(Ask::ConfirmRevision(ConfirmRevision {})) };
+            if let Ok(Some(Answer::RevisionConfirmed(newest))) =
+                peers.ask(node, request).await.map(|answer| answer.kind)
+            {
+                return self.router.image().revision().is_some_and(|known| known.get() >= newest.revision);
+            }
+        }
+        false
+    }
+}

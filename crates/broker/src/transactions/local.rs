@@ -1,0 +1,47 @@
+//! Answers the calls of transactions at a partition or a coordinator that this node leads.
+
+use highwater_groups::stream::Command;
+use highwater_groups::transaction::Status;
+use highwater_types::TopicPartition;
+
+use super::{Call, CallError, Reply, Transactions};
+use crate::coordinator::CoordinatorError;
+use crate::router::Open;
+
+impl Transactions {
+    pub(super) async fn answer(&self, at: TopicPartition, call: Call) -> Result<Reply, CallError> {
+        match (self.router.opened(at).ok_or_else(CallError::no_leader)?, call) {
+            (Open::Coordinator(coordinator), Call::Decide { id, command }) => {
+                let answer = coordinator.decide_transaction(id.clone(), command).await?;
+                let answer =
+                    answer.map_err(|error| CallError::new(error.code(), format!("transactional id '{id}': {error}")));
+                answer.map(Reply::Decided)
+            }
+            (Open::Coordinator(coordinator), Call::ListPending) => {
+                coordinator.confirm().await?;
+                let image = coordinator.image();
+                let pending = image.transactional_ids().values().filter(|status| status.phase.is_pending());
+                Ok(Reply::Listed { statuses: pending.map(|status| Status::clone(status)).collect() })
+            }
+            (Open::Coordinator(coordinator), Call::Mark { transaction, is_commit }) => {
+                coordinator.ask(Command::EndTransaction { transaction, is_commit }).await?;
+                Ok(Reply::Marked)
+            }
+            (Open::Partition(partition), Call::Mark { transaction, is_commit }) => {
+                let ended = partition.end_transaction(&transaction, is_commit).await;
+                ended.map(|()| Reply::Marked).map_err(|error| CallError::new(error.code(), error))
+            }
+            (Open::Partition(partition), Call::Ack { transaction, ack }) => {
+                let is_taken = partition.queues().ack_in(transaction, ack).await;
+                is_taken.map(|is_taken| Reply::Acked { is_taken }).map_err(|error| CallError::new(error.code(), error))
+            }
+            (_, call) => Err(CallError::unexpected(&call)),
+        }
+    }
+}
+
+impl From<CoordinatorError> for CallError {
+    fn from(error: CoordinatorError) -> Self {
+        Self::new(error.code(), error)
+    }
+}

@@ -1,0 +1,53 @@
+//! Aborts transactions that are open at a participant and over at their coordinator, such as offsets that arrived after
+//! the marker, or records of a backup that was taken in the middle of one. They would hold back readers for ever.
+//!
+//! Invariant: this aborts nothing that was committed. A commit is over only when every participant has its marker, and
+//! a second marker changes nothing.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use highwater_groups::transaction::{Answer, Command, Transaction};
+use highwater_types::{ErrorCode, TopicPartition};
+
+use super::{Call, Transactions};
+
+impl Transactions {
+    /// Asks, after each pause, about the transactions that were open before it too.
+    pub(crate) async fn abort_orphans(self, pause: Duration) {
+        let mut before = BTreeSet::new();
+        loop {
+            tokio::time::sleep(pause).await;
+            let open = self.open_here();
+            for (at, transaction) in open.intersection(&before).cloned() {
+                if self.is_over(&transaction).await {
+                    let _tried_again = self.answer(at, Call::Mark { transaction, is_commit: false }).await;
+                }
+            }
+            before = open;
+        }
+    }
+
+    fn open_here(&self) -> BTreeSet<(TopicPartition, Transaction)> {
+        let mut open = BTreeSet::new();
+        for (at, partition) in self.router.open_partitions() {
+            if partition.leadership().serves_writes {
+                open.extend(partition.open_transactions().into_iter().map(|transaction| (at, transaction)));
+            }
+        }
+        for (at, coordinator) in self.router.open_coordinators() {
+            if coordinator.leadership().borrow().serves_writes {
+                open.extend(coordinator.image().pending_transactions().map(|transaction| (at, transaction.clone())));
+            }
+        }
+        open
+    }
+
+    async fn is_over(&self, transaction: &Transaction) -> bool {
+        match self.decide(&transaction.id, Command::Describe).await {
+            Ok(Answer::Done(status)) => status.transaction != *transaction || !status.phase.is_pending(),
+            Ok(Answer::NeedsProducerId) => false,
+            Err(error) => error.code == ErrorCode::UnknownTransactionalId,
+        }
+    }
+}

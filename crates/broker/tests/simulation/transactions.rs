@@ -1,0 +1,49 @@
+//! Runs with transactions and compaction, under the same faults as the other runs.
+//!
+//! Each transaction has a number. It writes that to both partitions of `plain`, commits it as an offset, sets it as a key
+//! of the compacted `table`, and deletes an earlier key there. Workers copy `plain` 0 to `copies`, with acks that publish.
+
+mod check;
+mod clients;
+
+use std::rc::Rc;
+
+use self::clients::Clients;
+use crate::world::World;
+
+const FAULTS_MS: u64 = 12_000;
+/// Longer than a transaction that its producer has left stays open.
+const STUCK_MS: u64 = 60_000;
+
+pub fn live(world: &mut World) {
+    if !world.form() {
+        return;
+    }
+    let clients = Rc::new(Clients::default());
+    let run = |world: &mut World, ms, is_done: &dyn Fn(&mut World) -> bool| {
+        world.within(ms, |world| {
+            clients.nodes.replace(world.hosts.iter().filter_map(|host| host.entrance()).collect());
+            is_done(world)
+        })
+    };
+    let prepared = world.local.spawn_local(Rc::clone(&clients).prepare());
+    assert!(run(world, STUCK_MS, &|_| prepared.is_finished()), "the topics were not created");
+    let tasks: Vec<_> =
+        (0..5).map(|role| world.local.spawn_local(Rc::clone(&clients).run(role, world.clients.dice()))).collect();
+    world.begin_faults();
+    run(world, FAULTS_MS, &|_| false);
+    world.heal();
+    run(world, 3_000, &|_| false);
+    clients.is_ending.set(true);
+    let is_over = |world: &mut World| {
+        tasks.iter().all(|task| task.is_finished())
+            && world.have_caught_up()
+            && clients.nodes.borrow().iter().all(check::is_stable)
+    };
+    if !run(world, STUCK_MS, &is_over) {
+        return world.history.object("no_stuck_readers", "a transaction does not end".to_owned());
+    }
+    let checked = world.local.spawn_local(check::replicas(Rc::clone(&clients), world.history.clone()));
+    run(world, STUCK_MS, &|_| checked.is_finished());
+    assert!(checked.is_finished() || world.history.is_violated(), "the replicas cannot be read");
+}

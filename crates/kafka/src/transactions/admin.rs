@@ -1,0 +1,111 @@
+//! `ListTransactions`, `DescribeTransactions`, and `WriteTxnMarkers`, with which Kafka's tool aborts a transaction.
+
+use std::collections::BTreeMap;
+
+use highwater_broker::service::transactions::{Producer, TransactionDescription};
+use highwater_types::{ErrorCode, Operation};
+
+use super::{read_producer, refused};
+use crate::call::Call;
+use crate::context::Context;
+use crate::error::{KafkaCode, Refusal, code_of};
+use crate::wire::{Malformed, Reader, Writer};
+
+/// Lists the transactional ids that this node coordinates; tools ask every node.
+pub(crate) fn list(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
+    let (states, producers) = (call.body.array(Reader::text)?, call.body.array(Reader::i64)?);
+    let age_ms_min = if call.version >= 1 { call.body.i64()? } else { -1 };
+    call.body.tags()?;
+    let (mut found, now_ms) = (context.service.coordinated_transactions(), context.service.clock.now().as_ms());
+    found.retain(|one| {
+        (states.is_empty() || states.contains(&one.state))
+            && (producers.is_empty() || producers.contains(&one.producer_id))
+            && (age_ms_min < 0 || now_ms.saturating_sub(one.began_at_ms) > age_ms_min)
+    });
+    let mut body = call.writer();
+    body.i32(0);
+    body.i16(KafkaCode::NONE.number());
+    // The unknown states among those that were asked for.
+    body.empty_array();
+    body.structs(found, |body, one| {
+        body.text(&one.transactional_id);
+        body.i64(one.producer_id);
+        body.text(&one.state);
+    });
+    body.tags();
+    Ok(body)
+}
+
+pub(crate) async fn describe(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
+    let mut results = BTreeMap::new();
+    for id in call.body.array(Reader::text)? {
+        let found = context.service.newest_transaction(&id).await.map_err(|failure| match failure.code {
+            ErrorCode::UnknownTransactionalId => Refusal::new(KafkaCode::TRANSACTIONAL_ID_NOT_FOUND, failure.message),
+            _ => refused(true)(failure),
+        });
+        results.insert(id, found);
+    }
+    call.body.tags()?;
+    let mut body = call.writer();
+    body.i32(0);
+    body.structs(results, |body, (id, found)| {
+        body.i16(code_of(&found));
+        body.text(&id);
+        write(body, found.unwrap_or_default());
+    });
+    body.tags();
+    Ok(body)
+}
+
+fn write(body: &mut Writer, transaction: TransactionDescription) {
+    body.text(&transaction.state);
+    body.i32(transaction.timeout_ms.try_into().unwrap_or(i32::MAX));
+    body.i64(transaction.began_at_ms);
+    body.i64(transaction.producer_id);
+    body.i16(transaction.producer_epoch.try_into().unwrap_or(i16::MAX));
+    let mut topics = BTreeMap::<_, Vec<_>>::new();
+    for at in transaction.partitions {
+        topics.entry(at.topic).or_default().push(at.partition.cast_signed());
+    }
+    body.structs(topics, |body, (topic, partitions)| {
+        body.text(&topic);
+        body.array(partitions, Writer::i32);
+    });
+}
+
+pub(crate) async fn write_markers(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
+    let markers = call.body.structs(|body| {
+        let marker = (read_producer(body)?, body.bool()?, body.array(Reader::topic_partitions)?);
+        body.i32().map(|_coordinator_epoch| marker)
+    })?;
+    call.body.tags()?;
+    let mut codes = Vec::new();
+    for (producer, is_commit, topics) in &markers {
+        for (topic, partitions) in topics {
+            for partition in partitions {
+                codes.push(code_of(&abort(context, *producer, *is_commit, topic, *partition).await));
+            }
+        }
+    }
+    let (mut body, mut codes) = (call.writer(), codes.into_iter());
+    body.structs(markers, |body, (producer, _, topics)| {
+        body.i64(producer.id.get());
+        body.topics(topics, |body, partition| {
+            body.i32(partition);
+            body.i16(codes.next().unwrap_or_default());
+        });
+    });
+    body.tags();
+    Ok(body)
+}
+
+/// Aborts the whole transaction that is open in a partition, because a marker in one partition alone would tear it.
+async fn abort(context: &Context, producer: Producer, is_commit: bool, topic: &str, index: i32) -> Result<(), Refusal> {
+    context.check_cluster(Operation::Alter)?;
+    match context.leader(Operation::Describe, topic, index)?.open_transaction(producer.id) {
+        _ if is_commit => Err(Refusal::new(KafkaCode::INVALID_REQUEST, "only its producer commits a transaction")),
+        Some((open, _)) if open.producer == producer => Ok(context.service.force_abort(open.id.as_str()).await?),
+        Some(_) => Err(Refusal::new(KafkaCode::INVALID_PRODUCER_EPOCH, "the open transaction has another epoch")),
+        None => Ok(()),
+    }
+}
