@@ -34,8 +34,8 @@ def start_connect(name, is_exact):
         **{f"{kind}.storage.topic": f"connect-{name}-{kind}" for kind in ["offset", "config", "status"]},
     }
     (WORK / name).write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
-    java("WordCount", "org.apache.kafka.connect.cli.ConnectDistributed", WORK / name)
-    job = {"connector.class": "FileStreamSource", "file": str(LINES), "topic": f"{name}-lines", "batch.size": "10"}
+    java("Lines", "org.apache.kafka.connect.cli.ConnectDistributed", WORK / name)
+    job = {"connector.class": "Lines", "file": str(LINES), "topic": f"{name}-lines"}
     headers = {"content-type": "application/json"}
     request = urllib.request.Request(f"{address}/connectors/file/config", json.dumps(job).encode(), headers, method="PUT")
 
@@ -61,6 +61,8 @@ def kill_programs():
 
 
 LINES.touch()
+(WORK / "META-INF/services").mkdir(parents=True)
+(WORK / "META-INF/services/org.apache.kafka.connect.source.SourceConnector").write_text("Lines")
 jobs = []
 for name in GUARANTEES:
     highwater("topic", "create", f"{name}-lines", "--partitions", "3")
@@ -80,8 +82,8 @@ for what, fault in FAULTS.items():
     with step(f"killed: {what}"):
         before = counts("exactly_once_v2")
         sent += [f"line-{len(sent) + number} word-{number % 7} all" for number in range(1_000)]
-        with LINES.open("a") as file:
-            file.writelines(f"{line}\n" for line in sent[-1_000:])
+        (WORK / "next").write_text("\n".join(sent))
+        (WORK / "next").replace(LINES)
         supervise_until("the first lines are counted", lambda: counts("exactly_once_v2") != before, 150)
         fault()
         due = collections.Counter(" ".join(sent).split())
