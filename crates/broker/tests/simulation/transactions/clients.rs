@@ -16,6 +16,7 @@ use highwater_types::batch::{BatchBuilder, Compression, NO_HEADERS, ProducerStam
 use highwater_types::{Offset, Operation, PartitionId, Sequence, TopicName, TopicPartition};
 
 use crate::host::Entrance;
+use crate::trace::note;
 
 pub type Place = (&'static str, u32);
 pub const PLAIN: [Place; 2] = [("plain", 0), ("plain", 1)];
@@ -121,6 +122,7 @@ impl Clients {
         let (id, producer, number) = (*id, *producer, index as u64);
         let deletes = if self.keys.borrow().len() > 5 { self.keys.borrow_mut().pop_front() } else { None };
         self.attempts.borrow_mut().push(Attempt { id, deletes, is_committed: Some(false) });
+        note!("transaction {number} of {id} begins as {producer:?}");
         let writes = [PLAIN[0], PLAIN[1], TABLE].map(|place| (place, number, true));
         for (place, key, has_value) in writes.into_iter().chain(deletes.map(|key| (TABLE, key, false))) {
             self.write(instance, place, key, has_value)
@@ -149,6 +151,7 @@ impl Clients {
         };
         instance.producer = self.ask(if raises_epoch { 6 } else { 1 }, end).await?;
         self.attempts.borrow_mut()[index].is_committed = Some(is_commit);
+        note!("transaction {number} has ended, committed: {is_commit}");
         self.keys.borrow_mut().extend(is_commit.then_some(number));
         Some(())
     }
@@ -179,6 +182,14 @@ impl Clients {
         let (id, producer) = (instance.id, instance.producer);
         let sequence = instance.sequences.entry((producer, place)).and_modify(|last| *last += 1).or_default();
         let stamp = ProducerStamp { id: producer.id, epoch: producer.epoch, first_sequence: Sequence::new(*sequence) };
+        // In version 1, the answer to this request is what tells a producer that its last transaction has all markers.
+        let may_add = id != IDS[0];
+        if !may_add {
+            let add = |node: Entrance| async move {
+                node.service.join_transaction(id, producer, vec![located(&node, place)?], true).await.ok()
+            };
+            self.ask(6, add).await?;
+        }
         let write = |Entrance { service, .. }| async move {
             let replica =
                 LocalReplica::find(&service, &TopicName::new(place.0).unwrap(), PartitionId::new(place.1)).ok()?;
@@ -187,7 +198,7 @@ impl Clients {
             batch.append(service.clock.now(), Some(&key.to_be_bytes()), has_value.then_some(b"v"), NO_HEADERS).unwrap();
             let batch = ValidBatch::check(batch.finish().unwrap(), usize::MAX).unwrap().in_transaction(stamp);
             let transaction =
-                Some(service.admit_to_transaction(id, producer, std::slice::from_ref(&replica), true).await);
+                Some(service.admit_to_transaction(id, producer, std::slice::from_ref(&replica), may_add).await);
             let permit = service.produce_budget.acquire(1).await.ok()?;
             let options = AppendOptions { first_sequence: FirstSequence::Any, acks: Acks::Quorum, permit, transaction };
             replica.append_checked(&service, batch, None, options).await.ok()?.await.ok().map(drop)
