@@ -8,7 +8,7 @@ mod clients;
 
 use std::rc::Rc;
 
-use self::clients::Clients;
+use self::clients::{Clients, IDS};
 use crate::world::World;
 
 const FAULTS_MS: u64 = 12_000;
@@ -33,7 +33,13 @@ pub fn live(world: &mut World) {
     world.begin_faults();
     run(world, FAULTS_MS, &|_| false);
     world.heal();
-    run(world, 3_000, &|_| false);
+    let before = clients.attempts.borrow().len();
+    let commits = |id: &&str| {
+        clients.attempts.borrow()[before..].iter().filter(|one| one.id == *id && one.is_committed == Some(true)).count()
+    };
+    if !run(world, STUCK_MS, &|_| IDS[..3].iter().all(|id| commits(id) >= 10)) {
+        return world.history.object("it_heals", "a producer commits nothing after the faults".to_owned());
+    }
     clients.is_ending.set(true);
     let is_over = |world: &mut World| {
         tasks.iter().all(|task| task.is_finished())

@@ -24,11 +24,6 @@ pub fn is_stable(node: &Entrance) -> bool {
 
 pub async fn replicas(clients: Rc<Clients>, history: History) {
     let (nodes, attempts) = (clients.nodes.borrow().clone(), clients.attempts.take());
-    let confirmed = attempts.iter().filter(|attempt| attempt.is_committed == Some(true)).count();
-    crate::trace::note!("{confirmed} of {} transactions are committed", attempts.len());
-    if confirmed == 0 {
-        history.object("it_heals", "no transaction was committed".to_owned());
-    }
     for node in nodes {
         let read = async |place| node.runtime.spawn(read(node.clone(), place)).await.unwrap();
         let seen = [read(PLAIN[0]).await, read(PLAIN[1]).await, read(TABLE).await, read(COPIES).await];
