@@ -16,6 +16,7 @@ mod ages;
 mod cluster;
 mod crashes;
 mod deletions;
+mod elections;
 mod order;
 mod transactions;
 mod unknown_entry;
@@ -38,10 +39,17 @@ impl Running {
     }
 
     async fn on(rig: Rig) -> Self {
+        let log = rig.log();
+        let run = Self::open(rig, log).await;
+        run.partition.wait_until_serving().await.unwrap();
+        run
+    }
+
+    async fn open(rig: Rig, log: Log) -> Self {
         let spec = PartitionSpec {
             name: "orders-0".to_owned(),
             key: KEY,
-            log: rig.log(),
+            log,
             votes: Arc::clone(rig.data.votes()),
             node: NODE,
             first_voters: vec![NODE],
@@ -51,7 +59,6 @@ impl Running {
             cold_reads: ColdReads::new(2),
         };
         let partition = Partition::open(spec).await.unwrap();
-        partition.wait_until_serving().await.unwrap();
         let handle = partition.handle();
         Self { rig, partition, handle, budget: ByteBudget::new(64 << 20) }
     }

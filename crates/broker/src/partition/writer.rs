@@ -20,6 +20,7 @@
 //! - No batch waits for ever. A leader without contact to its peers answers batches in flight with "outcome unknown".
 //! - Disk space is reserved before anything is proposed: a full disk is a definite refusal, never a failed append.
 
+mod election;
 mod keys;
 mod order;
 mod transactions;
@@ -38,6 +39,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
+use self::election::Election;
 use super::error::AppendError;
 use super::idempotency_keys::{Digest, ENTRY_BYTES, IdempotencyKey};
 use super::in_flight::InFlightProducers;
@@ -111,6 +113,7 @@ pub(super) struct Writer {
     leadership: watch::Receiver<Leadership>,
     /// True while leadership is being transferred. The writer then takes no batches until the new leader is known.
     writes_paused: watch::Receiver<bool>,
+    election: Election,
     producers: SharedProducers,
     keys: SharedKeys,
     transactions: SharedTransactions,
@@ -172,6 +175,7 @@ impl Writer {
         let writer = Self {
             leadership: reader.replica.leadership(),
             writes_paused: reader.replica.writes_paused(),
+            election: Election::default(),
             replica: reader.replica.clone(),
             log: reader.log.clone(),
             clock,
@@ -205,8 +209,10 @@ impl Writer {
         let stop = self.stop.clone();
         loop {
             let is_paused = *self.writes_paused.borrow_and_update();
-            let has_room = self.in_flight.len() < IN_FLIGHT_BATCHES_MAX && !is_paused;
-            let waits = self.in_flight.len() > self.given_up;
+            let led = *self.leadership.borrow();
+            let is_elected = self.election.is_completing(led, self.replica.node(), self.clock.instant());
+            let has_room = self.in_flight.len() < IN_FLIGHT_BATCHES_MAX && !is_paused && !is_elected;
+            let waits = self.in_flight.len() > self.given_up || is_elected;
             tokio::select! {
                 biased;
                 (identity, outcome) = self.in_flight.next() => self.settle(identity, outcome),
