@@ -3,6 +3,7 @@
 
 mod appends;
 mod client;
+mod probe;
 
 use std::sync::Arc;
 

@@ -23,6 +23,7 @@ use openraft::raft::{
 use tokio::time::timeout;
 
 use super::appends::Appends;
+use super::probe::{Search, VotersLogs};
 use crate::peer::{Frame, Lane, PeerError, Peers, Timing};
 use crate::raft::catch_up::{CatchUp, Progress};
 use crate::raft::power_loss::{LogEnd, VotersLoss};
@@ -50,12 +51,13 @@ pub(crate) struct GroupNetwork {
     peers: Option<Peers>,
     key: LogKey,
     catch_up: CatchUp,
+    voters_logs: VotersLogs,
     pub(crate) voters_loss: VotersLoss,
 }
 
 impl GroupNetwork {
     pub(super) fn new(peers: Option<Peers>, key: LogKey, catch_up: CatchUp) -> Self {
-        Self { peers, key, catch_up, voters_loss: VotersLoss::default() }
+        Self { peers, key, catch_up, voters_logs: VotersLogs::default(), voters_loss: VotersLoss::default() }
     }
 
     /// Asks another replica for the end of its log.
@@ -69,7 +71,8 @@ impl GroupNetwork {
 
     fn client(&self, target: u64, lane: Lane) -> ReplicaClient {
         let (peers, target, progress) = (self.peers.clone(), NodeId::new(target), Progress::new(self.catch_up.clone()));
-        ReplicaClient { peers, key: self.key, target, lane, progress, voters_loss: self.voters_loss.clone() }
+        let search = Search::new(self.voters_logs.clone(), target);
+        ReplicaClient { peers, key: self.key, target, lane, progress, search, voters_loss: self.voters_loss.clone() }
     }
 }
 
@@ -93,6 +96,7 @@ pub(crate) struct ReplicaClient {
     /// The lane of its appends.
     pub(super) lane: Lane,
     pub(super) progress: Progress,
+    search: Search,
     voters_loss: VotersLoss,
 }
 
@@ -172,19 +176,21 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
-        let client = &*self;
         Box::pin(async move {
             // openraft backs off inside this stream, so it has to be polled before anything may fail.
-            let Some(first) = input.next().await else {
+            let Some(mut first) = input.next().await else {
                 return Ok(Box::pin(futures_util::stream::empty()) as Responses<'s>);
             };
-            if client.lane == Lane::Urgent {
-                let appended = client.heartbeat(first, option.soft_ttl()).await?;
+            if self.lane == Lane::Urgent {
+                let appended = self.heartbeat(first, option.soft_ttl()).await?;
                 return Ok(Box::pin(futures_util::stream::iter([Ok(appended)])) as Responses<'s>);
             }
-            let peers = client.peers().map_err(unreachable)?.clone();
-            peers.wait_until_up(client.target, LINK_TIMEOUT).await;
-            let appends = Appends::new(client, peers, input, first);
+            if let Some(matching) = self.search.shorten(&mut first) {
+                return Ok(Box::pin(futures_util::stream::iter([Ok(Ok(Some(matching)))])) as Responses<'s>);
+            }
+            let peers = self.peers().map_err(unreachable)?.clone();
+            peers.wait_until_up(self.target, LINK_TIMEOUT).await;
+            let appends = Appends::new(self, peers, input, first);
             Ok(Box::pin(futures_util::stream::unfold(appends, Appends::next)) as Responses<'s>)
         })
     }
@@ -194,12 +200,15 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, Rpc> {
-        match self.call(Lane::Urgent, Timing::Now, &Request::Vote(request), option.soft_ttl()).await? {
+        match self.call(Lane::Urgent, Timing::Now, &Request::Vote(request.clone()), option.soft_ttl()).await? {
             Reply::VoteAfterLoss(response, lost_below) => {
                 self.voters_loss.note(Term::new(response.vote.leader_id.term), lost_below);
                 Ok(response)
             }
-            Reply::Vote(response) => Ok(response),
+            Reply::Vote(response) => {
+                self.search.note_vote(&request, &response);
+                Ok(response)
+            }
             _ => Err(unexpected()),
         }
     }

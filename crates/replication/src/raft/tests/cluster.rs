@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::{StreamExt, stream};
 use highwater_storage::{EntryKind, Log, LogOptions, RetentionPolicy};
 use highwater_types::{NodeId, Offset};
 use tokio::time::timeout;
@@ -245,4 +246,36 @@ async fn leadership_is_handed_over_between_nodes() {
     timeout(TIMEOUT, to.replica.leadership().wait_for(serves)).await.unwrap().unwrap();
     assert_eq!(write(to, 1).await, end + 2);
     cluster.shutdown().await;
+}
+
+/// A search that asks the other replica about every probe sends 8 entries of 600 bytes in each of 7 round trips.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_leader_sends_a_voter_little_that_it_has() {
+    const ENTRIES: u64 = 2_000;
+    const SENT_BYTES_MAX: u64 = 15_000;
+    for lacking in [0, 3] {
+        let mut cluster = Cluster::start().await;
+        let leader = cluster.leader(&[]).await;
+        let entry = batch(2, 250, None);
+        let writes = stream::iter(0..ENTRIES).map(|_| leader.replica.propose(EntryKind::Data, entry.clone()));
+        writes.buffered(500).for_each(async |ack| assert!(ack.is_ok(), "{ack:?}")).await;
+        cluster.until_committed(2 * ENTRIES, cluster.nodes()).await;
+        let old = leader.node;
+        let behind = cluster.nodes().into_iter().find(|node| *node != old).unwrap();
+        let rig = cluster.stop(behind, false).await;
+        let end = write(cluster.member(old), lacking).await;
+        cluster.until_committed(end, cluster.nodes()).await;
+        cluster.stop(old, true).await;
+        let sent_bytes =
+            |cluster: &Cluster| cluster.members.iter().map(|member| member.peers.sent().bytes).sum::<u64>();
+        let before = sent_bytes(&cluster);
+
+        cluster.restart(rig, behind).await;
+        let end = write(cluster.leader(&[]).await, 1).await;
+        let sent = sent_bytes(&cluster) - before;
+        assert!(sent < SENT_BYTES_MAX, "{sent} bytes to a replica that lacks {lacking} entries");
+        cluster.until_committed(end, cluster.nodes()).await;
+        assert_eq!(cluster.members[0].seen.entries(), cluster.members[1].seen.entries());
+        cluster.shutdown().await;
+    }
 }
