@@ -190,6 +190,20 @@ async fn a_stopped_worker_finishes_its_handlers_and_releases_new_messages() {
 }
 
 #[tokio::test]
+async fn a_worker_that_is_stopped_while_its_stream_opens_waits_for_the_server() {
+    let (mut server, client) = start().await;
+    server.pause_answers(true);
+    let (mut work, running, handle, _gate) = gated(&mut server, client.worker("t", "g")).await;
+    handle.stop();
+    tokio::task::yield_now().await;
+    server.pause_answers(false);
+    work.draining().await;
+    assert!(!running.is_finished());
+    drop(work);
+    running.await.unwrap().unwrap();
+}
+
+#[tokio::test]
 async fn handlers_are_aborted_after_the_drain_timeout_and_their_messages_released() {
     let (mut server, client) = start().await;
     let builder = client.worker("t", "g").drain_timeout(Duration::from_millis(50));

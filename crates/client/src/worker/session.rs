@@ -7,7 +7,9 @@
 mod handlers;
 mod messages;
 
+use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use highwater_proto::v1;
@@ -109,9 +111,8 @@ impl Session {
 
     /// Runs until the worker is stopped, the queue is empty, or the worker cannot continue.
     pub(super) async fn run(mut self) -> Result<WorkerStats, WorkError> {
-        let stop = self.shared.stop.clone();
         loop {
-            let (server, failure) = match stop.run_until_cancelled(self.connect()).await {
+            let (server, failure) = match self.connect().await {
                 None => break,
                 Some(Err(failed)) => failed,
                 Some(Ok(mut stream)) => match self.serve(&mut stream).await {
@@ -128,7 +129,9 @@ impl Session {
         Ok(self.shared.stats())
     }
 
-    async fn connect(&mut self) -> Result<WorkStream, (Arc<str>, Failure)> {
+    /// Opens a stream; `None` if the worker is stopped before its request is sent. A request that was sent is awaited:
+    /// it creates the queue group, which must not happen after the program has seen the worker end.
+    async fn connect(&mut self) -> Option<Result<WorkStream, (Arc<str>, Failure)>> {
         (self.is_drain_sent, self.close_at) = (false, None);
         let now = clock::now();
         let open = v1::WorkOpen {
@@ -138,11 +141,18 @@ impl Session {
             credit: self.in_flight.begin(now),
             ..v1::WorkOpen::default()
         };
-        // Any node serves a worker, whichever nodes lead, so the metadata that requests a redirect is left out.
-        let call =
-            async move |channel, requests: tonic::Request<_>| queue_service(channel).work(requests.into_inner()).await;
+        let is_sent = AtomicBool::new(false);
+        let call = |channel, requests: tonic::Request<_>| {
+            is_sent.store(true, Ordering::Relaxed);
+            // Any node serves a worker, whichever nodes lead, so the metadata that requests a redirect is left out.
+            async move { queue_service(channel).work(requests.into_inner()).await }
+        };
         let deadline = now + self.client.request_timeout;
-        self.locator.open_stream(&self.slot, deadline, Some(request(Kind::Open(open))), call).await
+        let mut opening = pin!(self.locator.open_stream(&self.slot, deadline, Some(request(Kind::Open(open))), call));
+        match self.shared.stop.run_until_cancelled(&mut opening).await {
+            None if is_sent.load(Ordering::Relaxed) => Some(opening.await),
+            opened => opened,
+        }
     }
 
     /// Serves a stream until it breaks or the worker has stopped.

@@ -77,7 +77,7 @@ pub struct State {
     pub logs: Vec<Log>,
     pub produce_faults: VecDeque<ProduceFault>,
     pub read_faults: VecDeque<ReadFault>,
-    /// While set, produce requests are not answered.
+    /// While set, produce requests are not answered, nor are the calls that open the streams of workers.
     pub is_paused: bool,
     pub streams_opened: usize,
     pub producers: i64,

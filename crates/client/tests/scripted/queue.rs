@@ -11,7 +11,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
 use super::stream::{ServerStream, next_stream};
-use super::{Answer, Call, Server, Service, error, status};
+use super::{Answer, Call, Server, Service, error, eventually, status};
 
 /// The server's end of a worker's stream. The stream ends when this is dropped.
 pub struct Work {
@@ -186,6 +186,7 @@ impl QueueService for Service {
         let (stream, answer) = ServerStream::new(messages);
         let work = Work { open, credit: 0, is_draining: false, stream };
         assert!(works.try_send(work).is_ok(), "the test looks after its workers");
+        eventually("the answers go on", || !self.state.lock().unwrap().is_paused).await;
         answer
     }
 
