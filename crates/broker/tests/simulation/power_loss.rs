@@ -124,7 +124,8 @@ impl<'a> Run<'a> {
 
     /// Returns the indexes of the three hosts.
     fn leader_first(&self) -> [usize; 3] {
-        let leader = (0..3).find(|index| self.replica(*index).unwrap().leads()).unwrap();
+        // Not `leads`: it reads the clock, which is the real one outside the runtime of a node.
+        let leader = (0..3).find(|index| self.replica(*index).unwrap().leadership().serves_writes).unwrap();
         [0, 1, 2].map(|step| (leader + step) % 3)
     }
 
