@@ -1,5 +1,4 @@
-//! Measures the costs of the gRPC front, without judging them. Run it by hand, with a release build on an idle machine:
-//! `cargo test --release -p highwater-server --test server -- --ignored --nocapture grpc::speed`
+//! Measures the costs of the gRPC front, without judging them. Run it by hand, on an idle machine.
 #![allow(clippy::print_stdout)]
 
 use std::time::{Duration, Instant};
@@ -100,7 +99,7 @@ async fn drain(mut client: ReadServiceClient<tonic::transport::Channel>, until: 
 }
 
 #[test]
-#[ignore = "measures, for minutes"]
+#[ignore = "measures: cargo test --release -p highwater-server --test server -- --ignored --nocapture grpc::speed"]
 fn speed() {
     for (name, records) in [("1 KiB batches", 1), ("64 KiB batches", 64), ("1 MiB batches", 1_000)] {
         let (server_runtime, client_runtime) = (runtime("server"), runtime("client"));
