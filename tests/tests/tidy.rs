@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-/// The crates of this workspace that each crate may depend on. A crate that is not listed here fails the test.
+/// The crates of this workspace that each crate may depend on.
 const ARROWS: &[(&str, &[&str])] = &[
     ("base2histogram", &[]),
     ("golden", &[]),
@@ -19,23 +19,20 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("groups", &["types"]),
     ("proto", &[]),
     ("client", &["types", "proto"]),
-    ("replication", &["types", "net", "storage", "proto"]),
-    ("broker", &["types", "oidc", "storage", "metadata", "groups", "proto", "replication"]),
-    ("kafka", &["types", "broker"]),
-    ("grpc", &["types", "proto", "broker"]),
-    ("http", &["types", "notation", "proto", "broker"]),
-    ("server", &["types", "metadata", "broker", "kafka", "grpc", "http"]),
-    ("cli", &["types", "notation", "storage", "broker", "server", "client"]),
+    ("runtime", &["types"]),
+    ("replication", &["types", "runtime", "net", "storage", "proto"]),
+    ("broker", &["types", "runtime", "net", "storage", "metadata", "groups", "proto", "replication"]),
+    ("service", &["types", "runtime", "net", "oidc", "storage", "metadata", "groups", "proto", "broker"]),
+    ("server", &["types", "runtime", "net", "storage", "metadata", "broker", "service"]),
+    ("cli", &["types", "notation", "runtime", "storage", "broker", "service", "server", "client"]),
 ];
 
 /// The crates that a synchronous crate must not depend on.
 const ASYNC_CRATES: &[&str] = &["tokio", "tokio-util", "tokio-stream", "futures-util", "tonic", "openraft"];
 const SYNC: &[&str] = &["types", "storage", "metadata", "groups"];
 
-/// The fronts, which reach the node through the broker's service alone.
-const FRONTS: &[&str] = &["kafka", "grpc", "http"];
-/// The modules of the broker that fronts must not name.
-const BELOW_THE_SERVICE: &[&str] = &["partition", "queues", "coordinator", "controller", "raft", "node", "router"];
+/// What a front may depend on. A crate that `ARROWS` does not list is a front, and only `server` may use it.
+const OF_FRONTS: &[&str] = &["types", "notation", "runtime", "net", "proto", "service"];
 
 /// The only file that may contain `unsafe`.
 const UNSAFE_FILE: &str = "crates/storage/src/disk/map.rs";
@@ -93,13 +90,12 @@ fn manifests() -> Vec<(String, String)> {
 #[test]
 fn crates_use_only_what_the_arrows_allow() {
     for (name, manifest) in manifests() {
-        let allowed = ARROWS.iter().find(|(from, _)| *from == name).map(|(_, to)| *to);
-        let allowed =
-            allowed.unwrap_or_else(|| panic!("crates/{name} is new: list its allowed dependencies in {}", file!()));
+        let arrows = |of: &str| ARROWS.iter().find(|(from, _)| *from == of).map(|(_, to)| *to);
+        let allowed = arrows(&name).unwrap_or(OF_FRONTS);
         for used in table(&manifest, "dependencies") {
             let Some(used) = used.strip_prefix("highwater-") else { continue };
             assert!(
-                allowed.contains(&used),
+                allowed.contains(&used) || (name == "server" && arrows(used).is_none()),
                 "crates/{name} must not use crates/{used}; see docs/internals/architecture.md"
             );
         }
@@ -113,31 +109,6 @@ fn crates_that_must_not_wait_have_no_async_dependency() {
             let is_fine = !SYNC.contains(&name.as_str()) || !ASYNC_CRATES.contains(&used.as_str());
             assert!(is_fine, "crates/{name} is synchronous and must not use {used}");
         }
-    }
-}
-
-/// Returns the modules of the broker that a source file names, in paths and in lists of imports.
-fn broker_modules(text: &str) -> Vec<&str> {
-    let uses = text.split("highwater_broker::").skip(1);
-    let words = uses.flat_map(|path| {
-        let end = if path.starts_with('{') { path.find(';') } else { path.find(|c: char| !is_word(c)) };
-        path.get(..end.unwrap_or(path.len())).unwrap_or_default().split(|c: char| !is_word(c))
-    });
-    words.filter(|word| !word.is_empty()).collect()
-}
-
-fn is_word(c: char) -> bool {
-    c.is_ascii_alphanumeric() || c == '_'
-}
-
-#[test]
-fn fronts_reach_the_node_through_its_service() {
-    let imports = "use highwater_broker::{node::Node, service};\nlet x = highwater_broker::raft::Y;\n";
-    assert_eq!(broker_modules(imports), ["node", "Node", "service", "raft"]);
-    for (name, text) in sources() {
-        let is_front = FRONTS.iter().any(|front| name.starts_with(&format!("crates/{front}/src/")));
-        let below = broker_modules(&text).into_iter().find(|module| BELOW_THE_SERVICE.contains(module));
-        assert!(!is_front || below.is_none(), "{name} must use highwater_broker::service, not {below:?}");
     }
 }
 

@@ -17,12 +17,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
-use highwater_broker::admission::ByteBudget;
-use highwater_broker::clock::Clock;
 use highwater_broker::partition::{Acks, ColdReads, Partition, PartitionHandle, PartitionSpec, ProducerLimits};
 use highwater_broker::peer::{Hello, MemoryNetwork, Peers};
 use highwater_broker::raft::PeerNetwork;
 use highwater_broker::usage::Usage;
+use highwater_runtime::admission::ByteBudget;
+use highwater_runtime::clock::Clock;
 use highwater_storage::disk::os::OsDisk;
 use highwater_storage::{DataDir, DataDirOptions, Identity, LogKey, LogOptions};
 use highwater_types::batch::{BatchBuilder, Compression, NO_HEADERS, ValidBatch};

@@ -15,11 +15,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_broker::admission::ByteBudget;
-use highwater_broker::clock::Clock;
 use highwater_broker::partition::{
     Acks, ColdReads, Partition, PartitionHandle, PartitionSpec, ProducerLimits, ReadFrom,
 };
+use highwater_runtime::admission::ByteBudget;
+use highwater_runtime::clock::Clock;
 use highwater_storage::disk::os::OsDisk;
 use highwater_storage::{DataDir, DataDirOptions, Identity, LogKey, LogOptions};
 use highwater_types::batch::{BatchBuilder, Compression, NO_HEADERS, ValidBatch};

@@ -20,15 +20,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt};
-use highwater_broker::clock::Clock;
-use highwater_broker::net::{Port, Tls};
 use highwater_broker::peer::grpc::{GrpcTransport, PeerListener, serve};
 use highwater_broker::peer::{ControlService, Hello, Peers};
 use highwater_broker::raft::{ApplyError, GroupState, PeerNetwork, Proposal, Replica, ReplicaSpec, RestoreError};
 use highwater_broker::usage::Usage;
+use highwater_net::{Port, Tls};
 use highwater_proto::internal::v1::{
     ControlRequest, ControlResponse, NodeHeartbeat, NodeHeartbeatTaken, control_request, control_response,
 };
+use highwater_runtime::clock::Clock;
 use highwater_storage::disk::os::OsDisk;
 use highwater_storage::{DataDir, DataDirOptions, Entry, EntryKind, Identity, LogKey, LogOptions};
 use highwater_types::batch::{BatchBuilder, Compression, NO_HEADERS};
@@ -101,7 +101,7 @@ async fn node(dir: &Path, number: u64, clock: &Clock) -> Result<Node, Failed> {
     let listener = PeerListener::bind(([127, 0, 0, 1], 0).into()).await?;
     let address = listener.address().to_string();
     let me = Hello { cluster: Some(cluster), node: Some(id), ..Hello::new(uuid) };
-    let peers = Peers::new(Arc::new(GrpcTransport::new(Tls::default().connector(Port::Nodes))), me, clock.clone());
+    let peers = Peers::new(Arc::new(GrpcTransport::new(Tls::default().connector(Port::NODES))), me, clock.clone());
     peers.on_request(Arc::new(Taken));
     let network = PeerNetwork::new(peers.clone());
     tokio::spawn(network.clone().run_timers(clock.clone(), std::future::pending()));

@@ -29,12 +29,12 @@ use self::departure::Departure;
 use crate::clock::Clock;
 use crate::controller::METADATA_LOG;
 use crate::controller::health::{MoveAges, Moves};
-use crate::net::Tls;
 use crate::node::LocalReplicas;
 use crate::peer::Peers;
 use crate::raft::Members;
 use crate::router::Router;
 use crate::usage::{self, Usage, UsageError};
+use highwater_net::Tls;
 
 pub use replicas::{ReplicaHealth, ReplicaReport, Replicas, Role};
 pub use summary::{GroupSummary, QueueSummary, Summary, TopicSummary};
@@ -215,12 +215,13 @@ impl ClusterDescription {
     }
 
     /// Returns the report of a node about its replica of the metadata.
-    pub(crate) async fn metadata_replica(&self, node: NodeId) -> Option<ReplicaDescription> {
+    pub async fn metadata_replica(&self, node: NodeId) -> Option<ReplicaDescription> {
         let request = DescribeReplicas { keys: vec![METADATA_LOG.to_bytes().to_vec().into()], ..Default::default() };
         self.ask([node].into(), &request).await.pop()?.1.replicas.pop()
     }
 
-    pub(crate) fn is_reachable(&self, node: NodeId) -> bool {
+    /// Returns whether a node is this one, or connected to it.
+    pub fn is_reachable(&self, node: NodeId) -> bool {
         node == self.router.node() || self.peers.is_connected(node)
     }
 

@@ -201,7 +201,7 @@ impl Coordinator {
 }
 
 /// Returns the coordinator of a group or a transactional id; `None` before the first use of any.
-pub(crate) fn of_name(image: &MetadataImage, name: &str) -> Option<TopicPartition> {
+pub fn of_name(image: &MetadataImage, name: &str) -> Option<TopicPartition> {
     let topic = image.topic(&TopicName::new(GROUPS_TOPIC).ok()?)?;
     Some(TopicPartition { topic: topic.id, partition: partition_of(name.as_bytes(), topic.partition_count()) })
 }

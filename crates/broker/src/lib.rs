@@ -8,25 +8,21 @@
 
 pub mod backup;
 pub mod cluster_description;
-pub mod config;
-pub mod connections;
 pub mod controller;
 pub mod coordinator;
 mod decisions;
-pub mod metrics;
 pub mod node;
 pub mod partition;
 pub mod queues;
 pub mod router;
-pub mod service;
 #[cfg(test)]
 #[path = "../../replication/src/raft/tests/rig.rs"]
 mod test_rig;
-pub mod traces;
 pub mod transactions;
 pub mod usage;
 
 #[doc(hidden)]
 pub use highwater_replication::planted;
-pub use highwater_replication::{admission, clock, disk_gate, net, peer, raft, runtime, shutdown};
-pub use highwater_storage::{FIRST_PASSWORD, LOCAL_SOCKET};
+use highwater_replication::simulated_threads;
+pub use highwater_replication::{disk_gate, peer, raft};
+use highwater_runtime::{self as runtime, admission, clock, shutdown};

@@ -51,14 +51,13 @@ use tokio::sync::watch;
 
 use crate::cluster_description::ClusterDescription;
 use crate::controller::ControllerHandle;
-use crate::net::Tls;
 use crate::peer::Peers;
 use crate::raft::{Leadership, PeerNetwork, Replica};
 use crate::router::Router;
 use crate::runtime;
 use crate::shutdown::Shutdown;
-use crate::traces;
 use crate::transactions::Transactions;
+use highwater_net::Tls;
 
 pub use error::{GroupName, StartError};
 pub use formation::{ClusterOptions, FormationError};
@@ -160,7 +159,8 @@ impl Node {
         &self.transactions
     }
 
-    pub(crate) fn group_config(&self) -> highwater_groups::stream::Config {
+    /// Returns the settings of consumer groups.
+    pub fn group_config(&self) -> highwater_groups::stream::Config {
         self.partitions.group_config()
     }
 
@@ -235,7 +235,6 @@ impl Node {
         if let Err(error) = runtime::blocking(move || flusher.stop()).await {
             tracing::error!(%error, "the flusher failed to stop");
         }
-        traces::flush().await;
         tracing::info!(node = %self.identity.node, "the node is down");
     }
 }

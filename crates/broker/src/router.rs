@@ -191,7 +191,7 @@ impl Router {
     }
 
     /// Returns the stream groups of the coordinators that this node leads.
-    pub(crate) fn led_group_images(&self) -> Vec<GroupsImage> {
+    pub fn led_group_images(&self) -> Vec<GroupsImage> {
         let coordinators = self.open_coordinators();
         let led = coordinators.iter().filter(|(_, handle)| handle.leadership().borrow().serves_writes);
         led.map(|(_, handle)| handle.image()).collect()
@@ -228,6 +228,12 @@ impl Router {
     /// Returns the partition or the coordinator with this id, if it is open here.
     pub(crate) fn opened(&self, id: TopicPartition) -> Option<Open> {
         self.partitions.borrow().get(&id).cloned()
+    }
+
+    /// Returns the leader of a partition or a coordinator, if it has a replica here that knows one.
+    #[must_use]
+    pub fn known_leader(&self, id: TopicPartition) -> Option<NodeId> {
+        self.opened(id)?.replica().leadership().borrow().leader
     }
 
     /// Returns the handle of a partition by its id, if it runs on this node.

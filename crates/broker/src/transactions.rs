@@ -103,7 +103,7 @@ impl Transactions {
     }
 
     /// Returns the transactions of a coordinator that have not ended.
-    pub(crate) async fn pending(&self, coordinator: TopicPartition) -> Result<Vec<Status>, CallError> {
+    pub async fn pending(&self, coordinator: TopicPartition) -> Result<Vec<Status>, CallError> {
         match self.call(coordinator, Call::ListPending).await? {
             Reply::Listed { statuses } => Ok(statuses),
             other => Err(CallError::unexpected(&other)),

@@ -8,10 +8,10 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use highwater_broker::admission::ByteBudget;
 use highwater_broker::node::{Node, NodeOptions};
 use highwater_broker::partition::Acks;
 use highwater_metadata::CreateTopic;
+use highwater_runtime::admission::ByteBudget;
 use highwater_types::batch::{BatchBuilder, Compression, NO_HEADERS, ValidBatch};
 use highwater_types::{PartitionId, Timestamp, TopicName};
 use tempfile::TempDir;

@@ -18,8 +18,8 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use clap::{Args, Subcommand};
-use highwater_broker::config::ByteSize;
 use highwater_client::{Admin, Client, ErrorCode, NewTopic, NodeUsage, ProducerBuilder, RequestError};
+use highwater_server::config::ByteSize;
 use highwater_types::{NodeId, TopicName};
 
 use self::report::{BenchReport, Latencies, ServerCost};

@@ -135,7 +135,7 @@ impl Names {
         let names = match self {
             Self::Profiles => Profiles::load().unwrap_or_default().iter().map(|(name, _)| name.to_owned()).collect(),
             Self::NodeSettings => {
-                let options = highwater_broker::config::OPTIONS;
+                let options = highwater_server::config::OPTIONS;
                 options.iter().map(|option| format!("{}=", option.key)).collect()
             }
             _ => {

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use clap::Args;
-use highwater_broker::config::{Config, Sources};
+use highwater_server::config::{Config, Sources};
 
 use self::node_settings::node_settings;
 use crate::args::DEFAULT_SERVER;
@@ -77,7 +77,7 @@ fn load(args: &NodeArgs) -> Result<Config, CliError> {
 
 /// Loads the settings of several nodes, which differ from those of a single node only where they must.
 fn load_several(args: &NodeArgs, single: &Config, count: u16) -> Result<Vec<Config>, CliError> {
-    let load = |settings: Vec<(&str, String)>| {
+    let load = |settings: Vec<(String, String)>| {
         let sources = args.apply(presets());
         node_args::load(
             &settings.iter().fold(sources, |sources, (key, value)| sources.with_flag("--nodes", key, value)),

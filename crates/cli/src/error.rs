@@ -12,9 +12,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use highwater_broker::backup::BackupError;
-use highwater_broker::config::ConfigError;
 use highwater_broker::node::NodeFailure;
 use highwater_server::StartError;
+use highwater_server::config::ConfigError;
 use highwater_storage::FileError;
 use highwater_types::{TopicName, TopicNameError};
 

@@ -5,7 +5,7 @@
 //! Invariant: a misspelt level is an error. The `tracing_subscriber` library would take it for the name of a module,
 //! and log nothing else.
 
-use highwater_broker::config::LogFormat;
+use highwater_server::config::LogFormat;
 use tracing_subscriber::EnvFilter;
 
 use crate::error::CliError;
@@ -20,11 +20,37 @@ const LIBRARIES: [&str; 11] =
 
 /// The crates of a node. A filter that names `highwater_broker`, the node itself, covers the others as well.
 const NODE: &str = "highwater_broker";
-const OTHERS: [&str; 5] =
-    ["highwater_replication", "highwater_kafka", "highwater_grpc", "highwater_http", "highwater_server"];
-/// The modules of the node that are in the crate `replication`.
-const REPLICATION: [&str; 8] =
-    ["admission", "clock", "connections", "disk_gate", "peer", "raft", "runtime", "shutdown"];
+const OTHERS: [&str; 7] = [
+    "highwater_runtime",
+    "highwater_replication",
+    "highwater_service",
+    "highwater_kafka",
+    "highwater_grpc",
+    "highwater_http",
+    "highwater_server",
+];
+/// The names that filters may use for modules, each with the module's path. Filters of earlier releases keep working.
+const MODULES: [(&str, &str); 19] = [
+    ("highwater_broker::admission", "highwater_runtime::admission"),
+    ("highwater_broker::clock", "highwater_runtime::clock"),
+    ("highwater_broker::config", "highwater_server::config"),
+    ("highwater_broker::connections", "highwater_net::places"),
+    ("highwater_broker::disk_gate", "highwater_replication::disk_gate"),
+    ("highwater_broker::front::", "highwater_"),
+    ("highwater_broker::metrics", "highwater_service::metrics"),
+    ("highwater_broker::peer", "highwater_replication::peer"),
+    ("highwater_broker::raft", "highwater_replication::raft"),
+    ("highwater_broker::runtime", "highwater_runtime"),
+    ("highwater_broker::service", "highwater_service"),
+    ("highwater_broker::shutdown", "highwater_runtime::shutdown"),
+    ("highwater_broker::traces", "highwater_service::traces"),
+    ("highwater_replication::admission", "highwater_runtime::admission"),
+    ("highwater_replication::clock", "highwater_runtime::clock"),
+    ("highwater_replication::connections", "highwater_net::places"),
+    ("highwater_replication::runtime", "highwater_runtime"),
+    ("highwater_replication::shutdown", "highwater_runtime::shutdown"),
+    ("highwater_http::listener", "highwater_http::connection"),
+];
 
 /// Starts writing log lines to standard error.
 pub(crate) fn start_logging(filter: &str, format: LogFormat) -> Result<(), CliError> {
@@ -72,20 +98,14 @@ fn for_all_crates(directives: &[String]) -> Vec<String> {
     of_others.chain(directives.iter().map(|directive| by_crate(directive))).collect()
 }
 
-/// Names the crate of a module. Filters may call it a module of the node, which it was in the first release.
+/// Names the crate of a module. Filters may call it a module of the node, which it was in an earlier release.
 fn by_crate(directive: &str) -> String {
-    let Some(module) = directive.strip_prefix("highwater_broker::") else { return directive.to_owned() };
-    // The streams and calls of the gRPC front run in the node's service.
-    if let Some(rest) = module.strip_prefix("front::grpc") {
-        return format!("highwater_grpc{rest},highwater_broker::service{rest}");
+    // The streams and calls of the gRPC front run in the service.
+    if let Some(rest) = directive.strip_prefix("highwater_broker::front::grpc") {
+        return format!("highwater_grpc{rest},highwater_service{rest}");
     }
-    if let Some(front) = module.strip_prefix("front::") {
-        return format!("highwater_{front}");
-    }
-    match module.split([':', '=']).next() {
-        Some(name) if REPLICATION.contains(&name) => format!("highwater_replication::{module}"),
-        _ => directive.to_owned(),
-    }
+    let moved = MODULES.iter().find_map(|(name, path)| Some(format!("{path}{}", directive.strip_prefix(name)?)));
+    moved.unwrap_or_else(|| directive.to_owned())
 }
 
 fn level(word: &str) -> Option<&'static str> {
@@ -127,16 +147,17 @@ mod tests {
         let filter = |text: &str| for_all_crates(&text.split(',').map(str::to_owned).collect::<Vec<_>>()).join(",");
         assert_eq!(filter("info,highwater_broker::raft=debug"), "info,highwater_replication::raft=debug");
         assert_eq!(filter("highwater_broker::peer::dialer"), "highwater_replication::peer::dialer");
+        assert_eq!(filter("highwater_broker::service::login=debug"), "highwater_service::login=debug");
         assert_eq!(filter("highwater_broker::partition=warn"), "highwater_broker::partition=warn");
         assert_eq!(filter("highwater_broker::front::kafka=debug"), "highwater_kafka=debug");
         assert_eq!(
             filter("highwater_broker::front::grpc::queues=debug"),
-            "highwater_grpc::queues=debug,highwater_broker::service::queues=debug"
+            "highwater_grpc::queues=debug,highwater_service::queues=debug"
         );
         assert_eq!(
             filter("highwater_broker=debug,highwater_kafka=warn"),
-            "highwater_replication=debug,highwater_kafka=debug,highwater_grpc=debug,highwater_http=debug,\
-             highwater_server=debug,highwater_broker=debug,highwater_kafka=warn"
+            "highwater_runtime=debug,highwater_replication=debug,highwater_service=debug,highwater_kafka=debug,\
+             highwater_grpc=debug,highwater_http=debug,highwater_server=debug,highwater_broker=debug,highwater_kafka=warn"
         );
     }
 

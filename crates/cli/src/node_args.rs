@@ -5,8 +5,8 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use highwater_broker::config::{Config, Sources};
 use highwater_broker::usage::raise_open_files_limit;
+use highwater_server::config::{Config, Sources};
 
 use crate::error::CliError;
 use crate::key_value::KeyValue;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use clap::{Args, Subcommand};
-use highwater_broker::config::ByteSize;
 use highwater_client::{Quota, QuotaEntity, QuotaKind};
+use highwater_server::config::ByteSize;
 use serde::Serialize;
 use serde_json::json;
 

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use highwater_broker::backup::Backup;
-use highwater_broker::clock::Clock;
+use highwater_runtime::clock::Clock;
 use highwater_types::Timestamp;
 use serde::Serialize;
 

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use highwater_broker::config::{Config, Sources};
 use highwater_server::Container;
+use highwater_server::config::{Config, Sources};
 
 use crate::error::CliError;
 use crate::logging::start_logging;

@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use futures_util::future::{TryFutureExt as _, select_all, try_join_all};
-use highwater_broker::config::Config;
 use highwater_server::Server;
+use highwater_server::config::Config;
 
 use crate::console::remark;
 use crate::error::CliError;
@@ -36,9 +36,9 @@ impl NodeAddresses {
     fn of(server: &Server) -> Self {
         Self {
             clients: server.address(),
-            http: server.http_address(),
-            kafka: server.kafka_address(),
-            kafka_listeners: server.kafka_listeners().clone(),
+            http: server.address_of("http"),
+            kafka: server.address_of("kafka"),
+            kafka_listeners: server.listeners_of("kafka").clone(),
         }
     }
 }

@@ -4,8 +4,8 @@
 use std::io::Read as _;
 
 use clap::{Args, Subcommand};
-use highwater_broker::service::login::new_password;
 use highwater_client::User;
+use highwater_service::login::new_password;
 use serde::Serialize;
 use serde_json::json;
 

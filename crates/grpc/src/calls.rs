@@ -1,113 +1,86 @@
-//! The calls of `highwater.v1`. Each is answered by one function of the service.
+//! The calls of `highwater.v1`. Each is answered by one operation of the service.
 
-use std::future::ready;
 use std::sync::Arc;
 
-use highwater_broker::service::login::{Login, RemoteClient};
-use highwater_broker::service::{ApiError, Caller, Origin, ProduceCall, Result};
-use highwater_broker::traces::TRACEPARENT;
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use highwater_proto::{PROXIED_METADATA_KEY, REDIRECT_METADATA_KEY, v1};
-use highwater_types::QuotaKind;
+use highwater_service::{ApiError, Client, Guest, Origin, ProduceCall, RequestHead, Result, TRACEPARENT};
 use prost::Message as _;
+use tonic::Status;
 use tonic::body::Body;
-use tonic::codegen::{BoxFuture, http};
+use tonic::codegen::http::{self, HeaderMap, HeaderValue};
 
-use crate::context::Context;
-use crate::local::LocalClient;
-use crate::plain_records;
-use crate::wire::{
-    self, Message, encode, encode_acks, encode_read, encode_session, encode_work, one_message, unknown_method,
-};
+use crate::streams::stream_of;
+use crate::wire::{self, Encoded, Message, encode, encode_read, one_message, unknown_method};
+use crate::{Grpc, deadline, plain_records};
 
-/// The maximum size of a request on a read stream, which either opens the stream or grants credit.
-const READ_STREAM_REQUEST_BYTES_MAX: usize = 4 * 1024;
+const PRODUCE: &str = "/highwater.v1.ProduceService/Produce";
 
-type Answer = BoxFuture<http::Response<Body>, std::convert::Infallible>;
+/// Decodes the one request of a call, and returns its encoded answer.
+type Call = for<'a> fn(&'a Client, Bytes) -> Result<BoxFuture<'a, Result<Encoded>>>;
 
-/// Answers a call if its client may use the node.
-pub(super) fn call(context: Arc<Context>, request: http::Request<Body>) -> Answer {
-    let authorization = request.headers().get(http::header::AUTHORIZATION).cloned();
-    if request.extensions().get::<LocalClient>().is_some() {
-        return answer(context.for_client(Login::Local, None), request);
-    }
-    let service = &context.service;
-    // Quotas and the audit distinguish also clients without a login.
-    if authorization.is_none() && !service.needs_login() && !service.has_quotas() && !service.is_audited() {
-        return answer(context, request);
-    }
-    Box::pin(async move {
-        let client = request.extensions().get::<RemoteClient>().cloned().unwrap_or_default();
-        let authorization = authorization.as_ref().map(http::HeaderValue::as_bytes);
-        match context.service.login_by_header(authorization, &client).await {
-            Ok(login) => {
-                let context = context.for_client(login, client.address);
-                context.service.pay(QuotaKind::RequestRate, 1).await;
-                answer(context, request).await
-            }
-            Err(error) => Ok(context.answer(Err(error)).await),
-        }
-    })
-}
-
-/// Answers a call, chosen by the path of its method.
-fn answer(context: Arc<Context>, request: http::Request<Body>) -> Answer {
-    let caller = caller_of(&context, &request);
-    let control_bytes_max = context.control_messages.bytes_max;
-    let stream = match request.uri().path() {
-        "/highwater.v1.ProduceService/Produce" => {
-            return Box::pin(
-                async move { Ok(context.answer(produce(&context, caller, request.into_body()).await).await) },
-            );
-        }
-        "/highwater.v1.ReadService/Read" => {
-            return Box::pin(
-                async move { Ok(context.answer(read(&context, caller, request.into_body()).await).await) },
-            );
-        }
-        "/highwater.v1.ProduceService/ProduceStream" => {
-            let requests = wire::requests(request.into_body(), context.data_messages.clone(), produce_call);
-            context.stream(encode_acks, |service, answers| service.produce_stream(caller, requests, answers))
-        }
-        "/highwater.v1.ReadService/ReadStream" => {
-            let kind = |request: v1::ReadStreamRequest| request.kind;
-            let unknown = "a read stream request must be `open` or `credit`";
-            let bytes_max = READ_STREAM_REQUEST_BYTES_MAX;
-            let requests = context.requests(request.into_body(), bytes_max, "read stream", kind, unknown);
-            context.stream(encode_read, |service, answers| service.read_stream(caller, requests, answers))
-        }
-        "/highwater.v1.GroupService/Session" => {
-            let kind = |request: v1::SessionRequest| request.kind;
-            let unknown = "unknown session request; upgrade all nodes to the client's version";
-            let requests = context.requests(request.into_body(), control_bytes_max, "session", kind, unknown);
-            context.stream(encode_session, |service, answers| service.group_session(caller, requests, answers))
-        }
-        "/highwater.v1.QueueService/Work" => {
-            let kind = |request: v1::WorkRequest| request.kind;
-            let unknown = "unknown worker request; upgrade all nodes to the client's version";
-            let requests = context.requests(request.into_body(), control_bytes_max, "worker", kind, unknown);
-            context.stream(encode_work, |service, answers| service.work(caller, requests, answers))
-        }
-        _ => return call_once(context, caller, request),
+/// Answers a call within its time limit.
+pub(crate) async fn answer(grpc: Arc<Grpc>, guest: Guest, request: http::Request<Body>) -> http::Response<Body> {
+    let limit = deadline::timeout_of(request.headers());
+    let answer: BoxFuture<'_, _> = match request.uri().path().starts_with("/highwater.v1.") {
+        true => Box::pin(async { call(&grpc, &guest, request).await.unwrap_or_else(wire::failed) }),
+        false => Box::pin(grpc.standard.answer(request)),
     };
-    Box::pin(ready(Ok(stream)))
+    let Some(limit) = limit else { return answer.await };
+    tokio::time::timeout(limit, answer).await.unwrap_or_else(|_| Status::cancelled("Timeout expired").into_http())
 }
 
-/// Lists the calls with one request and one answer that carry no batches, with the function of the service that answers
-/// each.
+async fn call(grpc: &Grpc, guest: &Guest, request: http::Request<Body>) -> Result<http::Response<Body>> {
+    if let Some(refusal) = wire::not_a_call(&request) {
+        return Ok(refusal);
+    }
+    let (head, body) = request.into_parts();
+    let (client, path) = (log_in(guest, &head.headers).await?, head.uri.path());
+    let answer = if path == PRODUCE {
+        let call = produce_call(one_message(body, grpc.data_messages.clone()).await?)?;
+        encode(client.produce(call).await?.into())
+    } else if let Some(stream) = stream_of(path) {
+        return Ok(stream(grpc, client, body));
+    } else {
+        let Some(call) = call_of(path) else { return Ok(unknown_method(path)) };
+        let answer = call(&client, one_message(body, grpc.control_messages.clone()).await?.bytes)?;
+        answer.await?
+    };
+    Ok(wire::single(&grpc.resources, answer))
+}
+
+/// Each call logs in by itself, before its body is read.
+async fn log_in(guest: &Guest, headers: &HeaderMap) -> Result<Client> {
+    let header = |name: &str| headers.get(name).map(HeaderValue::as_bytes);
+    let origin = match (header(PROXIED_METADATA_KEY), header(REDIRECT_METADATA_KEY)) {
+        (Some(_), _) => Origin::Node,
+        (None, Some(_)) => Origin::LeaderAwareClient,
+        (None, None) => Origin::Client,
+    };
+    let session = guest.login_by_header(header("authorization")).await?;
+    session.request(RequestHead { origin, client_id: "", traceparent: header(TRACEPARENT) }).await
+}
+
+fn decode<Q: prost::Message + Default>(bytes: Bytes) -> Result<Q> {
+    Q::decode(bytes).map_err(|error| ApiError::invalid(format!("invalid request: {error}")))
+}
+
+/// Lists the calls with one request and one answer that carry no batches, with the operation that answers each.
 macro_rules! calls {
-    ($($path:literal => $function:ident,)+) => {
-        fn call_once(context: Arc<Context>, caller: Caller, request: http::Request<Body>) -> Answer {
-            match request.uri().path() {
-                $($path => Box::pin(async move {
-                    let answer = async {
-                        let request = context.request(request.into_body()).await?;
-                        context.service.check_request(&request)?;
-                        Ok(encode(Arc::clone(&context.service).$function(caller, request).await?.into()))
-                    };
-                    Ok(context.answer(answer.await).await)
-                }),)+
-                path => Box::pin(ready(Ok(unknown_method(path)))),
-            }
+    ($($path:literal => $operation:ident,)+) => {
+        fn call_of(path: &str) -> Option<Call> {
+            Some(match path {
+                "/highwater.v1.ReadService/Read" => |client, bytes| {
+                    let answer = client.read(decode(bytes)?);
+                    Ok(Box::pin(async { answer.await.map(encode_read) }))
+                },
+                $($path => |client, bytes| {
+                    let answer = client.$operation(decode(bytes)?);
+                    Ok(Box::pin(async { Ok(encode(answer.await?.into())) }))
+                },)+
+                _ => return None,
+            })
         }
     };
 }
@@ -170,31 +143,9 @@ calls! {
     "/highwater.v1.AdminService/ListQuotas" => list_quotas,
 }
 
-async fn produce(context: &Context, caller: Caller, body: Body) -> Result<wire::Encoded> {
-    let call = produce_call(one_message(body, context.data_messages.clone()).await?)?;
-    Ok(encode(context.service.produce(caller, call).await?.into()))
-}
-
-async fn read(context: &Context, caller: Caller, body: Body) -> Result<wire::Encoded> {
-    let request = context.request(body).await?;
-    context.service.check_request(&request)?;
-    Ok(encode_read(context.service.read(caller, request).await?))
-}
-
-fn produce_call(message: Message) -> Result<ProduceCall> {
+pub(crate) fn produce_call(message: Message) -> Result<ProduceCall> {
     plain_records::check(&message.bytes)?;
     let request = v1::ProduceRequest::decode(message.bytes)
         .map_err(|error| ApiError::invalid(format!("invalid produce request: {error}")))?;
     Ok(ProduceCall { request, permit: message.permit })
-}
-
-fn caller_of(context: &Context, request: &http::Request<Body>) -> Caller {
-    let headers = request.headers();
-    let origin = match (headers.contains_key(PROXIED_METADATA_KEY), headers.contains_key(REDIRECT_METADATA_KEY)) {
-        (true, _) => Origin::Node,
-        (false, true) => Origin::LeaderAwareClient,
-        (false, false) => Origin::Client,
-    };
-    let span = context.service.traces.of_call(|| headers.get(TRACEPARENT)?.to_str().ok());
-    Caller { address: request.extensions().get::<RemoteClient>().and_then(|client| client.address), origin, span }
 }

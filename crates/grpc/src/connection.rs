@@ -1,37 +1,80 @@
-//! An accepted connection, with the place and the receive window that it occupies.
+//! A connection: the settings of HTTP/2, and the time that a client has to open it.
 
+use std::convert::Infallible;
 use std::io;
-use std::net::SocketAddr;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use highwater_net::Stream;
+use highwater_service::front::Connection;
+use hyper::body::Incoming;
+use hyper::server::conn::http2::Builder;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
-use tonic::transport::server::Connected;
+use tonic::body::Body;
 
-use highwater_broker::admission::BytePermit;
-use highwater_broker::connections::Place;
-use highwater_broker::net::Stream;
-use highwater_broker::service::login::{Eviction, PendingLogin, RemoteClient};
+use crate::windows::Window;
+use crate::{Grpc, OPENING_TIMEOUT, calls};
 
+/// Large frames have less overhead per byte; in measurements they doubled the throughput of one connection.
+const FRAME_BYTES_MAX: u32 = 1 << 20;
+const HEADER_LIST_BYTES_MAX: u32 = 16 << 10;
+/// The idle time after which the peer is pinged, and the time it has to answer.
+const KEEPALIVE: Duration = Duration::from_secs(20);
+/// The number of streams per connection that a client may have reset before the server has accepted them (the "rapid
+/// reset" attack).
+const RESETS_PENDING_MAX: usize = 20;
 /// The size of HTTP/2's connection preface and the first, empty SETTINGS frame. Keep-alive pings start only after
 /// these, so without a deadline a client could stay silent for ever before them.
 const OPENING_BYTES: usize = 24 + 9;
 
-/// A connection. Releases its place and its receive window when it is dropped.
+/// Serves the calls of a connection.
+pub(crate) async fn serve(grpc: Arc<Grpc>, connection: Connection) {
+    let Connection { stream, peer, guest, closing, .. } = connection;
+    let Some(window) = peer.map_or(Some(Window::LOCAL), |_| grpc.windows.take()) else {
+        let peer = peer.map(tracing::field::display);
+        return tracing::warn!(peer, "closed a connection: no memory left for its window, see limits.memory_bytes");
+    };
+    let mut http2 = Builder::new(TokioExecutor::new());
+    http2
+        .timer(TokioTimer::new())
+        .initial_connection_window_size(window.bytes)
+        // Half, so that a stream whose records wait for memory leaves room for the heartbeats and acknowledgements of
+        // the other streams.
+        .initial_stream_window_size(window.bytes / 2)
+        .max_frame_size(FRAME_BYTES_MAX)
+        .max_concurrent_streams(grpc.streams_per_connection)
+        .keep_alive_interval(KEEPALIVE)
+        .keep_alive_timeout(KEEPALIVE)
+        .max_header_list_size(HEADER_LIST_BYTES_MAX)
+        .max_pending_accept_reset_streams(RESETS_PENDING_MAX);
+    let calls = service_fn(|request: hyper::Request<Incoming>| {
+        let answer = calls::answer(Arc::clone(&grpc), guest.clone(), request.map(Body::new));
+        async { Ok::<_, Infallible>(answer.await) }
+    });
+    let opening = Some(Opening { bytes: 0, deadline: Box::pin(sleep(OPENING_TIMEOUT)) });
+    let mut serving = pin!(http2.serve_connection(TokioIo::new(Socket { stream, opening }), calls));
+    let ended = tokio::select! {
+        ended = serving.as_mut() => ended,
+        () = closing.requested() => {
+            serving.as_mut().graceful_shutdown();
+            serving.await
+        }
+    };
+    if let Err(error) = ended {
+        tracing::debug!(?peer, %error, "a gRPC connection broke");
+    }
+}
+
+/// The bytes of a connection, with the deadline for the preface of HTTP/2 until that has arrived.
 #[derive(Debug)]
-pub(super) struct Connection {
+struct Socket {
     stream: Stream,
-    peer: SocketAddr,
-    /// The deadline for the HTTP/2 preface, until it has arrived.
     opening: Option<Opening>,
-    pending: Option<Arc<PendingLogin>>,
-    /// Until somebody logs in, the connection may have to make room for others.
-    eviction: Option<Eviction>,
-    _place: Place,
-    _window: BytePermit,
 }
 
 #[derive(Debug)]
@@ -40,31 +83,7 @@ struct Opening {
     deadline: Pin<Box<Sleep>>,
 }
 
-impl Connection {
-    pub(super) fn new(
-        stream: Stream,
-        peer: SocketAddr,
-        opening_timeout: Duration,
-        place: Place,
-        window: BytePermit,
-        login: Option<(PendingLogin, Eviction)>,
-    ) -> Self {
-        let opening = Some(Opening { bytes: 0, deadline: Box::pin(sleep(opening_timeout)) });
-        let (pending, eviction) = login.unzip();
-        Self { stream, peer, opening, pending: pending.map(Arc::new), eviction, _place: place, _window: window }
-    }
-}
-
-impl Connected for Connection {
-    type ConnectInfo = RemoteClient;
-
-    fn connect_info(&self) -> RemoteClient {
-        let certificate_name = self.stream.certificate_name().cloned();
-        RemoteClient { address: Some(self.peer.ip()), certificate_name, pending: self.pending.clone() }
-    }
-}
-
-impl AsyncRead for Connection {
+impl AsyncRead for Socket {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -72,12 +91,6 @@ impl AsyncRead for Connection {
     ) -> Poll<io::Result<()>> {
         let before = buffer.filled().len();
         let this = &mut *self;
-        if let Some(Poll::Ready(evicted)) = this.eviction.as_mut().map(|eviction| Pin::new(eviction).poll(context)) {
-            this.eviction = None;
-            if evicted.is_ok() {
-                return Poll::Ready(Err(io::Error::other("too many connections are without a login")));
-            }
-        }
         let Some(opening) = &mut this.opening else {
             return Pin::new(&mut this.stream).poll_read(context, buffer);
         };
@@ -93,7 +106,7 @@ impl AsyncRead for Connection {
     }
 }
 
-impl AsyncWrite for Connection {
+impl AsyncWrite for Socket {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.stream).poll_write(context, bytes)
     }

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use highwater_broker::service::ApiError;
 use highwater_proto::ERROR_METADATA_KEY;
+use highwater_service::ApiError;
 use highwater_types::ErrorCode;
 use prost::Message;
 use tonic::metadata::MetadataValue;

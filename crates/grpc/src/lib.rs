@@ -1,23 +1,90 @@
-//! The gRPC front, `highwater.v1`: decodes each call, has it answered by one function of the service, and encodes the
+//! The gRPC front, `highwater.v1`: decodes each call, has it answered by one operation of the service, and encodes the
 //! answer.
-
-// The service's functions await each other, and the compiler computes the size of each future from those inside it.
-#![recursion_limit = "256"]
 
 mod calls;
 mod connection;
-mod context;
+mod deadline;
 mod error;
-mod listener;
-mod local;
 mod plain_records;
-mod routes;
+mod standard;
+mod streams;
+mod windows;
 mod wire;
 
-pub use context::Context;
-pub use listener::BindError;
-pub use listener::{BoundAddresses, ListenerLimits, Listeners, Serving};
-pub use local::serve_locally;
-pub use routes::Health;
-pub use routes::ReflectionError;
-pub use wire::MessageLimits;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use highwater_net::Port;
+use highwater_runtime::admission::ByteBudget;
+use highwater_service::front::{Connection, Front, Protocol, Resources, Stage, Throttling};
+use highwater_types::limits;
+
+use crate::standard::StandardServices;
+use crate::windows::Windows;
+use crate::wire::MessageLimits;
+
+/// The time limit for a new connection to open HTTP/2.
+const OPENING_TIMEOUT: Duration = Duration::from_secs(10);
+/// The maximum size of a message without records, such as a request to create a topic with all its settings.
+const CONTROL_MESSAGE_BYTES_MAX: usize = 256 * 1024;
+/// The budget for all such messages together.
+const CONTROL_BYTES: usize = 16 * 1024 * 1024;
+
+const PROTOCOL: Protocol = Protocol {
+    port: Port::GRPC,
+    first_byte_timeout: OPENING_TIMEOUT,
+    login_timeout: None,
+    throttling: Throttling::Delay,
+    is_monitored: false,
+};
+
+/// The settings of the front.
+#[derive(Clone, Copy, Debug)]
+pub struct Options {
+    /// Concurrent calls on one connection.
+    pub streams_per_connection: u32,
+    /// Bytes of the receive windows of all connections together.
+    pub window_bytes: usize,
+}
+
+/// The state that all calls share.
+#[derive(Debug)]
+struct Grpc {
+    resources: Resources,
+    streams_per_connection: u32,
+    windows: Windows,
+    /// Bounds the messages that carry records.
+    data_messages: MessageLimits,
+    /// Bounds all other messages. A separate budget, so that a full produce budget does not block read requests.
+    control_messages: MessageLimits,
+    standard: StandardServices,
+}
+
+/// Returns the front.
+#[must_use]
+pub fn front(options: Options, resources: &Resources) -> Arc<dyn Front> {
+    let messages = |budget, bytes_max| MessageLimits { budget, bytes_max, timeout: resources.client_timeout };
+    Arc::new(Grpc {
+        resources: resources.clone(),
+        streams_per_connection: options.streams_per_connection,
+        windows: Windows::new(options.window_bytes),
+        data_messages: messages(resources.produce_budget.clone(), limits::MESSAGE_BYTES_MAX),
+        control_messages: messages(ByteBudget::new(CONTROL_BYTES), CONTROL_MESSAGE_BYTES_MAX),
+        standard: StandardServices::new(),
+    })
+}
+
+impl Front for Grpc {
+    fn protocol(&self) -> &'static Protocol {
+        &PROTOCOL
+    }
+
+    fn serve(self: Arc<Self>, connection: Connection) -> BoxFuture<'static, ()> {
+        Box::pin(connection::serve(self, connection))
+    }
+
+    fn enter(&self, stage: Stage) -> BoxFuture<'_, ()> {
+        Box::pin(self.standard.enter(stage))
+    }
+}

@@ -1,6 +1,6 @@
 //! Bounds the memory of plain records before they are decoded.
 
-use highwater_broker::service::{ApiError, Result};
+use highwater_service::{ApiError, Result};
 use highwater_types::ErrorCode;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 

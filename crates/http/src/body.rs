@@ -6,8 +6,8 @@ use axum::body::Body;
 use axum::http::StatusCode;
 use axum::response::Response;
 use bytes::{Bytes, BytesMut};
-use highwater_broker::admission::{ByteBudget, BytePermit};
-use highwater_broker::service::{ApiError, Service};
+use highwater_runtime::admission::{ByteBudget, BytePermit};
+use highwater_service::ApiError;
 use highwater_types::ErrorCode;
 use http_body_util::BodyExt as _;
 use hyper::body::Body as _;
@@ -24,13 +24,13 @@ const CONTROL_BYTES_MAX: usize = 240 << 10;
 const UNCOUNTED_BYTES_MAX: usize = 16 << 10;
 
 /// Reads a body with messages.
-pub(crate) async fn with_messages(service: &Service, body: Body) -> Result<(Bytes, BytePermit)> {
-    read(body, &service.produce_budget, MESSAGES_BYTES_MAX, service.client_timeout).await
+pub(crate) async fn with_messages(context: &Context, body: Body) -> Result<(Bytes, BytePermit)> {
+    read(body, &context.resources.produce_budget, MESSAGES_BYTES_MAX, context.resources.client_timeout).await
 }
 
 /// Reads any other body.
 pub(crate) async fn small(context: &Context, body: Body) -> Result<Bytes> {
-    Ok(read(body, &context.control_budget, CONTROL_BYTES_MAX, context.service.client_timeout).await?.0)
+    Ok(read(body, &context.control_budget, CONTROL_BYTES_MAX, context.resources.client_timeout).await?.0)
 }
 
 /// Reads the body of somebody who has not logged in, and who may take nothing from the budgets of those who have.
@@ -77,13 +77,13 @@ async fn read(mut body: Body, budget: &ByteBudget, bytes_max: usize, limit: Dura
 }
 
 /// Counts a large answer as memory of readers until its client has taken it.
-pub(crate) async fn within_budget(service: &Service, response: Response) -> Result<Response> {
+pub(crate) async fn within_budget(context: &Context, response: Response) -> Result<Response> {
     if size_of(response.body()) <= UNCOUNTED_BYTES_MAX {
         return Ok(response);
     }
     let (head, body) = response.into_parts();
     let bytes = body.collect().await.map_err(Problem::internal)?.to_bytes();
-    let permit = service.reader_memory.acquire(bytes.len()).await?;
+    let permit = context.resources.reader_memory.acquire(bytes.len()).await?;
     Ok(Response::from_parts(head, holding(bytes, permit).into()))
 }
 

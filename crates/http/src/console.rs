@@ -25,12 +25,11 @@ use axum::http::{StatusCode, Uri, header};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::{MethodRouter, get, post};
 
-pub(crate) use self::cookies::session;
-pub(crate) use self::login::Guest;
-pub(crate) use self::rates::{Rates, sample};
-
 use self::action::Action;
+pub(crate) use self::cookies::session;
+pub(crate) use self::login::Browser;
 use self::page::Page;
+pub(crate) use self::rates::{Rates, sample};
 use crate::problem::Problem;
 
 /// The files that pages load: path, type and content.

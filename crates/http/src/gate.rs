@@ -1,8 +1,9 @@
-//! The one layer that every request passes: the name of the host, the origin, the login, and the quotas. Routes get a
+//! The one layer that every request passes: the name of the host, the origin, and the login. Routes get a
 //! [`Client`] from here, and reach the service through nothing else.
 
 mod browsers;
 
+use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -12,32 +13,36 @@ use axum::extract::Request;
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use highwater_broker::config::HttpConfig;
-use highwater_broker::service::login::{Login, RemoteClient};
-use highwater_broker::service::permissions::{Access, Operation};
-use highwater_broker::service::{ApiError, Service};
-use highwater_types::{ErrorCode, QuotaKind};
+use highwater_service::{ApiError, Guest, RequestHead, Session, TRACEPARENT};
+use highwater_types::ErrorCode;
 use hyper::body::Body as _;
 use tower_service::Service as _;
 
 use crate::client::Client;
 use crate::monitoring::PageState;
 use crate::problem::{Problem, Result};
-use crate::{api, body, console, monitoring};
+use crate::{Context, api, body, console, monitoring};
 
 /// All routes, behind the checks.
 pub(crate) struct Gate {
-    config: HttpConfig,
+    pub(crate) context: Arc<Context>,
     pub(crate) state: Arc<PageState>,
     monitoring: Router,
     api: Router,
     console: Router,
 }
 
+impl fmt::Debug for Gate {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Gate").field("state", &self.state).finish_non_exhaustive()
+    }
+}
+
 /// The other end of a connection.
 #[derive(Debug)]
 pub(crate) struct Visitor {
-    pub(crate) client: RemoteClient,
+    pub(crate) guest: Guest,
+    pub(crate) is_on_this_machine: bool,
     pub(crate) is_encrypted: bool,
     /// True if it has shown a certificate that the node accepts.
     pub(crate) has_certificate: bool,
@@ -72,9 +77,10 @@ impl Area {
 }
 
 impl Gate {
-    pub(crate) fn new(config: HttpConfig, state: Arc<PageState>) -> Self {
+    pub(crate) fn new(context: Arc<Context>) -> Self {
+        let state = Arc::new(PageState::new());
         let monitoring = monitoring::routes(Arc::clone(&state));
-        Self { config, state, monitoring, api: api::routes(), console: console::routes() }
+        Self { context, state, monitoring, api: api::routes(), console: console::routes() }
     }
 
     pub(crate) async fn answer(&self, visitor: &Visitor, request: Request) -> Response {
@@ -100,8 +106,8 @@ impl Gate {
 
     async fn pass(&self, area: Area, visitor: &Visitor, request: Request) -> Result<Response> {
         let (mut head, body) = request.into_parts();
-        if visitor.client.address.is_some_and(|from| from.is_loopback()) {
-            browsers::check_host(&head.headers, &self.config.hosts)?;
+        if visitor.is_on_this_machine {
+            browsers::check_host(&head.headers, &self.context.options.hosts)?;
         }
         if area != Area::Health && visitor.needs_certificate && !visitor.has_certificate {
             let text = "this page needs a client certificate; without one there are only /healthz and /readyz";
@@ -114,27 +120,25 @@ impl Gate {
         if visitor.is_reserve {
             return Err(ApiError::new(ErrorCode::Overloaded, "the node has too many connections; retry later").into());
         }
-        let starting = || ApiError::new(ErrorCode::LeaderUnavailable, "the node is starting; retry or use another one");
-        let context = self.state.context().ok_or_else(starting)?;
+        let context = Arc::clone(&self.context);
         if area == Area::Console && console::is_public(head.uri.path()) {
-            let (address, is_encrypted) = (visitor.client.address, visitor.is_encrypted);
-            head.extensions.insert(console::Guest { context, address, is_encrypted });
+            let (guest, is_encrypted) = (visitor.guest.clone(), visitor.is_encrypted);
+            head.extensions.insert(console::Browser { guest, is_encrypted });
             return Ok(call(&self.console, head, body).await);
         }
-        let login = self.login(&context.service, area, visitor, &head).await?;
+        let session = self.login(area, visitor, &head).await?;
         visitor.is_admitted.store(true, Ordering::Relaxed);
-        let client = Client::new(context, login, visitor.client.address, &head.headers);
-        client.service.pay(QuotaKind::RequestRate, 1).await;
-        head.extensions.insert(client.clone());
+        let traceparent = head.headers.get(TRACEPARENT).map(HeaderValue::as_bytes);
+        let service = session.request(RequestHead { traceparent, ..RequestHead::default() }).await?;
+        head.extensions.insert(Client { service, context });
         let response = call(if area == Area::Api { &self.api } else { &self.console }, head, body).await;
-        body::within_budget(&client.service, response).await
+        body::within_budget(&self.context, response).await
     }
 
-    async fn monitor(&self, area: Area, visitor: &Visitor, head: Parts, body: Body) -> Result<Response> {
-        // Before the node runs nobody can log in, and the metrics name nothing of it.
-        if let (Area::Metrics, Some(context)) = (area, self.state.context()) {
-            let login = context.service.login_by_header(authorization(&head), &visitor.client).await?;
-            context.service.for_client(login, visitor.client.address).check(&Access::cluster(Operation::Describe))?;
+    async fn monitor(&self, area: Area, visitor: &Visitor, mut head: Parts, body: Body) -> Result<Response> {
+        if area == Area::Metrics {
+            let scrape = visitor.guest.scrape(authorization(&head)).await?;
+            head.extensions.insert(scrape);
         }
         if !body.is_end_stream() {
             let text = format!("this path takes no body: {}", monitoring::PATHS);
@@ -143,23 +147,22 @@ impl Gate {
         Ok(call(&self.monitoring, head, body).await)
     }
 
-    async fn login(&self, service: &Service, area: Area, visitor: &Visitor, head: &Parts) -> Result<Login> {
+    async fn login(&self, area: Area, visitor: &Visitor, head: &Parts) -> Result<Session> {
         // A browser's `EventSource` sends no headers, so the session of the console also reads from the API.
-        let takes_session = authorization(head).is_none() && (area == Area::Console || head.method == Method::GET);
-        let session = takes_session.then(|| service.login_with_session(console::session(&head.headers)?)).flatten();
-        if let Some(login) = session {
-            visitor.client.note_login();
-            return Ok(login);
+        let takes_cookie = authorization(head).is_none() && (area == Area::Console || head.method == Method::GET);
+        let cookie = takes_cookie.then(|| console::session(&head.headers)).flatten();
+        if let Some(session) = cookie.and_then(|cookie| visitor.guest.login_with_cookie(cookie)) {
+            return Ok(session);
         }
-        let login = service.login_by_header(authorization(head), &visitor.client).await?;
-        if login == Login::Anonymous && !visitor.has_certificate {
-            if !self.config.is_api_open {
+        let login = visitor.guest.login_by_header(authorization(head)).await?;
+        if login.is_anonymous() && !visitor.has_certificate {
+            if !self.context.options.is_api_open {
                 let text = "on this address the API and the console need a login: create one with 'highwater user create \
                             admin', or open them to everybody with the setting http.allow_insecure_api";
                 return Err(Problem::new(StatusCode::UNAUTHORIZED, "login-needed", text));
             }
             // Through the published port of a container, a browser on this machine has another address.
-            browsers::check_host(&head.headers, &self.config.hosts)?;
+            browsers::check_host(&head.headers, &self.context.options.hosts)?;
         }
         Ok(login)
     }

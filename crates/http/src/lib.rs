@@ -1,9 +1,9 @@
 //! The HTTP front: the API, the console, webhooks, metrics and health checks.
 //!
 //! ```text
-//!   listener ──► gate ──┬──► api ──────┬──► client ──► the broker's service ◄── webhooks ──► receivers
-//!                       ├──► console ──┘
-//!                       └──► monitoring
+//!   connection ──► gate ──┬──► api ──────┬──► the service ◄── webhooks ──► receivers
+//!                         ├──► console ──┘
+//!                         └──► monitoring
 //! ```
 //!
 //! Never: decides about a message or a permission, or keeps the state of a client. So any node answers any request.
@@ -11,9 +11,9 @@
 mod api;
 mod body;
 mod client;
+mod connection;
 mod console;
 mod gate;
-mod listener;
 mod message;
 mod monitoring;
 mod problem;
@@ -22,113 +22,91 @@ mod value;
 mod webhooks;
 mod write_timeout;
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::timeout;
-
-pub use listener::BindError;
-pub use monitoring::Stage;
-
+use futures_util::future::BoxFuture;
 use gate::Gate;
-use highwater_broker::admission::ByteBudget;
-use highwater_broker::config::{Config, HttpConfig};
-use highwater_broker::connections::Places;
-use highwater_broker::metrics::Source;
-use highwater_broker::net::Acceptor;
-use highwater_broker::service::Service;
-use highwater_broker::shutdown::Shutdown;
-use listener::{Listener, Serving};
-use monitoring::PageState;
+use highwater_net::{Port, Trust};
+use highwater_runtime::admission::ByteBudget;
+use highwater_service::Client;
+use highwater_service::front::{Connection, Front, Protocol, Resources, Stage, Throttling};
 
-/// The time limit for requests in flight when the server stops.
-const GRACE: Duration = Duration::from_secs(3);
-
+/// The time limit for a client to send the head of its first request.
+const HEAD_TIMEOUT: Duration = Duration::from_secs(5);
 /// The budget for all bodies without messages together.
 const CONTROL_BYTES: usize = 16 << 20;
 const SEARCHES_MAX: usize = 2;
 
-/// What all requests share while the node runs.
+const PROTOCOL: Protocol = Protocol {
+    port: Port { name: "http", alpn: Some("http/1.1"), trust: Trust::ClientsOrNobody },
+    first_byte_timeout: HEAD_TIMEOUT,
+    login_timeout: None,
+    throttling: Throttling::Delay,
+    is_monitored: true,
+};
+
+/// The settings of the front.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// False if the port is switched off. Webhooks run nevertheless.
+    pub has_port: bool,
+    /// True if the API and the console serve clients without a login, as long as the cluster needs none.
+    pub is_api_open: bool,
+    /// The names with a dot that are this port's own.
+    pub hosts: Vec<String>,
+    /// The private networks that webhooks may call.
+    pub webhook_networks: Vec<ipnet::IpNet>,
+    /// The topic that the console shows as the audit.
+    pub audit_topic: Option<String>,
+}
+
+/// What all requests share.
 struct Context {
-    /// The service without a client, which may do everything. Routes use that of their `Client`.
-    service: Arc<Service>,
+    options: Options,
+    resources: Resources,
     control_budget: ByteBudget,
     destinations: webhooks::Destinations,
     rates: console::Rates,
     /// The turns of the console's searches, each of which holds megabytes.
     searches: tokio::sync::Semaphore,
-    audit_topic: Option<String>,
 }
 
-/// The HTTP front of a server. If it is switched off, it accepts the same calls and serves nothing. Dropping it stops
-/// it without waiting.
-#[derive(Debug)]
-pub struct Front {
-    state: Arc<PageState>,
-    stop: Shutdown,
-    listening: Option<(SocketAddr, Serving)>,
+/// Returns the front.
+#[must_use]
+pub fn front(options: Options, resources: &Resources) -> Arc<dyn Front> {
+    Arc::new(Gate::new(Arc::new(Context {
+        resources: resources.clone(),
+        control_budget: ByteBudget::new(CONTROL_BYTES),
+        destinations: webhooks::Destinations(options.webhook_networks.as_slice().into()),
+        rates: console::Rates::default(),
+        searches: tokio::sync::Semaphore::new(SEARCHES_MAX),
+        options,
+    })))
 }
 
-impl Front {
-    /// Binds the address and serves at once, because the health checks have to work while the node starts.
-    pub async fn start(config: &HttpConfig, places: &Places, acceptor: &Acceptor) -> Result<Self, BindError> {
-        let (state, stop) = (Arc::new(PageState::new()), Shutdown::new());
-        let listening = match config.listen {
-            None => None,
-            Some(address) => {
-                let listener = Listener::bind(address).await?;
-                let address = listener.address();
-                let gate = Arc::new(Gate::new(config.clone(), Arc::clone(&state)));
-                Some((address, listener.serve(gate, places.clone(), acceptor.clone(), &stop)))
-            }
+impl Front for Gate {
+    fn protocol(&self) -> &'static Protocol {
+        &PROTOCOL
+    }
+
+    fn serve(self: Arc<Self>, connection: Connection) -> BoxFuture<'static, ()> {
+        Box::pin(connection::serve(self, connection))
+    }
+
+    fn start(self: Arc<Self>, node: Client) {
+        let shutdown = &self.context.resources.shutdown;
+        let until_stop = |task: BoxFuture<'static, ()>| {
+            shutdown.spawn(shutdown.token().clone().run_until_cancelled_owned(task));
         };
-        Ok(Self { state, stop, listening })
-    }
-
-    /// Returns the bound address, with the actual port; `None` if the front is switched off.
-    pub fn address(&self) -> Option<SocketAddr> {
-        self.listening.as_ref().map(|(address, _)| *address)
-    }
-
-    /// Adds a source to the metrics page.
-    pub fn show(&self, source: Arc<dyn Source>) {
-        self.state.add(source);
-    }
-
-    /// Serves the API and the console from this service, and runs webhooks until the service stops. Webhooks also run
-    /// if the port is switched off.
-    pub fn serve(&self, service: &Arc<Service>, config: &Config) {
-        let context = Arc::new(Context {
-            service: Arc::clone(service),
-            control_budget: ByteBudget::new(CONTROL_BYTES),
-            destinations: webhooks::Destinations(config.http.webhook_networks.as_slice().into()),
-            rates: console::Rates::default(),
-            searches: tokio::sync::Semaphore::new(SEARCHES_MAX),
-            audit_topic: config.auth.audit_topic.clone(),
-        });
-        let shutdown = &service.shutdown;
-        shutdown.spawn(shutdown.token().clone().run_until_cancelled_owned(webhooks::run(Arc::clone(&context))));
-        if self.listening.is_some() {
-            shutdown.spawn(shutdown.token().clone().run_until_cancelled_owned(console::sample(Arc::clone(&context))));
+        until_stop(Box::pin(webhooks::run(Arc::clone(&self.context), node.clone())));
+        if self.context.options.has_port {
+            until_stop(Box::pin(console::sample(Arc::clone(&self.context), node)));
         }
-        self.state.set_context(context);
     }
 
-    /// Sets the stage that the pages report.
-    pub fn set_stage(&self, stage: Stage) {
+    fn enter(&self, stage: Stage) -> BoxFuture<'_, ()> {
         self.state.set_stage(stage);
-    }
-
-    /// Stops the front. Requests in flight may finish within a time limit; then the front holds no part of the node any
-    /// more.
-    pub async fn end(self) {
-        self.stop.request();
-        if let Some((_, mut serving)) = self.listening
-            && timeout(GRACE, serving.ended()).await.is_err()
-        {
-            tracing::warn!("aborting HTTP requests that did not finish in time");
-        }
-        self.state.clear();
+        Box::pin(async {})
     }
 }

@@ -3,10 +3,10 @@
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use highwater_broker::service::check_header;
 use highwater_notation::json::{TextOrBase64, serialize_headers};
 use highwater_notation::text;
 use highwater_proto::v1;
+use highwater_service::check_header;
 use highwater_types::Timestamp;
 use serde::{Serialize, Serializer};
 use serde_json::value::RawValue;

@@ -11,17 +11,17 @@ mod state;
 
 use std::sync::Arc;
 
-use axum::Router;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use highwater_broker::runtime;
-
-pub(crate) use self::state::PageState;
-pub use self::state::Stage;
+use axum::{Extension, Router};
+use highwater_runtime as runtime;
+use highwater_service::front::Stage;
+use highwater_service::metrics::{Family, Scrape};
 
 use self::encode::Format;
+pub(crate) use self::state::PageState;
 use crate::body::holding;
 
 pub(crate) const PATHS: &str = "GET /metrics, /healthz or /readyz; the API is under /v1, the console under /console";
@@ -36,11 +36,17 @@ pub(crate) fn routes(state: Arc<PageState>) -> Router {
         .with_state(state)
 }
 
-async fn metrics(State(state): State<Arc<PageState>>, headers: HeaderMap) -> Response {
+async fn metrics(
+    State(state): State<Arc<PageState>>,
+    Extension(scrape): Extension<Scrape>,
+    headers: HeaderMap,
+) -> Response {
     let Some(place) = state.place().await else {
         return (StatusCode::SERVICE_UNAVAILABLE, "the node is stopping\n").into_response();
     };
-    let families = state.gather().await;
+    let ready = Family::gauge("ready", "1 while the node serves clients, as reported by /readyz");
+    let mut families = vec![ready.of(state.stage() == Stage::Serving)];
+    families.extend(scrape.gather().await);
     let accepted = headers.get(header::ACCEPT).and_then(|accepted| accepted.to_str().ok()).unwrap_or_default();
     let format = Format::of(accepted);
     match runtime::blocking(move || encode::text(families, format)).await {

@@ -2,8 +2,8 @@
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use highwater_broker::admission::AdmissionError;
-use highwater_broker::service::ApiError;
+use highwater_runtime::admission::AdmissionError;
+use highwater_service::ApiError;
 use highwater_types::ErrorCode;
 use serde::Serialize;
 use utoipa::ToSchema;

@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use highwater_broker::service::permissions::Operation;
-use highwater_broker::service::topics;
 use highwater_notation::position::{Position, parse_at};
 use highwater_notation::text::list;
 use highwater_proto::v1::{self, position};
@@ -14,7 +12,7 @@ use crate::problem::{Problem, Result};
 impl Client {
     /// Reads a position as the command line does. A time that is not a number needs no `@`.
     pub(crate) fn position(&self, text: &str) -> Result<v1::Position> {
-        let parsed = parse_at(&as_argument(text), self.service.clock.now());
+        let parsed = parse_at(&as_argument(text), self.clock().now());
         let at = match parsed.map_err(|error| Problem::invalid(format!("{text:?} is no position: {error}")))? {
             Position::Start => position::At::Start(position::Start {}),
             Position::End => position::At::End(position::End {}),
@@ -26,7 +24,7 @@ impl Client {
 
     /// Returns the number of partitions of a topic that the client may read.
     pub(crate) fn readable_partitions(&self, topic: &str) -> Result<u32> {
-        Ok(topics::find(&self.service, Operation::Read, topic)?.partition_count())
+        Ok(self.readable_topic(topic)?.partitions)
     }
 
     /// Finds the offset of a position in each partition.

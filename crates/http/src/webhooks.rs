@@ -10,15 +10,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_broker::service::login::Login;
-use highwater_broker::service::webhooks::Webhook;
-use highwater_broker::shutdown::Shutdown;
+use highwater_runtime::shutdown::Shutdown;
+use highwater_service::Client;
+use highwater_service::webhooks::Webhook;
 use highwater_types::TopicId;
 use tokio::task::JoinHandle;
 
-pub(crate) use self::destinations::Destinations;
-
 use self::call::Sender;
+pub(crate) use self::destinations::Destinations;
 use self::worker::Worker;
 use crate::Context;
 
@@ -33,12 +32,12 @@ struct Running {
 }
 
 /// Starts and ends workers until the future is dropped. A worker ends by itself when the node stops.
-pub(crate) async fn run(context: Arc<Context>) {
-    let service = Arc::new(context.service.for_client(Login::Node, None));
+pub(crate) async fn run(context: Arc<Context>, node: Client) {
     let sender = Arc::new(Sender::new(context.destinations.clone()));
     let mut running = BTreeMap::<String, Running>::new();
     loop {
-        let mut own: BTreeMap<_, _> = service.own_webhooks().into_iter().map(|of| (of.1.name.clone(), of)).collect();
+        let mut own: BTreeMap<_, _> =
+            node.own_webhooks().into_iter().flatten().map(|of| (of.1.name.clone(), of)).collect();
         running.retain(|_, worker| !worker.task.is_finished());
         for (name, worker) in &running {
             if own.remove(name).is_none_or(|of| of != worker.of) {
@@ -47,8 +46,8 @@ pub(crate) async fn run(context: Arc<Context>) {
         }
         for (name, of) in own {
             let ((topic_id, webhook), drain) = (of.clone(), Shutdown::new());
-            let worker = Worker { service: Arc::clone(&service), sender: Arc::clone(&sender), topic_id, webhook };
-            let task = service.shutdown.spawn(worker.run(drain.clone()));
+            let worker = Worker { node: node.clone(), sender: Arc::clone(&sender), topic_id, webhook };
+            let task = context.resources.shutdown.spawn(worker.run(drain.clone()));
             running.insert(name, Running { of, drain, task });
         }
         tokio::time::sleep(CHECK_INTERVAL).await;

@@ -1,5 +1,6 @@
 //! `DescribeAcls`, `CreateAcls` and `DeleteAcls`: the rules about permissions, as Kafka's tools manage them.
 
+use highwater_service::permissions::RuleFilter;
 use highwater_types::access::{ANY, ROLE_PREFIX};
 use highwater_types::{AccessRule, Operation, ResourceKind};
 
@@ -7,7 +8,6 @@ use super::call::Call;
 use super::context::Context;
 use super::error::{KafkaCode, Refusal, code_of, message_of};
 use super::wire::{Malformed, Reader, Writer};
-use highwater_broker::service::permissions::RuleFilter;
 
 /// The number that selects everything in a filter.
 const ANY_NUMBER: i8 = 1;
@@ -96,7 +96,7 @@ pub(super) async fn delete(mut call: Call, context: &Context) -> Result<Writer, 
 }
 
 /// Checks that the client may see or change the rules, and that they have an effect.
-fn check(operation: Operation, context: &Context, about: impl FnOnce() -> String) -> Result<(), Refusal> {
+fn check(operation: Operation, context: &Context, about: impl Fn() -> String) -> Result<(), Refusal> {
     context.check_cluster_about(operation, about)?;
     match context.service.has_users() {
         true => Ok(()),

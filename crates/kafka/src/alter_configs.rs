@@ -4,6 +4,9 @@
 
 use std::collections::HashSet;
 
+use highwater_service::topics::{self, AlterTopic, Setting};
+use highwater_types::Operation;
+
 use super::call::Call;
 use super::context::Context;
 use super::describe_configs::{BROKER, TOPIC, check_node};
@@ -11,8 +14,6 @@ use super::error::{KafkaCode, Refusal, code_of, message_of};
 use super::repeated::{named_again, take_repeated};
 use super::unset;
 use super::wire::{Malformed, Writer};
-use highwater_broker::service::topics::{self, AlterTopic, Setting};
-use highwater_types::Operation;
 
 /// A resource with its requested change.
 pub(super) struct Resource {

@@ -2,13 +2,13 @@
 //!
 //! Success means that the move is scheduled, not that it is complete.
 
+use highwater_service::topics::reassignments::{self, ReassignmentError, ReassignmentFault};
 use highwater_types::{NodeId, Operation};
 
 use super::call::Call;
 use super::context::Context;
 use super::error::{KafkaCode, Refusal, code_of, message_of};
 use super::wire::{Malformed, Reader, Writer};
-use highwater_broker::service::topics::reassignments::{self, ReassignmentError, ReassignmentFault};
 
 pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
     let version = call.version;

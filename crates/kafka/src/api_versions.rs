@@ -1,15 +1,14 @@
 //! `ApiVersions`: the versions that are served. Clients send this request first.
 
-use highwater_broker::service::topics::cluster;
+use highwater_service::Guest;
 use highwater_types::FeatureLevel;
 
 use super::api::Api;
 use super::call::Call;
-use super::context::Context;
 use super::error::KafkaCode;
 use super::wire::{Malformed, Writer};
 
-pub(super) fn answer(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
+pub(super) fn answer(mut call: Call, guest: &Guest) -> Result<Writer, Malformed> {
     if !call.api.serves(call.version) {
         return Ok(of_unknown_version());
     }
@@ -24,7 +23,7 @@ pub(super) fn answer(mut call: Call, context: &Context) -> Result<Writer, Malfor
         body.i32(0);
     }
     if call.version >= 3 {
-        write_features(&mut body, cluster::metadata(&context.service).feature_level());
+        write_features(&mut body, guest.feature_level());
     }
     Ok(body)
 }

@@ -3,16 +3,13 @@
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use highwater_types::QuotaKind;
 
 use super::api::Api;
 use super::context::Context;
 use super::wire::{Malformed, Omitted, Reader, Writer};
-use highwater_broker::service::login::RemoteClient;
-use highwater_types::QuotaKind;
 
 /// The origin of a connection.
 #[derive(Clone, Debug)]
@@ -21,21 +18,6 @@ pub(super) struct ConnectionInfo {
     pub(super) peer: SocketAddr,
     /// The name of the listener; `None` for the main listener.
     pub(super) listener: Option<Arc<str>>,
-    /// The client as it is known before its login.
-    pub(super) client: RemoteClient,
-    /// How long the connection rests before its next request.
-    pub(super) pause: Pause,
-}
-
-/// The time for which a connection rests, because its client uses more than its quota. Clones share it.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Pause(Arc<AtomicU32>);
-
-impl Pause {
-    /// Returns the pause, and ends it.
-    pub(super) fn take(&self) -> Duration {
-        Duration::from_millis(self.0.swap(0, Ordering::Relaxed).into())
-    }
 }
 
 /// A request of a client.
@@ -50,7 +32,6 @@ pub(super) struct Call {
     pub(super) peer: IpAddr,
     /// The name of the listener that accepted the connection.
     pub(super) listener: Option<Arc<str>>,
-    pause: Pause,
     pub(super) body: Reader,
 }
 
@@ -89,7 +70,7 @@ pub(super) enum Pending {
 impl Call {
     /// Reads the header of a request. `omitted` lists the parts that were too large to keep.
     pub(super) fn read(bytes: Bytes, omitted: Vec<Omitted>, connection: &ConnectionInfo) -> Result<Self, BadRequest> {
-        let (peer, listener, pause) = (connection.peer.ip(), connection.listener.clone(), connection.pause.clone());
+        let (peer, listener) = (connection.peer.ip(), connection.listener.clone());
         let mut body = Reader::new(bytes, false).without(omitted);
         let (key, version, correlation) = (body.i16()?, body.i16()?, body.i32()?);
         let api = Api::from_key(key).ok_or(BadRequest::NotServed { key, version })?;
@@ -97,9 +78,7 @@ impl Call {
             return match api {
                 // A client does not know the served versions before this request, so the answer uses the oldest one
                 // (KIP-511).
-                Api::ApiVersions => {
-                    Ok(Self { api, version, correlation, client_id: None, peer, listener, pause, body })
-                }
+                Api::ApiVersions => Ok(Self { api, version, correlation, client_id: None, peer, listener, body }),
                 _ => Err(BadRequest::NotServed { key, version }),
             };
         }
@@ -107,15 +86,13 @@ impl Call {
         let client_id = body.nullable_text()?;
         let mut body = body.flexible(api.is_flexible(version));
         body.tags()?;
-        Ok(Self { api, version, correlation, client_id, peer, listener, pause, body })
+        Ok(Self { api, version, correlation, client_id, peer, listener, body })
     }
 
-    /// Notes what the client uses, and returns for how many milliseconds it has to pause.
+    /// TRANSITIONAL. Notes what the client uses, and returns for how many milliseconds it has to pause.
     pub(super) fn charge(&self, kind: QuotaKind, amount: usize, context: &Context) -> i32 {
-        let pause = context.service.charge(kind, self.client_id.as_deref().unwrap_or_default(), amount as u64);
-        let ms = u32::try_from(pause.as_millis()).unwrap_or(u32::MAX);
-        let longest = self.pause.0.fetch_max(ms, Ordering::Relaxed).max(ms);
-        i32::try_from(longest).unwrap_or(i32::MAX)
+        context.service.charge(kind, &|| amount);
+        i32::try_from(context.client.throttle_time().as_millis()).unwrap_or(i32::MAX)
     }
 
     /// Returns a writer for the body of the answer.

@@ -17,38 +17,40 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
-use highwater_types::QuotaKind;
+use highwater_net::WriteHalf;
+use highwater_runtime::shutdown::Shutdown;
+use highwater_service::front::Connection;
+use highwater_service::{Origin, RequestHead};
 use tokio::io::AsyncWriteExt;
 use tokio::sync::mpsc;
-use tokio::time::{Sleep, sleep, timeout};
+use tokio::time::timeout;
 
 use super::api::Api;
 use super::call::{BadRequest, Call, ConnectionInfo, Outcome, Pending};
 use super::context::Context;
-use super::dispatch;
 use super::frame::{Frame, FrameError, Frames};
-use super::sasl::Session;
-use highwater_broker::net::{Stream, WriteHalf};
+use super::front::Kafka;
+use super::sasl::Sasl;
+use super::{api_versions, dispatch};
 
 /// The maximum number of requests in flight on one connection.
 const REQUESTS_MAX: usize = 32;
 /// The connection is closed when the client reads nothing of its answers for this long.
 const SEND_TIMEOUT: Duration = Duration::from_secs(30);
-/// The time that a client has to log in.
-const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum number of pieces per system call.
 const SLICES_MAX: usize = 64;
 
 /// Resolves to an accepted request; `None` ends the connection.
-type Accepting<'a> = Pin<Box<dyn Future<Output = Option<Pending>> + Send + 'a>>;
+type Accepting<'a> = Pin<Box<dyn Future<Output = Result<Option<Pending>, BadRequest>> + Send + 'a>>;
 
 /// Serves a connection until one side ends it.
-pub(super) async fn serve(stream: Stream, info: ConnectionInfo, context: Arc<Context>) {
-    let peer = info.peer;
+pub(super) async fn serve(front: Arc<Kafka>, connection: Connection) {
+    let Connection { stream, peer: Some(peer), guest, closing, .. } = connection else { return };
     let (receiving, sending) = stream.into_split();
     let (answers, pending) = mpsc::channel(REQUESTS_MAX);
-    let frames = Frames::new(receiving, context.budgets.clone());
-    let mut accepting = pin!(accept_requests(frames, info, context, answers));
+    let frames = Frames::new(receiving, front.budgets.clone());
+    let info = ConnectionInfo { peer, listener: guest.listener() };
+    let mut accepting = pin!(accept_requests(frames, info, Sasl::new(guest), front, closing, answers));
     let mut answering = pin!(answer(sending, pending));
     let ended = tokio::select! {
         ended = &mut answering => ended,
@@ -63,97 +65,80 @@ pub(super) async fn serve(stream: Stream, info: ConnectionInfo, context: Arc<Con
 async fn accept_requests(
     mut frames: Frames,
     info: ConnectionInfo,
-    mut context: Arc<Context>,
+    mut sasl: Sasl,
+    front: Arc<Kafka>,
+    closing: Shutdown,
     answers: mpsc::Sender<Pending>,
 ) {
-    let peer = info.peer;
-    let Some(mut session) = Session::new(&context, &info.client) else {
-        return tracing::debug!(%peer, "closed a Kafka connection: too many others have not logged in yet");
-    };
-    let mut deadline = (!session.is_open()).then(|| Box::pin(sleep(LOGIN_TIMEOUT)));
+    let (peer, mut closing) = (info.peer, pin!(closing.requested()));
     loop {
-        if let Some(login) = session.take_login() {
-            deadline = context.service.session_lifetime(&login).map(|lifetime| Box::pin(sleep(lifetime)));
-            context = Arc::new(context.for_client(login, peer.ip()));
+        if let Some(session) = sasl.session() {
+            tokio::select! {
+                biased;
+                () = session.throttled() => {}
+                () = &mut closing => return,
+            }
         }
-        frames.set_login(session.is_open());
+        frames.set_login(sasl.session().is_some());
         let frame = tokio::select! {
             frame = frames.next() => frame,
-            () = context.service.shutdown.requested() => return,
-            () = reached(&mut deadline) => {
-                return tracing::debug!(%peer, "closed a Kafka connection that did not log in, or not again");
-            }
-            _withdrawn = context.service.until_withdrawn(), if session.is_open() => {
+            () = &mut closing => return,
+            () = sasl.ended() => {
                 return tracing::debug!(%peer, "closed a Kafka connection whose login is no longer valid");
             }
         };
         let frame = match frame {
             Ok(Some(frame)) => frame,
             Ok(None) => return,
-            Err(error) => return log_frame_error(&error, peer, &context),
+            Err(error) => return log_frame_error(&error, peer, &front),
         };
         let Ok(place) = answers.reserve().await else { return };
         // On the heap, so that an idle connection uses little memory.
-        let accepting: Accepting<'_> = Box::pin(accept(frame, &info, &mut session, &context));
+        let accepting: Accepting<'_> = Box::pin(accept(frame, &info, &mut sasl, &front));
         match accepting.await {
-            Some(pending) => place.send(pending),
-            None => return,
+            Ok(Some(pending)) => place.send(pending),
+            Ok(None) => return,
+            Err(error) => return log_bad_request(error, &info, &front),
         }
-        let pause = info.pause.take();
-        if !pause.is_zero() {
-            tokio::select! {
-                () = sleep(pause) => {}
-                () = context.service.shutdown.requested() => return,
+    }
+}
+
+async fn accept(
+    frame: Frame,
+    info: &ConnectionInfo,
+    sasl: &mut Sasl,
+    front: &Arc<Kafka>,
+) -> Result<Option<Pending>, BadRequest> {
+    let call = Call::read(frame.bytes, frame.omitted, info)?;
+    let envelope = call.envelope();
+    let body = match (call.api, sasl.session()) {
+        (Api::SaslHandshake, _) => sasl.handshake(call)?,
+        (Api::SaslAuthenticate, _) => sasl.authenticate(call).await?,
+        (_, Some(session)) => {
+            let client_id = call.client_id.as_deref().unwrap_or_default();
+            let head = RequestHead { origin: Origin::LeaderAwareClient, client_id, traceparent: None };
+            let Ok(client) = session.request(head).await else { return Ok(None) };
+            if call.api != Api::ApiVersions {
+                return dispatch::accept(call, frame.permit, &Context::new(client, Arc::clone(front))).await.map(Some);
             }
+            api_versions::answer(call, sasl.guest())?
         }
-    }
-}
-
-/// Waits for a deadline, without one for ever.
-async fn reached(deadline: &mut Option<Pin<Box<Sleep>>>) {
-    match deadline {
-        Some(deadline) => deadline.await,
-        None => std::future::pending().await,
-    }
-}
-
-async fn accept(frame: Frame, info: &ConnectionInfo, session: &mut Session, context: &Context) -> Option<Pending> {
-    let accepted = match Call::read(frame.bytes, frame.omitted, info) {
-        Ok(call) if !session.allows(call.api) => {
-            if context.logged.logins.is_first(info.peer.ip()) {
+        (Api::ApiVersions, None) => api_versions::answer(call, sasl.guest())?,
+        (_, None) => {
+            if front.logged.logins.is_first(info.peer.ip()) {
                 tracing::warn!(peer = %info.peer, "closed a Kafka connection without a login, which this cluster needs: \
                     set security.protocol to SASL_SSL or SASL_PLAINTEXT (this is logged once for each address)");
             }
-            return None;
+            return Ok(None);
         }
-        Ok(call) if call.api == Api::SaslHandshake => {
-            let envelope = call.envelope();
-            session.handshake(call, context).map(|body| Pending::Ready(envelope.seal(body))).map_err(BadRequest::from)
-        }
-        Ok(call) if call.api == Api::SaslAuthenticate => {
-            let envelope = call.envelope();
-            let answered = session.authenticate(call, context).await;
-            answered.map(|body| Pending::Ready(envelope.seal(body))).map_err(BadRequest::from)
-        }
-        Ok(call) => {
-            call.charge(QuotaKind::RequestRate, 1, context);
-            dispatch::accept(call, frame.permit, context).await
-        }
-        Err(error) => Err(error),
     };
-    match accepted {
-        Ok(pending) => Some(pending),
-        Err(error) => {
-            log_bad_request(error, info, context);
-            None
-        }
-    }
+    Ok(Some(Pending::Ready(envelope.seal(body))))
 }
 
 /// Logs a rejected frame. Requests that are too large cause one warning per client address.
-fn log_frame_error(error: &FrameError, peer: SocketAddr, context: &Context) {
+fn log_frame_error(error: &FrameError, peer: SocketAddr, front: &Kafka) {
     match error {
-        FrameError::TooLarge { .. } if context.logged.addresses.is_first(peer.ip()) => {
+        FrameError::TooLarge { .. } if front.logged.addresses.is_first(peer.ip()) => {
             tracing::warn!(%peer, %error, "closed a Kafka connection; more of this from its address is not logged");
         }
         _ => tracing::debug!(%peer, %error, "closed a Kafka connection"),
@@ -162,13 +147,13 @@ fn log_frame_error(error: &FrameError, peer: SocketAddr, context: &Context) {
 
 /// Logs an invalid request. A version that is not served causes one warning, which tells the operator why a client does
 /// not work; random data causes none.
-fn log_bad_request(error: BadRequest, info: &ConnectionInfo, context: &Context) {
+fn log_bad_request(error: BadRequest, info: &ConnectionInfo, front: &Kafka) {
     let known = match error {
         BadRequest::NotServed { key, version } => Api::from_key(key).map(|api| (api, version)),
         BadRequest::Malformed(_) => None,
     };
     match known {
-        Some((api, version)) if context.logged.versions.is_first((api.key(), version)) => {
+        Some((api, version)) if front.logged.versions.is_first((api.key(), version)) => {
             let (first, last) = api.versions();
             tracing::warn!(peer = %info.peer, "closed a Kafka connection that uses {} in version {version}; only \
                 versions {first} to {last} are supported; use a newer client (this is logged once)", api.name());

@@ -1,76 +1,25 @@
 //! The state that all connections share, and the names and numbers of Kafka's protocol for topics, partitions and nodes.
 
-use std::net::IpAddr;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
 
+use highwater_service::error::ApiError;
+use highwater_service::local_replica::{EpochMismatch, LocalReplica};
+use highwater_service::permissions::Access;
+use highwater_service::topics::{self, Topic, cluster};
+use highwater_service::{Client, Service};
 use highwater_types::{ErrorCode, LeaderEpoch, NodeId, Operation, PartitionId, TopicId, TopicPartition};
-use tokio::sync::Semaphore;
 
 use super::error::{KafkaCode, Refusal};
-use super::frame::Budgets;
+use super::front::Kafka;
 use super::wire::ByTopic;
-use highwater_broker::admission::ByteBudget;
-use highwater_broker::net::LogOnce;
-use highwater_broker::service::Service;
-use highwater_broker::service::error::ApiError;
-use highwater_broker::service::local_replica::{EpochMismatch, LocalReplica};
-use highwater_broker::service::login::Login;
-use highwater_broker::service::permissions::Access;
-use highwater_broker::service::topics::{self, Topic, cluster};
 
-/// The parts of the node that the front needs.
+/// One request, with the state that all requests share.
 #[derive(Clone, Debug)]
-pub struct Parts {
-    /// The functions that clients can call.
-    pub service: Service,
-    /// The data directory of this node.
-    pub data_dir: PathBuf,
-    /// The budget for the bytes of produce requests in flight, shared with the other fronts.
-    pub produce_budget: ByteBudget,
-    /// True if a metadata request may create missing topics.
-    pub auto_create_topics: bool,
-    /// The defaults for topics that are created without these settings.
-    pub topic_defaults: TopicDefaults,
-}
-
-/// The defaults for topics that are created without these settings.
-#[derive(Clone, Copy, Debug)]
-pub struct TopicDefaults {
-    /// The number of partitions.
-    pub partitions: u32,
-    /// The number of replicas, if the cluster has that many nodes.
-    pub replicas: u32,
-}
-
-/// The node as the clients of a connection see it. Cheap to clone; clones share state.
-#[derive(Clone, Debug)]
-pub struct Context {
+pub(crate) struct Context {
+    pub(crate) client: Client,
+    /// TRANSITIONAL: goes once all handlers use `client`.
     pub(crate) service: Service,
-    pub(super) data_dir: Arc<Path>,
-    pub(super) budgets: Budgets,
-    pub(super) auto_create_topics: bool,
-    pub(super) topic_defaults: TopicDefaults,
-    /// Counts fetches, so that partitions take turns at being read first.
-    pub(super) turns: Arc<AtomicUsize>,
-    pub(super) logged: Arc<Logged>,
-    /// The places for connections that have not logged in yet.
-    pub(super) waiting_logins: Arc<Semaphore>,
-}
-
-/// The connections that may be without a login at the same time. Each holds up to 64 KiB for ten seconds.
-const WAITING_LOGINS_MAX: usize = 1_000;
-
-/// Events that are logged once for each client or version.
-#[derive(Debug, Default)]
-pub(super) struct Logged {
-    /// The unsupported versions that clients have used, by API number.
-    pub(super) versions: LogOnce<(i16, i16)>,
-    /// The addresses of clients that sent requests above the size limit.
-    pub(super) addresses: LogOnce<IpAddr>,
-    /// The addresses of clients that did not log in.
-    pub(super) logins: LogOnce<IpAddr>,
+    pub(crate) front: Arc<Kafka>,
 }
 
 /// The address of a node for clients that speak Kafka's protocol.
@@ -84,27 +33,8 @@ pub(super) struct Broker {
 }
 
 impl Context {
-    /// Creates the state of the front.
-    pub fn new(parts: Parts) -> Self {
-        let Parts { service, data_dir, produce_budget, auto_create_topics, topic_defaults } = parts;
-        // Absolute, because clients on other machines do not know the working directory.
-        let data_dir = std::path::absolute(&data_dir).unwrap_or(data_dir);
-        let budgets = Budgets::new(produce_budget);
-        Self {
-            service,
-            data_dir: data_dir.into(),
-            budgets,
-            auto_create_topics,
-            topic_defaults,
-            turns: Arc::default(),
-            logged: Arc::default(),
-            waiting_logins: Arc::new(Semaphore::new(WAITING_LOGINS_MAX)),
-        }
-    }
-
-    /// Returns the context for a client that has logged in.
-    pub(super) fn for_client(&self, login: Login, from: IpAddr) -> Self {
-        Self { service: self.service.for_client(login, Some(from)), ..self.clone() }
+    pub(crate) fn new(client: Client, front: Arc<Kafka>) -> Self {
+        Self { service: client.service().clone(), client, front }
     }
 
     /// Checks that the client may do something to the cluster as a whole.
@@ -113,13 +43,9 @@ impl Context {
     }
 
     /// Does the same. `about` returns what is to change, for the audit.
-    pub(super) fn check_cluster_about(
-        &self,
-        operation: Operation,
-        about: impl FnOnce() -> String,
-    ) -> Result<(), Refusal> {
+    pub(super) fn check_cluster_about(&self, operation: Operation, about: impl Fn() -> String) -> Result<(), Refusal> {
         let refused = |error: ApiError| Refusal::new(KafkaCode::CLUSTER_AUTHORIZATION_FAILED, error.message);
-        self.service.check_about(&Access::cluster(operation), about).map_err(refused)
+        self.service.check_about("TRANSITIONAL", &Access::cluster(operation), &about).map_err(refused)
     }
 
     /// Returns a topic by its id, if the client may do this to it.
@@ -157,7 +83,7 @@ impl Context {
     /// Returns the local replica of a partition, whether it leads or not, if the client may do this to its topic.
     pub(super) fn replica(&self, operation: Operation, topic: &str, partition: i32) -> Result<LocalReplica, ApiError> {
         let topic = topics::check_name(topic)?;
-        self.service.check(&Access::topic(operation, topic.as_str()))?;
+        self.service.check("TRANSITIONAL", &Access::topic(operation, topic.as_str()))?;
         LocalReplica::find(&self.service, &topic, partition_id(partition)?)
     }
 

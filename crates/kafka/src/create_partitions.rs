@@ -1,12 +1,13 @@
 //! `CreatePartitions`: adds partitions to topics.
 
+use highwater_service::topics::{self, AlterTopic};
+use highwater_types::Operation;
+
 use super::call::Call;
 use super::context::Context;
 use super::error::{KafkaCode, Refusal, code_of, message_of};
 use super::repeated::{named_again, take_repeated};
 use super::wire::{Malformed, Reader, Writer};
-use highwater_broker::service::topics::{self, AlterTopic};
-use highwater_types::Operation;
 
 struct NewPartitions {
     name: String,

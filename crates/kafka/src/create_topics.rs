@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use highwater_service::topics::{self, CreateTopic, Topic};
 use highwater_types::TopicId;
 
 use super::call::Call;
@@ -10,7 +11,6 @@ use super::describe_configs::of_topic;
 use super::error::{KafkaCode, Refusal, code_of, message_of};
 use super::repeated::{named_again, take_repeated};
 use super::wire::{Malformed, Reader, Writer};
-use highwater_broker::service::topics::{self, CreateTopic, Topic};
 
 struct NewTopic {
     name: String,

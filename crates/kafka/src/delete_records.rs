@@ -3,6 +3,7 @@
 use std::pin::{Pin, pin};
 use std::time::Duration;
 
+use highwater_service::error::ApiError;
 use highwater_types::{ErrorCode, Offset, Operation};
 use tokio::time::{Sleep, sleep};
 
@@ -10,7 +11,6 @@ use super::call::Call;
 use super::context::Context;
 use super::error::{Refusal, code_of};
 use super::wire::{Malformed, Writer};
-use highwater_broker::service::error::ApiError;
 
 /// The offset that stands for the high watermark: delete all committed records.
 const HIGH_WATERMARK: i64 = -1;

@@ -1,5 +1,6 @@
 //! `DeleteTopics`: deletes topics by name or by id.
 
+use highwater_service::topics;
 use highwater_types::{Operation, TopicId};
 
 use super::call::Call;
@@ -7,7 +8,6 @@ use super::context::Context;
 use super::error::{KafkaCode, Refusal, code_of, message_of};
 use super::repeated::{named_again, take_repeated};
 use super::wire::{Malformed, Reader, Writer};
-use highwater_broker::service::topics;
 
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct TopicKey {

@@ -1,11 +1,12 @@
 //! `DescribeCluster`: lists the nodes.
 
+use highwater_service::topics::cluster;
+
 use super::call::Call;
 use super::context::{Context, node_number};
 use super::error::{KafkaCode, Refusal, code_of, message_of};
 use super::operations::of_cluster;
 use super::wire::{Malformed, Writer};
-use highwater_broker::service::topics::cluster;
 
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;

@@ -1,13 +1,14 @@
 //! `DescribeConfigs`: returns the settings of topics and nodes.
 
+use highwater_service::permissions::Access;
+use highwater_service::topics::{self, Setting, Topic, Unit, cluster};
+use highwater_types::Operation;
+
 use super::call::Call;
 use super::context::{Context, node_number};
 use super::error::{KafkaCode, Refusal, code_of, message_of};
 use super::wire::{Malformed, Reader, Writer};
 use super::{groups, node_settings};
-use highwater_broker::service::permissions::Access;
-use highwater_broker::service::topics::{self, Setting, Topic, Unit, cluster};
-use highwater_types::Operation;
 
 /// The types of resources that have settings.
 pub(super) const TOPIC: i8 = 2;
@@ -124,7 +125,7 @@ fn find(resource: &Resource, context: &Context) -> Result<Vec<ConfigEntry>, Refu
         GROUP => {
             context
                 .service
-                .check(&Access::group(Operation::DescribeConfigs, &resource.name))
+                .check("TRANSITIONAL", &Access::group(Operation::DescribeConfigs, &resource.name))
                 .map_err(groups::refused)?;
             node_settings::of_groups(context)
         }

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, HashSet};
 
+use highwater_service::topics::cluster::{ReplicaUsage, disk_usage};
 use highwater_types::{Operation, TopicPartition};
 
 use super::call::Call;
 use super::context::{Context, partition_number};
 use super::error::{KafkaCode, code_of};
 use super::wire::{Malformed, Reader, Writer};
-use highwater_broker::service::topics::cluster::{ReplicaUsage, disk_usage};
 
 pub(super) fn answer(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
     let version = call.version;
@@ -32,7 +32,7 @@ pub(super) fn answer(mut call: Call, context: &Context) -> Result<Writer, Malfor
     }
     body.structs(disk.as_ref().map(|disk| (disk, by_topic)), |body, (disk, by_topic)| {
         body.i16(KafkaCode::NONE.number());
-        body.text(&context.data_dir.to_string_lossy());
+        body.text(&context.front.options.data_dir.to_string_lossy());
         body.topics(by_topic, |body, replica| {
             body.i32(partition_number(replica.id.partition));
             body.i64(number(replica.size_bytes));

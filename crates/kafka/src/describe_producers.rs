@@ -2,13 +2,13 @@
 
 use std::collections::HashSet;
 
+use highwater_service::local_replica::ProducerSummary;
 use highwater_types::{Offset, Operation, ProducerEpoch, TopicPartition};
 
 use super::call::Call;
 use super::context::Context;
 use super::error::{KafkaCode, Refusal, code_of, message_of};
 use super::wire::{Malformed, Reader, Writer};
-use highwater_broker::service::local_replica::ProducerSummary;
 
 /// The maximum number of producers in an answer: a partition remembers thousands, and a request may name thousands of
 /// partitions.

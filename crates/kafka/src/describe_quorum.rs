@@ -1,6 +1,6 @@
 //! `DescribeQuorum`: the Raft group of the cluster's metadata. Its offsets are counts of entries.
 
-use highwater_broker::service::topics::cluster::{self, Quorum, QuorumMember};
+use highwater_service::topics::cluster::{self, Quorum, QuorumMember};
 use highwater_types::{Operation, Timestamp};
 
 use crate::call::Call;

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use highwater_service::topics::{self, Topic};
 use highwater_types::{Operation, TopicId, TopicPartition};
 
 use super::call::Call;
@@ -13,7 +14,6 @@ use super::error::{Refusal, code_of};
 use super::metadata::{View, write_nodes};
 use super::operations::of_topic;
 use super::wire::{Malformed, Reader, Writer};
-use highwater_broker::service::topics::{self, Topic};
 
 /// The maximum number of partitions in an answer, whatever the client requests.
 const PARTITIONS_MAX: usize = 2_000;

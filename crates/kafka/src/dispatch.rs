@@ -1,17 +1,18 @@
 //! Calls the module of a request's API.
 
+use highwater_runtime::admission::BytePermit;
+
 use super::api::Api;
 use super::call::{BadRequest, Call, Pending};
 use super::context::Context;
 use super::wire::{Malformed, Writer};
 use super::{
-    acls, alter_configs, alter_partition_reassignments, api_versions, create_partitions, create_topics, delete_records,
+    acls, alter_configs, alter_partition_reassignments, create_partitions, create_topics, delete_records,
     delete_topics, describe_cluster, describe_configs, describe_log_dirs, describe_producers, describe_quorum,
     describe_topic_partitions, elect_leaders, fetch, groups, incremental_alter_configs, init_producer_id,
     list_config_resources, list_offsets, list_partition_reassignments, metadata, offset_for_leader_epoch, produce,
     quotas, scram_credentials, transactions,
 };
-use highwater_broker::admission::BytePermit;
 
 /// Accepts a request. `permit` covers its bytes.
 pub(super) async fn accept(call: Call, permit: BytePermit, context: &Context) -> Result<Pending, BadRequest> {
@@ -26,8 +27,8 @@ pub(super) async fn accept(call: Call, permit: BytePermit, context: &Context) ->
 
 async fn answer(call: Call, context: &Context) -> Result<Writer, Malformed> {
     match call.api {
-        // Handled before: the answer of the first follows later, and the others change the connection.
-        Api::Produce | Api::SaslHandshake | Api::SaslAuthenticate => Err(Malformed::Null),
+        // Handled before: the answer of the first follows later, and the others need no login.
+        Api::Produce | Api::ApiVersions | Api::SaslHandshake | Api::SaslAuthenticate => Err(Malformed::Null),
         Api::Fetch => fetch::answer(call, context).await,
         Api::ListOffsets => list_offsets::answer(call, context).await,
         Api::Metadata => metadata::answer(call, context).await,
@@ -42,7 +43,6 @@ async fn answer(call: Call, context: &Context) -> Result<Writer, Malformed> {
         Api::ListGroups => groups::list::answer(call, context).await,
         Api::DeleteGroups => groups::delete::answer(call, context).await,
         Api::OffsetDelete => groups::offset_delete::answer(call, context).await,
-        Api::ApiVersions => api_versions::answer(call, context),
         Api::AddPartitionsToTxn => transactions::producer::add_partitions(call, context).await,
         Api::AddOffsetsToTxn => transactions::producer::add_offsets(call, context).await,
         Api::EndTxn => transactions::producer::end(call, context).await,

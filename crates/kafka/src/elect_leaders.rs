@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
+use highwater_service::topics;
+use highwater_service::topics::elections::{ElectionError, elect_preferred_leaders};
 use highwater_types::{Operation, TopicPartition};
 
 use super::call::Call;
 use super::context::{Context, partition_number};
 use super::error::{KafkaCode, Refusal, code_of, message_of};
 use super::wire::{ByTopic, Malformed, Reader, Writer};
-use highwater_broker::service::topics;
-use highwater_broker::service::topics::elections::{ElectionError, elect_preferred_leaders};
 
 const PREFERRED: i8 = 0;
 

@@ -9,9 +9,8 @@
 //! in the middle of their work. So the same failure has a different code in some APIs: see [`KafkaCode::in_fetch`] and
 //! the similar functions.
 
+use highwater_service::error::ApiError;
 use highwater_types::ErrorCode;
-
-use highwater_broker::service::error::ApiError;
 
 /// An error code on the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

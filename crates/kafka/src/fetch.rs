@@ -13,6 +13,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
+use highwater_service::error::ApiError;
+use highwater_service::fetch::{self, FetchPartition, ReadResult};
+use highwater_service::topics::cluster;
 use highwater_types::{ErrorCode, Offset, Operation, QuotaKind};
 
 use self::request::{FetchRequest, Partition};
@@ -20,9 +23,6 @@ use super::call::Call;
 use super::context::Context;
 use super::error::{KafkaCode, Refusal};
 use super::wire::{Malformed, Writer};
-use highwater_broker::service::error::ApiError;
-use highwater_broker::service::fetch::{self, FetchPartition, ReadResult};
-use highwater_broker::service::topics::cluster;
 
 /// The result for each partition, in the order of the request.
 type Results = Vec<Result<ReadResult, Refusal>>;
@@ -59,7 +59,7 @@ async fn read(request: &FetchRequest, context: &Context) -> Results {
         bytes_min: request.bytes_min,
         wait: Duration::from_millis(wait_ms.into()),
         view: if request.reads_committed { fetch::View::Stable } else { fetch::View::Uncommitted },
-        turn: context.turns.fetch_add(1, Ordering::Relaxed),
+        turn: context.front.turns.fetch_add(1, Ordering::Relaxed),
     };
     let mut fetched = fetch::fetch(&context.service, fetch_request).await.into_iter();
     let result = |refusal: Option<Refusal>| match refusal {

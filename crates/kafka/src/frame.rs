@@ -12,6 +12,8 @@ use std::io;
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use highwater_net::ReadHalf;
+use highwater_runtime::admission::{AdmissionError, ByteBudget, BytePermit};
 use highwater_types::limits;
 use tokio::io::AsyncReadExt;
 use tokio::time::timeout;
@@ -19,8 +21,6 @@ use tokio::time::timeout;
 use super::api::Api;
 use super::oversized::{PartialRequest, read_oversized};
 use super::wire::Omitted;
-use highwater_broker::admission::{AdmissionError, ByteBudget, BytePermit};
-use highwater_broker::net::ReadHalf;
 
 /// The maximum size of a request (Kafka's `socket.request.max.bytes`).
 pub(super) const REQUEST_BYTES_MAX: usize = 100 << 20;

@@ -1,12 +1,13 @@
 //! `IncrementalAlterConfigs`: changes single settings of topics.
 
+use highwater_service::topics::{Setting, cluster};
+use highwater_types::TopicName;
+
 use super::alter_configs::{Change, Resource, alter, check_once, no_value};
 use super::call::Call;
 use super::context::Context;
 use super::error::{KafkaCode, Refusal};
 use super::wire::{Malformed, Reader, Writer};
-use highwater_broker::service::topics::{Setting, cluster};
-use highwater_types::TopicName;
 
 const SET: i8 = 0;
 const DELETE: i8 = 1;

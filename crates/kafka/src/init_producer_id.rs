@@ -1,6 +1,8 @@
 //! `InitProducerId`: allocates an id for an idempotent producer, or starts an instance of a transactional one.
 
-use highwater_broker::service::transactions::Producer;
+use highwater_service::append::allocate_producer_id;
+use highwater_service::error::ApiError;
+use highwater_service::transactions::Producer;
 use highwater_types::Operation;
 
 use super::call::Call;
@@ -8,8 +10,6 @@ use super::context::Context;
 use super::error::{KafkaCode, Refusal, code_of};
 use super::transactions::{self, read_producer, write_producer};
 use super::wire::{Malformed, Writer};
-use highwater_broker::service::append::allocate_producer_id;
-use highwater_broker::service::error::ApiError;
 
 pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
     let transactional_id = call.body.nullable_text()?;

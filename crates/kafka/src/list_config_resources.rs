@@ -1,12 +1,13 @@
 //! `ListConfigResources`: lists the resources with settings that can be changed, which are the topics.
 
+use highwater_service::topics;
+use highwater_types::Operation;
+
 use super::call::Call;
 use super::context::Context;
 use super::describe_configs::{BROKER, GROUP, TOPIC};
 use super::error::{KafkaCode, Refusal, code_of};
 use super::wire::{Malformed, Reader, Writer};
-use highwater_broker::service::topics;
-use highwater_types::Operation;
 
 /// Resource types of Kafka that do not exist here.
 const BROKER_LOGGER: i8 = 8;

@@ -1,12 +1,12 @@
 //! `ListOffsets`: finds the start and the end of a partition, and the first record from a given time on.
 
+use highwater_service::local_replica::OffsetSpec;
 use highwater_types::{LeaderEpoch, Offset, Operation, Timestamp};
 
 use super::call::Call;
 use super::context::Context;
 use super::error::{KafkaCode, Refusal, code_of};
 use super::wire::{ByTopic, Malformed, Reader, Writer};
-use highwater_broker::service::local_replica::OffsetSpec;
 
 /// Special values of the timestamp.
 const LATEST: i64 = -1;

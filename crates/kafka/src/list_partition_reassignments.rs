@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use highwater_service::topics::{Assignment, cluster};
 use highwater_types::{NodeId, Operation, TopicPartition};
 
 use super::call::Call;
@@ -9,7 +10,6 @@ use super::context::{Context, partition_number};
 use super::error::{code_of, message_of};
 use super::metadata::write_nodes;
 use super::wire::{Malformed, Reader, Writer};
-use highwater_broker::service::topics::{Assignment, cluster};
 
 /// A moving partition.
 struct Moving {

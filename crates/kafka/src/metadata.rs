@@ -4,6 +4,8 @@
 
 use std::sync::Arc;
 
+use highwater_service::topics::cluster::{self, Leaders};
+use highwater_service::topics::{self, Assignment, MetadataImage, Topic};
 use highwater_types::{NodeId, Operation, TopicId, TopicPartition};
 
 use super::call::Call;
@@ -11,8 +13,6 @@ use super::context::{Broker, Context, node_number, partition_number};
 use super::error::{KafkaCode, Refusal, code_of};
 use super::operations::{of_cluster, of_topic};
 use super::wire::{Malformed, Reader, Writer};
-use highwater_broker::service::topics::cluster::{self, Leaders};
-use highwater_broker::service::topics::{self, Assignment, MetadataImage, Topic};
 
 /// Kafka's internal topics. They are never created automatically: tools request them, and would take an empty topic for
 /// Kafka's own.
@@ -77,7 +77,7 @@ async fn find(request: MetadataRequest, context: &Context) -> Vec<TopicResult> {
         let result = |topic: Arc<Topic>| TopicResult { key: TopicKey { id: topic.id, name: None }, found: Ok(topic) };
         return topics::list(&context.service, Operation::Describe).into_iter().map(result).collect();
     };
-    let may_create = request.may_create && context.auto_create_topics;
+    let may_create = request.may_create && context.front.options.auto_create_topics;
     let mut results = Vec::with_capacity(topics.len());
     for mut key in topics {
         // With an id, the name in the request is meaningless.

@@ -2,15 +2,16 @@
 //!
 //! Never: reports a value that does not apply. Kafka's settings without an equivalent here are left out.
 
+use highwater_service::topics::{Setting, SettingValue, cluster};
+use highwater_service::transactions::{ID_EXPIRY_MS, TIMEOUT_MS_MAX};
+
 use super::context::{Context, node_number};
 use super::describe_configs::{ConfigEntry, Kind, Source, kind_of};
 use super::frame::REQUEST_BYTES_MAX;
-use highwater_broker::service::topics::{Setting, SettingValue, cluster};
-use highwater_broker::service::transactions::{ID_EXPIRY_MS, TIMEOUT_MS_MAX};
 
 /// Returns the settings of this node, sorted by name.
 pub(super) fn of(context: &Context) -> Vec<ConfigEntry> {
-    let (node, defaults) = (node_number(cluster::own_id(&context.service)), context.topic_defaults);
+    let (node, defaults) = (node_number(cluster::own_id(&context.service)), context.front.options.topic_defaults);
     let brokers = context.brokers(None);
     let own = brokers.iter().find(|broker| node_number(broker.node) == node);
     let address = own.map(|own| format!("PLAINTEXT://{}:{}", own.host, own.port)).unwrap_or_default();
@@ -21,10 +22,10 @@ pub(super) fn of(context: &Context) -> Vec<ConfigEntry> {
     let fixed = |name, value: &str, kind| entry(name, value.to_owned(), kind, Source::Default);
     let mut settings = vec![
         by_file("advertised.listeners", address, Kind::Text),
-        by_file("auto.create.topics.enable", context.auto_create_topics.to_string(), Kind::Boolean),
+        by_file("auto.create.topics.enable", context.front.options.auto_create_topics.to_string(), Kind::Boolean),
         by_file("broker.id", node.to_string(), Kind::Int),
         by_file("default.replication.factor", replicas.to_string(), Kind::Int),
-        by_file("log.dirs", context.data_dir.to_string_lossy().into_owned(), Kind::Text),
+        by_file("log.dirs", context.front.options.data_dir.to_string_lossy().into_owned(), Kind::Text),
         by_file("node.id", node.to_string(), Kind::Int),
         by_file("num.partitions", defaults.partitions.to_string(), Kind::Int),
         fixed("log.cleaner.enable", "true", Kind::Boolean),

@@ -10,7 +10,7 @@ const NOT_REQUESTED: i32 = i32::MIN;
 
 /// Returns one bit for each operation that the client may perform.
 fn allowed(resource: ResourceKind, name: &str, context: &Context) -> i32 {
-    let operations = context.service.allowed_operations(resource, name);
+    let operations = context.client.allowed_operations(resource, name);
     operations.iter().fold(0, |bits, operation| bits | 1 << operation.number())
 }
 

@@ -4,6 +4,7 @@
 //! Never: validates the request. What remains of it is decoded and checked like every other request.
 
 use bytes::{BufMut, BytesMut};
+use highwater_net::ReadHalf;
 use highwater_types::limits;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader, Take};
 use tokio::time::timeout;
@@ -11,7 +12,6 @@ use tokio::time::timeout;
 use super::api::Api;
 use super::frame::{FrameError, PAUSE_TIMEOUT};
 use super::wire::Omitted;
-use highwater_broker::net::ReadHalf;
 
 /// The maximum size of the names and numbers around the batches.
 const SHAPE_BYTES_MAX: usize = 1 << 20;

@@ -12,8 +12,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_broker::service::permissions::Access;
-use highwater_broker::service::transactions::{Admission, Producer};
+use highwater_runtime::admission::BytePermit;
+use highwater_service::append::{Acks, AppendOptions, FirstSequence, PendingAppend};
+use highwater_service::error::ApiError;
+use highwater_service::local_replica::LocalReplica;
+use highwater_service::permissions::Access;
+use highwater_service::transactions::{Admission, Producer};
 use highwater_types::batch::{BatchError, BatchHeader};
 use highwater_types::{ErrorCode, Offset, Operation, QuotaKind, Timestamp};
 use tokio::time::sleep;
@@ -23,10 +27,6 @@ use super::context::Context;
 use super::error::{KafkaCode, Refusal, code_of, message_of};
 use super::transactions;
 use super::wire::{ByTopic, Malformed, Omitted, Reader, Writer};
-use highwater_broker::admission::BytePermit;
-use highwater_broker::service::append::{Acks, AppendOptions, FirstSequence, PendingAppend};
-use highwater_broker::service::error::ApiError;
-use highwater_broker::service::local_replica::LocalReplica;
 
 /// The upper limit for the client's timeout.
 const TIMEOUT_MAX: Duration = Duration::from_secs(300);
@@ -120,7 +120,10 @@ async fn admit(id: &str, topics: &ByTopic<(i32, Received)>, may_add: bool, conte
 
 fn acks_of(acks: i16, transactional_id: Option<&str>, context: &Context) -> Result<Acks, Refusal> {
     if let Some(id) = transactional_id {
-        context.service.check(&Access::transactional_id(Operation::Write, id)).map_err(transactions::refused(false))?;
+        context
+            .service
+            .check("TRANSITIONAL", &Access::transactional_id(Operation::Write, id))
+            .map_err(transactions::refused(false))?;
     }
     match acks {
         0 => Ok(Acks::None),

@@ -1,12 +1,12 @@
 //! `DescribeClientQuotas` and `AlterClientQuotas`: the quotas, as Kafka's tools manage them.
 
+use highwater_service::quotas::QuotaChange;
 use highwater_types::{Operation, QuotaEntity, QuotaKind};
 
 use super::call::Call;
 use super::context::Context;
 use super::error::{KafkaCode, Refusal, code_of, message_of};
 use super::wire::{Malformed, Reader, Writer};
-use highwater_broker::service::quotas::QuotaChange;
 
 const USER: &str = "user";
 const CLIENT_ID: &str = "client-id";

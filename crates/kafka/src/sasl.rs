@@ -3,18 +3,15 @@
 //! Owns: which requests a connection may send before it has logged in, and the messages of each mechanism. The service
 //! checks the passwords.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
-use tokio::sync::OwnedSemaphorePermit;
+use futures_util::future::BoxFuture;
+use highwater_service::error::ApiError;
+use highwater_service::login::Mechanism;
+use highwater_service::{Guest, ScramLogin, Session};
 
-use super::api::Api;
 use super::call::Call;
-use super::context::Context;
 use super::error::{KafkaCode, Refusal, code_of, message_of};
 use super::wire::{Malformed, Writer};
-use highwater_broker::service::error::ApiError;
-use highwater_broker::service::login::{Login, Mechanism, RemoteClient, ScramExchange};
 
 const PLAIN: &str = "PLAIN";
 const BEARER: &str = "OAUTHBEARER";
@@ -24,79 +21,77 @@ const MECHANISMS: [&str; 4] = ["SCRAM-SHA-512", "SCRAM-SHA-256", PLAIN, BEARER];
 const INVALID_TOKEN: &[u8] = br#"{"status":"invalid_token"}"#;
 
 /// The login of a connection.
-#[derive(Debug)]
-pub(super) struct Session {
-    is_open: bool,
-    /// The login that the connection does not use yet.
-    login: Option<Login>,
+pub(super) struct Sasl {
+    guest: Guest,
+    /// `None` before the login, and after one that failed.
+    session: Option<Session>,
+    /// Resolves when the latest login is no longer valid.
+    end: Option<BoxFuture<'static, ()>>,
     /// The user, who stays the same when the client logs in again.
     user: Option<String>,
     exchange: Option<Exchange>,
-    /// The place among the connections without a login.
-    _place: Option<OwnedSemaphorePermit>,
 }
 
 /// A login in progress.
 #[derive(Debug)]
 enum Exchange {
     Plain,
-    Scram(Box<ScramExchange>),
+    Scram(Box<ScramLogin>),
     Bearer,
     /// The reason for which a token was refused.
     RefusedBearer(ApiError),
 }
 
-impl Session {
+impl Sasl {
     /// Begins a connection. It needs no login while the cluster needs none, or if its certificate stands for a user.
-    /// Returns `None` if too many connections have not logged in yet.
-    pub(super) fn new(context: &Context, client: &RemoteClient) -> Option<Self> {
-        let login = context.service.login_without_password(client);
-        let place = || Arc::clone(&context.waiting_logins).try_acquire_owned().ok();
-        let (is_open, place) = if login.is_some() { (true, None) } else { (false, Some(place()?)) };
-        let login = login.filter(|login| *login != Login::Anonymous || context.service.is_audited());
-        Some(Self { is_open, login, user: None, exchange: None, _place: place })
+    pub(super) fn new(guest: Guest) -> Self {
+        let session = guest.login_without_password();
+        Self { guest, end: session.as_ref().map(Session::ended), session, user: None, exchange: None }
     }
 
-    /// Returns whether the connection has logged in, or needs no login.
-    pub(super) fn is_open(&self) -> bool {
-        self.is_open
+    pub(super) const fn guest(&self) -> &Guest {
+        &self.guest
     }
 
-    /// Returns the login after a successful exchange.
-    pub(super) fn take_login(&mut self) -> Option<Login> {
-        self.login.take()
+    /// Returns the session, if the connection has logged in or needs no login.
+    pub(super) const fn session(&self) -> Option<&Session> {
+        self.session.as_ref()
     }
 
-    /// Returns whether the connection may send such a request now.
-    pub(super) fn allows(&self, api: Api) -> bool {
-        self.is_open || matches!(api, Api::ApiVersions | Api::SaslHandshake | Api::SaslAuthenticate)
+    /// Resolves when the login is withdrawn, or was not renewed in time. Cancel-safe.
+    pub(super) async fn ended(&mut self) {
+        match &mut self.end {
+            Some(end) => end.await,
+            None => std::future::pending().await,
+        }
     }
 
     /// Answers the choice of a mechanism.
-    pub(super) fn handshake(&mut self, mut call: Call, context: &Context) -> Result<Writer, Malformed> {
+    pub(super) fn handshake(&mut self, mut call: Call) -> Result<Writer, Malformed> {
         let mechanism = call.body.text()?;
+        let scram = |mechanism| self.guest.login_with_scram(mechanism).ok().map(Box::new).map(Exchange::Scram);
         self.exchange = match mechanism.as_str() {
             PLAIN => Some(Exchange::Plain),
-            "SCRAM-SHA-256" => Some(Exchange::Scram(Box::new(context.service.scram(Mechanism::Sha256)))),
-            "SCRAM-SHA-512" => Some(Exchange::Scram(Box::new(context.service.scram(Mechanism::Sha512)))),
-            BEARER if context.service.has_provider() => Some(Exchange::Bearer),
+            "SCRAM-SHA-256" => scram(Mechanism::Sha256),
+            "SCRAM-SHA-512" => scram(Mechanism::Sha512),
+            BEARER if self.guest.has_provider() => Some(Exchange::Bearer),
             _ => None,
         };
         let code = if self.exchange.is_some() { KafkaCode::NONE } else { KafkaCode::UNSUPPORTED_SASL_MECHANISM };
         let mut body = call.writer();
         body.i16(code.number());
-        let offered = MECHANISMS.into_iter().filter(|name| *name != BEARER || context.service.has_provider());
+        let offered = MECHANISMS.into_iter().filter(|name| *name != BEARER || self.guest.has_provider());
         body.array(offered.collect::<Vec<_>>(), Writer::text);
         Ok(body)
     }
 
     /// Answers a message of the chosen mechanism. After a failure, the client may choose one again until its time is up.
-    pub(super) async fn authenticate(&mut self, mut call: Call, context: &Context) -> Result<Writer, Malformed> {
+    pub(super) async fn authenticate(&mut self, mut call: Call) -> Result<Writer, Malformed> {
         let message = call.body.bytes()?;
         call.body.tags()?;
-        let answered = self.answer(&message, &call, context).await;
+        let answered = self.answer(&message).await;
         if let Err(refusal) = &answered {
-            (self.is_open, self.exchange) = (false, None);
+            (self.session, self.exchange) = (None, None);
             tracing::debug!(peer = %call.peer, reason = refusal.message, "a login over Kafka's protocol failed");
         }
         let mut body = call.writer();
@@ -104,7 +99,7 @@ impl Session {
         body.nullable_text(message_of(&answered));
         body.bytes(answered.as_deref().unwrap_or_default());
         if call.version >= 1 {
-            let lifetime = self.login.as_ref().and_then(|login| context.service.session_lifetime(login));
+            let lifetime = self.session.as_ref().filter(|_| self.exchange.is_none()).and_then(Session::lifetime);
             // Zero means that the login has no end of its own.
             body.i64(lifetime.map_or(0, |lifetime| i64::try_from(lifetime.as_millis()).unwrap_or(i64::MAX).max(1)));
         }
@@ -112,24 +107,15 @@ impl Session {
         Ok(body)
     }
 
-    async fn answer(&mut self, message: &[u8], call: &Call, context: &Context) -> Result<Bytes, Refusal> {
+    async fn answer(&mut self, message: &[u8]) -> Result<Bytes, Refusal> {
         let failed = |error: ApiError| Refusal::new(KafkaCode::SASL_AUTHENTICATION_FAILED, error.message);
         let Some(exchange) = &mut self.exchange else {
             return Err(Refusal::new(KafkaCode::ILLEGAL_SASL_STATE, "SaslHandshake comes first"));
         };
         let (answer, login) = match exchange {
-            Exchange::Scram(exchange) => {
-                if !exchange.has_begun() {
-                    context.service.pause_login(call.peer).await;
-                }
-                let answered = exchange.answer(message);
-                if !matches!(answered, Ok((_, None))) {
-                    context.service.note_login(exchange.name(), call.peer, answered.is_ok());
-                }
-                answered.map_err(failed)?
-            }
+            Exchange::Scram(exchange) => exchange.answer(message).await.map_err(failed)?,
             Exchange::RefusedBearer(error) => return Err(failed(error.clone())),
-            Exchange::Bearer => match context.service.login_with_token(token_of(message)?, Some(call.peer)).await {
+            Exchange::Bearer => match self.guest.login_with_token(token_of(message)?).await {
                 Ok(login) => (Bytes::new(), Some(login)),
                 Err(error) => {
                     self.exchange = Some(Exchange::RefusedBearer(error));
@@ -148,16 +134,17 @@ impl Session {
                 if !acts_for.is_empty() && acts_for != name {
                     return Err(failed(ApiError::invalid("a user can log in only as itself")));
                 }
-                let login = context.service.login_with_password(name, password, Some(call.peer)).await;
+                let login = self.guest.login_with_password(name, password).await;
                 (Bytes::new(), Some(login.map_err(failed)?))
             }
         };
-        if let Some(login) = login {
-            let user = login.name().map(str::to_owned);
+        if let Some(session) = login {
+            let user = session.user().map(str::to_owned);
             if self.user.is_some() && self.user != user {
                 return Err(failed(ApiError::invalid("a connection stays with its user; open another one")));
             }
-            *self = Self { is_open: true, login: Some(login), user, exchange: None, _place: None };
+            (self.end, self.user, self.exchange) = (Some(session.ended()), user, None);
+            self.session = Some(session);
         }
         Ok(answer)
     }

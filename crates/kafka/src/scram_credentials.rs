@@ -4,13 +4,13 @@
 
 use std::collections::BTreeMap;
 
+use highwater_service::login::{Mechanism, ScramCredential};
 use highwater_types::Operation;
 
 use super::call::Call;
 use super::context::Context;
 use super::error::{KafkaCode, Refusal, code_of, message_of};
 use super::wire::{Malformed, Writer};
-use highwater_broker::service::login::{Mechanism, ScramCredential};
 
 /// The mechanisms with their numbers.
 const MECHANISMS: [(i8, Mechanism); 2] = [(1, Mechanism::Sha256), (2, Mechanism::Sha512)];

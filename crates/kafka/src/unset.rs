@@ -1,8 +1,9 @@
 //! Topic settings that return to their defaults. Kafka's settings that this server does not have count as being at
 //! theirs.
 
+use highwater_service::topics::{Setting, Topic};
+
 use super::error::{KafkaCode, Refusal};
-use highwater_broker::service::topics::{Setting, Topic};
 
 /// Kafka's topic settings that this server does not have, including those of older versions.
 const OF_KAFKA: &[&str] = &[

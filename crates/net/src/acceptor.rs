@@ -13,6 +13,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
 use crate::log_once::LogOnce;
+use crate::port::Port;
 use crate::refusal::{self, Cause};
 use crate::stream::Stream;
 use crate::tls::Tls;
@@ -24,44 +25,6 @@ const HANDSHAKE: u8 = 0x16;
 /// The answer to a browser or `curl` that uses `http://` where `https://` is needed.
 const USE_HTTPS: &[u8] = b"HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n\
     This port needs TLS: use https://\n";
-
-/// A port of a node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Port {
-    /// For other nodes.
-    Nodes,
-    /// For the gRPC API.
-    Grpc,
-    /// For HTTP.
-    Http,
-    /// For Kafka's protocol.
-    Kafka,
-}
-
-impl Port {
-    /// Every port.
-    pub const ALL: [Self; 4] = [Self::Nodes, Self::Grpc, Self::Http, Self::Kafka];
-
-    /// Returns the section of the settings with the port's address.
-    #[must_use]
-    pub const fn section(self) -> &'static str {
-        match self {
-            Self::Nodes => "cluster",
-            Self::Grpc => "grpc",
-            Self::Http => "http",
-            Self::Kafka => "kafka",
-        }
-    }
-
-    /// Returns the protocols that the port names in the handshake. Clients of gRPC insist on one.
-    pub(crate) const fn protocols(self) -> &'static [&'static [u8]] {
-        match self {
-            Self::Nodes | Self::Grpc => &[b"h2"],
-            Self::Http => &[b"http/1.1"],
-            Self::Kafka => &[],
-        }
-    }
-}
 
 /// Accepts the connections of one port. Cheap to clone; clones share state.
 #[derive(Clone, Debug)]
@@ -102,13 +65,13 @@ impl Acceptor {
                 return None;
             }
         }
-        let config = self.tls.configs().and_then(|configs| configs.of(self.port));
+        let config = self.tls.configs().map(|configs| configs.of(self.port));
         match (config, first == [HANDSHAKE]) {
             (None, false) => Some(Stream::plain(stream)),
             (Some(_), false) if self.tls.takes_plain(self.port) => Some(Stream::plain(stream)),
             (None, true) => self.refuse(from, Cause::NoTlsHere, None),
             (Some(_), false) => {
-                if self.port == Port::Http {
+                if self.port.speaks_http1() {
                     tell(stream).await;
                 }
                 self.refuse(from, Cause::NeedsTls, None)
@@ -127,7 +90,7 @@ impl Acceptor {
     /// Logs why a connection is closed: once for each cause and address, so that a client that tries again and again does
     /// not fill the log.
     fn refuse(&self, from: SocketAddr, cause: Cause, reason: Option<String>) -> Option<Stream> {
-        let (port, reason) = (self.port.section(), reason.unwrap_or_else(|| cause.explain().to_owned()));
+        let (port, reason) = (self.port.name, reason.unwrap_or_else(|| cause.explain().to_owned()));
         if cause != Cause::Broken && self.logged.is_first((cause, from.ip())) {
             tracing::warn!(%from, port, "refused a connection: {reason} (this is logged once for each address)");
         } else {

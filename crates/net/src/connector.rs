@@ -6,7 +6,7 @@ use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use crate::acceptor::Port;
+use crate::port::Port;
 use crate::refusal;
 use crate::stream::Stream;
 use crate::tls::Tls;

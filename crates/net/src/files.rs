@@ -12,8 +12,8 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 
-use crate::acceptor::Port;
 use crate::certificate::{self, CertificateError};
+use crate::port::{Port, Trust};
 
 /// The files of a node's certificates, all in PEM.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -87,7 +87,9 @@ pub(crate) struct Contents {
 /// The configurations for all connections of a node.
 #[derive(Debug)]
 pub(crate) struct Configs {
-    ports: [(Port, Arc<ServerConfig>); Port::ALL.len()],
+    for_nodes: ServerConfig,
+    for_clients: ServerConfig,
+    for_clients_or_nobody: ServerConfig,
     pub(crate) to_nodes: Arc<ClientConfig>,
     /// The end of the validity of the node's certificate, in seconds since 1970.
     pub(crate) expires_at: i64,
@@ -119,21 +121,21 @@ impl TlsFiles {
         let clients = self.roots(&of_clients)?;
         let provider = provider();
         let pair = |source| TlsError::Pair { certificate: shown(&self.certificate), key: shown(&self.key), source };
-        let server = |port: Port| {
-            let roots = if port == Port::Nodes { &nodes } else { &clients };
+        let server = |trust: Trust| {
+            let roots = if trust == Trust::Nodes { &nodes } else { &clients };
             let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
                 .with_safe_default_protocol_versions()
                 .map_err(pair)?;
-            let builder = match self.client_authority.is_some() || port == Port::Nodes {
-                true => builder.with_client_cert_verifier(self.verifier(port, roots, &provider)?),
+            let builder = match self.client_authority.is_some() || trust == Trust::Nodes {
+                true => builder.with_client_cert_verifier(self.verifier(trust, roots, &provider)?),
                 false => builder.with_no_client_auth(),
             };
             let mut config = builder.with_single_cert(chain.clone(), key.clone_key()).map_err(pair)?;
-            config.alpn_protocols = port.protocols().iter().map(|name| name.to_vec()).collect();
             config.ignore_client_order = true;
-            Ok((port, Arc::new(config)))
+            Ok(config)
         };
-        let [nodes_port, grpc, http, kafka] = Port::ALL.map(server);
+        let (for_nodes, for_clients) = (server(Trust::Nodes)?, server(Trust::Clients)?);
+        let for_clients_or_nobody = server(Trust::ClientsOrNobody)?;
         let to_nodes = ClientConfig::builder_with_provider(Arc::clone(&provider))
             .with_safe_default_protocol_versions()
             .map_err(pair)?
@@ -141,8 +143,8 @@ impl TlsFiles {
             .with_client_auth_cert(chain.clone(), key.clone_key())
             .map_err(pair)?;
         let mut to_nodes = to_nodes;
-        to_nodes.alpn_protocols = Port::Grpc.protocols().iter().map(|name| name.to_vec()).collect();
-        Ok(Configs { ports: [nodes_port?, grpc?, http?, kafka?], to_nodes: Arc::new(to_nodes), expires_at })
+        to_nodes.alpn_protocols = Port::GRPC.protocols();
+        Ok(Configs { for_nodes, for_clients, for_clients_or_nobody, to_nodes: Arc::new(to_nodes), expires_at })
     }
 
     fn roots(&self, files: &[(&PathBuf, &Vec<u8>)]) -> Result<Arc<RootCertStore>, TlsError> {
@@ -157,24 +159,29 @@ impl TlsFiles {
         Ok(Arc::new(roots))
     }
 
-    /// Returns the check of client certificates. On the HTTP port a client may do without, because health checks have
-    /// none.
+    /// Returns the check of client certificates.
     fn verifier(
         &self,
-        port: Port,
+        trust: Trust,
         roots: &Arc<RootCertStore>,
         provider: &Arc<CryptoProvider>,
     ) -> Result<Arc<dyn rustls::server::danger::ClientCertVerifier>, TlsError> {
         let builder = WebPkiClientVerifier::builder_with_provider(Arc::clone(roots), Arc::clone(provider));
-        let builder = if port == Port::Http { builder.allow_unauthenticated() } else { builder };
+        let builder = if trust == Trust::ClientsOrNobody { builder.allow_unauthenticated() } else { builder };
         let path = self.client_authority.as_ref().unwrap_or(&self.authority);
         builder.build().map_err(|error| TlsError::Authority { path: shown(path), reason: error.to_string() })
     }
 }
 
 impl Configs {
-    pub(crate) fn of(&self, port: Port) -> Option<Arc<ServerConfig>> {
-        self.ports.iter().find(|(of, _)| *of == port).map(|(_, config)| Arc::clone(config))
+    pub(crate) fn of(&self, port: Port) -> Arc<ServerConfig> {
+        let mut config = match port.trust {
+            Trust::Nodes => self.for_nodes.clone(),
+            Trust::Clients => self.for_clients.clone(),
+            Trust::ClientsOrNobody => self.for_clients_or_nobody.clone(),
+        };
+        config.alpn_protocols = port.protocols();
+        Arc::new(config)
     }
 }
 

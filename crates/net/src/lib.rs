@@ -1,7 +1,7 @@
 //! Connections of a node: the streams that it accepts and opens, encrypted or not.
 //!
 //! Owns: the node's certificate and the authorities that it trusts ([`Tls`]), the decision whether a port takes a
-//! connection ([`Acceptor`]), and the text that says why it does not.
+//! connection ([`Acceptor`]), the text that says why it does not, and the limits on connections ([`Places`]).
 //!
 //! Never: decides what somebody may do who was let in.
 //!
@@ -16,6 +16,8 @@ mod certificate;
 mod connector;
 mod files;
 mod log_once;
+mod places;
+mod port;
 mod refusal;
 mod stream;
 mod tls;
@@ -23,10 +25,12 @@ mod tls;
 #[cfg(test)]
 mod tests;
 
-pub use acceptor::{Acceptor, Port};
+pub use acceptor::Acceptor;
 pub use certificate::CertificateError;
 pub use connector::{ConnectError, Connector};
 pub use files::{TlsError, TlsFiles};
 pub use log_once::LogOnce;
+pub use places::{Place, Places, Pool};
+pub use port::{Port, Trust};
 pub use stream::{ReadHalf, Stream, WriteHalf};
 pub use tls::Tls;

@@ -1,14 +1,14 @@
 //! A connection, encrypted or not.
 
+use std::fmt;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
-use tokio_rustls::TlsStream;
+use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::{client, server};
 
 use crate::certificate;
@@ -16,45 +16,67 @@ use crate::certificate;
 /// A connection, encrypted or not.
 #[derive(Debug)]
 pub struct Stream {
-    inner: Either<TcpStream, Box<TlsStream<TcpStream>>>,
+    inner: Either<TcpStream, Box<dyn Duplex>>,
+    is_encrypted: bool,
     has_certificate: bool,
     certificate_name: Option<Arc<str>>,
 }
 
 /// The receiving half of a connection.
 #[derive(Debug)]
-pub struct ReadHalf(Either<OwnedReadHalf, tokio::io::ReadHalf<TlsStream<TcpStream>>>);
+pub struct ReadHalf(Either<OwnedReadHalf, tokio::io::ReadHalf<Box<dyn Duplex>>>);
 
 /// The sending half of a connection.
 #[derive(Debug)]
-pub struct WriteHalf(Either<OwnedWriteHalf, tokio::io::WriteHalf<TlsStream<TcpStream>>>);
+pub struct WriteHalf(Either<OwnedWriteHalf, tokio::io::WriteHalf<Box<dyn Duplex>>>);
 
+trait Duplex: AsyncRead + AsyncWrite + fmt::Debug + Send + Sync + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + fmt::Debug + Send + Sync + Unpin> Duplex for T {}
+
+/// Plain TCP has a case of its own, because its halves need no lock.
 #[derive(Debug)]
 enum Either<P, T> {
     Plain(P),
-    Encrypted(T),
+    Other(T),
 }
 
 impl Stream {
     pub(crate) fn plain(stream: TcpStream) -> Self {
-        Self { inner: Either::Plain(stream), has_certificate: false, certificate_name: None }
+        Self { inner: Either::Plain(stream), is_encrypted: false, has_certificate: false, certificate_name: None }
+    }
+
+    /// Returns a connection to a socket in the file system.
+    #[must_use]
+    pub fn local(stream: UnixStream) -> Self {
+        Self {
+            inner: Either::Other(Box::new(stream)),
+            is_encrypted: false,
+            has_certificate: false,
+            certificate_name: None,
+        }
     }
 
     pub(crate) fn accepted(stream: server::TlsStream<TcpStream>) -> Self {
         let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
         let certificate_name = certificate.and_then(certificate::subject).map(Into::into);
         let has_certificate = certificate.is_some();
-        Self { inner: Either::Encrypted(Box::new(stream.into())), has_certificate, certificate_name }
+        Self { inner: Either::Other(Box::new(stream)), is_encrypted: true, has_certificate, certificate_name }
     }
 
     pub(crate) fn opened(stream: client::TlsStream<TcpStream>) -> Self {
-        Self { inner: Either::Encrypted(Box::new(stream.into())), has_certificate: true, certificate_name: None }
+        Self {
+            inner: Either::Other(Box::new(stream)),
+            is_encrypted: true,
+            has_certificate: true,
+            certificate_name: None,
+        }
     }
 
     /// Returns whether the connection is encrypted.
     #[must_use]
     pub fn is_encrypted(&self) -> bool {
-        matches!(self.inner, Either::Encrypted(_))
+        self.is_encrypted
     }
 
     /// Returns whether the other side has shown a certificate that this node accepts.
@@ -77,9 +99,9 @@ impl Stream {
                 let (receiving, sending) = stream.into_split();
                 (ReadHalf(Either::Plain(receiving)), WriteHalf(Either::Plain(sending)))
             }
-            Either::Encrypted(stream) => {
-                let (receiving, sending) = tokio::io::split(*stream);
-                (ReadHalf(Either::Encrypted(receiving)), WriteHalf(Either::Encrypted(sending)))
+            Either::Other(stream) => {
+                let (receiving, sending) = tokio::io::split(stream);
+                (ReadHalf(Either::Other(receiving)), WriteHalf(Either::Other(sending)))
             }
         }
     }
@@ -89,7 +111,7 @@ impl<P: AsyncRead + Unpin, T: AsyncRead + Unpin> Either<P, T> {
     fn read(&mut self, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         match self {
             Self::Plain(stream) => Pin::new(stream).poll_read(context, buffer),
-            Self::Encrypted(stream) => Pin::new(stream).poll_read(context, buffer),
+            Self::Other(stream) => Pin::new(stream).poll_read(context, buffer),
         }
     }
 }
@@ -98,28 +120,28 @@ impl<P: AsyncWrite + Unpin, T: AsyncWrite + Unpin> Either<P, T> {
     fn write(&mut self, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         match self {
             Self::Plain(stream) => Pin::new(stream).poll_write(context, bytes),
-            Self::Encrypted(stream) => Pin::new(stream).poll_write(context, bytes),
+            Self::Other(stream) => Pin::new(stream).poll_write(context, bytes),
         }
     }
 
     fn write_vectored(&mut self, context: &mut Context<'_>, slices: &[IoSlice<'_>]) -> Poll<io::Result<usize>> {
         match self {
             Self::Plain(stream) => Pin::new(stream).poll_write_vectored(context, slices),
-            Self::Encrypted(stream) => Pin::new(stream).poll_write_vectored(context, slices),
+            Self::Other(stream) => Pin::new(stream).poll_write_vectored(context, slices),
         }
     }
 
     fn flush(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self {
             Self::Plain(stream) => Pin::new(stream).poll_flush(context),
-            Self::Encrypted(stream) => Pin::new(stream).poll_flush(context),
+            Self::Other(stream) => Pin::new(stream).poll_flush(context),
         }
     }
 
     fn shutdown(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self {
             Self::Plain(stream) => Pin::new(stream).poll_shutdown(context),
-            Self::Encrypted(stream) => Pin::new(stream).poll_shutdown(context),
+            Self::Other(stream) => Pin::new(stream).poll_shutdown(context),
         }
     }
 }

@@ -15,6 +15,9 @@ use tokio_rustls::TlsConnector;
 
 use crate::{ConnectError, Port, Stream, Tls, TlsFiles};
 
+const HTTP: Port = Port { name: "http", alpn: Some("http/1.1"), trust: crate::Trust::ClientsOrNobody };
+const KAFKA: Port = Port { name: "kafka", alpn: None, trust: crate::Trust::Clients };
+
 const PATIENCE: Duration = Duration::from_secs(20);
 
 /// An authority that writes the certificates of nodes into a folder.
@@ -54,7 +57,7 @@ fn node(name: &str, plain: Vec<Port>) -> (tempfile::TempDir, Authority, Tls) {
     let dir = tempfile::tempdir().unwrap();
     let authority = Authority::create(&dir.path().join("authority.crt"));
     authority.issue(dir.path(), name, LATER);
-    let tls = Tls::load(files(dir.path()), plain).unwrap();
+    let tls = Tls::load(files(dir.path()), plain.iter().map(|port| port.name.to_owned()).collect()).unwrap();
     (dir, authority, tls)
 }
 
@@ -62,7 +65,7 @@ fn node(name: &str, plain: Vec<Port>) -> (tempfile::TempDir, Authority, Tls) {
 async fn connect(from: &Tls, to: &Tls) -> (Result<Stream, ConnectError>, Option<Stream>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    let acceptor = to.acceptor(Port::Nodes);
+    let acceptor = to.acceptor(Port::NODES);
     let accept = tokio::spawn(async move {
         loop {
             let (stream, from) = listener.accept().await.unwrap();
@@ -73,7 +76,7 @@ async fn connect(from: &Tls, to: &Tls) -> (Result<Stream, ConnectError>, Option<
         }
     });
     let opened = async {
-        let mut stream = from.connector(Port::Nodes).connect(&address).await?;
+        let mut stream = from.connector(Port::NODES).connect(&address).await?;
         // The other side checks the certificate after the handshake of this one has ended.
         stream.write_all(b"ping").await?;
         let mut answer = [0; 4];
@@ -120,7 +123,7 @@ async fn nodes_of_one_authority_reach_each_other_and_others_do_not() {
 #[tokio::test]
 async fn a_port_without_encryption_is_reached_only_while_a_cluster_is_moved() {
     let (_dir, _, strict) = node("127.0.0.1", Vec::new());
-    let (_dir, _, moving) = node("127.0.0.1", vec![Port::Nodes]);
+    let (_dir, _, moving) = node("127.0.0.1", vec![Port::NODES]);
     let plain = Tls::default();
     for (from, to) in [(&moving, &plain), (&plain, &moving)] {
         let (opened, accepted) = connect(from, to).await;
@@ -171,7 +174,7 @@ async fn a_browser_without_encryption_is_told() {
     let mut browser = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
     browser.write_all(b"GET /metrics HTTP/1.1\r\n\r\n").await.unwrap();
     let (stream, from) = listener.accept().await.unwrap();
-    let accept = async { tls.acceptor(Port::Http).accept(stream, from, PATIENCE).await.is_none() };
+    let accept = async { tls.acceptor(HTTP).accept(stream, from, PATIENCE).await.is_none() };
     let read = async {
         let mut text = String::new();
         browser.read_to_string(&mut text).await.unwrap();
@@ -194,7 +197,7 @@ async fn a_client_that_prefers_a_slower_cipher_gets_the_quickest() {
 
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
-    let ((stream, from), acceptor) = (listener.accept().await.unwrap(), tls.acceptor(Port::Kafka));
+    let ((stream, from), acceptor) = (listener.accept().await.unwrap(), tls.acceptor(KAFKA));
     let (opened, _accepted) = tokio::join!(
         connector.connect("127.0.0.1".try_into().unwrap(), client),
         acceptor.accept(stream, from, PATIENCE)

@@ -2,17 +2,18 @@
 
 use std::sync::{Arc, PoisonError, RwLock};
 
-use crate::acceptor::{Acceptor, Port};
+use crate::acceptor::Acceptor;
 use crate::connector::Connector;
 use crate::files::{Configs, Contents, TlsError, TlsFiles};
+use crate::port::Port;
 
 /// The certificates of a node, or none. Cheap to clone; clones share state.
 #[derive(Clone, Debug, Default)]
 pub struct Tls {
     files: Option<Arc<TlsFiles>>,
     current: Arc<RwLock<Option<Current>>>,
-    /// The ports that also take connections without encryption.
-    plain: Vec<Port>,
+    /// The names of the ports that also take connections without encryption.
+    plain: Vec<String>,
 }
 
 #[derive(Debug)]
@@ -22,11 +23,11 @@ struct Current {
 }
 
 impl Tls {
-    /// Reads the certificates. `plain` lists the ports that also take connections without encryption.
+    /// Reads the certificates. `plain` names the ports that also take connections without encryption.
     ///
     /// # Errors
     /// When a file cannot be used; the error names it.
-    pub fn load(files: TlsFiles, plain: Vec<Port>) -> Result<Self, TlsError> {
+    pub fn load(files: TlsFiles, plain: Vec<String>) -> Result<Self, TlsError> {
         let contents = files.read()?;
         let configs = Arc::new(files.configure(&contents)?);
         let current = Arc::new(RwLock::new(Some(Current { contents, configs })));
@@ -83,7 +84,7 @@ impl Tls {
 
     /// Returns whether a port also takes connections without encryption.
     pub(crate) fn takes_plain(&self, port: Port) -> bool {
-        self.plain.contains(&port)
+        self.plain.iter().any(|name| name == port.name)
     }
 
     pub(crate) fn configs(&self) -> Option<Arc<Configs>> {

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use highwater_broker::config::Config;
-use highwater_broker::net::{Tls, TlsError};
-use highwater_broker::runtime;
+use highwater_net::{Tls, TlsError};
+use highwater_runtime as runtime;
 use tokio::time::MissedTickBehavior;
+
+use crate::config::Config;
 
 /// The pause between two looks at the files.
 const INTERVAL: Duration = Duration::from_secs(5);

@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use highwater_broker::config::Config;
+use crate::config::Config;
 
 /// The table of the mounts that this process sees.
 const MOUNTS: &str = "/proc/self/mountinfo";
@@ -37,7 +37,7 @@ impl Container {
         let container = Self::of_mounts(&std::fs::read_to_string(MOUNTS).ok()?, dir)?;
         let login = config.auth.first_user.as_ref().map(|user| {
             let file =
-                config.auth.first_password_file.clone().unwrap_or_else(|| dir.join(highwater_broker::FIRST_PASSWORD));
+                config.auth.first_password_file.clone().unwrap_or_else(|| dir.join(highwater_storage::FIRST_PASSWORD));
             format!(" --user {user} --password-file {}", file.display())
         });
         Some(Self { has_data: dir.join("identity").exists(), login, ..container })

@@ -10,16 +10,17 @@ use std::fs::OpenOptions;
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_broker::FIRST_PASSWORD;
-use highwater_broker::config::{AuthConfig, Config};
-use highwater_broker::runtime;
-use highwater_broker::service::Service;
-use highwater_broker::service::login::new_password;
+use highwater_runtime as runtime;
+use highwater_runtime::shutdown::Shutdown;
+use highwater_service::Running;
+use highwater_service::login::new_password;
+use highwater_storage::FIRST_PASSWORD;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
+
+use crate::config::{AuthConfig, Config};
 
 /// The pause before another attempt, for instance while the cluster is being upgraded.
 const RETRY: Duration = Duration::from_secs(5);
@@ -31,20 +32,20 @@ type Password = (String, Option<PathBuf>);
 
 /// Creates the user that the settings name, if the cluster has no administrator. Waits for it a moment, so that a node
 /// that is ready also has its user.
-pub(crate) async fn begin(config: &Config, service: &Arc<Service>) {
+pub(crate) async fn begin(config: &Config, service: &Running, shutdown: &Shutdown) {
     let (created, user) = oneshot::channel();
-    let creating = create(config.auth.clone(), config.data.dir.clone(), Arc::clone(service));
-    service.shutdown.spawn(async move {
+    let creating = create(config.auth.clone(), config.data.dir.clone(), service.clone(), shutdown.clone());
+    shutdown.spawn(async move {
         creating.await;
         let _nobody_waits = created.send(());
     });
     let _still_creating = timeout(PATIENCE, user).await;
 }
 
-async fn create(auth: AuthConfig, data_dir: PathBuf, service: Arc<Service>) {
+async fn create(auth: AuthConfig, data_dir: PathBuf, service: Running, shutdown: Shutdown) {
     let Some(name) = auth.first_user else { return };
     let mut logged = None;
-    while !service.shutdown.is_requested() {
+    while !shutdown.is_requested() {
         if service.has_admin() {
             if !service.has_user(&name) {
                 tracing::info!("auth.first_user = {name} is ignored: the cluster has another administrator already");
@@ -74,7 +75,7 @@ async fn create(auth: AuthConfig, data_dir: PathBuf, service: Arc<Service>) {
             logged = Some(error);
         }
         tokio::select! {
-            () = service.shutdown.requested() => return,
+            () = shutdown.requested() => return,
             () = tokio::time::sleep(RETRY) => {}
         }
     }

@@ -1,6 +1,7 @@
 //! The server: a node with its front ends, from the bound address to the last connection.
 //!
-//! Owns: the order in which a process starts and stops, and the budgets that all clients share.
+//! Owns: the settings, the one listener of all fronts, the budgets that all clients share, and the order in which a
+//! process starts and stops.
 //!
 //! ```text
 //!   start:  bind (clients wait, HTTP says "not ready") ─► node ─► ready: the cluster has accepted it ─► serve ─►
@@ -13,61 +14,48 @@
 //! holds.
 
 mod certificates;
+pub mod config;
+mod connections;
 mod container;
 mod first_user;
-mod group_metrics;
+mod fronts;
+mod listener;
+mod metrics;
 mod node_options;
+mod ports;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::timeout;
-
-pub use container::Container;
-use group_metrics::GroupSource;
-use highwater_broker::admission::ByteBudget;
-use highwater_broker::clock::Clock;
-use highwater_broker::config::{AuthConfig, Config, NamedListener};
-use highwater_broker::connections::Connections;
-use highwater_broker::metrics::{CertificateSource, ConnectionSource, NodeSource, ProcessSource, QueueSource};
-use highwater_broker::net::{Port, Tls, TlsError};
 use highwater_broker::node::{Node, NodeFailure, NodeOptions};
 use highwater_broker::peer::grpc::PeerListener;
-use highwater_broker::service::login::{LoginOptions, Provider, ProviderError};
-use highwater_broker::service::{ReaderMemory, Service, ServiceOptions};
-use highwater_broker::shutdown::Shutdown;
-use highwater_grpc::{BindError, Context, Health, ListenerLimits, Listeners, MessageLimits, ReflectionError, Serving};
-use highwater_http::{self as http, Stage};
-use highwater_kafka as kafka;
-use node_options::{Addresses, node_options};
+use highwater_net::TlsError;
+use highwater_runtime::admission::ByteBudget;
+use highwater_runtime::shutdown::Shutdown;
+use highwater_service::front::{Resources, Stage};
+use highwater_service::login::{LoginOptions, Provider, ProviderError};
+use highwater_service::{Host, ReaderMemory, ServiceOptions};
 
-/// The maximum size of a message without records, such as a request to create a topic with all its settings.
-const CONTROL_MESSAGE_BYTES_MAX: usize = 256 * 1024;
-/// The budget for all such messages together. It is small, and separate from the budget for records.
-const CONTROL_BYTES: usize = 16 * 1024 * 1024;
+use crate::config::{AuthConfig, Config};
+use crate::connections::Connections;
+pub use crate::container::Container;
+pub use crate::listener::{BindError, BoundAddresses};
+use crate::metrics::{CertificateSource, ConnectionSource, ProcessSource};
+use crate::node_options::node_options;
+use crate::ports::Ports;
 
 /// A running server.
 #[derive(Debug)]
 pub struct Server {
     node: Node,
-    addresses: Addresses,
-    health: Health,
-    /// The stop signal of the front ends.
-    front: Shutdown,
-    serving: Serving,
-    http: http::Front,
-    kafka: kafka::Serving,
-    budgets: Budgets,
+    host: Host,
+    ports: Ports,
+    /// The address of the gRPC API, which every node has.
+    address: SocketAddr,
+    resources: Resources,
     grace: Duration,
-}
-
-/// The memory budgets for the records of all clients, for each direction.
-#[derive(Clone, Debug)]
-struct Budgets {
-    produce: ByteBudget,
-    readers: ByteBudget,
 }
 
 /// An error that keeps a server from starting.
@@ -76,15 +64,6 @@ pub enum StartError {
     /// The address is in use, or does not belong to this machine.
     #[error(transparent)]
     Bind(#[from] BindError),
-    /// The address of the HTTP front end is in use, or does not belong to this machine.
-    #[error(transparent)]
-    BindHttp(#[from] http::BindError),
-    /// The address of the Kafka front end is in use, or does not belong to this machine.
-    #[error(transparent)]
-    BindKafka(#[from] kafka::BindError),
-    /// The address for other nodes is in use, or does not belong to this machine.
-    #[error(transparent)]
-    BindPeers(#[from] BindPeersError),
     /// The certificates cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
@@ -94,19 +73,6 @@ pub enum StartError {
     /// The node did not start.
     #[error(transparent)]
     Node(#[from] highwater_broker::node::StartError),
-    /// The descriptors of the API are damaged.
-    #[error(transparent)]
-    Reflection(#[from] ReflectionError),
-}
-
-/// The address for other nodes cannot be bound.
-#[derive(Debug, thiserror::Error)]
-#[error("cannot listen on cluster.listen = {address}: {source}")]
-pub struct BindPeersError {
-    /// The address.
-    pub address: SocketAddr,
-    /// The error of the system.
-    pub source: std::io::Error,
 }
 
 /// The error with which a server ended.
@@ -137,89 +103,59 @@ impl Server {
         config: Config,
         adjust: impl FnOnce(NodeOptions) -> NodeOptions,
     ) -> Result<Self, StartError> {
-        let connections = Connections::new(&config.limits);
+        let (host, resources, mut connections) =
+            (Host::default(), resources(&config), Connections::new(&config.limits));
         let tls = certificates::load(&config)?;
         let login = login_options(&config.auth)?;
-        let named = listen_addresses(&config.grpc.listeners);
-        let grpc = Listeners::bind(config.grpc.listen, named, listener_limits(&config, &connections, &tls)).await?;
-        let http = http::Front::start(&config.http, &connections.http, &tls.acceptor(Port::Http)).await?;
-        let named = listen_addresses(&config.kafka.listeners);
-        let kafka =
-            kafka::Listeners::bind(config.kafka.listen, named, &connections.kafka, &tls.acceptor(Port::Kafka)).await?;
-        let addresses = Addresses { grpc: grpc.addresses().clone(), kafka: kafka.addresses().clone() };
+        let mut ports = Ports::bind(&config, &host, &resources, &mut connections, &tls).await?;
         let peers = PeerListener::bind(config.cluster.listen)
             .await
-            .map_err(|source| BindPeersError { address: config.cluster.listen, source })?
+            .map_err(|source| BindError { key: "cluster.listen".to_owned(), address: config.cluster.listen, source })?
             .with_places(connections.nodes.clone())
             .with_tls(tls.clone());
-        let options = adjust(node_options(&config, &addresses, peers));
+        let options = adjust(node_options(&config, &ports.addresses, peers));
         let clock = options.clock.clone();
-        http.show(Arc::new(ProcessSource::new(clock.now())));
-        http.show(Arc::new(ConnectionSource::new(connections)));
-        http.show(Arc::new(CertificateSource::new(tls.clone(), clock.clone())));
+        host.add_metrics(Arc::new(ProcessSource::new(clock.now())));
+        host.add_metrics(Arc::new(ConnectionSource::new(connections)));
+        host.add_metrics(Arc::new(CertificateSource::new(tls.clone(), clock.clone())));
         let node = Node::start(options).await?;
         if let Err(failure) = node.until_ready().await {
             // The node logs its other errors itself.
             let _stopped = node.shutdown().await;
             return Err(highwater_broker::node::StartError::Failed(failure).into());
         }
-        let front = Shutdown::new();
-        front.spawn(certificates::follow(tls, front.requested()));
-        let context = context(&config, login, &node, clock, front.clone());
-        let budgets =
-            Budgets { produce: context.data_messages.budget.clone(), readers: context.readers.budget().clone() };
-        let kafka_context = Arc::new(kafka::Context::new(kafka_parts(&config, &context)));
-        http.serve(&context.service, &config);
-        first_user::begin(&config, &context.service).await;
-        show(&http, &node, budgets.clone(), Arc::clone(&context.service));
-        let health = Health::new().await;
-        let serving = match grpc.serve(&context, &health, &front) {
-            Ok(serving) => serving,
-            Err(error) => {
-                // The node logs its other errors itself.
-                let _stopped = node.shutdown().await;
-                return Err(error.into());
-            }
-        };
-        highwater_grpc::serve_locally(&config.data.dir, &context, &health, &front);
-        let kafka = kafka.serve(&kafka_context);
-        health.set_serving(true).await;
-        http.set_stage(Stage::Serving);
-        let kafka_address = addresses.kafka.main.map(tracing::field::display);
-        let http_address = http.address().map(tracing::field::display);
-        tracing::info!(grpc = %addresses.grpc.main, http = http_address, kafka = kafka_address, "ready");
-        let grace = config.node.shutdown_grace;
-        Ok(Self { node, addresses, health, front, serving, http, kafka, budgets, grace })
+        resources.shutdown.spawn(certificates::follow(tls, resources.shutdown.requested()));
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        let audit_topic = config.auth.audit_topic.clone();
+        let service =
+            host.open(&node, ServiceOptions { clock, cores, resources: resources.clone(), login, audit_topic });
+        ports.start(&service);
+        first_user::begin(&config, &service, &resources.shutdown).await;
+        ports.serve(&config.data.dir);
+        ports.enter(Stage::Serving).await;
+        let main = |protocol: &str| ports.addresses.get(protocol).and_then(|bound| bound.main);
+        let address = main("grpc").unwrap_or(config.grpc.listen);
+        let [http, kafka] = ["http", "kafka"].map(|protocol| main(protocol).map(tracing::field::display));
+        tracing::info!(grpc = %address, http, kafka, "ready");
+        Ok(Self { node, host, ports, address, resources, grace: config.node.shutdown_grace })
     }
 
     /// Returns the address of the gRPC API, with the actual port.
     #[must_use]
-    pub fn address(&self) -> SocketAddr {
-        self.addresses.grpc.main
+    pub const fn address(&self) -> SocketAddr {
+        self.address
     }
 
-    /// Returns the addresses of the additional gRPC listeners, by name.
+    /// Returns the address of a protocol's main listener, with the actual port; `None` if it is switched off.
     #[must_use]
-    pub fn grpc_listeners(&self) -> &BTreeMap<String, SocketAddr> {
-        &self.addresses.grpc.named
+    pub fn address_of(&self, protocol: &str) -> Option<SocketAddr> {
+        self.ports.addresses.get(protocol)?.main
     }
 
-    /// Returns the address for HTTP, with the actual port; `None` if it is disabled.
+    /// Returns the addresses of a protocol's additional listeners, by name.
     #[must_use]
-    pub fn http_address(&self) -> Option<SocketAddr> {
-        self.http.address()
-    }
-
-    /// Returns the address for Kafka clients, with the actual port; `None` if it is disabled.
-    #[must_use]
-    pub fn kafka_address(&self) -> Option<SocketAddr> {
-        self.addresses.kafka.main
-    }
-
-    /// Returns the addresses of the additional Kafka listeners, by name.
-    #[must_use]
-    pub fn kafka_listeners(&self) -> &BTreeMap<String, SocketAddr> {
-        &self.addresses.kafka.named
+    pub fn listeners_of(&self, protocol: &str) -> BTreeMap<String, SocketAddr> {
+        self.ports.addresses.get(protocol).map(|bound| bound.named.clone()).unwrap_or_default()
     }
 
     /// Returns the node.
@@ -231,13 +167,13 @@ impl Server {
     /// Returns the budget for the bytes of produce requests in progress.
     #[must_use]
     pub fn produce_budget(&self) -> &ByteBudget {
-        &self.budgets.produce
+        &self.resources.produce_budget
     }
 
     /// Returns the budget for the answers that clients have not received yet.
     #[must_use]
     pub fn reader_budget(&self) -> &ByteBudget {
-        &self.budgets.readers
+        self.resources.reader_memory.budget()
     }
 
     /// Resolves when the node cannot continue.
@@ -251,20 +187,11 @@ impl Server {
     ///
     /// # Errors
     /// The [`NodeFailure`] that happened before or during the shutdown.
-    pub async fn shutdown(mut self) -> Result<(), NodeFailure> {
-        self.http.set_stage(Stage::Stopping);
-        self.health.end().await;
+    pub async fn shutdown(self) -> Result<(), NodeFailure> {
+        self.ports.enter(Stage::Stopping).await;
         self.node.hand_over().await;
-        self.front.request();
-        let ended = async {
-            self.serving.ended().await;
-            self.kafka.ended().await;
-        };
-        if timeout(self.grace, ended).await.is_err() {
-            tracing::warn!("aborting calls that did not end in time");
-        }
-        drop((self.serving, self.kafka));
-        self.http.end().await;
+        self.ports.close(self.grace).await;
+        self.host.close().await;
         self.node.shutdown().await
     }
 }
@@ -291,40 +218,6 @@ pub async fn run(
     }
 }
 
-/// Registers the metrics of the node. A part of the node with metrics of its own adds its source here.
-fn show(http: &http::Front, node: &Node, Budgets { produce, readers }: Budgets, service: Arc<Service>) {
-    let (router, metadata) = (node.router().clone(), node.controller_leadership());
-    http.show(Arc::new(QueueSource::new(router.clone())));
-    http.show(Arc::new(NodeSource::new(node.identity(), router, metadata, produce, readers)));
-    http.show(Arc::new(GroupSource::new(service)));
-}
-
-fn listen_addresses(listeners: &[NamedListener]) -> Vec<(String, SocketAddr)> {
-    listeners.iter().map(|listener| (listener.name.clone(), listener.listen)).collect()
-}
-
-fn listener_limits(config: &Config, connections: &Connections, tls: &Tls) -> ListenerLimits {
-    ListenerLimits {
-        places: connections.grpc.clone(),
-        acceptor: tls.acceptor(Port::Grpc),
-        streams_per_connection: config.limits.streams_per_connection,
-        window_bytes: config.limits.receive_window_bytes,
-    }
-}
-
-fn kafka_parts(config: &Config, context: &Context) -> kafka::Parts {
-    kafka::Parts {
-        service: Service::clone(&context.service),
-        data_dir: config.data.dir.clone(),
-        produce_budget: context.data_messages.budget.clone(),
-        auto_create_topics: config.kafka.auto_create_topics,
-        topic_defaults: kafka::TopicDefaults {
-            partitions: config.topic.default_partitions,
-            replicas: config.topic.default_replicas,
-        },
-    }
-}
-
 fn login_options(auth: &AuthConfig) -> Result<LoginOptions, ProviderError> {
     Ok(LoginOptions {
         expects_user: auth.needs_login(),
@@ -335,25 +228,11 @@ fn login_options(auth: &AuthConfig) -> Result<LoginOptions, ProviderError> {
     })
 }
 
-fn context(config: &Config, login: LoginOptions, node: &Node, clock: Clock, shutdown: Shutdown) -> Context {
-    let timeout = config.limits.message_timeout;
-    let produce_budget = ByteBudget::new(config.limits.produce_in_flight_bytes);
-    let readers = ReaderMemory::new(config.limits.read_decoded_bytes);
-    let options = ServiceOptions {
-        clock,
-        shutdown,
-        cores: std::thread::available_parallelism().map_or(1, usize::from),
-        produce_budget: produce_budget.clone(),
-        reader_memory: readers.clone(),
-        client_timeout: timeout,
-        login,
-        audit_topic: config.auth.audit_topic.clone(),
-    };
-    let messages = |budget, bytes_max| MessageLimits { budget, bytes_max, timeout };
-    Context {
-        service: Arc::new(Service::new(node, options)),
-        data_messages: messages(produce_budget, highwater_types::limits::MESSAGE_BYTES_MAX),
-        control_messages: messages(ByteBudget::new(CONTROL_BYTES), CONTROL_MESSAGE_BYTES_MAX),
-        readers,
+fn resources(config: &Config) -> Resources {
+    Resources {
+        produce_budget: ByteBudget::new(config.limits.produce_in_flight_bytes),
+        reader_memory: ReaderMemory::new(config.limits.read_decoded_bytes),
+        client_timeout: config.limits.message_timeout,
+        shutdown: Shutdown::new(),
     }
 }

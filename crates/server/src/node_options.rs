@@ -6,21 +6,21 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use highwater_broker::clock::Clock;
-use highwater_broker::config::{ClusterConfig, Config, NamedListener};
 use highwater_broker::node::{ClusterOptions, NodeNetwork, NodeOptions};
 use highwater_broker::peer::grpc::PeerListener;
 use highwater_metadata::Policy;
-use {highwater_grpc as grpc, highwater_kafka as kafka};
+use highwater_runtime::clock::Clock;
 
-/// The bound addresses for clients, by protocol.
-#[derive(Clone, Debug)]
-pub(crate) struct Addresses {
-    pub(crate) grpc: grpc::BoundAddresses,
-    pub(crate) kafka: kafka::BoundAddresses,
-}
+use crate::config::{ClusterConfig, Config, NamedListener};
+use crate::listener::BoundAddresses;
 
-pub(crate) fn node_options(config: &Config, bound: &Addresses, peers: PeerListener) -> NodeOptions {
+/// `bound` has the addresses for clients, by protocol.
+pub(crate) fn node_options(
+    config: &Config,
+    bound: &BTreeMap<&str, BoundAddresses>,
+    peers: PeerListener,
+) -> NodeOptions {
+    let [grpc, kafka] = ["grpc", "kafka"].map(|protocol| bound.get(protocol).cloned().unwrap_or_default());
     let or_bound = |advertised: &Option<String>, bound: SocketAddr| match advertised {
         Some(advertised) => advertised.clone(),
         None => bound.to_string(),
@@ -31,7 +31,7 @@ pub(crate) fn node_options(config: &Config, bound: &Addresses, peers: PeerListen
         };
         listeners.iter().filter_map(advertised).collect()
     };
-    let kafka_address = bound.kafka.main.map(|bound| or_bound(&config.kafka.advertised, bound));
+    let kafka_address = kafka.main.map(|bound| or_bound(&config.kafka.advertised, bound));
     let ClusterConfig { first_voters, join, rack, .. } = config.cluster.clone();
     NodeOptions {
         cluster: ClusterOptions {
@@ -40,8 +40,8 @@ pub(crate) fn node_options(config: &Config, bound: &Addresses, peers: PeerListen
             join,
             rack,
             kafka_address: kafka_address.unwrap_or_default(),
-            kafka_listeners: named(&config.kafka.listeners, &bound.kafka.named),
-            grpc_listeners: named(&config.grpc.listeners, &bound.grpc.named),
+            kafka_listeners: named(&config.kafka.listeners, &kafka.named),
+            grpc_listeners: named(&config.grpc.listeners, &grpc.named),
         },
         network: NodeNetwork::grpc(peers),
         policy: Policy {
@@ -54,6 +54,6 @@ pub(crate) fn node_options(config: &Config, bound: &Addresses, peers: PeerListen
         catch_up_bytes_per_second: config.limits.catch_up_bytes_per_second,
         shutdown_grace: config.node.shutdown_grace,
         clock: Clock::system(),
-        ..NodeOptions::new(&config.data.dir, or_bound(&config.node.advertised, bound.grpc.main))
+        ..NodeOptions::new(&config.data.dir, or_bound(&config.node.advertised, grpc.main.unwrap_or(config.grpc.listen)))
     }
 }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use highwater_broker::config::{Config, Sources};
+use highwater_server::config::{Config, Sources};
 
 /// Returns a configuration with free loopback ports and these settings, of which the last one with a name counts.
 pub(crate) fn config(data: impl AsRef<Path>, settings: &[(&str, &str)]) -> Config {

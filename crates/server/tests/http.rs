@@ -17,7 +17,7 @@ const BATCH: &str = "/v1/topics/orders/batch";
 
 impl Fixture {
     fn http(&self) -> Http {
-        Http::new(self.server.http_address().unwrap())
+        Http::new(self.server.address_of("http").unwrap())
     }
 }
 

@@ -66,7 +66,7 @@ impl CoordinatorHandle {
     }
 
     /// Returns the partitions whose offset in a group waits for the end of a transaction.
-    pub(crate) fn unstable_offsets(&self, group: &GroupId) -> BTreeSet<TopicPartition> {
+    pub fn unstable_offsets(&self, group: &GroupId) -> BTreeSet<TopicPartition> {
         self.image.lock().unstable_offsets(group).collect()
     }
 

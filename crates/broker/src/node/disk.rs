@@ -16,7 +16,7 @@ pub(super) async fn open_data(options: &NodeOptions) -> Result<(Arc<DataDir>, Ve
         let options = DataDirOptions { starts_flusher, sync_filesystem, ..DataDirOptions::default() };
         let data = DataDir::open(disk, &path, options)?;
         let logs = data.logs()?;
-        runtime::drive(&data);
+        crate::simulated_threads::drive(&data);
         Ok((Arc::new(data), logs))
     })
     .await

@@ -4,10 +4,10 @@ use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::clock::Clock;
-use crate::net::{Port, Tls};
 use crate::peer::grpc::{self, GrpcTransport, PeerListener};
 use crate::peer::{MemoryNetwork, Peers, Transport};
 use crate::shutdown::Shutdown;
+use highwater_net::{Port, Tls};
 
 /// A function that accepts links from other nodes for these peers, until the part of the node ends.
 pub type Listen = dyn Fn(Peers, &Shutdown) + Send + Sync;
@@ -41,7 +41,7 @@ impl NodeNetwork {
                 part.spawn(grpc::serve(listener, Arc::new(peers), part.token().clone()));
             }
         };
-        let transport = Arc::new(GrpcTransport::new(tls.connector(Port::Nodes)));
+        let transport = Arc::new(GrpcTransport::new(tls.connector(Port::NODES)));
         Self { transport, listen: Arc::new(listen), tls }
     }
 

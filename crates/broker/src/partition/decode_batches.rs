@@ -11,7 +11,7 @@ const INLINE_BYTES_MAX: usize = 256 * 1024;
 
 /// Runs `take` on the batches, on a blocking thread if they are large or compressed. Fails when the runtime stops
 /// meanwhile.
-pub(crate) async fn decode_batches<T: Send + 'static>(
+pub async fn decode_batches<T: Send + 'static>(
     batches: Vec<Bytes>,
     take: impl FnOnce(Vec<Bytes>) -> T + Send + 'static,
 ) -> Result<T, JoinError> {

@@ -86,7 +86,7 @@ impl PartitionHandle {
     }
 
     /// Reads what can be read at once, in another view than that of [`PartitionHandle::read`].
-    pub(crate) async fn read_now(&self, view: View, request: ReadFrom) -> Result<ReadResult, ReadError> {
+    pub async fn read_now(&self, view: View, request: ReadFrom) -> Result<ReadResult, ReadError> {
         self.reader.read_now(view, &request).await
     }
 

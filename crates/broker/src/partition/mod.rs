@@ -45,7 +45,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use self::compaction::SharedProgress;
-pub(crate) use self::decode_batches::decode_batches;
+pub use self::decode_batches::decode_batches;
 use self::deletions::{DeletedBelow, Deleter};
 pub use self::error::{AppendError, DeleteError, ReadError};
 use self::future_timestamps::FutureTimestampLimit;
@@ -54,7 +54,7 @@ pub use self::idempotency_keys::IdempotencyKey;
 pub use self::producers::{ProducerLimits, ProducerSummary, SequenceError};
 pub(crate) use self::read::Reader;
 pub use self::read::{ColdReads, Position, ReadFrom, ReadResult, ResolvedOffset};
-pub(crate) use self::records::RecordsError;
+pub use self::records::RecordsError;
 pub(crate) use self::space::{Space, Writes};
 use self::state::{PartitionState, SharedProducers};
 pub use self::ticket::{Acks, AppendAck, AppendTicket};

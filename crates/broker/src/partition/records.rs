@@ -16,10 +16,13 @@ const BYTES_MAX: usize = 1 << 20;
 /// The reason why records were not read.
 #[derive(Debug, thiserror::Error)]
 pub enum RecordsError {
+    /// The log could not be read.
     #[error(transparent)]
     Read(#[from] ReadError),
+    /// A batch could not be decoded.
     #[error(transparent)]
     Batch(#[from] BatchError),
+    /// The node is stopping.
     #[error("decoding a batch was interrupted")]
     BrokenOff,
 }

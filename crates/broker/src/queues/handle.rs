@@ -142,18 +142,19 @@ impl QueueHandle {
         self.image.lock().queue(group).map(|queue| *queue.config())
     }
 
-    pub(crate) fn is_done(&self, group: &GroupId, offset: Offset) -> bool {
+    /// Returns whether a queue group has finished the message at this offset.
+    pub fn is_done(&self, group: &GroupId, offset: Offset) -> bool {
         self.image.lock().queue(group).is_some_and(|queue| queue.is_done(offset))
     }
 
     /// Returns whether a message of an existing queue group is neither done nor dead.
-    pub(crate) fn is_open(&self, group: &GroupId, offset: Offset) -> bool {
+    pub fn is_open(&self, group: &GroupId, offset: Offset) -> bool {
         let is_open = |queue: &Queue| !queue.is_done(offset) && !queue.entry(offset).is_some_and(Entry::is_dead);
         self.image.lock().queue(group).is_some_and(is_open)
     }
 
     /// Returns the result that a worker left with the ack of a message, until it expires.
-    pub(crate) fn result(&self, group: &GroupId, offset: Offset, now: Timestamp) -> Option<MessageResult> {
+    pub fn result(&self, group: &GroupId, offset: Offset, now: Timestamp) -> Option<MessageResult> {
         self.image.lock().result(group, offset, now).cloned()
     }
 

@@ -7,7 +7,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use highwater_broker::config::Sources;
+use highwater_server::config::Sources;
 
 use crate::args::ConnectArgs;
 use crate::console::remark;

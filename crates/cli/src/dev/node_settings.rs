@@ -7,7 +7,7 @@
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream};
 
-use highwater_broker::config::{Config, NamedListener};
+use highwater_server::config::{ClientPort, Config, NamedListener};
 
 use crate::error::CliError;
 use crate::text::list;
@@ -16,7 +16,7 @@ use crate::text::list;
 const PORTS_APART: u16 = 10;
 
 /// The names of settings, and their values.
-pub(super) type Settings = Vec<(&'static str, String)>;
+pub(super) type Settings = Vec<(String, String)>;
 
 /// Derives the settings of `count` nodes from the configuration of a single node.
 pub(super) fn node_settings(config: &Config, count: u16) -> Result<Vec<Settings>, CliError> {
@@ -40,19 +40,19 @@ pub(super) fn node_settings(config: &Config, count: u16) -> Result<Vec<Settings>
         let listen = |listener: &NamedListener| Some(listener.listen.to_string());
         let advertised = |listener: &NamedListener| listener.advertised.clone();
         let mut settings = vec![
-            ("data.dir", config.data.dir.join(format!("node-{number}")).to_string_lossy().into_owned()),
-            ("grpc.listen", clients),
-            ("http.listen", list(config.http.listen.map(|address| moved(address.to_string())))),
-            ("kafka.listen", list(config.kafka.listen.map(|address| moved(address.to_string())))),
-            ("grpc.listeners", named(&config.grpc.listeners, listen)),
-            ("grpc.advertised_listeners", named(&config.grpc.listeners, advertised)),
-            ("kafka.listeners", named(&config.kafka.listeners, listen)),
-            ("kafka.advertised_listeners", named(&config.kafka.listeners, advertised)),
-            ("cluster.listen", peers),
-            ("cluster.first_voters", voters.clone()),
+            ("data.dir".to_owned(), config.data.dir.join(format!("node-{number}")).to_string_lossy().into_owned()),
+            ("cluster.listen".to_owned(), peers),
+            ("cluster.first_voters".to_owned(), voters.clone()),
         ];
-        settings.extend(config.node.advertised.clone().map(|address| ("node.advertised", moved(address))));
-        settings.extend(config.kafka.advertised.clone().map(|address| ("kafka.advertised", moved(address))));
+        for ClientPort { section, listen: main, advertised: own, listeners } in config.client_ports() {
+            let main = if section == "grpc" { clients.clone() } else { list(main.map(|main| moved(main.to_string()))) };
+            settings.push((format!("{section}.listen"), main));
+            settings.extend(own.map(|(key, address)| (key.to_owned(), moved(address))));
+            if !listeners.is_empty() {
+                settings.push((format!("{section}.listeners"), named(&listeners, listen)));
+                settings.push((format!("{section}.advertised_listeners"), named(&listeners, advertised)));
+            }
+        }
         settings
     });
     Ok(nodes.collect())
@@ -82,7 +82,7 @@ fn free_ports(ip: IpAddr, count: usize) -> io::Result<Vec<u16>> {
 
 #[cfg(test)]
 mod tests {
-    use highwater_broker::config::Sources;
+    use highwater_server::config::Sources;
 
     use super::*;
 
@@ -102,7 +102,7 @@ mod tests {
         let free = [("grpc.listen", "127.0.0.1:0"), ("http.listen", "127.0.0.1:0")];
         assert_eq!(of_three("http.listen", &free), three([0; 3]));
         assert_eq!(of_three("http.listen", &[("http.listen", "")]), [""; 3]);
-        assert_eq!(of_three("kafka.listeners", &[]), [""; 3]);
+        assert_eq!(of_three("kafka.listeners", &[]), [""; 0], "there are none to move");
         assert_eq!(of_three("kafka.advertised", &[]), [""; 0], "clients are given the address it listens on");
     }
 

@@ -95,13 +95,14 @@ fn about_queue(QueueName { topic, group }: &QueueName, code: ErrorCode) -> Optio
 }
 
 fn about_port(error: &StartError) -> Option<String> {
-    let (flag, service) = match error {
-        StartError::Bind(_) => {
+    let StartError::Bind(error) = error else { return None };
+    let (flag, service) = match error.key.split('.').next()? {
+        "grpc" => {
             let advice = "stop the program that uses it, or choose another port with --listen 127.0.0.1:PORT";
             return Some(advice.to_owned());
         }
-        StartError::BindHttp(_) => ("--http-listen", "metrics and health over HTTP"),
-        StartError::BindKafka(_) => ("--kafka-listen", "the Kafka protocol"),
+        "http" => ("--http-listen", "metrics and health over HTTP"),
+        "kafka" => ("--kafka-listen", "the Kafka protocol"),
         _ => return None,
     };
     Some(format!(

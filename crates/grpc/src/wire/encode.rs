@@ -5,12 +5,11 @@
 //! result with the generated code.
 
 use bytes::{BufMut, Bytes, BytesMut};
-use highwater_broker::admission::BytePermit;
-use highwater_broker::service::answers::COPIED_BELOW_BYTES;
-use highwater_broker::service::{Answer, Encoded};
 use highwater_proto::v1;
 use highwater_proto::v1::session_response::Kind;
 use highwater_proto::v1::work_response;
+use highwater_runtime::admission::BytePermit;
+use highwater_service::{Answer, COPIED_BELOW_BYTES};
 use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, key_len};
 
@@ -29,6 +28,15 @@ const SESSION_READ_TAG: u32 = 3;
 /// The field numbers of `WorkResponse.messages` and of `WorkMessages.messages` in it.
 const WORK_MESSAGES_TAG: u32 = 1;
 const WORK_MESSAGE_TAG: u32 = 1;
+
+/// An encoded answer.
+#[derive(Debug, Default)]
+pub(crate) struct Encoded {
+    /// The pieces, in order.
+    pub(crate) pieces: Vec<Bytes>,
+    /// True if the pieces hold reader memory, and are not only slices of the log.
+    pub(crate) holds_memory: bool,
+}
 
 /// Encodes an answer without batches.
 pub(crate) fn encode<M: Message>(answer: Answer<M>) -> Encoded {
@@ -230,8 +238,9 @@ fn put_frame_header(buffer: &mut BytesMut, length: usize) {
 
 #[cfg(test)]
 mod tests {
+    use highwater_runtime::admission::ByteBudget;
+
     use super::*;
-    use highwater_broker::admission::ByteBudget;
 
     fn whole(pieces: &[Bytes]) -> Bytes {
         let bytes = Bytes::from(pieces.concat());

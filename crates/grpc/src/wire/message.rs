@@ -10,6 +10,9 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use futures_util::stream::{Stream, StreamExt, unfold};
+use highwater_runtime::admission::{ByteBudget, BytePermit};
+use highwater_service::{ApiError, Result};
+use highwater_service::{Requests, cancelled};
 use highwater_types::ErrorCode;
 use http_body::Body as _;
 use tokio::time::timeout;
@@ -17,9 +20,6 @@ use tonic::Code;
 use tonic::body::Body;
 
 use super::FRAME_HEADER_BYTES;
-use highwater_broker::admission::{ByteBudget, BytePermit};
-use highwater_broker::service::answers::{Requests, cancelled};
-use highwater_broker::service::{ApiError, Result};
 
 /// The cost of a message beside its bytes: the decoded request and its place in queues.
 const MESSAGE_OVERHEAD_BYTES: usize = 1024;
@@ -29,13 +29,13 @@ const PROGRESS_BYTES: usize = 256 * 1024;
 
 /// The limits on the messages of a request body.
 #[derive(Clone, Debug)]
-pub struct MessageLimits {
+pub(crate) struct MessageLimits {
     /// The budget that the bytes are taken from.
-    pub budget: ByteBudget,
+    pub(crate) budget: ByteBudget,
     /// The largest message, in bytes.
-    pub bytes_max: usize,
+    pub(crate) bytes_max: usize,
     /// The longest pause between the bytes of a message.
-    pub timeout: Duration,
+    pub(crate) timeout: Duration,
 }
 
 /// A complete message.

@@ -11,11 +11,10 @@ mod message;
 mod reply;
 mod unsent;
 
-pub(crate) use encode::{encode, encode_acks, encode_read, encode_session, encode_work};
-pub(crate) use highwater_broker::service::Encoded;
-pub use message::MessageLimits;
-pub(crate) use message::{Message, one_message, requests};
-pub(crate) use reply::{answered_by, not_a_call, single, unknown_method};
+pub(crate) use encode::{Encoded, encode, encode_acks, encode_read, encode_session, encode_work};
+pub(crate) use message::{Message, MessageLimits, one_message, requests};
+pub(crate) use reply::{answered_by, failed, not_a_call, single, unknown_method};
+pub(crate) use unsent::encoding;
 
 /// The bytes before each message: a flag for compression, and the length.
 const FRAME_HEADER_BYTES: usize = 5;

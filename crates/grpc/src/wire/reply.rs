@@ -5,21 +5,19 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use highwater_service::front::Resources;
+use highwater_service::{ApiError, Result};
 use highwater_types::ErrorCode;
 use http_body::Frame;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http;
 
-use highwater_broker::service::{ApiError, Encoded, ReaderMemory, Result};
-use highwater_broker::shutdown::Shutdown;
-
-use super::unsent::{Next, Unsent};
+use super::Encoded;
+use super::unsent::{Answers, Next, Unsent};
 use crate::error::status_of;
-
-/// The number of answers of a stream that may wait for the connection: one is sent while the next is made.
-const ANSWERS_WAITING_MAX: usize = 1;
 
 /// Resolves to the result of a call.
 type End = oneshot::Receiver<Result<()>>;
@@ -82,21 +80,15 @@ fn streamed(unsent: Arc<Unsent>, end: Option<End>) -> http::Response<Body> {
 /// polled by it could never give up on a client that does not read, and would hold its memory for ever. If such a
 /// client's answers hold memory that other readers need, the answers are dropped and the session sees a disconnected
 /// client.
-pub(crate) fn answered_by<F>(
-    tasks: &Shutdown,
-    memory: &ReaderMemory,
-    session: impl FnOnce(mpsc::Sender<Encoded>) -> F,
-) -> http::Response<Body>
-where
-    F: Future<Output = Result<()>> + Send + 'static,
-{
-    let (sender, answers) = mpsc::channel(ANSWERS_WAITING_MAX);
+pub(crate) fn answered_by(
+    resources: &Resources,
+    mut session: BoxFuture<'static, Result<()>>,
+    answers: Box<dyn Answers>,
+) -> http::Response<Body> {
     let (ends, end) = oneshot::channel();
-    let session = session(sender);
-    let (unsent, mut watch) = Unsent::new(Encoded::default(), answers);
-    let (memory, stopped) = (memory.clone(), tasks.requested());
-    tasks.spawn(async move {
-        let mut session = Box::pin(session);
+    let (unsent, mut watch) = Unsent::new(Encoded::default(), Some(answers));
+    let (memory, stopped) = (resources.reader_memory.clone(), resources.shutdown.requested());
+    resources.shutdown.spawn(async move {
         let ended = tokio::select! {
             ended = &mut session => ended,
             () = watch.run(&memory) => session.await,
@@ -111,18 +103,13 @@ where
     streamed(unsent, Some(end))
 }
 
-/// Answers with one message, or an error.
-pub(crate) fn single(tasks: &Shutdown, memory: &ReaderMemory, result: Result<Encoded>) -> http::Response<Body> {
-    let answer = match result {
-        Ok(answer) => answer,
-        Err(error) => return failed(error),
-    };
+/// Answers with one message.
+pub(crate) fn single(resources: &Resources, answer: Encoded) -> http::Response<Body> {
     let holds_memory = answer.holds_memory;
-    let (_, nothing_more) = mpsc::channel(1);
-    let (unsent, mut watch) = Unsent::new(answer, nothing_more);
+    let (unsent, mut watch) = Unsent::new(answer, None);
     if holds_memory {
-        let (memory, stopped) = (memory.clone(), tasks.requested());
-        tasks.spawn(async move {
+        let (memory, stopped) = (resources.reader_memory.clone(), resources.shutdown.requested());
+        resources.shutdown.spawn(async move {
             tokio::select! {
                 () = watch.run(&memory) => {}
                 () = stopped => {}
@@ -133,7 +120,7 @@ pub(crate) fn single(tasks: &Shutdown, memory: &ReaderMemory, result: Result<Enc
 }
 
 /// Answers with an error only.
-fn failed(error: ApiError) -> http::Response<Body> {
+pub(crate) fn failed(error: ApiError) -> http::Response<Body> {
     status_of(error).into_http()
 }
 

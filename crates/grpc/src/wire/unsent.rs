@@ -4,6 +4,7 @@
 //! connection ends. So the waiting answers are stored here, where they can be dropped when other readers need the
 //! memory.
 
+use std::fmt::Debug;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::task::{Context, Poll, ready};
@@ -11,9 +12,10 @@ use std::time::Duration;
 use std::vec;
 
 use bytes::Bytes;
+use highwater_service::{Answer, ReaderMemory};
 use tokio::sync::{mpsc, oneshot};
 
-use highwater_broker::service::{Encoded, ReaderMemory};
+use super::Encoded;
 
 /// A client that reads nothing for this long while others wait for memory loses its waiting answers.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
@@ -32,9 +34,42 @@ pub(super) struct Unsent {
 
 #[derive(Debug)]
 struct Waiting {
-    answers: mpsc::Receiver<Encoded>,
+    /// The answers that follow, unless the call has only one.
+    answers: Option<Box<dyn Answers>>,
     /// The pieces of the answer that is being sent.
     pieces: vec::IntoIter<Bytes>,
+}
+
+/// The typed answers of a stream, each encoded when the connection takes it.
+pub(crate) trait Answers: Debug + Send {
+    fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<Encoded>>;
+
+    /// Returns whether an answer waits.
+    fn has_any(&self) -> bool;
+}
+
+#[derive(Debug)]
+struct Encoding<M> {
+    answers: mpsc::Receiver<Answer<M>>,
+    encode: fn(Answer<M>) -> Encoded,
+}
+
+impl<M: Debug + Send> Answers for Encoding<M> {
+    fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<Encoded>> {
+        self.answers.poll_recv(context).map(|answer| answer.map(self.encode))
+    }
+
+    fn has_any(&self) -> bool {
+        !self.answers.is_empty()
+    }
+}
+
+/// Returns the answers of a channel, encoded by a function.
+pub(crate) fn encoding<M: Debug + Send + 'static>(
+    answers: mpsc::Receiver<Answer<M>>,
+    encode: fn(Answer<M>) -> Encoded,
+) -> Box<dyn Answers> {
+    Box::new(Encoding { answers, encode })
 }
 
 /// The next item for the connection.
@@ -78,7 +113,7 @@ impl Watch {
 
 impl Unsent {
     /// Creates the state for a first answer and those that follow.
-    pub(super) fn new(first: Encoded, answers: mpsc::Receiver<Encoded>) -> (Arc<Self>, Watch) {
+    pub(super) fn new(first: Encoded, answers: Option<Box<dyn Answers>>) -> (Arc<Self>, Watch) {
         let (is_there, gone) = oneshot::channel();
         let holds_memory = AtomicBool::new(first.holds_memory);
         let waiting = Waiting { answers, pieces: first.pieces.into_iter() };
@@ -97,7 +132,8 @@ impl Unsent {
                 self.taken.fetch_add(1, Ordering::Relaxed);
                 return Poll::Ready(Next::Piece(piece));
             }
-            let Some(answer) = ready!(answers.poll_recv(context)) else { return Poll::Ready(Next::End) };
+            let Some(answers) = answers else { return Poll::Ready(Next::End) };
+            let Some(answer) = ready!(answers.poll_next(context)) else { return Poll::Ready(Next::End) };
             self.holds_memory.fetch_or(answer.holds_memory, Ordering::Relaxed);
             *pieces = answer.pieces.into_iter();
         }
@@ -106,7 +142,9 @@ impl Unsent {
     /// Drops the waiting answers if there are any and they hold memory; returns whether it did.
     fn take_away(&self) -> bool {
         let mut waiting = self.lock();
-        let is_any = |waiting: &Waiting| waiting.pieces.len() > 0 || !waiting.answers.is_empty();
+        let is_any = |waiting: &Waiting| {
+            waiting.pieces.len() > 0 || waiting.answers.as_ref().is_some_and(|answers| answers.has_any())
+        };
         let is_due = self.holds_memory.load(Ordering::Relaxed) && waiting.as_ref().is_some_and(is_any);
         if is_due {
             *waiting = None;

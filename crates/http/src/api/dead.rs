@@ -7,7 +7,7 @@ use highwater_proto::v1;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::extract::{Json, Path, Query, count, within_quota};
+use super::extract::{Json, Path, Query, count};
 use super::queues::QueuePath;
 use crate::client::{Client, MoveDead};
 use crate::message::{Message, time};
@@ -110,8 +110,7 @@ pub(super) async fn list_dead(
             message,
         })
     });
-    Ok(within_quota(&client, Json(DeadLetters { dead: dead.collect(), has_more: answer.has_more }).into_response())
-        .await)
+    Ok(Json(DeadLetters { dead: dead.collect(), has_more: answer.has_more }).into_response())
 }
 
 fn filter(reason: Option<String>, key: Option<String>, partition: Option<u32>) -> v1::DeadFilter {
@@ -154,7 +153,7 @@ pub(super) async fn redrive(
     Path(queue): Path<QueuePath>,
     Json(selection): Json<Selection>,
 ) -> Result<Json<Moved>> {
-    move_dead(&client, Client::redrive, queue, selection).await
+    move_dead(&client, highwater_service::Client::redrive, queue, selection).await
 }
 
 /// Gives dead letters up.
@@ -167,7 +166,7 @@ pub(super) async fn drop_dead(
     Path(queue): Path<QueuePath>,
     Json(selection): Json<Selection>,
 ) -> Result<Json<Moved>> {
-    move_dead(&client, Client::drop_dead, queue, selection).await
+    move_dead(&client, highwater_service::Client::drop_dead, queue, selection).await
 }
 
 async fn move_dead(client: &Client, call: MoveDead, queue: QueuePath, selection: Selection) -> Result<Json<Moved>> {
@@ -181,7 +180,7 @@ async fn move_dead(client: &Client, call: MoveDead, queue: QueuePath, selection:
         end: offset.map(|offset| offset.saturating_add(1)),
         ..filter(reason, key, partition)
     };
-    let (mut moved, started) = (Moved { messages: 0, has_more: false, dry_run }, client.service.clock.instant());
+    let (mut moved, started) = (Moved { messages: 0, has_more: false, dry_run }, client.clock().instant());
     for second in 1.. {
         let (topic, group, messages_max) = (queue.topic.clone(), queue.group.clone(), left.min(rate.unwrap_or(left)));
         let request =
@@ -200,13 +199,13 @@ async fn move_dead(client: &Client, call: MoveDead, queue: QueuePath, selection:
             || !step.has_more
             || left == 0
             || second == PACED_SECONDS_MAX
-            || client.service.shutdown.is_requested()
+            || client.context.resources.shutdown.is_requested()
         {
             break;
         }
         tokio::time::sleep(Duration::from_secs(1)).await;
         // A message that has died again since is not taken twice.
-        filter.dead_for_ms_min = Some(highwater_notation::text::ms(client.service.clock.instant() - started));
+        filter.dead_for_ms_min = Some(highwater_notation::text::ms(client.clock().instant() - started));
     }
     Ok(Json(moved))
 }

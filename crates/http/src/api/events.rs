@@ -11,11 +11,10 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::http::HeaderMap;
 use axum::response::{IntoResponse, Response};
-use highwater_broker::admission::BytePermit;
-use highwater_broker::service::permissions::Operation;
-use highwater_broker::service::{Answer, ApiError, topics};
 use highwater_proto::v1;
-use highwater_types::{ErrorCode, QuotaKind, TopicId};
+use highwater_runtime::admission::BytePermit;
+use highwater_service::{Answer, ApiError, ReadableTopic};
+use highwater_types::{ErrorCode, TopicId};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -84,9 +83,9 @@ pub(super) async fn follow(
     Query(options): Query<FollowOptions>,
     headers: HeaderMap,
 ) -> Result<Response> {
-    let found = topics::find(&client.service, Operation::Read, &topic)?;
+    let found = client.readable_topic(&topic)?;
     let follows_all = options.partition.is_empty();
-    let partitions = if follows_all { (0..found.partition_count()).collect() } else { options.partition };
+    let partitions = if follows_all { (0..found.partitions).collect() } else { options.partition };
     let resumed = header_text(&headers, "last-event-id")?.filter(|id| !id.is_empty()).map(parse_id).transpose()?;
     // A partition that the id does not name was added since.
     let from = client.position(if resumed.is_some() { "start" } else { options.from.as_deref().unwrap_or("end") })?;
@@ -134,7 +133,6 @@ impl Follower {
         }
         for v1::PartitionOffset { partition, offset, .. } in self.client.offsets(&self.topic, positions).await? {
             let request = reading::request(&self.topic, partition, at_offset(offset), PIECE_BYTES);
-            self.client.service.check_in_stream(&request)?;
             if self.offsets.insert(partition, offset).is_none() {
                 self.readers.spawn(read_on(self.client.clone(), request, self.sender.clone()));
             }
@@ -144,7 +142,10 @@ impl Follower {
 
     /// Follows partitions that were added. Fails if the topic is gone, even if another one has its name now.
     async fn update(&mut self) -> Result<()> {
-        let count = topics::find_by_id(&self.client.service, Operation::Read, self.topic_id)?.partition_count();
+        let ReadableTopic { id, partitions: count } = self.client.readable_topic(&self.topic)?;
+        if id != self.topic_id {
+            return Err(ApiError::new(ErrorCode::UnknownTopic, format!("topic '{}' was deleted", self.topic)).into());
+        }
         if self.follows_all && self.offsets.len() < count as usize {
             let start = self.client.position("start")?;
             self.add((0..count).skip(self.offsets.len()).map(|partition| (partition, start)).collect()).await?;
@@ -158,8 +159,7 @@ impl Follower {
             self.permit = None;
             let read = tokio::select! {
                 biased;
-                withdrawn = self.client.service.until_withdrawn() => return Err(withdrawn.into()),
-                () = self.client.service.shutdown.requested() => return Err(ApiError::shutting_down().into()),
+                () = self.client.context.resources.shutdown.requested() => return Err(ApiError::shutting_down().into()),
                 read = self.reads.recv() => read,
                 () = sleep(KEEP_ALIVE) => None,
             };
@@ -180,7 +180,6 @@ impl Follower {
             let _infallible =
                 write!(piece, "id: {}\ndata: {}\n\n", self.id(), Message::new(partition, &record).to_line());
         }
-        self.client.service.pay(QuotaKind::ConsumerByteRate, piece.len()).await;
         Ok(piece)
     }
 

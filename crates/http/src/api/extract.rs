@@ -7,7 +7,6 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use highwater_notation::text;
-use highwater_types::QuotaKind;
 use highwater_types::queue::RECEIVE_WAIT_MS_MAX;
 use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize};
@@ -58,13 +57,6 @@ impl<T: Serialize> IntoResponse for Json<T> {
         let line = serde_json::to_string(&self.0).map(|json| json + "\n").map_err(Problem::internal);
         line.map(|line| ([(header::CONTENT_TYPE, value::JSON)], line)).into_response()
     }
-}
-
-/// Counts an answer with messages against the client's quota.
-pub(super) async fn within_quota(client: &Client, response: Response) -> Response {
-    let bytes = hyper::body::Body::size_hint(response.body()).lower();
-    client.service.pay(QuotaKind::ConsumerByteRate, usize::try_from(bytes).unwrap_or(usize::MAX)).await;
-    response
 }
 
 /// Reads a query, or the body of a form.

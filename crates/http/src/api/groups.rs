@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
-use highwater_broker::service::ApiError;
 use highwater_proto::v1;
+use highwater_service::ApiError;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -28,7 +28,7 @@ struct ListedGroup {
 /// Lists the stream groups with their lag.
 #[utoipa::path(get, path = "/v1/groups", tag = "groups", responses((status = 200, description = "Sorted.", body = Groups)))]
 pub(super) async fn list_groups(client: Client) -> Json<Groups> {
-    let groups = client.service.summary(true).await.groups.into_iter();
+    let groups = client.summary(true).await.groups.into_iter();
     let groups =
         groups.map(|(name, counts)| ListedGroup { name, members: counts.members, lag_records: counts.lag_records });
     Json(Groups { groups: groups.collect() })

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use super::dead::History;
-use super::extract::{Json, Path, Period, Query, wait_ms, within_quota};
+use super::extract::{Json, Path, Period, Query, wait_ms};
 use super::publish::{MessageOptions, Stored, one_message};
 use super::queues::QueuePath;
 use crate::client::Client;
@@ -42,7 +42,7 @@ pub(super) async fn submit_job(
 ) -> Result<Response> {
     let QueuePath { topic, group } = queue;
     let message = one_message(&client, topic.clone(), options, request).await?;
-    Box::pin(client.service.prepare_job(client.caller, &topic, &group)).await?;
+    client.prepare_job(&topic, &group).await?;
     let published = client.publish_one(message).await?;
     let group = utf8_percent_encode(&group, SEGMENT);
     let location = format!("/v1/jobs/{topic}/{group}/{}/{}", published.partition, published.offset);
@@ -98,14 +98,14 @@ pub(super) async fn describe_job(
 ) -> Result<Response> {
     let JobPath { topic, group, partition, offset } = job;
     let request = v1::DescribeMessageRequest { topic, group, partition, offset, wait_ms_max: wait_ms(options.wait)? };
-    let answer = client.while_allowed(&request, client.describe_message(request.clone())).await?;
+    let answer = client.describe_message(request).await?;
     let status = answer.status.unwrap_or_default();
     let (state, not_before_ms) = match status.state() {
         MessageState::Done => ("done", None),
         MessageState::Dead => ("dead", None),
         MessageState::Leased | MessageState::Settling => ("running", None),
         MessageState::Delayed => ("waiting", Some(status.deliver_at_ms)),
-        MessageState::Resting => ("waiting", Some(client.service.clock.now().plus_ms(status.left_ms).as_ms())),
+        MessageState::Resting => ("waiting", Some(client.clock().now().plus_ms(status.left_ms).as_ms())),
         MessageState::Unspecified | MessageState::Unseen | MessageState::Ready | MessageState::WaitsForKey => {
             ("waiting", None)
         }
@@ -114,5 +114,5 @@ pub(super) async fn describe_job(
         fields_of(answer.result.as_ref().map(|result| Value::new(&result.value, &result.content_type)));
     let (worker, not_before, history) = (&status.worker, not_before_ms.map(time), History::of(&status));
     let job = Job { state, worker, not_before, result, result_base64, history };
-    Ok(within_quota(&client, Json(job).into_response()).await)
+    Ok(Json(job).into_response())
 }

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use axum::extract::Request;
 use axum::http::{HeaderMap, StatusCode};
 use bytes::Bytes;
-use highwater_broker::service::{Publish, Published};
-use highwater_broker::traces::TRACEPARENT;
 use highwater_proto::v1;
+use highwater_service::TRACEPARENT;
+use highwater_service::{Publish, Published};
 use highwater_types::queue::headers::{DELAY, DELIVER_AT, PRIORITY, TTL};
 use serde::de::{Error as _, IgnoredAny, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
@@ -87,7 +87,7 @@ pub(super) async fn one_message(
     request: Request,
 ) -> Result<Publish> {
     let (head, body) = request.into_parts();
-    let (mut value, permit) = body::with_messages(&client.service, body).await?;
+    let (mut value, permit) = body::with_messages(&client.context, body).await?;
     let content_type = header_text(&head.headers, CONTENT_TYPE)?.filter(|content_type| *content_type != FORM);
     if content_type.is_some_and(value::is_json) {
         value = value.slice_ref(without_byte_order_mark(&value));
@@ -219,7 +219,7 @@ pub(super) async fn publish_batch(
     request: Request,
 ) -> Result<(StatusCode, Json<BatchResults>)> {
     let (head, body) = request.into_parts();
-    let (body, permit) = body::with_messages(&client.service, body).await?;
+    let (body, permit) = body::with_messages(&client.context, body).await?;
     let (Batch { messages }, trace) = (parse_json(&head, &body)?, trace_headers(&head.headers)?);
     let records = messages.into_iter().enumerate().map(|(index, message)| {
         let record = message.into_record(&body, trace.clone());

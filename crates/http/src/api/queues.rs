@@ -36,7 +36,7 @@ struct ListedQueue {
 /// Lists the queue groups.
 #[utoipa::path(get, path = "/v1/queues", tag = "queues", responses((status = 200, description = "Sorted.", body = Queues)))]
 pub(super) async fn list_queues(client: Client) -> Json<Queues> {
-    let queues = client.service.summary(false).await.queues.into_iter().map(|((topic, group), counts)| ListedQueue {
+    let queues = client.summary(false).await.queues.into_iter().map(|((topic, group), counts)| ListedQueue {
         topic: topic.to_string(),
         group,
         open: counts.open,

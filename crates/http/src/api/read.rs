@@ -5,7 +5,7 @@ use highwater_proto::v1;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::extract::{Json, Path, Period, Query, count, wait_ms, within_quota};
+use super::extract::{Json, Path, Period, Query, count, wait_ms};
 use crate::client::Client;
 use crate::message::Message;
 use crate::problem::Result;
@@ -66,7 +66,7 @@ pub(super) async fn read(
         (client.position(options.from.as_deref().unwrap_or("start"))?, count(options.max, 100, 10_000)? as usize);
     let request =
         v1::ReadRequest { wait_ms_max: wait_ms(options.wait)?, ..reading::request(&topic, partition, from, BYTES_MAX) };
-    let answer = client.while_allowed(&request, client.read(request.clone())).await?;
+    let answer = client.read(request).await?;
     let read = &answer.message;
     let next_offset = read.records.get(max).map_or(read.next_offset, |next| next.offset);
     let unreadable = read.unreadable.iter().filter(|range| range.start < next_offset);
@@ -76,5 +76,5 @@ pub(super) async fn read(
         high_watermark: read.high_watermark,
         unreadable: unreadable.map(|range| Unreadable::new(partition, range)).collect(),
     };
-    Ok(within_quota(&client, Json(messages).into_response()).await)
+    Ok(Json(messages).into_response())
 }

@@ -29,7 +29,7 @@ struct ListedTopic {
 /// Lists the topics.
 #[utoipa::path(get, path = "/v1/topics", tag = "topics", responses((status = 200, description = "Sorted.", body = Topics)))]
 pub(super) async fn list_topics(client: Client) -> Json<Topics> {
-    let topics = client.service.summary(false).await.topics.into_iter().map(|(name, counts)| {
+    let topics = client.summary(false).await.topics.into_iter().map(|(name, counts)| {
         let (messages, size_bytes) = (counts.leaderless == 0).then_some((counts.records, counts.size_bytes)).unzip();
         ListedTopic {
             name: name.to_string(),

@@ -1,8 +1,8 @@
 //! Lists, sets and deletes webhooks.
 
 use axum::http::StatusCode;
-use highwater_broker::service::topics::check_name;
-use highwater_broker::service::webhooks::Webhook as Stored;
+use highwater_service::topics::check_name;
+use highwater_service::webhooks::Webhook as Stored;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -59,11 +59,11 @@ pub(super) struct Webhooks {
     get, path = "/v1/webhooks", tag = "webhooks", responses((status = 200, description = "Sorted.", body = Webhooks)),
 )]
 pub(super) async fn list_webhooks(client: Client) -> Result<Json<Webhooks>> {
-    Ok(Json(Webhooks { webhooks: client.service.list_webhooks()?.into_iter().map(Into::into).collect() }))
+    Ok(Json(Webhooks { webhooks: client.list_webhooks()?.into_iter().map(Into::into).collect() }))
 }
 
 fn find(client: &Client, name: &str) -> Result<Option<Stored>> {
-    Ok(client.service.list_webhooks()?.into_iter().find(|webhook| webhook.name == name))
+    Ok(client.list_webhooks()?.into_iter().find(|webhook| webhook.name == name))
 }
 
 fn existing(client: &Client, name: &str) -> Result<Stored> {
@@ -106,7 +106,7 @@ pub(super) async fn set_webhook(
         parallel: new.parallel.unwrap_or(8),
         timeout_ms: new.timeout.map_or(15_000, Period::ms),
     };
-    Box::pin(client.service.set_webhook(client.caller, webhook.clone(), new.from_end)).await?;
+    client.set_webhook(webhook.clone(), new.from_end).await?;
     let secret = secret.is_none().then(|| signature::secret_text(&webhook.secret));
     Ok((status, Json(Webhook { secret, ..webhook.into() })))
 }
@@ -121,6 +121,6 @@ pub(super) async fn delete_webhook(
     Path(name): Path<String>,
     _: Query<NoOptions>,
 ) -> Result<StatusCode> {
-    client.service.delete_webhook(existing(&client, &name)?.name).await?;
+    client.delete_webhook(existing(&client, &name)?.name).await?;
     Ok(StatusCode::NO_CONTENT)
 }

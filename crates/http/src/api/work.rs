@@ -8,13 +8,13 @@ use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use bytes::Bytes;
-use highwater_broker::service::ApiError;
 use highwater_proto::v1::{self, outcome::Kind};
+use highwater_service::ApiError;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
-use super::extract::{Json, Path, Period, count, parse_json, wait_ms, within_quota};
+use super::extract::{Json, Path, Period, count, parse_json, wait_ms};
 use super::queues::QueuePath;
 use crate::client::Client;
 use crate::message::Message;
@@ -60,8 +60,8 @@ pub(super) async fn receive(
     Json(options): Json<Receive>,
 ) -> Result<Response> {
     let worker = options.worker.filter(|worker| !worker.is_empty()).unwrap_or_else(|| {
-        let address = client.caller.address.map(|address| address.to_canonical().to_string()).unwrap_or_default();
-        format!("{}@{address}", client.login.name().unwrap_or("http"))
+        let address = client.address().map(|address| address.to_canonical().to_string()).unwrap_or_default();
+        format!("{}@{address}", client.user().unwrap_or("http"))
     });
     let holder = BASE64_URL_SAFE_NO_PAD.encode(&worker);
     let (messages_max, wait_ms_max) = (count(options.max, 1, 1_000)?, wait_ms(options.wait)?);
@@ -73,14 +73,14 @@ pub(super) async fn receive(
         wait_ms_max,
         partition: None,
     };
-    let answer = client.while_allowed(&request, client.receive_messages(request.clone())).await?;
+    let answer = client.receive_messages(request).await?;
     let messages = answer.messages.iter().filter_map(|leased| {
         // Only its worker may settle a message, so the lease carries that name.
         let lease = format!("{}.{holder}", BASE64_URL_SAFE_NO_PAD.encode(&leased.token));
         let message = Message::new(leased.partition, leased.record.as_ref()?);
         Some(LeasedMessage { lease, lease_ms: leased.lease_ms, attempt: leased.attempt, message })
     });
-    Ok(within_quota(&client, Json(Received { messages: messages.collect() }).into_response()).await)
+    Ok(Json(Received { messages: messages.collect() }).into_response())
 }
 
 /// Returns the token and the worker of a lease.

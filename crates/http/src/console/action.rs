@@ -70,7 +70,7 @@ pub(super) async fn perform<A: Action>(client: Client, request: Request) -> Resp
         if fields.iter().all(|(name, _)| name != CONFIRMED)
             && let Some(preview) = action.preview(&client).await?
         {
-            fields.push((CONFIRMED.to_owned(), client.service.clock.now().as_ms().to_string()));
+            fields.push((CONFIRMED.to_owned(), client.clock().now().as_ms().to_string()));
             return Ok(Step::Show(question(A::PATH, preview, &fields, &command, &next)));
         }
         Ok(done(&Notice { text: action.run(&client).await?, command }, &next))

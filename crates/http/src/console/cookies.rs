@@ -6,7 +6,7 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::Response;
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
-use highwater_broker::service::login::{SESSION_LIFETIME, random};
+use highwater_service::login::{SESSION_LIFETIME, random};
 use maud::{Markup, Render, html};
 use serde::{Deserialize, Serialize};
 

@@ -7,8 +7,8 @@ use axum::http::{Uri, header};
 use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use highwater_broker::runtime;
 use highwater_proto::v1;
+use highwater_runtime as runtime;
 use maud::{Markup, html};
 use serde::Deserialize;
 

@@ -1,7 +1,7 @@
 //! The frame around every page: the navigation, and the numbers that must not be overlooked.
 
 use axum::response::Html;
-use highwater_broker::service::summary::Summary;
+use highwater_service::summary::Summary;
 use maud::{DOCTYPE, Markup, Render, html};
 
 use super::cookies::Notice;
@@ -47,7 +47,7 @@ pub(super) fn whole(visit: &Visit, current: Section, view: &View) -> Html<String
     let header = html! {
         #vitals data-live { (vitals(&visit.summary)) }
         label #live hidden { input type="checkbox" checked; span { "Live" } }
-        @if let Some(user) = visit.client.login.name() {
+        @if let Some(user) = visit.client.user() {
             form method="post" action=(LOGOUT_PATH) { (visit.token) button { "Log out " (user) } }
         }
         nav aria-label="Sections" {

@@ -1,12 +1,10 @@
 //! Logging in and out.
 
-use std::net::IpAddr;
-use std::sync::Arc;
-
 use axum::Extension;
 use axum::extract::Request;
 use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::{IntoResponse, Redirect, Response};
+use highwater_service::Guest;
 use maud::html;
 use serde::Deserialize;
 
@@ -15,17 +13,16 @@ use super::layout::{self, Section};
 use super::page::View;
 use super::widgets::{hidden, sentence};
 use crate::api::parse_form;
+use crate::body;
 use crate::problem::{Problem, Result};
-use crate::{Context, body};
 
 pub(super) const PATH: &str = "/console/login";
 pub(super) const LOGOUT_PATH: &str = "/console/logout";
 
 /// A browser before its login.
 #[derive(Clone)]
-pub(crate) struct Guest {
-    pub(crate) context: Arc<Context>,
-    pub(crate) address: Option<IpAddr>,
+pub(crate) struct Browser {
+    pub(crate) guest: Guest,
     pub(crate) is_encrypted: bool,
 }
 
@@ -38,34 +35,33 @@ struct LoginForm {
     next: String,
 }
 
-pub(super) async fn show(Extension(guest): Extension<Guest>, uri: Uri, headers: HeaderMap) -> Response {
+pub(super) async fn show(Extension(browser): Extension<Browser>, uri: Uri, headers: HeaderMap) -> Response {
     let form = parse_form(uri.query().unwrap_or_default().as_bytes()).unwrap_or_default();
-    guest.page(&FormToken::of(&headers), &form, None)
+    browser.page(&FormToken::of(&headers), &form, None)
 }
 
-pub(super) async fn log_in(Extension(guest): Extension<Guest>, request: Request) -> Response {
+pub(super) async fn log_in(Extension(browser): Extension<Browser>, request: Request) -> Response {
     let token = FormToken::of(request.headers());
     let form = match read_form(&token, request).await {
         Ok(form) => form,
-        Err(problem) => return guest.page(&token, &LoginForm::default(), Some(problem)),
+        Err(problem) => return browser.page(&token, &LoginForm::default(), Some(problem)),
     };
-    let service = &guest.context.service;
     let login = match form.user.trim() {
-        "" => service.login_with_token(&form.password, guest.address).await,
-        user => service.login_with_password(user, &form.password, guest.address).await,
+        "" => browser.guest.login_with_token(&form.password).await,
+        user => browser.guest.login_with_password(user, &form.password).await,
     };
     let is_own_page = form.next.starts_with("/console") && form.next.parse::<Uri>().is_ok();
     let next = if is_own_page { &form.next } else { Section::Overview.path() };
     match login {
-        Ok(login) => guest.leave(next, service.begin_session(&login).as_deref()),
-        Err(error) => guest.page(&token, &form, Some(error.into())),
+        Ok(login) => browser.leave(next, login.cookie().as_deref()),
+        Err(error) => browser.page(&token, &form, Some(error.into())),
     }
 }
 
-pub(super) async fn log_out(Extension(guest): Extension<Guest>, request: Request) -> Response {
+pub(super) async fn log_out(Extension(browser): Extension<Browser>, request: Request) -> Response {
     let uri = request.uri().clone();
     match read_form(&FormToken::of(request.headers()), request).await {
-        Ok(_) => guest.leave(PATH, None),
+        Ok(_) => browser.leave(PATH, None),
         Err(problem) => super::refusal(problem, &uri),
     }
 }
@@ -76,7 +72,7 @@ async fn read_form(token: &FormToken, request: Request) -> Result<LoginForm> {
     parse_form(&form)
 }
 
-impl Guest {
+impl Browser {
     fn leave(&self, next: &str, session: Option<&str>) -> Response {
         let mut response = Redirect::to(next).into_response();
         set_session(&mut response, session, self.is_encrypted);
@@ -84,10 +80,9 @@ impl Guest {
     }
 
     fn page(&self, token: &FormToken, form: &LoginForm, problem: Option<Problem>) -> Response {
-        let service = &self.context.service;
         let body = html! {
             @if let Some(problem) = &problem { p.notice.bad role="alert" { (sentence(&problem.detail)) } }
-            @if !service.has_admin() && !service.needs_login() {
+            @if !self.guest.has_admin() && !self.guest.needs_login() {
                 p.notice {
                     "This cluster has no administrator yet. " code { "highwater user create admin" } " makes one; then all \
                     clients need a login. The setting " code { "http.allow_insecure_api" } " opens the console without one."

@@ -2,8 +2,8 @@
 
 use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
-use highwater_broker::service::permissions::Access;
-use highwater_broker::service::summary::Summary;
+use highwater_service::summary::Summary;
+use highwater_types::{Operation, ResourceKind};
 use maud::{Markup, html};
 use serde::de::DeserializeOwned;
 
@@ -62,15 +62,15 @@ pub(super) struct Visit {
 
 impl Visit {
     pub(super) async fn new(client: Client, uri: Uri, headers: &HeaderMap, with_groups: bool) -> Self {
-        let summary = Box::pin(client.service.summary(with_groups)).await;
+        let summary = client.summary(with_groups).await;
         // A refresh in the background, perhaps of another tab, leaves the notice for the page that it is meant for.
         let notice = Notice::of(headers).filter(|_| !headers.contains_key("highwater-refresh"));
         Self { client, summary, token: FormToken::of(headers), notice, uri }
     }
 
     /// Returns whether to offer something. The service checks it again when it is done.
-    pub(super) fn may(&self, access: &Access<'_>) -> bool {
-        self.client.service.may(access)
+    pub(super) fn offers(&self, operation: Operation, resource: ResourceKind, name: &str) -> bool {
+        self.client.allowed_operations(resource, name).contains(&operation)
     }
 
     fn query(&self) -> Vec<(String, String)> {

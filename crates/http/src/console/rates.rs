@@ -7,7 +7,8 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use highwater_broker::service::summary::Summary;
+use highwater_service::Client;
+use highwater_service::summary::Summary;
 use highwater_types::TopicName;
 use tokio::time::Instant;
 
@@ -86,18 +87,18 @@ impl Rates {
 }
 
 /// Fills the rings until the future is dropped.
-pub(crate) async fn sample(context: Arc<Context>) {
+pub(crate) async fn sample(context: Arc<Context>, node: Client) {
     loop {
-        let summary = context.service.summary(false).await;
-        context.rates.add(summary, context.service.clock.instant());
+        let summary = node.summary(false).await;
+        context.rates.add(summary, node.clock().instant());
         tokio::time::sleep(INTERVAL).await;
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use highwater_broker::clock::Clock;
-    use highwater_broker::service::summary::TopicSummary;
+    use highwater_runtime::clock::Clock;
+    use highwater_service::summary::TopicSummary;
 
     use super::*;
 

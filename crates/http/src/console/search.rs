@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
 use highwater_proto::v1;
-use highwater_types::{ErrorCode, QuotaKind};
+use highwater_types::ErrorCode;
 use memchr::memmem::Finder;
 use prost::Message as _;
 use serde::Deserialize;
@@ -64,8 +64,8 @@ impl Search {
     pub(super) async fn run(&self, client: &Client, count: usize, time_limit: Duration) -> Result<Found> {
         let (mut readers, mut scanned_bytes) = (Vec::new(), 0);
         let unread = self.readers(client, count).await?;
-        let turn = client.context.searches.acquire().await;
-        let deadline = client.service.clock.instant() + time_limit;
+        let _turn = client.context.searches.acquire().await;
+        let deadline = client.clock().instant() + time_limit;
         let first = |mut reader: Reader| async { (reader.fill(client, &self.topic).await, reader) };
         let mut filled = stream::iter(unread).map(first).buffered(READS_AT_ONCE);
         while let Some((bytes, reader)) = filled.next().await {
@@ -91,7 +91,7 @@ impl Search {
                 found.messages.push((reader.partition, record));
             }
             if reader.ahead.is_empty() && !reader.unread.is_empty() {
-                let is_late = found.scanned >= count as u64 && client.service.clock.instant() > deadline;
+                let is_late = found.scanned >= count as u64 && client.clock().instant() > deadline;
                 if is_late || scanned_bytes > SCANNED_BYTES_MAX {
                     break;
                 }
@@ -102,8 +102,6 @@ impl Search {
             turns.extend(reader.rank().map(|rank| (rank, place)));
         }
         found.cursor = format_offsets(readers.iter().filter_map(|reader| Some((reader.partition, reader.cursor()?))));
-        drop(turn);
-        client.service.pay(QuotaKind::ConsumerByteRate, found_bytes).await;
         Ok(found)
     }
 

@@ -6,13 +6,12 @@
 use std::borrow::Cow;
 use std::fmt;
 
+use highwater_service::metrics::{Family, Kind, Value};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::encoding::{DescriptorEncoder, MetricEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Registry;
-
-use highwater_broker::metrics::{Family, Kind, Value};
 
 /// The text in an `Accept` header that selects the newer format.
 const OPEN_METRICS: &str = "application/openmetrics-text";
@@ -96,12 +95,12 @@ fn value(encoder: &mut MetricEncoder<'_>, kind: Kind, value: Value) -> fmt::Resu
 
 #[cfg(test)]
 mod tests {
+    use highwater_service::metrics::{Labels, PartitionReading, Reading};
     use highwater_storage::Identity;
     use highwater_types::{ClusterId, LeaderEpoch, NodeId, NodeUuid, Offset, PartitionId, TopicName, Watermarks};
     use uuid::Uuid;
 
     use super::*;
-    use highwater_broker::metrics::{Labels, PartitionReading, Reading};
 
     fn partition(number: u32, is_leader: bool) -> PartitionReading {
         let offset = |value| Offset::new(value).unwrap();

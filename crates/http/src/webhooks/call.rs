@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use axum::http::{HeaderValue, Request, header};
 use bytes::Bytes;
-use highwater_broker::runtime;
-use highwater_broker::service::webhooks::Webhook;
-use highwater_broker::traces::TRACEPARENT;
 use highwater_proto::v1::{self, outcome::Kind};
+use highwater_runtime as runtime;
+use highwater_service::TRACEPARENT;
+use highwater_service::webhooks::Webhook;
 use highwater_types::Timestamp;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};

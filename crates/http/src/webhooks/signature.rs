@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use highwater_broker::service::login::random;
+use highwater_service::login::random;
 use ring::hmac;
 
 use crate::problem::{Problem, Result};

@@ -5,20 +5,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::{self, FuturesUnordered, StreamExt};
-use highwater_broker::service::webhooks::Webhook;
-use highwater_broker::service::{Answer, Answers, Caller, Encoded, Origin, Service};
-use highwater_broker::shutdown::Shutdown;
 use highwater_proto::v1::work_request::Kind as Request;
 use highwater_proto::v1::{self, work_response};
+use highwater_runtime::admission::BytePermit;
+use highwater_runtime::shutdown::Shutdown;
+use highwater_service::webhooks::Webhook;
+use highwater_service::{Answer, Client};
 use highwater_types::TopicId;
-use prost::Message as _;
 use tokio::sync::mpsc;
 
 use super::call::{Call, Sender};
-use crate::body::holding;
 
 pub(super) struct Worker {
-    pub(super) service: Arc<Service>,
+    pub(super) node: Client,
     pub(super) sender: Arc<Sender>,
     pub(super) topic_id: TopicId,
     pub(super) webhook: Webhook,
@@ -30,9 +29,10 @@ impl Worker {
         // Room for an outcome and a credit for each call, and for the first and the last request.
         let (requests, mut waiting) = mpsc::channel(2 * self.webhook.parallel as usize + 2);
         let (connection, answers) = mpsc::channel(1);
-        let incoming = stream::poll_fn(move |context| waiting.poll_recv(context)).map(Ok).boxed();
-        let caller = Caller { address: None, origin: Origin::Client, span: None };
-        let session = Arc::clone(&self.service).work(caller, incoming, Answers::new(encode, connection));
+        let incoming = stream::poll_fn(move |context| waiting.poll_recv(context))
+            .map(|kind| Ok(v1::WorkRequest { kind: Some(kind) }))
+            .boxed();
+        let session = self.node.clone().work(incoming, connection);
         if let (Err(error), _) = tokio::join!(session, self.work(requests, answers, drain)) {
             tracing::debug!(webhook = self.webhook.name, %error, "the worker of a webhook ended");
         }
@@ -41,7 +41,7 @@ impl Worker {
     async fn work(
         &self,
         requests: mpsc::Sender<Request>,
-        mut answers: mpsc::Receiver<Encoded>,
+        mut answers: mpsc::Receiver<Answer<v1::WorkResponse>>,
         drain: Shutdown,
     ) -> Option<()> {
         let Webhook { name, topic, group, parallel, .. } = &self.webhook;
@@ -52,9 +52,10 @@ impl Worker {
         loop {
             tokio::select! {
                 answer = answers.recv() => {
-                    let answer = v1::WorkResponse::decode(answer?.pieces.pop()?).ok()?;
-                    if let Some(work_response::Kind::Messages(batch)) = answer.kind {
-                        calls.extend(batch.messages.into_iter().map(|message| self.deliver(message)));
+                    let Answer { message, permit, .. } = answer?;
+                    if let Some(work_response::Kind::Messages(batch)) = message.kind {
+                        let permit = Arc::new(permit);
+                        calls.extend(batch.messages.into_iter().map(|message| self.deliver(message, Arc::clone(&permit))));
                     }
                 }
                 Some(outcome) = calls.next() => {
@@ -71,12 +72,13 @@ impl Worker {
         }
     }
 
-    async fn deliver(&self, message: v1::QueueMessage) -> v1::Outcome {
+    /// The messages of an answer count as memory of readers until the last of their calls has ended.
+    async fn deliver(&self, message: v1::QueueMessage, _memory: Arc<Option<BytePermit>>) -> v1::Outcome {
         let record = message.record.unwrap_or_default();
         let call = Call {
             webhook: &self.webhook,
             id: format!("msg_{}_{}_{}", self.topic_id, message.partition, record.offset),
-            now: self.service.clock.now(),
+            now: self.node.clock().now(),
             partition: message.partition,
             attempt: message.attempt,
             // The outcome has to arrive while the lease lasts.
@@ -85,13 +87,5 @@ impl Worker {
             record,
         };
         v1::Outcome { token: message.token, kind: Some(self.sender.send(call).await) }
-    }
-}
-
-/// The values of the decoded messages are slices of this piece, so they count as memory of readers during their calls.
-fn encode(answer: Answer<v1::WorkResponse>) -> Encoded {
-    Encoded {
-        holds_memory: answer.permit.is_some(),
-        pieces: vec![holding(answer.message.encode_to_vec().into(), answer.permit)],
     }
 }

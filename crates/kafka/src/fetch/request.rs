@@ -1,11 +1,11 @@
 //! The content of a fetch request.
 
+use highwater_service::error::ApiError;
 use highwater_types::{ErrorCode, Operation, TopicId};
 
 use crate::context::Context;
 use crate::error::Refusal;
 use crate::wire::{Malformed, Reader};
-use highwater_broker::service::error::ApiError;
 
 pub(super) struct FetchRequest {
     pub(super) wait_ms: u32,

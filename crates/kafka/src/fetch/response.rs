@@ -1,12 +1,12 @@
 //! Writes the answer to a fetch: small headers, and between them records as they are in the log.
 
 use bytes::Bytes;
+use highwater_service::fetch::ReadResult;
 
 use super::Results;
 use super::request::{FetchRequest, Key};
 use crate::error::{KafkaCode, Refusal};
 use crate::wire::Writer;
-use highwater_broker::service::fetch::ReadResult;
 
 /// The client keeps reading from this leader.
 const NO_PREFERRED_REPLICA: i32 = -1;

@@ -1,5 +1,6 @@
 //! `DescribeGroups`: describes consumer groups and their members.
 
+use highwater_service::kafka_groups::{GroupDescription, GroupState, InstanceId, MemberDescription};
 use highwater_types::{ErrorCode, Operation};
 
 use super::{assignment_bytes, coordinator, kind_of, refused};
@@ -8,7 +9,6 @@ use crate::context::Context;
 use crate::error::{KafkaCode, Refusal, code_of, message_of};
 use crate::operations::of_group;
 use crate::wire::{Malformed, Reader, Writer};
-use highwater_broker::service::kafka_groups::{GroupDescription, GroupState, InstanceId, MemberDescription};
 
 /// The description of a group; `None` for a group that does not exist.
 type Found = Result<Option<GroupDescription>, Refusal>;

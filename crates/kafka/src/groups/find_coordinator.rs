@@ -1,12 +1,13 @@
 //! `FindCoordinator`: finds the node that coordinates a consumer group or a transactional id.
 
+use highwater_service::kafka_groups::coordinator_node;
+
 use super::{group_id, refused};
 use crate::call::Call;
 use crate::context::{Broker, Context, node_number};
 use crate::error::{KafkaCode, Refusal, code_of, message_of};
 use crate::transactions;
 use crate::wire::{Malformed, Reader, Writer};
-use highwater_broker::service::kafka_groups::coordinator_node;
 
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;

@@ -1,6 +1,13 @@
 //! `JoinGroup`: joins the next generation of a consumer group, and waits for the other members.
 
 use bytes::Bytes;
+use highwater_service::consumer_protocol::{CONSUMERS, subscribed_topics};
+use highwater_service::error::ApiError;
+use highwater_service::kafka_groups::{
+    Client, ClientHost, ClientId, IdError, InstanceId, InvalidJoin, JoinError, JoinGroupRequest, JoinGroupResponse,
+    MemberId, Protocol, ProtocolName, ProtocolType,
+};
+use highwater_service::topics;
 use highwater_types::{Operation, TopicId};
 
 use super::{coordinator, instance_id, member_id, refused};
@@ -8,13 +15,6 @@ use crate::call::Call;
 use crate::context::Context;
 use crate::error::{KafkaCode, Refusal};
 use crate::wire::{Malformed, Reader, Writer};
-use highwater_broker::service::consumer_protocol::{CONSUMERS, subscribed_topics};
-use highwater_broker::service::error::ApiError;
-use highwater_broker::service::kafka_groups::{
-    Client, ClientHost, ClientId, IdError, InstanceId, InvalidJoin, JoinError, JoinGroupRequest, JoinGroupResponse,
-    MemberId, Protocol, ProtocolName, ProtocolType,
-};
-use highwater_broker::service::topics;
 
 /// The request, before its texts are checked.
 struct Fields {

@@ -1,5 +1,6 @@
 //! `LeaveGroup`: removes members from a consumer group.
 
+use highwater_service::kafka_groups::{InstanceId, LeaveResult, LeavingMember, MemberId};
 use highwater_types::Operation;
 
 use super::{coordinator, instance_id, member_id, refused};
@@ -7,7 +8,6 @@ use crate::call::Call;
 use crate::context::Context;
 use crate::error::{KafkaCode, Refusal, code_of};
 use crate::wire::{Malformed, Reader, Writer};
-use highwater_broker::service::kafka_groups::{InstanceId, LeaveResult, LeavingMember, MemberId};
 
 pub(crate) async fn answer(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
     let version = call.version;

@@ -1,11 +1,12 @@
 //! `ListGroups`: lists the groups that this node coordinates. Clients send it to every node.
 
+use highwater_service::kafka_groups::{GroupListing, list_groups};
+
 use super::{kind_of, refused};
 use crate::call::Call;
 use crate::context::Context;
 use crate::error::code_of;
 use crate::wire::{Malformed, Reader, Writer};
-use highwater_broker::service::kafka_groups::{GroupListing, list_groups};
 
 /// The only type of group that this server has.
 const CLASSIC: &str = "classic";

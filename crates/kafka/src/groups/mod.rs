@@ -14,16 +14,16 @@ pub(super) mod offset_delete;
 pub(super) mod offset_fetch;
 pub(super) mod sync;
 
+use highwater_service::consumer_protocol::CONSUMERS;
+use highwater_service::error::ApiError;
+use highwater_service::kafka_groups::{
+    GenerationId, GroupCoordinator, GroupId, IdError, InstanceId, MemberAssignment, MemberId, MemberIdentity,
+    ProtocolType,
+};
 use highwater_types::Operation;
 
 use super::context::Context;
 use super::error::{KafkaCode, Refusal};
-use highwater_broker::service::consumer_protocol::CONSUMERS;
-use highwater_broker::service::error::ApiError;
-use highwater_broker::service::kafka_groups::{
-    GenerationId, GroupCoordinator, GroupId, IdError, InstanceId, MemberAssignment, MemberId, MemberIdentity,
-    ProtocolType,
-};
 
 /// Returns a group's id and its coordinator, if this node leads that and the client may do this to the group.
 async fn coordinator<'a>(

@@ -2,7 +2,9 @@
 
 use std::collections::HashMap;
 
-use highwater_broker::service::transactions::Producer;
+use highwater_service::error::ApiError;
+use highwater_service::kafka_groups::{OffsetAndMetadata, OffsetCommitRequest, OffsetError};
+use highwater_service::transactions::Producer;
 use highwater_types::{ErrorCode, LeaderEpoch, Offset, Operation, TopicPartition};
 
 use super::{coordinator, identity, refused};
@@ -12,8 +14,6 @@ use crate::context::Context;
 use crate::error::{KafkaCode, Refusal, code_of};
 use crate::transactions::{self, read_producer};
 use crate::wire::{ByTopic, Malformed, Reader, Writer};
-use highwater_broker::service::error::ApiError;
-use highwater_broker::service::kafka_groups::{OffsetAndMetadata, OffsetCommitRequest, OffsetError};
 
 /// The request, except for its offsets.
 struct Fields {

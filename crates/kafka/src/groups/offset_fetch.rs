@@ -4,6 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use highwater_service::kafka_groups::CommittedOffset;
+use highwater_service::topics;
 use highwater_types::{LeaderEpoch, Offset, Operation, TopicPartition};
 
 use super::{coordinator, refused};
@@ -11,8 +13,6 @@ use crate::call::Call;
 use crate::context::{Context, partition_number};
 use crate::error::{KafkaCode, Refusal, code_of};
 use crate::wire::{ByTopic, Malformed, Reader, Writer};
-use highwater_broker::service::kafka_groups::CommittedOffset;
-use highwater_broker::service::topics;
 
 struct Group {
     id: String,

@@ -1,7 +1,8 @@
 //! `SyncGroup`: returns a member's assignment. The leader of the group sends the assignments of all members.
 
 use bytes::Bytes;
-
+use highwater_service::error::ApiError;
+use highwater_service::kafka_groups::{ProtocolName, ProtocolType, SyncGroupRequest, SyncGroupResponse};
 use highwater_types::Operation;
 
 use super::{assignment_bytes, coordinator, identity, member_id, refused};
@@ -9,8 +10,6 @@ use crate::call::Call;
 use crate::context::Context;
 use crate::error::{Refusal, code_of};
 use crate::wire::{Malformed, Reader, Writer};
-use highwater_broker::service::error::ApiError;
-use highwater_broker::service::kafka_groups::{ProtocolName, ProtocolType, SyncGroupRequest, SyncGroupResponse};
 
 /// The request, before its texts are checked.
 struct Fields {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use highwater_broker::service::transactions::{Producer, TransactionDescription};
+use highwater_service::transactions::{Producer, TransactionDescription};
 use highwater_types::{ErrorCode, Operation};
 
 use super::{read_producer, refused};

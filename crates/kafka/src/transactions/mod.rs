@@ -7,8 +7,8 @@
 pub(super) mod admin;
 pub(super) mod producer;
 
-use highwater_broker::service::ApiError;
-use highwater_broker::service::transactions::Producer;
+use highwater_service::ApiError;
+use highwater_service::transactions::Producer;
 use highwater_types::{ErrorCode, ProducerEpoch, ProducerId};
 
 use crate::error::{KafkaCode, Refusal};

@@ -1,6 +1,6 @@
 //! `AddPartitionsToTxn`, `AddOffsetsToTxn` and `EndTxn`.
 
-use highwater_broker::service::permissions::Access;
+use highwater_service::permissions::Access;
 use highwater_types::Operation;
 
 use super::{read_producer, refused, write_producer};
@@ -40,7 +40,7 @@ pub(crate) async fn add_offsets(mut call: Call, context: &Context) -> Result<Wri
     let (id, producer, group) = (call.body.text()?, read_producer(&mut call.body)?, call.body.text()?);
     call.body.tags()?;
     let joined = async {
-        context.service.check(&Access::group(Operation::Read, &group)).map_err(groups::refused)?;
+        context.service.check("TRANSITIONAL", &Access::group(Operation::Read, &group)).map_err(groups::refused)?;
         let joined = context.service.join_offsets(&id, producer, &groups::group_id(&group)?, true).await;
         joined.map_err(refused(call.version >= 2))
     };

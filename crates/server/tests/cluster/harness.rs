@@ -6,12 +6,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_broker::clock::Clock;
-use highwater_broker::config::Config;
 use highwater_broker::node::{NodeNetwork, NodeOptions};
 use highwater_broker::peer::MemoryNetwork;
 use highwater_client::Client;
 use highwater_metadata::{CreateTopic, MetadataImage, Topic};
+use highwater_runtime::clock::Clock;
+use highwater_server::config::Config;
 use highwater_server::{Server, StartError};
 use highwater_tests::cluster::ports;
 pub(crate) use highwater_tests::wait::until;

@@ -7,7 +7,7 @@ use super::harness::{Cluster, Wire, node, run, until, with_three};
 use crate::http::{each, event_lines};
 
 fn http(cluster: &Cluster, number: usize) -> Http {
-    Http::new(cluster.server(number).http_address().unwrap())
+    Http::new(cluster.server(number).address_of("http").unwrap())
 }
 
 #[test]

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use highwater_broker::admission::ByteBudget;
-use highwater_broker::clock::Clock;
 use highwater_broker::partition::{Acks, PartitionHandle, ReadFrom};
 use highwater_metadata::Topic;
+use highwater_runtime::admission::ByteBudget;
+use highwater_runtime::clock::Clock;
 use highwater_storage::disk::os::OsDisk;
 use highwater_storage::{EntryKind, LogKey, inspect};
 use highwater_types::batch::{BatchBuilder, Compression, ValidBatch, records};

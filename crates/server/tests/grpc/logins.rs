@@ -44,7 +44,7 @@ async fn a_token_logs_in_until_it_is_withdrawn() {
         let found = client(&fixture, Some((user, password))).await.admin().list_topics().await.unwrap_err();
         assert_eq!(found.code(), Some(ErrorCode::Unauthenticated), "{user}");
     }
-    let http = fixture.server.http_address().unwrap();
+    let http = fixture.server.address_of("http").unwrap();
     let status_of = async |token: &str| {
         let token = token.to_owned();
         tokio::task::spawn_blocking(move || status(http, &token)).await.unwrap()
@@ -95,7 +95,7 @@ async fn the_oldest_connection_without_a_login_makes_room() {
 
     let fixture = Fixture::with(&[("limits.replicas", "16")]).await;
     crate::users::create(fixture.server.address()).await;
-    let http = highwater_tests::http::Http::new(fixture.server.http_address().unwrap()).as_user("admin");
+    let http = highwater_tests::http::Http::new(fixture.server.address_of("http").unwrap()).as_user("admin");
     let events = http.open("GET", "/v1/topics/orders/events?max=1", ().into()).await;
     let mut strangers = Vec::new();
     for _ in 0..=1_000 {

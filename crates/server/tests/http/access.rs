@@ -105,7 +105,7 @@ async fn pages_of_other_sites_cannot_act() {
         ("sec-fetch-site", "same-site", 403),
         ("host", "rebound.example", 421),
         ("host", "broker.example", 201),
-        ("origin", &format!("http://{}", fixture.server.http_address().unwrap()), 201),
+        ("origin", &format!("http://{}", fixture.server.address_of("http").unwrap()), 201),
     ] {
         http.with(name, value).post(PUBLISH, 1).await.is(status);
     }

@@ -113,7 +113,7 @@ async fn bad_input_is_refused_by_name_and_stores_nothing() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_body_that_does_not_arrive_gives_its_memory_back() {
     let fixture = Fixture::with(&[("limits.message_timeout", "1s")]).await;
-    let (address, budget) = (fixture.server.http_address().unwrap(), fixture.server.produce_budget());
+    let (address, budget) = (fixture.server.address_of("http").unwrap(), fixture.server.produce_budget());
     let head = format!("POST {PUBLISH} HTTP/1.1\r\nHost: node\r\nConnection: close\r\n");
     for (rest, status) in [
         ("Content-Length: 9000\r\n\r\nab", 408),
@@ -130,7 +130,7 @@ async fn a_body_that_does_not_arrive_gives_its_memory_back() {
 async fn a_client_that_does_not_read_is_cut_off() {
     let fixture = Fixture::new().await;
     fixture.http().post(PUBLISH, json!("x".repeat(1_000_000))).await.is(201);
-    let mut stream = tokio::net::TcpStream::connect(fixture.server.http_address().unwrap()).await.unwrap();
+    let mut stream = tokio::net::TcpStream::connect(fixture.server.address_of("http").unwrap()).await.unwrap();
     stream.write_all(format!("GET {READ} HTTP/1.1\r\nHost: node\r\n\r\n").repeat(100).as_bytes()).await.unwrap();
     until("the node closes the connection", async || stream.write_all(b"\r\n").await.is_err()).await;
     let budget = fixture.server.reader_budget();

@@ -62,7 +62,7 @@ pub(crate) async fn page_with(fixture: &Fixture, name: &str) -> BTreeMap<String,
 }
 
 fn address(fixture: &Fixture) -> SocketAddr {
-    fixture.server.http_address().expect("the HTTP front is switched on")
+    fixture.server.address_of("http").expect("the HTTP front is switched on")
 }
 
 /// Parses the values of a page by name and labels. Panics at a line that Prometheus could not read.
@@ -180,7 +180,7 @@ async fn the_port_is_named_when_it_is_taken_and_free_after_the_stop() {
     let taken = address(&fixture).to_string();
     let data = tempfile::tempdir().unwrap();
     let error = Server::start(config(&data, &[("http.listen", &taken)])).await.unwrap_err();
-    assert!(matches!(error, StartError::BindHttp(_)));
+    assert!(matches!(&error, StartError::Bind(bind) if bind.key == "http.listen"));
     let text = error.to_string();
     assert!(text.contains("http.listen") && text.contains(&taken), "{text}");
 
@@ -188,7 +188,7 @@ async fn the_port_is_named_when_it_is_taken_and_free_after_the_stop() {
     drop(channel);
     timeout(SOON, server.shutdown()).await.unwrap().unwrap();
     let again = Server::start(config(&data, &[("http.listen", &taken)])).await.unwrap();
-    assert_eq!(get(again.http_address().unwrap(), "/readyz").await.status, 200);
+    assert_eq!(get(again.address_of("http").unwrap(), "/readyz").await.status, 200);
     timeout(SOON, again.shutdown()).await.unwrap().unwrap();
 }
 
@@ -218,6 +218,6 @@ async fn a_node_that_waits_for_its_cluster_lives_and_is_not_ready() {
 #[tokio::test(flavor = "multi_thread")]
 async fn it_can_be_switched_off() {
     let fixture = Fixture::empty(&[("http.listen", "")]).await;
-    assert_eq!(fixture.server.http_address(), None);
+    assert_eq!(fixture.server.address_of("http"), None);
     fixture.server.shutdown().await.unwrap();
 }

@@ -53,7 +53,7 @@ impl Fixture {
     }
 
     pub(crate) fn address(&self) -> SocketAddr {
-        self.server.kafka_address().unwrap()
+        self.server.address_of("kafka").unwrap()
     }
 
     /// Runs a blocking client on its own thread, so that it does not block the server.

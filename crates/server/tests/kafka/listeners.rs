@@ -30,7 +30,7 @@ async fn each_listener_tells_the_addresses_of_its_name() {
         ("kafka.advertised_listeners", "outside://outside.example:19092"),
     ];
     let fixture = Fixture::with(&settings).await;
-    let places = fixture.server.kafka_listeners();
+    let places = fixture.server.listeners_of("kafka");
     assert_eq!(places.len(), 2);
     let (outside, own) = (places["outside"], places["own"]);
     let run = move |mut client: Client| {
@@ -46,8 +46,8 @@ async fn each_listener_tells_the_addresses_of_its_name() {
 async fn connections_are_counted_over_all_listeners() {
     let settings = [("limits.connections", "2"), ("kafka.listeners", "outside://127.0.0.1:0")];
     let fixture = Fixture::with(&settings).await;
-    let outside = fixture.server.kafka_listeners()["outside"];
-    let inside = fixture.server.kafka_address().unwrap();
+    let outside = fixture.server.listeners_of("kafka")["outside"];
+    let inside = fixture.server.address_of("kafka").unwrap();
     let run = move |mut client: Client| {
         let mut other = Client::connect(outside);
         // Each listener accepts independently; an answer shows that a connection was accepted.

@@ -1,7 +1,7 @@
 //! Logins by token: those of the cluster as a password, and those of an identity provider (`OAUTHBEARER`), whose end is
 //! the end of the login unless the client logs in again. Users that Kafka's tools make.
 
-use highwater_broker::clock::Clock;
+use highwater_runtime::clock::Clock;
 use highwater_tests::issuer::{AUDIENCE, Issuer};
 use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredentialUpsertion;
 use kafka_protocol::messages::{

@@ -89,9 +89,10 @@ impl MoveDeadLetters {
 
     /// Returns the number of messages, and whether more match than one step takes.
     async fn apply(&self, client: &Client, validate_only: bool) -> Result<(u64, bool)> {
-        let call: MoveDead = if self.drop { Client::drop_dead } else { Client::redrive };
+        let call: MoveDead =
+            if self.drop { highwater_service::Client::drop_dead } else { highwater_service::Client::redrive };
         let (mut count, mut has_more) = (0, false);
-        let since_preview = |at_ms: i64| u64::try_from(client.service.clock.now().as_ms().saturating_sub(at_ms)).ok();
+        let since_preview = |at_ms: i64| u64::try_from(client.clock().now().as_ms().saturating_sub(at_ms)).ok();
         for filter in self.filters() {
             let filter = Some(v1::DeadFilter { dead_for_ms_min: self.confirmed.and_then(since_preview), ..filter });
             let request = v1::MoveDeadRequest {

@@ -1,7 +1,7 @@
 //! Creates, changes and deletes topics, and sends a message.
 
-use highwater_broker::service::Publish;
 use highwater_proto::v1;
+use highwater_service::Publish;
 use maud::html;
 use serde::Deserialize;
 
@@ -199,7 +199,7 @@ impl Action for SendMessage {
         );
         let messages =
             vec![(None, v1::Record { key, value: Some(self.value().into()), headers, ..Default::default() })];
-        let permit = client.service.produce_budget.acquire(self.value.len()).await?;
+        let permit = client.context.resources.produce_budget.acquire(self.value.len()).await?;
         let sent = client
             .publish_one(Publish { topic: self.topic.clone(), messages, idempotency_key: String::new(), permit })
             .await?;

@@ -1,8 +1,8 @@
 //! The users, and the rules that say what they may do.
 
-use highwater_broker::service::permissions::{Access, Operation};
 use highwater_proto::v1;
-use highwater_types::ResourceKind;
+use highwater_types::access::CLUSTER_NAME;
+use highwater_types::{Operation, ResourceKind};
 use maud::{Markup, html};
 use serde::Deserialize;
 
@@ -22,7 +22,7 @@ impl Page for Users {
 
     async fn view(self, visit: &Visit) -> Result<View> {
         let users = visit.client.list_users(v1::ListUsersRequest {}).await?.users;
-        let may_change = visit.may(&Access::cluster(Operation::Alter));
+        let may_change = visit.offers(Operation::Alter, ResourceKind::Cluster, CLUSTER_NAME);
         let list = List::<v1::User> {
             name: "Users",
             columns: &[("User", None), ("May do", None), ("Roles", None), ("Action", None)],
@@ -70,7 +70,7 @@ impl Page for Rules {
 
     async fn view(self, visit: &Visit) -> Result<View> {
         let rules = visit.client.list_rules(v1::ListRulesRequest {}).await?.rules;
-        let may_change = visit.may(&Access::cluster(Operation::Alter));
+        let may_change = visit.offers(Operation::Alter, ResourceKind::Cluster, CLUSTER_NAME);
         let list = List::<v1::AccessRule> {
             name: "Rules",
             columns: &[("Who", None), ("Effect", None), ("Operation", None), ("On", None), ("Action", None)],

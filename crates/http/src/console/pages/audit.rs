@@ -32,7 +32,7 @@ impl Page for Audit {
     const SECTION: Section = Section::Audit;
 
     async fn view(self, visit: &Visit) -> Result<View> {
-        let Some(topic) = visit.client.context.audit_topic.clone() else {
+        let Some(topic) = visit.client.context.options.audit_topic.clone() else {
             let text = html! { "The audit is off. To record changes and refusals, set " code { "auth.audit_topic" } " on every node." };
             return Ok(View::new("Audit", empty(text)));
         };

@@ -3,11 +3,11 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use highwater_broker::service::permissions::{Access, Operation};
-use highwater_broker::service::summary::QueueSummary;
 use highwater_notation::text::rounded_duration;
 use highwater_proto::v1;
+use highwater_service::summary::QueueSummary;
 use highwater_types::TopicName;
+use highwater_types::{Operation, ResourceKind};
 use maud::{Markup, html};
 use serde::Deserialize;
 
@@ -69,7 +69,7 @@ impl Page for DeadLetters {
         let listed = visit.client.list_dead(self.request(v1::DeadFilter::default(), false)).await?;
         let (shown, links) = paged(visit, "page", &listed.messages);
         let (shown, may_change) =
-            (self.with_records(visit, shown).await?, visit.may(&Access::group(Operation::AlterConfigs, group)));
+            (self.with_records(visit, shown).await?, visit.offers(Operation::AlterConfigs, ResourceKind::Group, group));
         let queue = [("topic", topic.as_str()), ("group", group)];
         let all = if reason.is_empty() { "all…" } else { "all that match…" };
         let body = html! {

@@ -3,9 +3,9 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use highwater_broker::service::permissions::{Access, Operation};
-use highwater_broker::service::summary::GroupSummary;
 use highwater_proto::v1;
+use highwater_service::summary::GroupSummary;
+use highwater_types::{Operation, ResourceKind};
 use maud::{Markup, html};
 use serde::Deserialize;
 
@@ -83,7 +83,7 @@ impl Page for Group {
         let topics: BTreeSet<_> = group.offsets.iter().map(|offset| &offset.topic).collect();
         let lag = group.offsets.iter().map(|offset| offset.lag_records).sum::<Option<u64>>();
         let body = html! {
-            @if !topics.is_empty() && visit.may(&Access::group(Operation::Read, &self.group)) {
+            @if !topics.is_empty() && visit.offers(Operation::Read, ResourceKind::Group, &self.group) {
                 (folded_form::<Seek>(visit, "Move the group…", &[("group", &self.group)], html! {
                     label { "Topic" select name="topic" { @for topic in topics { option { (topic) } } } }
                     label { "Partition" input name="partition" type="number" min="0" placeholder="all"; }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use highwater_broker::service::permissions::{Access, Operation};
+use highwater_types::{Operation, ResourceKind};
 use maud::{Markup, html};
 use serde::Deserialize;
 
@@ -38,7 +38,7 @@ impl Page for Messages {
     async fn view(self, visit: &Visit) -> Result<View> {
         let (Self(search), client) = (&self, &visit.client);
         let (fixed, may_send) =
-            ([("topic", search.topic.as_str())], visit.may(&Access::topic(Operation::Write, &search.topic)));
+            ([("topic", search.topic.as_str())], visit.offers(Operation::Write, ResourceKind::Topic, &search.topic));
         let results = match search.run(client, PAGE_ROWS, TIME_LIMIT).await {
             Ok(found) => results(visit, search, &found, message_table(&found)),
             // The forms stay, to correct the search or to send a message.

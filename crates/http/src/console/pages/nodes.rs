@@ -1,8 +1,9 @@
 //! The nodes: their health in words, their disks and leaders.
 
-use highwater_broker::service::permissions::{Access, Operation};
 use highwater_notation::text::size;
 use highwater_proto::v1;
+use highwater_types::access::CLUSTER_NAME;
+use highwater_types::{Operation, ResourceKind};
 use maud::{Markup, html};
 use serde::Deserialize;
 
@@ -24,7 +25,7 @@ impl Page for Nodes {
         let (cluster, problems) =
             tokio::join!(visit.client.describe_cluster(v1::DescribeClusterRequest {}), problems(visit));
         let (cluster, problems) = (cluster?, problems?);
-        let may_change = cluster.nodes.len() > 1 && visit.may(&Access::cluster(Operation::Alter));
+        let may_change = cluster.nodes.len() > 1 && visit.offers(Operation::Alter, ResourceKind::Cluster, CLUSTER_NAME);
         let mut headings = vec!["Node", "State", "#Leads", "#Replicas", "#Free disk", "Address", "Version"];
         headings.extend(may_change.then_some("Action"));
         let rows = html! {
@@ -69,7 +70,7 @@ impl Page for Nodes {
 
 /// Returns the problems of the cluster; `None` if the visitor may not see them.
 pub(super) async fn problems(visit: &Visit) -> Result<Option<Vec<Markup>>> {
-    if !visit.may(&Access::cluster(Operation::Describe)) {
+    if !visit.offers(Operation::Describe, ResourceKind::Cluster, CLUSTER_NAME) {
         return Ok(None);
     }
     let health = visit.client.cluster_health(v1::ClusterHealthRequest::default()).await?;

@@ -2,8 +2,8 @@
 
 use std::cmp::Reverse;
 
-use highwater_broker::service::summary::Summary;
 use highwater_notation::text::size;
+use highwater_service::summary::Summary;
 use maud::{Markup, html};
 use serde::Deserialize;
 

@@ -1,11 +1,11 @@
 //! The list of queue groups, and the page of one.
 
-use highwater_broker::service::permissions::{Access, Operation};
-use highwater_broker::service::summary::QueueSummary;
-use highwater_broker::service::topics::check_name;
 use highwater_notation::text::rounded_duration;
 use highwater_proto::v1::{self, MessageState};
+use highwater_service::summary::QueueSummary;
+use highwater_service::topics::check_name;
 use highwater_types::TopicName;
+use highwater_types::{Operation, ResourceKind};
 use maud::{Markup, html};
 use serde::Deserialize;
 
@@ -119,7 +119,7 @@ impl Queue {
     }
 
     async fn oldest(&self, visit: &Visit, partitions: &[v1::QueuePartition]) -> Result<Vec<v1::PeekedMessage>> {
-        let may_read = visit.may(&Access::topic(Operation::Read, &self.topic));
+        let may_read = visit.offers(Operation::Read, ResourceKind::Topic, &self.topic);
         let mut open: Vec<_> =
             partitions.iter().filter(|partition| may_read && partition.oldest_offset.is_some()).collect();
         open.sort_by_key(|partition| std::cmp::Reverse((partition.leased > 0, partition.oldest_age_ms)));
@@ -141,7 +141,7 @@ impl Queue {
     }
 
     fn pause(&self, visit: &Visit, pause: Option<&v1::QueuePause>) -> Markup {
-        let may_change = visit.may(&Access::group(Operation::AlterConfigs, &self.group));
+        let may_change = visit.offers(Operation::AlterConfigs, ResourceKind::Group, &self.group);
         let fixed = [("topic", self.topic.as_str()), ("group", &self.group)];
         html! {
             @if let Some(pause) = pause {

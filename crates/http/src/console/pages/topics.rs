@@ -1,11 +1,11 @@
 //! The list of topics, and the page of one.
 
-use highwater_broker::service::permissions::{Access, Operation};
-use highwater_broker::service::summary::TopicSummary;
-use highwater_broker::service::topics::check_name;
 use highwater_notation::text::{list, rounded_duration, size};
 use highwater_proto::v1;
+use highwater_service::summary::TopicSummary;
+use highwater_service::topics::check_name;
 use highwater_types::TopicName;
+use highwater_types::{Operation, ResourceKind};
 use maud::{Markup, html};
 use serde::Deserialize;
 
@@ -75,7 +75,8 @@ impl Page for Topic {
         let described = visit.client.describe_topic(v1::DescribeTopicRequest { name: self.topic.clone() }).await?;
         let (name, partitions) = (check_name(&self.topic)?, described.topic.unwrap_or_default().partitions);
         let counts = visit.summary.topics.get(&name).copied().unwrap_or_default();
-        let (may, fixed) = (|operation| visit.may(&Access::topic(operation, &self.topic)), [("topic", name.as_str())]);
+        let (may, fixed) =
+            (|operation| visit.offers(operation, ResourceKind::Topic, &self.topic), [("topic", name.as_str())]);
         let body = html! {
             .row {
                 a.button.primary href=(Messages::address(&self.topic)) { "Messages" }

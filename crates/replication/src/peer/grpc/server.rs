@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use highwater_net::{Acceptor, Port, Tls};
+use highwater_net::{Acceptor, Places, Port, Tls};
 use hyper::body::Incoming as HyperBody;
 use hyper::server::conn::http2::Builder;
 use hyper::service::service_fn;
@@ -27,7 +27,6 @@ use super::{
     BULK_PATH, CONNECTION_WINDOW_BYTES, FRAMES_WAITING, GREETING_TIMEOUT, HTTP_FRAME_BYTES_MAX, LANE_WINDOW_BYTES,
     URGENT_PATH, introduction,
 };
-use crate::connections::Places;
 use crate::peer::frame::Frame;
 use crate::peer::hello::{self, Hello};
 use crate::peer::transport::{Accept, Link, Pipe};
@@ -95,7 +94,7 @@ pub fn serve(listener: PeerListener, accept: Arc<dyn Accept>, stop: Cancellation
 
 async fn serve_until(listener: PeerListener, accept: Arc<dyn Accept>, stop: CancellationToken) {
     let (connections, mut ungreeted) = (TaskTracker::new(), Ungreeted::default());
-    let acceptor = listener.tls.acceptor(Port::Nodes);
+    let acceptor = listener.tls.acceptor(Port::NODES);
     loop {
         let accepted = tokio::select! {
             biased;

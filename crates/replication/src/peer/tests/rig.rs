@@ -97,7 +97,7 @@ impl Node {
         let address = listener.as_ref().map_or_else(|| format!("place-{place}"), |l| l.address().to_string());
         let transport: Arc<dyn Transport> = match net {
             Net::Memory(network) => Arc::new(network.transport(&address)),
-            Net::Grpc => Arc::new(GrpcTransport::new(Tls::default().connector(Port::Nodes))),
+            Net::Grpc => Arc::new(GrpcTransport::new(Tls::default().connector(Port::NODES))),
         };
         let peers = Peers::new(transport, me, Clock::system());
         let echo = Arc::new(Echo::default());

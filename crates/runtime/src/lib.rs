@@ -1,0 +1,13 @@
+//! What every asynchronous part of a node needs from the machine.
+//!
+//! Owns: time and random IDs ([`clock`]), memory permits ([`admission`]), work that blocks ([`blocking`]), the end of
+//! tasks ([`shutdown`]), and the switch that makes all of these repeatable in a simulation ([`simulate`]).
+//!
+//! Never: knows logs, topics or protocols.
+
+pub mod admission;
+pub mod clock;
+pub mod shutdown;
+mod simulation;
+
+pub use simulation::{Simulation, blocking, disk_delay, is_simulated, pseudo_random, seeded, simulate};

@@ -1,0 +1,389 @@
+//! Merges the layers, converts every value to its final type and checks its range. No other code does this.
+
+mod security;
+
+use std::collections::BTreeSet;
+use std::fmt::Display;
+use std::net::SocketAddr;
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use figment::Figment;
+use highwater_broker::usage;
+use highwater_storage::SyncFilesystem;
+use highwater_types::limits;
+
+use super::error::ConfigError;
+use super::layer::Layer;
+use super::raw::{self, Raw};
+use super::units::{Auto, ByteSize, List, Period};
+use super::values::{settings_of, wrong_type};
+use super::{
+    AuthConfig, ClusterConfig, Config, DataConfig, GrpcConfig, HttpConfig, KafkaConfig, LimitsConfig, LoggingConfig,
+    NamedListener, NodeConfig, Setting, TlsConfig, TopicConfig,
+};
+use super::{files, listeners};
+
+const MIB: u64 = 1 << 20;
+const GIB: u64 = 1 << 30;
+
+/// The most memory that "auto" chooses. Requests are short-lived, so the rest of a large machine's memory is more
+/// useful as page cache.
+const MEMORY_BYTES_AUTO_MAX: u64 = 4 * GIB;
+/// With less memory, not every share could hold a message of the largest size.
+const MEMORY_BYTES_MIN: u64 = 64 * MIB;
+const PRODUCE_BYTES_MIN: u64 = 2 * limits::MESSAGE_BYTES_MAX as u64;
+const PRODUCE_BYTES_MAX: u64 = 4 * GIB - 1;
+/// The memory that a replica needs, as measured: see docs/performance.md.
+const REPLICA_BYTES: u64 = MIB;
+/// Above this number the processor is the limit, and that cannot be computed in advance.
+const REPLICAS_AUTO_MAX: u64 = 10_000;
+/// An even number of voters tolerates no more failures than one voter fewer.
+const FIRST_VOTERS: [usize; 4] = [0, 1, 3, 5];
+const RACK_BYTES_MAX: usize = 255;
+const TEN_MINUTES: Duration = Duration::from_secs(600);
+
+pub(super) fn resolve(layers: Vec<Layer>) -> Result<Config, ConfigError> {
+    let figment = layers.into_iter().fold(Figment::new(), Figment::merge);
+    let raw: Raw = figment.extract().map_err(|error| wrong_type(&figment, error))?;
+    let mut check = Check { settings: settings_of(&figment), tls: None, auth: AuthConfig::default() };
+    check.tls = check.tls(raw.tls)?;
+    check.auth = check.auth(raw.auth)?;
+    let limits = check.limits(&raw.limits)?;
+    let grpc = check.grpc(&raw.grpc)?;
+    let node = check.node(&raw.node, grpc.listen)?;
+    let cluster = check.cluster(raw.cluster)?;
+    Ok(Config {
+        data: check.data(raw.data)?,
+        node,
+        grpc,
+        http: check.http(&raw.http)?,
+        kafka: check.kafka(&raw.kafka)?,
+        cluster,
+        tls: check.tls.clone(),
+        auth: check.auth.clone(),
+        limits,
+        topic: check.topic(&raw.topic)?,
+        logging: LoggingConfig { format: raw.logging.format, filter: raw.logging.filter },
+        settings: check.settings,
+    })
+}
+
+/// Checks ranges. It keeps each value's text and source for the error message.
+struct Check {
+    settings: Vec<Setting>,
+    tls: Option<TlsConfig>,
+    auth: AuthConfig,
+}
+
+impl Check {
+    fn data(&self, raw: raw::Data) -> Result<DataConfig, ConfigError> {
+        let free = match raw.free_bytes_min {
+            Auto::Auto => None,
+            Auto::Value(size) => Some(self.size("data.free_bytes_min", size, 16 * MIB..=1 << 50)?),
+        };
+        let sync_filesystem = match raw.sync_filesystem {
+            raw::SyncFilesystem::Auto => SyncFilesystem::Auto,
+            raw::SyncFilesystem::Never => SyncFilesystem::Never,
+        };
+        Ok(DataConfig { dir: raw.dir, free_bytes_min: free, sync_filesystem })
+    }
+
+    fn node(&self, raw: &raw::Node, listen: SocketAddr) -> Result<NodeConfig, ConfigError> {
+        let advertised = self.advertised("node.advertised", &raw.advertised, "grpc", listen)?;
+        let grace = self.period("node.shutdown_grace", raw.shutdown_grace, Duration::from_secs(1)..=TEN_MINUTES)?;
+        Ok(NodeConfig { advertised, shutdown_grace: grace })
+    }
+
+    fn grpc(&self, raw: &raw::Grpc) -> Result<GrpcConfig, ConfigError> {
+        let listen = self.listen("grpc", "grpc.listen", &raw.listen, raw.allow_insecure_network)?;
+        let lists = [&raw.listeners, &raw.advertised_listeners];
+        let listeners = self.listeners("grpc", listeners::GRPC, lists, raw.allow_insecure_network)?;
+        Ok(GrpcConfig { listen, listeners })
+    }
+
+    fn http(&self, raw: &raw::Http) -> Result<HttpConfig, ConfigError> {
+        let is_open = raw.allow_insecure_network || raw.allow_insecure_api;
+        let listen =
+            (!raw.listen.is_empty()).then(|| self.listen("http", "http.listen", &raw.listen, is_open)).transpose()?;
+        let networks: Result<_, _> = raw.webhook_networks.0.iter().map(|network| network.parse()).collect();
+        let allowed = || "a list of networks, such as 10.0.0.0/8 or 192.168.1.7/32".to_owned();
+        Ok(HttpConfig {
+            listen,
+            is_api_open: raw.allow_insecure_api || listen.is_some_and(|listen| listen.ip().is_loopback()),
+            hosts: raw.hosts.0.clone(),
+            webhook_networks: networks.map_err(|_| self.not_allowed("http.webhook_networks", allowed()))?,
+        })
+    }
+
+    fn kafka(&self, raw: &raw::Kafka) -> Result<KafkaConfig, ConfigError> {
+        let auto_create_topics = raw.auto_create_topics;
+        if raw.listen.is_empty() {
+            if !raw.listeners.0.is_empty() {
+                return Err(self.not_allowed("kafka.listeners", "empty while kafka.listen is empty".to_owned()));
+            }
+            return Ok(KafkaConfig { listen: None, advertised: None, listeners: Vec::new(), auto_create_topics });
+        }
+        let listen = self.listen("kafka", "kafka.listen", &raw.listen, raw.allow_insecure_network)?;
+        let advertised = self.advertised("kafka.advertised", &raw.advertised, "kafka", listen)?;
+        let lists = [&raw.listeners, &raw.advertised_listeners];
+        let listeners = self.listeners("kafka", listeners::KAFKA, lists, raw.allow_insecure_network)?;
+        Ok(KafkaConfig { listen: Some(listen), advertised, listeners, auto_create_topics })
+    }
+
+    fn cluster(&self, raw: raw::Cluster) -> Result<ClusterConfig, ConfigError> {
+        let listen = self.listen("cluster", "cluster.listen", &raw.listen, raw.allow_insecure_network)?;
+        let advertised = self.advertised("cluster.advertised", &raw.advertised, "cluster", listen)?;
+        let (first_voters, join) = (raw.first_voters.0, raw.join.0);
+        if !FIRST_VOTERS.contains(&first_voters.len()) || !are_addresses(&first_voters) {
+            let allowed = "empty, or 1, 3 or 5 different HOST:PORT, one for each node".to_owned();
+            return Err(self.not_allowed("cluster.first_voters", allowed));
+        }
+        if !are_addresses(&join) {
+            return Err(self.not_allowed("cluster.join", "empty, or different HOST:PORT of nodes".to_owned()));
+        }
+        if !first_voters.is_empty() && !join.is_empty() {
+            return Err(ConfigError::FormOrJoin);
+        }
+        if raw.rack.len() > RACK_BYTES_MAX {
+            return Err(self.not_allowed("cluster.rack", format!("at most {RACK_BYTES_MAX} bytes long")));
+        }
+        Ok(ClusterConfig { listen, advertised, first_voters, join, rack: raw.rack })
+    }
+
+    fn listen(
+        &self,
+        section: &'static str,
+        key: &'static str,
+        listen: &str,
+        is_open: bool,
+    ) -> Result<SocketAddr, ConfigError> {
+        let parsed = listen.parse::<SocketAddr>();
+        let listen = parsed.map_err(|_| self.not_allowed(key, "IP:PORT, such as 127.0.0.1:7400".to_owned()))?;
+        self.open(section, key, listen, is_open)?;
+        Ok(listen)
+    }
+
+    /// Reads the named listeners of a section from its two lists.
+    fn listeners(
+        &self,
+        section: &'static str,
+        keys: listeners::Keys,
+        [listen, advertised]: [&List; 2],
+        is_open: bool,
+    ) -> Result<Vec<NamedListener>, ConfigError> {
+        let listeners = listeners::read(keys, &listen.0, &advertised.0, is_host_and_port)
+            .map_err(|wrong| self.not_allowed(wrong.key, wrong.allowed))?;
+        for listener in &listeners {
+            self.open(section, keys.listeners, listener.listen, is_open)?;
+        }
+        Ok(listeners)
+    }
+
+    /// Refuses an address that other machines can reach, unless certificates protect it or the setting allows it.
+    fn open(
+        &self,
+        section: &'static str,
+        key: &'static str,
+        listen: SocketAddr,
+        is_open: bool,
+    ) -> Result<(), ConfigError> {
+        match listen.ip().is_loopback() || is_open || self.is_protected(section) {
+            true => Ok(()),
+            false => Err(ConfigError::InsecureNetwork { section, key, listen, source_name: self.setting(key).1 }),
+        }
+    }
+
+    fn advertised(
+        &self,
+        key: &'static str,
+        advertised: &Auto<String>,
+        section: &'static str,
+        listen: SocketAddr,
+    ) -> Result<Option<String>, ConfigError> {
+        match advertised {
+            Auto::Auto if listen.ip().is_unspecified() => {
+                Err(ConfigError::NothingToAdvertise { section, advertised: key, listen })
+            }
+            Auto::Auto => Ok(None),
+            Auto::Value(address) if is_host_and_port(address) => Ok(Some(address.clone())),
+            Auto::Value(_) => Err(self.not_allowed(key, "\"auto\", or HOST:PORT".to_owned())),
+        }
+    }
+
+    fn limits(&mut self, raw: &raw::Limits) -> Result<LimitsConfig, ConfigError> {
+        let memory = match raw.memory_bytes {
+            Auto::Auto => {
+                let chosen = usage::memory_limit_bytes().map_or(GIB, |bytes| bytes / 4);
+                let chosen = chosen.clamp(MEMORY_BYTES_MIN, MEMORY_BYTES_AUTO_MAX) / MIB * MIB;
+                self.chose("limits.memory_bytes", ByteSize(chosen)).0
+            }
+            Auto::Value(size) => self.size("limits.memory_bytes", size, MEMORY_BYTES_MIN..=1 << 46)?,
+        };
+        let produce = match raw.produce_in_flight_bytes {
+            Auto::Auto => self.chose("limits.produce_in_flight_bytes", ByteSize((memory / 2).min(PRODUCE_BYTES_MAX))).0,
+            Auto::Value(size) => {
+                let range = PRODUCE_BYTES_MIN..=PRODUCE_BYTES_MAX.min(memory / 4 * 3);
+                self.size("limits.produce_in_flight_bytes", size, range)?
+            }
+        };
+        let rest = memory.saturating_sub(produce);
+        let replicas = self.replicas(raw.replicas, memory)?;
+        let files = files::connections(usage::open_files_limit(), replicas);
+        Ok(LimitsConfig {
+            threads: self.threads(raw.threads)?,
+            memory_bytes: as_usize(memory),
+            produce_in_flight_bytes: as_usize(produce),
+            read_decoded_bytes: as_usize(rest / 2),
+            receive_window_bytes: as_usize(rest / 2),
+            connections: self.connections(raw.connections, files.clients)?,
+            connections_together: as_usize(files.clients),
+            node_connections: as_usize(files.nodes),
+            http_connections: as_usize(files.http),
+            streams_per_connection: self.number(
+                "limits.streams_per_connection",
+                raw.streams_per_connection,
+                1..=4_096,
+            )?,
+            replicas: as_usize(replicas),
+            catch_up_bytes_per_second: self.size(
+                "limits.catch_up_bytes_per_second",
+                raw.catch_up_bytes_per_second,
+                MIB..=1 << 40,
+            )?,
+            message_timeout: self.period(
+                "limits.message_timeout",
+                raw.message_timeout,
+                Duration::from_secs(1)..=TEN_MINUTES,
+            )?,
+        })
+    }
+
+    fn threads(&mut self, threads: Auto<u32>) -> Result<usize, ConfigError> {
+        let key = "limits.threads";
+        match threads {
+            Auto::Auto => {
+                let cores = std::thread::available_parallelism().map_or(1, usize::from);
+                // Work moves between tasks for every batch. With few cores, a second thread turns most of these moves
+                // into a wake-up of another thread, which costs more than it gains: see docs/performance.md.
+                let chosen = cores.saturating_sub(1).max(1);
+                Ok(self.chose(key, chosen))
+            }
+            Auto::Value(threads) => Ok(as_usize(self.number(key, threads, 1..=1_024)?.into())),
+        }
+    }
+
+    /// `clients` is the number of connections, over both protocols together, for which the open files suffice.
+    fn connections(&mut self, connections: u32, clients: u64) -> Result<usize, ConfigError> {
+        let key = "limits.connections";
+        let connections = u64::from(self.number(key, connections, 1..=65_536)?);
+        if clients < connections * 2 {
+            self.chose(key, format_args!("at most {clients} together with Kafka's, by the limit of open files"));
+        }
+        Ok(as_usize(connections.min(clients)))
+    }
+
+    fn replicas(&mut self, replicas: Auto<u32>, memory: u64) -> Result<u64, ConfigError> {
+        let key = "limits.replicas";
+        match replicas {
+            Auto::Auto => {
+                let chosen = replicas_auto(usage::memory_limit_bytes(), memory, usage::open_files_limit());
+                Ok(self.chose(key, chosen))
+            }
+            Auto::Value(replicas) => Ok(self.number(key, replicas, 1..=100_000)?.into()),
+        }
+    }
+
+    fn topic(&self, raw: &raw::Topic) -> Result<TopicConfig, ConfigError> {
+        let partitions = 1..=limits::TOPIC_PARTITIONS_MAX;
+        Ok(TopicConfig {
+            default_partitions: self.number("topic.default_partitions", raw.default_partitions, partitions)?,
+            default_replicas: self.number("topic.default_replicas", raw.default_replicas, 1..=limits::REPLICAS_MAX)?,
+        })
+    }
+
+    fn size(&self, key: &'static str, size: ByteSize, range: RangeInclusive<u64>) -> Result<u64, ConfigError> {
+        let (from, to) = (ByteSize(*range.start()), ByteSize(*range.end()));
+        self.within(key, size, from..=to).map(|size| size.0)
+    }
+
+    fn period(
+        &self,
+        key: &'static str,
+        period: Period,
+        range: RangeInclusive<Duration>,
+    ) -> Result<Duration, ConfigError> {
+        let (from, to) = (Period(*range.start()), Period(*range.end()));
+        self.within(key, period, from..=to).map(|period| period.0)
+    }
+
+    fn number(&self, key: &'static str, number: u32, range: RangeInclusive<u32>) -> Result<u32, ConfigError> {
+        self.within(key, number, range)
+    }
+
+    fn within<T: PartialOrd + Display>(
+        &self,
+        key: &'static str,
+        value: T,
+        range: RangeInclusive<T>,
+    ) -> Result<T, ConfigError> {
+        if range.contains(&value) {
+            return Ok(value);
+        }
+        Err(self.not_allowed(key, format!("from {} to {}", range.start(), range.end())))
+    }
+
+    fn not_allowed(&self, key: &'static str, allowed: String) -> ConfigError {
+        let (value, source_name) = self.setting(key);
+        ConfigError::NotAllowed { key, value, source_name, allowed }
+    }
+
+    /// Adds the value that "auto" resolved to.
+    fn chose<T: Display + Copy>(&mut self, key: &'static str, chosen: T) -> T {
+        if let Some(setting) = self.settings.iter_mut().find(|setting| setting.key == key) {
+            setting.value = format!("{} ({chosen})", setting.value);
+        }
+        chosen
+    }
+
+    fn setting(&self, key: &str) -> (String, String) {
+        let setting = self.settings.iter().find(|setting| setting.key == key);
+        setting.map(|setting| (setting.value.clone(), setting.source.clone())).unwrap_or_default()
+    }
+}
+
+fn are_addresses(addresses: &[String]) -> bool {
+    let different: BTreeSet<&String> = addresses.iter().collect();
+    different.len() == addresses.len() && addresses.iter().all(|address| is_host_and_port(address))
+}
+
+/// Returns the number of replicas that the machine has room for: half of the memory that requests leave, and the open
+/// files without those of connections and of the process itself.
+fn replicas_auto(machine_bytes: Option<u64>, requests_bytes: u64, open_files: Option<u64>) -> u64 {
+    let by_memory = machine_bytes.unwrap_or(GIB).saturating_sub(requests_bytes) / 2 / REPLICA_BYTES;
+    by_memory.min(files::replicas(open_files)).clamp(1, REPLICAS_AUTO_MAX)
+}
+
+fn is_host_and_port(address: &str) -> bool {
+    address.rsplit_once(':').is_some_and(|(host, port)| {
+        !host.is_empty() && !host.contains(['/', ' ', '@']) && port.parse::<u16>().is_ok_and(|port| port != 0)
+    })
+}
+
+/// Lossless: all supported machines have 64-bit addresses, and the ranges above end far below that.
+fn as_usize(bytes: u64) -> usize {
+    usize::try_from(bytes).unwrap_or(usize::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn replicas_are_bounded_by_memory_and_by_files() {
+        assert_eq!(replicas_auto(Some(8 * GIB), 2 * GIB, Some(1 << 20)), 3_072);
+        assert_eq!(replicas_auto(Some(64 * GIB), 4 * GIB, Some(1_024)), 192);
+        assert_eq!(replicas_auto(Some(1 << 45), 4 * GIB, None), REPLICAS_AUTO_MAX);
+        assert_eq!(replicas_auto(None, GIB, Some(0)), 1);
+    }
+}

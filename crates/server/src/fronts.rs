@@ -1,0 +1,16 @@
+//! The fronts of a server. A new one needs its crate, its section in `config`, and a line here.
+
+use std::sync::Arc;
+
+use highwater_service::front::{Front, Resources};
+
+use crate::config::Config;
+
+/// Returns every front, whether its port is switched on or not.
+pub(crate) fn all(config: &Config, resources: &Resources) -> Vec<Arc<dyn Front>> {
+    vec![
+        highwater_grpc::front(config.grpc_options(), resources),
+        highwater_http::front(config.http_options(), resources),
+        highwater_kafka::front(config.kafka_options(), resources),
+    ]
+}

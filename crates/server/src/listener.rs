@@ -1,0 +1,182 @@
+//! The one listener of all fronts: accepts connections, and hands each to its front in a task of its own.
+//!
+//! Owns: the bound addresses, the limits on connections, encryption, the quota on new connections, the end of connections
+//! that do not log in, and what happens when the process runs out of files. A front's main listener has no name. Clients
+//! of a named one get the addresses that the nodes advertise for that name. All listeners of a front share its limit.
+
+mod local;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::{BoxFuture, OptionFuture};
+use highwater_net::{Acceptor, Place, Places, Stream};
+use highwater_runtime::shutdown::Shutdown;
+use highwater_service::Host;
+use highwater_service::front::{Connection, Front};
+use highwater_service::login::Expulsion;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+use self::local::LocalSocket;
+use crate::config::ClientPort;
+
+/// The pause after the system had no file descriptor or memory left for a connection.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// An address is in use, or does not belong to this machine.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot listen on {key} = {address}: {source}")]
+pub struct BindError {
+    /// The setting.
+    pub key: String,
+    /// The address.
+    pub address: SocketAddr,
+    /// The system's error.
+    pub source: io::Error,
+}
+
+/// The bound addresses of a front, with the actual ports.
+#[derive(Clone, Debug, Default)]
+pub struct BoundAddresses {
+    /// The main listener; `None` if the front is switched off.
+    pub main: Option<SocketAddr>,
+    /// The named listeners.
+    pub named: BTreeMap<String, SocketAddr>,
+}
+
+/// What all listeners of a front share.
+#[derive(Clone, Debug)]
+pub(crate) struct Entrance {
+    pub(crate) front: Arc<dyn Front>,
+    pub(crate) host: Host,
+    pub(crate) places: Places,
+    pub(crate) acceptor: Acceptor,
+    /// Ends the accepting, and tells the front to close its connections.
+    pub(crate) closing: Shutdown,
+}
+
+/// A bound address that is not served yet; clients that connect now wait.
+#[derive(Debug)]
+pub(crate) struct Listener {
+    socket: Socket,
+    entrance: Arc<Entrance>,
+}
+
+#[derive(Debug)]
+enum Socket {
+    Tcp { socket: TcpListener, name: Option<Arc<str>> },
+    Local(LocalSocket),
+}
+
+/// Binds the addresses of a front.
+pub(crate) async fn bind(port: &ClientPort, entrance: Entrance) -> Result<(Vec<Listener>, BoundAddresses), BindError> {
+    let (mut listeners, mut bound, entrance) = (Vec::new(), BoundAddresses::default(), Arc::new(entrance));
+    let named = port.listeners.iter().map(|listener| ("listeners", Some(&listener.name), listener.listen));
+    for (setting, name, address) in port.listen.map(|main| ("listen", None, main)).into_iter().chain(named) {
+        let failed = |source| BindError { key: format!("{}.{setting}", port.section), address, source };
+        let socket = TcpListener::bind(address).await.map_err(failed)?;
+        let address = socket.local_addr().map_err(failed)?;
+        match name {
+            Some(name) => drop(bound.named.insert(name.clone(), address)),
+            None => bound.main = Some(address),
+        }
+        let socket = Socket::Tcp { socket, name: name.map(|name| name.as_str().into()) };
+        listeners.push(Listener { socket, entrance: Arc::clone(&entrance) });
+    }
+    Ok((listeners, bound))
+}
+
+/// Binds the socket in the data directory for a front; `None` if there can be none.
+pub(crate) fn bind_locally(data_dir: &Path, entrance: Entrance) -> Option<Listener> {
+    Some(Listener { socket: Socket::Local(LocalSocket::bind(data_dir)?), entrance: Arc::new(entrance) })
+}
+
+impl Listener {
+    /// Serves until the front is closed and its connections have ended. Dropping the future ends them at once.
+    pub(crate) async fn serve(self) {
+        let mut connections = JoinSet::new();
+        loop {
+            let accepted = tokio::select! {
+                biased;
+                () = self.entrance.closing.requested() => break,
+                Some(_ended) = connections.join_next() => continue,
+                accepted = self.accept() => accepted,
+            };
+            match accepted {
+                Ok(connection) => drop(connection.map(|connection| connections.spawn(connection))),
+                Err(error) => {
+                    self.entrance.places.not_accepted(&error);
+                    sleep(ACCEPT_PAUSE).await;
+                }
+            }
+        }
+        // Closes the socket, so that clients are refused instead of waiting.
+        drop(self);
+        while connections.join_next().await.is_some() {}
+    }
+
+    /// Returns what serves the next connection; `None` if that was closed because of a limit.
+    async fn accept(&self) -> io::Result<Option<BoxFuture<'static, ()>>> {
+        match &self.socket {
+            Socket::Tcp { socket, name } => {
+                let (stream, peer) = socket.accept().await?;
+                let Some(place) = self.entrance.places.take(peer) else { return Ok(None) };
+                Ok(Some(Box::pin(Arc::clone(&self.entrance).admit(stream, peer, name.clone(), place))))
+            }
+            Socket::Local(socket) => Ok(Some(self.entrance.admit_locally(socket.accept().await?))),
+        }
+    }
+}
+
+impl Entrance {
+    /// Lets the front serve a connection to the socket in the data directory, to which no limit applies.
+    fn admit_locally(&self, stream: Stream) -> BoxFuture<'static, ()> {
+        let (guest, closing) = (self.host.local_guest(self.front.protocol()), self.closing.clone());
+        let connection = Connection { stream, peer: None, guest, needs_certificate: false, is_reserve: false, closing };
+        Arc::clone(&self.front).serve(connection)
+    }
+
+    /// Opens a connection and lets the front serve it, unless it has to be closed before its login.
+    async fn admit(self: Arc<Self>, stream: TcpStream, peer: SocketAddr, listener: Option<Arc<str>>, place: Place) {
+        let Self { front, host, acceptor, closing, .. } = &*self;
+        let guest = host.guest(front.protocol(), listener, peer.ip());
+        let (expulsion, pause) = (host.expect_login(&guest), host.charge_connection(peer.ip()));
+        if !pause.is_zero() && closing.token().run_until_cancelled(sleep(pause)).await.is_none() {
+            return;
+        }
+        let served = async {
+            // On the heap, so that an open connection does not keep the memory of its handshake.
+            let opening = Box::pin(acceptor.accept(stream, peer, front.protocol().first_byte_timeout));
+            let Some(Some(stream)) = closing.token().run_until_cancelled(opening).await else { return };
+            host.show_certificate(&guest, &stream);
+            // The cluster may have got its first user while the connection was silent.
+            let expulsion = host.expect_login(&guest);
+            let connection = Connection {
+                stream,
+                peer: Some(peer),
+                guest,
+                needs_certificate: acceptor.needs_client_certificate(),
+                is_reserve: place.is_reserve,
+                closing: closing.clone(),
+            };
+            unless_expelled(expulsion, peer, Arc::clone(front).serve(connection)).await;
+        };
+        unless_expelled(expulsion, peer, served).await;
+    }
+}
+
+async fn unless_expelled(expulsion: Option<Expulsion>, peer: SocketAddr, served: impl Future<Output = ()>) {
+    tokio::select! {
+        biased;
+        () = served => {}
+        Some(()) = OptionFuture::from(expulsion.map(|expulsion| Box::pin(expulsion.due()))) => {
+            tracing::debug!(%peer, "closed a connection that did not log in in time, or was the oldest of too many");
+        }
+    }
+}

@@ -1,0 +1,116 @@
+//! The fronts of a server with their listeners: bound first, served in two steps, and closed in two steps.
+//!
+//! A monitored port is served before the node starts and closed after all others, so that health checks are always
+//! answered.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+use highwater_net::{Port, Tls};
+use highwater_runtime::shutdown::Shutdown;
+use highwater_service::front::{Resources, Stage};
+use highwater_service::{Host, Running};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use crate::config::Config;
+use crate::connections::Connections;
+use crate::fronts;
+use crate::listener::{self, BindError, BoundAddresses, Entrance, Listener};
+
+/// The time limit for requests in flight on a monitored port when the server stops.
+const MONITORED_GRACE: Duration = Duration::from_secs(3);
+
+/// All fronts with their listeners. Dropping them ends their connections without waiting.
+#[derive(Debug)]
+pub(crate) struct Ports {
+    entrances: Vec<Entrance>,
+    /// The bound addresses, by the name of the protocol.
+    pub(crate) addresses: BTreeMap<&'static str, BoundAddresses>,
+    /// The listeners that wait for the node.
+    waiting: Vec<Listener>,
+    clients: Served,
+    monitored: Served,
+}
+
+/// Listeners that are closed together.
+#[derive(Debug)]
+struct Served {
+    closing: Shutdown,
+    tasks: JoinSet<()>,
+}
+
+impl Ports {
+    /// Binds all addresses, and serves the monitored ones.
+    pub(crate) async fn bind(
+        config: &Config,
+        host: &Host,
+        resources: &Resources,
+        connections: &mut Connections,
+        tls: &Tls,
+    ) -> Result<Self, BindError> {
+        let mut ports = Self {
+            entrances: Vec::new(),
+            addresses: BTreeMap::new(),
+            waiting: Vec::new(),
+            clients: Served { closing: resources.shutdown.clone(), tasks: JoinSet::new() },
+            monitored: Served { closing: Shutdown::new(), tasks: JoinSet::new() },
+        };
+        let settings = config.client_ports();
+        for front in fronts::all(config, resources) {
+            front.enter(Stage::Starting).await;
+            let protocol = front.protocol();
+            let closing = if protocol.is_monitored { &ports.monitored } else { &ports.clients }.closing.clone();
+            let (places, acceptor) = (connections.add(protocol), tls.acceptor(protocol.port));
+            let entrance = Entrance { front, host: host.clone(), places, acceptor, closing };
+            ports.entrances.push(entrance.clone());
+            let Some(port) = settings.iter().find(|port| port.section == protocol.port.name) else { continue };
+            let (listeners, addresses) = listener::bind(port, entrance).await?;
+            ports.addresses.insert(port.section, addresses);
+            match protocol.is_monitored {
+                true => listeners.into_iter().for_each(|listener| drop(ports.monitored.tasks.spawn(listener.serve()))),
+                false => ports.waiting.extend(listeners),
+            }
+        }
+        Ok(ports)
+    }
+
+    /// Tells the fronts that the node runs.
+    pub(crate) fn start(&self, service: &Running) {
+        for Entrance { front, .. } in &self.entrances {
+            front.clone().start(service.node_client(front.protocol()));
+        }
+    }
+
+    /// Serves the remaining ports, and the gRPC API on a socket in the data directory.
+    pub(crate) fn serve(&mut self, data_dir: &Path) {
+        let grpc = self.entrances.iter().find(|entrance| entrance.front.protocol().port == Port::GRPC);
+        let local = grpc.and_then(|grpc| listener::bind_locally(data_dir, grpc.clone()));
+        for listener in self.waiting.drain(..).chain(local) {
+            self.clients.tasks.spawn(listener.serve());
+        }
+    }
+
+    /// Tells the fronts the stage of the server.
+    pub(crate) async fn enter(&self, stage: Stage) {
+        for Entrance { front, .. } in &self.entrances {
+            front.enter(stage).await;
+        }
+    }
+
+    /// Refuses new calls and ends streams. Running calls finish, or are aborted after `grace`.
+    pub(crate) async fn close(self, grace: Duration) {
+        self.clients.close(grace).await;
+        self.monitored.close(MONITORED_GRACE).await;
+    }
+}
+
+impl Served {
+    async fn close(mut self, grace: Duration) {
+        self.closing.request();
+        if timeout(grace, async { while self.tasks.join_next().await.is_some() {} }).await.is_err() {
+            tracing::warn!("aborting calls that did not end in time");
+        }
+    }
+}

@@ -1,0 +1,240 @@
+//! The requests of operators about the cluster and its nodes.
+//!
+//! Never: carries out a change. Each request becomes a command of the controller, which records the desired state in
+//! the metadata image; the current controller acts on it.
+
+use highwater_broker::cluster_description::NodeReport;
+use highwater_broker::controller::health::{NodeReport as Report, Severity, problems, problems_without};
+use highwater_metadata::plan::{PlanLimits, next_steps};
+use highwater_metadata::{Assignment, Command, Member, MetadataImage, NodeState, Policy, decide};
+use highwater_proto::internal::v1::{NodeHeartbeat, ReplicasDescribed};
+use highwater_proto::v1;
+use highwater_types::{ErrorCode, NodeId, PartitionId, TopicId, TopicName, TopicPartition};
+
+use crate::Service;
+use crate::error::{ApiError, Result};
+
+impl Service {
+    /// Describes the cluster and its nodes.
+    pub(crate) async fn describe_cluster(&self, _: v1::DescribeClusterRequest) -> Result<v1::DescribeClusterResponse> {
+        let image = self.router.image();
+        // A node that did not report, this one included, is listed without its report.
+        let reports = self.cluster_description.nodes().await.unwrap_or_default();
+        let voters = self.cluster_description.metadata_members().voters;
+        let node = |member: &Member| {
+            let report = reports.get(&member.node());
+            v1::Node {
+                address: member.registration.address_for(self.listener()).to_owned(),
+                is_metadata_voter: Some(voters.contains(&member.node())),
+                ..node_of(member, &image, report)
+            }
+        };
+        Ok(v1::DescribeClusterResponse {
+            cluster_id: image.cluster().map(|cluster| cluster.to_string()).unwrap_or_default(),
+            nodes: image.members().map(node).collect(),
+            controller: self.controller_leadership.borrow().leader.map(NodeId::get),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            feature_level: Some(image.feature_level().get()),
+        })
+    }
+
+    /// Lists the problems of the cluster, or those that it would have without one of its nodes.
+    pub(crate) async fn cluster_health(&self, request: v1::ClusterHealthRequest) -> Result<v1::ClusterHealthResponse> {
+        let without = request.without_node.map(NodeId::new);
+        let asks_for_itself = without == Some(self.router.node());
+        if asks_for_itself {
+            // Before the others are asked, so that two nodes never leave because each counts on the other.
+            self.cluster_description.announce_stop();
+        }
+        let image = self.router.image();
+        let described = self.cluster_description.described(None).await;
+        let report = |described: ReplicasDescribed| {
+            let certificate_seconds_left = described.node.as_ref().and_then(|node| node.certificate_seconds_left);
+            let disk = described.node.map(|node| NodeHeartbeat {
+                free_bytes: node.data_free_bytes,
+                total_bytes: node.data_total_bytes,
+                is_disk_full: node.is_disk_full,
+                ..NodeHeartbeat::default()
+            });
+            Report {
+                replicas: Some(described.replicas),
+                heartbeat: disk,
+                is_leaving: described.is_leaving,
+                certificate_seconds_left,
+            }
+        };
+        let reports = described.into_iter().map(|(node, described)| (node, report(described))).collect();
+        let found = match without {
+            Some(node) => problems_without(node, &image, &reports),
+            None => problems(&image, &reports, &self.cluster_description.move_ages(), self.listener()),
+        };
+        if asks_for_itself && !found.is_empty() {
+            self.cluster_description.withdraw_stop();
+        }
+        // Notices are about changes that are wanted or under way, not about problems.
+        let found = found.into_iter().filter_map(|problem| {
+            let severity = match problem.severity {
+                Severity::Notice => return None,
+                Severity::Warning => v1::Severity::Warning,
+                Severity::Critical => v1::Severity::Critical,
+            };
+            let advice = problem.advice.to_owned();
+            Some(v1::Problem { severity: severity.into(), text: problem.text, advice })
+        });
+        Ok(v1::ClusterHealthResponse { problems: found.collect() })
+    }
+
+    /// Returns the resource usage of a node.
+    pub(crate) async fn node_usage(&self, request: v1::NodeUsageRequest) -> Result<v1::NodeUsageResponse> {
+        let cluster_description = &self.cluster_description;
+        let own = self.router.node();
+        let node = request.node.map_or(own, NodeId::new);
+        let report = if node == own {
+            Some(cluster_description.own()?)
+        } else {
+            cluster_description.nodes().await?.remove(&node)
+        };
+        let silent = || ApiError::new(ErrorCode::LeaderUnavailable, format!("node {node} does not answer; try again"));
+        let report = report.ok_or_else(silent)?;
+        Ok(v1::NodeUsageResponse {
+            node: node.get(),
+            cpu_seconds: report.usage.cpu_seconds,
+            rss_bytes: report.usage.rss_bytes,
+            rss_peak_bytes: report.usage.rss_peak_bytes,
+            uptime_seconds: report.uptime_seconds,
+            data_free_bytes: report.data_free_bytes,
+            process: report.process,
+        })
+    }
+
+    /// Sets the state of a node: active, draining or decommissioning.
+    pub(crate) async fn set_node_state(&self, request: v1::SetNodeStateRequest) -> Result<v1::SetNodeStateResponse> {
+        let state = match request.state() {
+            v1::NodeState::Unspecified => return Err(ApiError::invalid("the request names no state")),
+            v1::NodeState::Active => NodeState::Active,
+            v1::NodeState::Draining => NodeState::Draining,
+            v1::NodeState::Decommissioning => NodeState::Decommissioning,
+        };
+        self.submit(Command::SetNodeState { node: NodeId::new(request.node), state }).await?;
+        Ok(v1::SetNodeStateResponse {})
+    }
+
+    /// Moves all replicas of a node to another one.
+    pub(crate) async fn replace_node(&self, request: v1::ReplaceNodeRequest) -> Result<v1::ReplaceNodeResponse> {
+        let (node, by) = (NodeId::new(request.node), NodeId::new(request.by));
+        self.submit(Command::ReplaceNode { node, by }).await?;
+        Ok(v1::ReplaceNodeResponse {})
+    }
+
+    /// Removes a node that holds no replicas.
+    pub(crate) async fn remove_node(&self, request: v1::RemoveNodeRequest) -> Result<v1::RemoveNodeResponse> {
+        self.submit(Command::RemoveNode { node: NodeId::new(request.node) }).await?;
+        Ok(v1::RemoveNodeResponse {})
+    }
+
+    /// Starts to balance replicas and leaders over the nodes, and returns the first steps.
+    pub(crate) async fn balance(&self, request: v1::BalanceRequest) -> Result<v1::BalanceResponse> {
+        let moves = self.planned_moves();
+        if !request.validate_only && !moves.is_empty() {
+            self.submit(Command::SetBalancing { is_on: true }).await?;
+        }
+        Ok(v1::BalanceResponse { moves })
+    }
+
+    /// Changes the preferred leader of a partition.
+    pub(crate) async fn transfer_leader(
+        &self,
+        request: v1::TransferLeaderRequest,
+    ) -> Result<v1::TransferLeaderResponse> {
+        let partition = self.existing_partition(&request.topic, request.partition)?;
+        self.submit(Command::PreferLeader { partition, node: NodeId::new(request.to) }).await?;
+        Ok(v1::TransferLeaderResponse {})
+    }
+
+    /// Moves the replicas of a partition to other nodes.
+    pub(crate) async fn move_replicas(&self, request: v1::MoveReplicasRequest) -> Result<v1::MoveReplicasResponse> {
+        let partition = self.existing_partition(&request.topic, request.partition)?;
+        let target = request.replicas.iter().copied().map(NodeId::new).collect();
+        self.submit(Command::MoveReplicas { partition, target }).await?;
+        Ok(v1::MoveReplicasResponse {})
+    }
+
+    /// Plans the first steps of balancing, from the metadata that this node has.
+    fn planned_moves(&self) -> Vec<v1::PlannedMove> {
+        let image = self.router.image();
+        let mut balancing = MetadataImage::clone(&image);
+        let policy = Policy::default();
+        // Balancing creates no topic and places nothing at random, so the id and the seed do not matter.
+        let topic_id = TopicId::new(uuid::Uuid::nil());
+        let (now, levels) = (self.clock.now(), Default::default());
+        let context = highwater_metadata::Context { now, topic_id, seed: 0, policy, levels };
+        if let Ok(decision) = decide(&image, &Command::SetBalancing { is_on: true }, &context) {
+            decision.records.iter().for_each(|record| balancing.replay(record));
+        }
+        let voters = self.cluster_description.metadata_members().voters;
+        let steps = next_steps(&balancing, &voters, &policy, &PlanLimits::default());
+        steps.into_iter().filter_map(|step| planned(&image, step)).collect()
+    }
+
+    fn existing_partition(&self, topic: &str, partition: u32) -> Result<TopicPartition> {
+        let partition = PartitionId::new(partition);
+        let topic = self.router.topic(&TopicName::new(topic)?)?;
+        if topic.partition(partition).is_none() {
+            let (name, count) = (&topic.name, topic.partition_count());
+            let message = format!("topic '{name}' has no partition partition; it has {count}, counted from 0");
+            return Err(ApiError::new(ErrorCode::UnknownPartition, message));
+        }
+        Ok(TopicPartition { topic: topic.id, partition })
+    }
+
+    async fn submit(&self, command: Command) -> Result<()> {
+        self.controller.submit(command).await?;
+        Ok(())
+    }
+}
+
+/// Converts a step of a plan for the client; returns `None` for a step that moves nothing.
+fn planned(image: &MetadataImage, step: Command) -> Option<v1::PlannedMove> {
+    let (partition, to): (TopicPartition, Vec<NodeId>) = match step {
+        Command::MoveReplicas { partition, target } => (partition, target),
+        Command::PreferLeader { partition, node } => {
+            let others = image.assignment(partition)?.target_replicas().iter().copied().filter(|other| *other != node);
+            (partition, std::iter::once(node).chain(others).collect())
+        }
+        _ => return None,
+    };
+    let numbers = |nodes: &[NodeId]| nodes.iter().map(|node| node.get()).collect();
+    Some(v1::PlannedMove {
+        topic: image.topic_by_id(partition.topic)?.name.to_string(),
+        partition: partition.partition.get(),
+        from: numbers(&image.assignment(partition)?.replicas),
+        to: numbers(&to),
+    })
+}
+
+fn node_of(member: &Member, image: &MetadataImage, report: Option<&NodeReport>) -> v1::Node {
+    let node = member.node();
+    let count = |which: &dyn Fn(&Assignment) -> bool| {
+        u32::try_from(image.partitions().filter(|(_, _, held)| which(held)).count()).unwrap_or(u32::MAX)
+    };
+    let state = match member.state {
+        NodeState::Active => v1::NodeState::Active,
+        NodeState::Draining => v1::NodeState::Draining,
+        NodeState::Decommissioning => v1::NodeState::Decommissioning,
+    };
+    v1::Node {
+        id: node.get(),
+        peer_address: member.registration.peer_address.clone(),
+        rack: member.registration.rack.clone(),
+        state: state.into(),
+        is_fenced: member.is_fenced,
+        replicas: count(&|held| held.holds(node)),
+        preferred_leaders: count(&|held| held.preferred_leader() == Some(node)),
+        version: report.map(|report| report.version.clone()),
+        data_free_bytes: report.map(|report| report.data_free_bytes),
+        leaders: report.map(|report| report.leaders),
+        heard_ms: report.map(|report| report.heard_ms),
+        feature_level: report.map(|report| report.feature_level.get()),
+        ..v1::Node::default()
+    }
+}

@@ -1,0 +1,68 @@
+//! Describes topics, with what the nodes report about the replicas of their partitions.
+
+use highwater_broker::cluster_description::{Replicas, Role};
+use highwater_metadata::{Assignment, Topic};
+use highwater_proto::v1;
+use highwater_types::{NodeId, PartitionId, TopicPartition};
+
+/// Describes a topic with what is known of its partitions; with `has_status`, also the status of each replica.
+pub(super) fn topic_of(topic: &Topic, replicas: &Replicas, has_status: bool) -> v1::Topic {
+    let partition = |(partition, assignment): (PartitionId, &Assignment)| {
+        let key = TopicPartition { topic: topic.id, partition };
+        partition_of(key, assignment, replicas, has_status)
+    };
+    v1::Topic {
+        name: topic.name.to_string(),
+        id: topic.id.to_string(),
+        replicas: topic.replicas,
+        partitions: topic.numbered_partitions().map(partition).collect(),
+    }
+}
+
+fn partition_of(key: TopicPartition, assignment: &Assignment, replicas: &Replicas, has_status: bool) -> v1::Partition {
+    let leader = replicas.leader(key);
+    let best = replicas.best(key);
+    let numbers = |nodes: &[NodeId]| nodes.iter().map(|node| node.get()).collect::<Vec<_>>();
+    let status = |node: NodeId| replica_status_of(key, node, replicas);
+    let others = assignment.added();
+    v1::Partition {
+        partition: key.partition.get(),
+        leader: leader.map(|(leader, _)| leader.get()),
+        leader_epoch: leader.map_or(-1, |(_, epoch)| epoch.get()),
+        replicas: numbers(&assignment.replicas),
+        log_start: best.map(|report| report.log_start.to_wire()),
+        high_watermark: best.map(|report| report.high_watermark.to_wire()),
+        size_bytes: best.map(|report| report.size_bytes),
+        replica_status: match has_status {
+            true => assignment.replicas.iter().copied().chain(others).map(status).collect(),
+            false => Vec::new(),
+        },
+        gaps: best
+            .iter()
+            .flat_map(|report| &report.gaps)
+            .map(|gap| v1::Gap { missing_from: gap.start.to_wire(), continues_at: gap.end.to_wire() })
+            .collect(),
+        preferred_leader: assignment.preferred_leader().map(NodeId::get),
+        target: numbers(assignment.target.as_deref().unwrap_or_default()),
+    }
+}
+
+fn replica_status_of(key: TopicPartition, node: NodeId, replicas: &Replicas) -> v1::ReplicaStatus {
+    let status = replicas.health(key, node);
+    let role = match status.role {
+        None => v1::ReplicaRole::Unspecified,
+        Some(Role::Leader) => v1::ReplicaRole::Leader,
+        Some(Role::Follower) => v1::ReplicaRole::Follower,
+        Some(Role::Learner) => v1::ReplicaRole::Learner,
+    };
+    v1::ReplicaStatus {
+        node: node.get(),
+        role: role.into(),
+        is_voter: status.is_voter,
+        in_sync: status.is_in_sync,
+        lag_entries: status.lag_entries,
+        lag_records: status.lag_records,
+        size_bytes: status.size_bytes,
+        is_recovering: status.is_recovering,
+    }
+}

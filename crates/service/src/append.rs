@@ -1,0 +1,136 @@
+//! Appends batches, for every protocol: checks a batch against the settings of its topic, sets its timestamps, and
+//! queues it at the partition.
+//!
+//! Never: copies a batch, except for topics that use the node's time (`LogAppendTime`).
+//!
+//! Invariant: the batches of one caller enter the log of a partition in the order of its calls.
+
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+pub use highwater_broker::partition::{Acks, AppendAck, FirstSequence};
+use highwater_broker::partition::{AppendTicket, Conditions, IdempotencyKey, decode_batches};
+use highwater_groups::transaction::Producer;
+use highwater_runtime::admission::BytePermit;
+use highwater_types::batch::{BatchError, Compression, ValidBatch, each_key};
+use highwater_types::{ErrorCode, ProducerEpoch, ProducerId, Timestamp};
+
+use super::Service;
+use super::error::ApiError;
+use super::local_replica::LocalReplica;
+use super::timestamps::{Timed, timed};
+use super::transactions::Admission;
+use crate::traces::Publishing;
+
+/// The conditions of an append.
+#[derive(Debug)]
+pub struct AppendOptions {
+    /// The first sequence that is accepted from an idempotent producer that the partition does not know. Kafka's
+    /// clients and Highwater's own have different rules.
+    pub first_sequence: FirstSequence,
+    /// The condition on which the append is acknowledged.
+    pub acks: Acks,
+    /// Covers the bytes of the batch, and is held until the batch is decided.
+    pub permit: BytePermit,
+    /// For a transactional batch: the result of [`Service::admit_to_transaction`].
+    pub transaction: Option<Admission>,
+}
+
+/// A batch in the partition's queue. Resolves when the batch is acknowledged or refused. Dropping it does not cancel the
+/// append.
+#[derive(Debug)]
+#[must_use = "the outcome says whether the batch was stored"]
+pub struct PendingAppend {
+    ticket: AppendTicket,
+    /// The timestamp that all records got, if the topic uses the node's time.
+    pub stamped_at: Option<Timestamp>,
+    span: Publishing,
+    /// The reason why the partition is going to refuse the batch, if only the coordinator knows it.
+    refusal: Option<Box<ApiError>>,
+}
+
+impl Future for PendingAppend {
+    type Output = Result<AppendAck, ApiError>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        let outcome = ready!(Pin::new(&mut self.ticket).poll(context));
+        let outcome = outcome.map_err(|error| self.refusal.take().map_or_else(|| error.into(), |refusal| *refusal));
+        self.span.end(&outcome);
+        Poll::Ready(outcome)
+    }
+}
+
+impl LocalReplica {
+    /// Checks a batch as it was received, and queues it. Waits for the check of a large batch, and for room in the
+    /// partition's queue, which is the back-pressure.
+    pub async fn append(
+        &self,
+        service: &Service,
+        batch: Bytes,
+        options: AppendOptions,
+    ) -> Result<PendingAppend, ApiError> {
+        let mut span = service.tracer().publish(self.topic.name.as_str(), self.partition, Some(&batch));
+        let queued = async {
+            let batch = service.intake.check(batch, self.message_bytes_max()).await?;
+            self.append_checked(service, batch, None, options).await
+        };
+        match queued.await {
+            Ok(pending) => Ok(PendingAppend { span, ..pending }),
+            Err(error) => {
+                span.refused(&error);
+                Err(error)
+            }
+        }
+    }
+
+    /// Queues a batch that [`Intake::check`](super::intake::Intake::check) has accepted, for callers that decide between
+    /// the two steps to which node the batch goes.
+    pub async fn append_checked(
+        &self,
+        service: &Service,
+        batch: ValidBatch,
+        key: Option<IdempotencyKey>,
+        options: AppendOptions,
+    ) -> Result<PendingAppend, ApiError> {
+        let AppendOptions { first_sequence, acks, permit, transaction } = options;
+        let transaction = transaction.map(|admission| admission.to(self.id()));
+        // A batch that the coordinator has refused goes to the partition too, which then lets no later one overtake it.
+        let (transaction, refusal, acks) = match (Producer::of(batch.header()), transaction) {
+            (None, _) => (None, None, acks),
+            (Some(producer), Some(Ok(open))) if open.producer == producer => (Some(open), None, Acks::Quorum),
+            (Some(_), Some(Err(refusal))) => (None, Some(Box::new(refusal)), Acks::Quorum),
+            (Some(_), _) => return Err(BatchError::Transactional.into()),
+        };
+        if self.topic.settings.is_compacted() {
+            self.check_keys(service, &batch).await?;
+        }
+        let rules = self.topic.settings.timestamps();
+        let Timed { batch, stamped_at } = timed(batch, rules, service.clock.now()).await?;
+        let ticket =
+            self.handle.append_from(Conditions { first_sequence, key, transaction }, batch, acks, Some(permit)).await?;
+        Ok(PendingAppend { ticket, stamped_at, span: Publishing::default(), refusal })
+    }
+
+    /// Refuses a batch with a record that has no key, because compaction could never remove it.
+    async fn check_keys(&self, service: &Service, batch: &ValidBatch) -> Result<(), ApiError> {
+        let _place = match batch.header().compression {
+            Compression::None => None,
+            _ => Some(service.intake.place().await?),
+        };
+        let keyless = decode_batches(vec![batch.bytes().clone()], |batches| {
+            let mut has_keys = Vec::new();
+            let walked =
+                batches.iter().try_for_each(|batch| each_key(batch, |record| has_keys.push(record.key.is_some())));
+            walked.map(|()| has_keys.iter().position(|has_key| !has_key))
+        });
+        let Some(index) = keyless.await.map_err(|_| ApiError::shutting_down())?? else { return Ok(()) };
+        let message = format!("record {index} has no key, and topic '{}' is compacted; give it one", self.topic.name);
+        Err(ApiError { record: u32::try_from(index).ok(), ..ApiError::new(ErrorCode::InvalidBatch, message) })
+    }
+}
+
+/// Allocates an id for an idempotent producer.
+pub async fn allocate_producer_id(service: &Service) -> Result<(ProducerId, ProducerEpoch), ApiError> {
+    Ok(service.controller.allocate_producer_id().await?)
+}

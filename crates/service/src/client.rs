@@ -1,0 +1,66 @@
+//! The handle through which a request reaches the operations. Its methods, in the modules below, are all that a front can
+//! ask of the node.
+//!
+//! Invariant: an operation begins with `Service::authorize` or checks each thing that it touches, and a list has only
+//! what the client may see. The test `permissions` calls every operation for a user without rules.
+
+mod calls;
+mod messages;
+mod streams;
+mod webhooks;
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use highwater_runtime::clock::Clock;
+use highwater_types::{Operation, ResourceKind};
+
+pub use self::messages::ReadableTopic;
+use crate::service::Service;
+
+/// The client of one request, which [`Session::request`](crate::Session::request) returns. It knows the user, the
+/// address, the protocol and the listener. Cheap to clone; clones share state.
+#[derive(Clone, Debug)]
+pub struct Client(Service);
+
+impl Client {
+    pub(crate) const fn new(service: Service) -> Self {
+        Self(service)
+    }
+
+    /// TRANSITIONAL: goes once Kafka's front uses operations alone.
+    #[must_use]
+    pub const fn service(&self) -> &Service {
+        &self.0
+    }
+
+    /// Returns the name of the user, if there is one.
+    #[must_use]
+    pub fn user(&self) -> Option<&str> {
+        self.0.login().name()
+    }
+
+    /// Returns the client's address, if it has one.
+    #[must_use]
+    pub fn address(&self) -> Option<IpAddr> {
+        self.0.address()
+    }
+
+    /// Returns the node's clock.
+    #[must_use]
+    pub fn clock(&self) -> &Clock {
+        &self.0.clock
+    }
+
+    /// Returns how long the client has to pause for what it has used, in a protocol that reports this.
+    #[must_use]
+    pub fn throttle_time(&self) -> Duration {
+        self.0.request.session.throttle.left(self.0.clock.instant())
+    }
+
+    /// Returns those operations on a resource that the rules allow the client, so that a tool can offer only these.
+    #[must_use]
+    pub fn allowed_operations(&self, resource: ResourceKind, name: &str) -> Vec<Operation> {
+        self.0.allowed_operations(resource, name)
+    }
+}

@@ -1,0 +1,164 @@
+//! The operations with one request and one answer of `highwater.v1`. The table `permissions::needs` says what each needs.
+
+use futures_util::future::BoxFuture;
+use highwater_proto::v1;
+use highwater_types::QuotaKind;
+use prost::Message;
+
+use super::Client;
+use crate::{Answer, Result};
+
+/// Defines operations that run to their end, even if a permission is withdrawn meanwhile: a change that was interrupted
+/// would have an unknown outcome, and nothing here waits for long.
+macro_rules! calls {
+    ($($(#[$doc:meta])+ $name:ident($Request:ident) -> $Response:ident;)+) => {
+        impl Client {$(
+            $(#[$doc])+
+            pub fn $name(&self, request: v1::$Request) -> BoxFuture<'_, Result<v1::$Response>> {
+                Box::pin(async move {
+                    let grant = self.0.authorize_request(stringify!($name), &request)?;
+                    grant.end(self.0.$name(request).await)
+                })
+            }
+        )+}
+    };
+}
+
+/// Defines operations whose answers carry records, which count against the quota of consumers. They change nothing that
+/// lasts, and some of them wait, so they end as soon as a permission is withdrawn.
+macro_rules! deliveries {
+    ($($(#[$doc:meta])+ $name:ident($Request:ident) -> $Response:ty, $bytes:expr;)+) => {
+        impl Client {$(
+            $(#[$doc])+
+            pub fn $name(&self, request: v1::$Request) -> BoxFuture<'_, Result<$Response>> {
+                Box::pin(async move {
+                    self.0.hold(stringify!($name), &request)?;
+                    let answer = self.0.while_allowed(self.0.$name(request)).await?;
+                    let bytes: fn(&$Response) -> usize = $bytes;
+                    self.0.pay(QuotaKind::ConsumerByteRate, || bytes(&answer)).await;
+                    Ok(answer)
+                })
+            }
+        )+}
+    };
+}
+
+deliveries! {
+    /// Reads records once.
+    read(ReadRequest) -> Answer<v1::ReadResponse>, |answer| answer.message.encoded_len();
+    /// Returns the messages of a queue that are available now, or the first ones that arrive.
+    receive_messages(ReceiveRequest) -> v1::ReceiveResponse, Message::encoded_len;
+    /// Returns messages of a queue without leasing them.
+    peek_queue(PeekQueueRequest) -> v1::PeekQueueResponse, Message::encoded_len;
+    /// Lists dead letters.
+    list_dead(ListDeadRequest) -> v1::ListDeadResponse, Message::encoded_len;
+    /// Returns the status of a message in a queue, and the result that its worker left. May wait for its end.
+    describe_message(DescribeMessageRequest) -> v1::DescribeMessageResponse, Message::encoded_len;
+}
+
+calls! {
+    /// Allocates the id of a producer whose retries are stored once.
+    init_producer(InitProducerRequest) -> InitProducerResponse;
+    /// Returns the offsets of positions in partitions of a topic.
+    lookup_offsets(LookupOffsetsRequest) -> LookupOffsetsResponse;
+    /// Commits offsets for a stream group without members.
+    commit_offsets(CommitOffsetsRequest) -> CommitOffsetsResponse;
+    /// Lists the stream groups of all coordinators, or of the one that another node requests.
+    list_groups(ListGroupsRequest) -> ListGroupsResponse;
+    /// Describes a stream group: its members, its committed offsets and its lag.
+    describe_group(DescribeGroupRequest) -> DescribeGroupResponse;
+    /// Sets the committed offsets of a stream group to a position, or shifts them.
+    seek_group(SeekGroupRequest) -> SeekGroupResponse;
+    /// Deletes a stream group without members.
+    delete_group(DeleteGroupRequest) -> DeleteGroupResponse;
+    /// Deletes committed offsets of a stream group.
+    delete_offsets(DeleteOffsetsRequest) -> DeleteOffsetsResponse;
+    /// Removes a member from its stream group.
+    fence_member(FenceMemberRequest) -> FenceMemberResponse;
+    /// Settles messages, whether they came from [`Client::receive_messages`] or from a worker's stream.
+    settle_messages(SettleRequest) -> SettleResponse;
+    /// Creates a queue group or changes its settings. All partitions get the settings of the first partition, with the
+    /// changes.
+    set_queue(SetQueueRequest) -> SetQueueResponse;
+    /// Deletes a queue group.
+    delete_queue(DeleteQueueRequest) -> DeleteQueueResponse;
+    /// Lists the queue groups of one topic or of all topics, as known to the first partition unless the request names
+    /// another.
+    list_queues(ListQueuesRequest) -> ListQueuesResponse;
+    /// Describes a queue group: its settings, and the state of each partition.
+    describe_queue(DescribeQueueRequest) -> DescribeQueueResponse;
+    /// Stops the delivery of messages.
+    pause_queue(PauseQueueRequest) -> PauseQueueResponse;
+    /// Starts the delivery of messages again.
+    resume_queue(ResumeQueueRequest) -> ResumeQueueResponse;
+    /// Changes the time at which a message is delivered.
+    reschedule_message(RescheduleRequest) -> RescheduleResponse;
+    /// Cancels a message.
+    cancel_message(CancelRequest) -> CancelResponse;
+    /// Has dead letters delivered again.
+    redrive(MoveDeadRequest) -> MoveDeadResponse;
+    /// Drops dead letters.
+    drop_dead(MoveDeadRequest) -> MoveDeadResponse;
+    /// Finds messages by offset, key or id, with their status in each queue group.
+    locate_messages(LocateRequest) -> LocateResponse;
+    /// Creates a topic, and waits until its partitions have leaders.
+    create_topic(CreateTopicRequest) -> CreateTopicResponse;
+    /// Deletes a topic.
+    delete_topic(DeleteTopicRequest) -> DeleteTopicResponse;
+    /// Changes the settings of a topic, its number of partitions or of replicas.
+    alter_topic(AlterTopicRequest) -> AlterTopicResponse;
+    /// Lists all topics that the client may see.
+    list_topics(ListTopicsRequest) -> ListTopicsResponse;
+    /// Describes a topic: its settings, and the status of each replica.
+    describe_topic(DescribeTopicRequest) -> DescribeTopicResponse;
+    /// Describes the cluster and its nodes.
+    describe_cluster(DescribeClusterRequest) -> DescribeClusterResponse;
+    /// Returns the resource usage of a node.
+    node_usage(NodeUsageRequest) -> NodeUsageResponse;
+    /// Lists the problems of the cluster, or those that it would have without one of its nodes.
+    cluster_health(ClusterHealthRequest) -> ClusterHealthResponse;
+    /// Sets the state of a node: active, draining or decommissioning.
+    set_node_state(SetNodeStateRequest) -> SetNodeStateResponse;
+    /// Moves all replicas of a node to another one.
+    replace_node(ReplaceNodeRequest) -> ReplaceNodeResponse;
+    /// Removes a node that holds no replicas.
+    remove_node(RemoveNodeRequest) -> RemoveNodeResponse;
+    /// Starts to balance replicas and leaders over the nodes, and returns the first steps.
+    balance(BalanceRequest) -> BalanceResponse;
+    /// Changes the preferred leader of a partition.
+    transfer_leader(TransferLeaderRequest) -> TransferLeaderResponse;
+    /// Moves the replicas of a partition to other nodes.
+    move_replicas(MoveReplicasRequest) -> MoveReplicasResponse;
+    /// Creates a user.
+    create_user(CreateUserRequest) -> CreateUserResponse;
+    /// Replaces the password of a user.
+    set_password(SetPasswordRequest) -> SetPasswordResponse;
+    /// Gives a user these roles, and no others.
+    set_roles(SetRolesRequest) -> SetRolesResponse;
+    /// Deletes a user.
+    delete_user(DeleteUserRequest) -> DeleteUserResponse;
+    /// Lists the users.
+    list_users(ListUsersRequest) -> ListUsersResponse;
+    /// Adds rules.
+    add_rules(AddRulesRequest) -> AddRulesResponse;
+    /// Removes rules.
+    remove_rules(RemoveRulesRequest) -> RemoveRulesResponse;
+    /// Lists the rules.
+    list_rules(ListRulesRequest) -> ListRulesResponse;
+    /// Creates a token, and returns it. The cluster keeps only its hash.
+    create_token(CreateTokenRequest) -> CreateTokenResponse;
+    /// Withdraws a token.
+    delete_token(DeleteTokenRequest) -> DeleteTokenResponse;
+    /// Lists the tokens, sorted by name.
+    list_tokens(ListTokensRequest) -> ListTokensResponse;
+    /// Lists the transactions of the cluster that have not ended.
+    list_transactions(ListTransactionsRequest) -> ListTransactionsResponse;
+    /// Describes the newest transaction of an id.
+    describe_transaction(DescribeTransactionRequest) -> DescribeTransactionResponse;
+    /// Aborts the open transaction of an id in all its partitions.
+    abort_transaction(AbortTransactionRequest) -> AbortTransactionResponse;
+    /// Changes some limits of clients, and leaves the others.
+    alter_quota(AlterQuotaRequest) -> AlterQuotaResponse;
+    /// Lists the quotas.
+    list_quotas(ListQuotasRequest) -> ListQuotasResponse;
+}

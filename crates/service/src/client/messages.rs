@@ -1,0 +1,66 @@
+//! The operations that store records, and what a front needs to know before it reads some.
+
+use futures_util::future::BoxFuture;
+use highwater_metadata::Access;
+use highwater_proto::v1;
+use highwater_types::{Operation, TopicId};
+
+use super::Client;
+use crate::summary::Summary;
+use crate::topics::check_name;
+use crate::{ProduceCall, Publish, Published, Result};
+
+/// A topic that the client may read.
+#[derive(Clone, Copy, Debug)]
+pub struct ReadableTopic {
+    /// The id, which differs from that of an earlier topic with the same name.
+    pub id: TopicId,
+    /// The number of partitions.
+    pub partitions: u32,
+}
+
+impl Client {
+    /// Stores one batch.
+    pub fn produce(&self, call: ProduceCall) -> BoxFuture<'_, Result<v1::ProduceResponse>> {
+        Box::pin(async { self.0.produce(call).await.map_err(|error| self.0.located(error)) })
+    }
+
+    /// Stores messages, and returns their outcomes in order.
+    pub fn publish(&self, request: Publish) -> BoxFuture<'_, Result<Vec<Result<Published>>>> {
+        Box::pin(async {
+            self.0.check("publish", &Access::topic(Operation::Write, &request.topic))?;
+            self.0.publish(request).await
+        })
+    }
+
+    /// Stores the one message of a request, in a batch with those of other requests.
+    pub fn publish_one(&self, request: Publish) -> BoxFuture<'_, Result<Published>> {
+        Box::pin(async {
+            self.0.check("publish", &Access::topic(Operation::Write, &request.topic))?;
+            self.0.publish_one(request).await
+        })
+    }
+
+    /// Makes sure that the queue group for a job exists, so that operators see the job waiting.
+    pub fn prepare_job<'a>(&'a self, topic: &'a str, group: &'a str) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let needs = [Access::topic(Operation::Write, topic), Access::group(Operation::Read, group)];
+            let grant = self.0.authorize("prepare_job", &needs, &String::new)?;
+            grant.end(self.0.prepare_job(topic, group).await)
+        })
+    }
+
+    /// Returns a topic that the client is about to read.
+    pub fn readable_topic(&self, name: &str) -> Result<ReadableTopic> {
+        let name = check_name(name)?;
+        self.0.check("read", &Access::topic(Operation::Read, name.as_str()))?;
+        let topic = self.0.router.topic(&name)?;
+        Ok(ReadableTopic { id: topic.id, partitions: topic.partition_count() })
+    }
+
+    /// Returns the counts of the topics and queue groups that the client may see, and on request those of consumer
+    /// groups.
+    pub fn summary(&self, with_groups: bool) -> BoxFuture<'_, Summary> {
+        Box::pin(self.0.summary(with_groups))
+    }
+}

@@ -1,0 +1,86 @@
+//! The operations that stream: they take the client's requests, and send typed answers into a channel that the front reads
+//! as fast as the connection takes them. A stream ends when a permission that one of its requests needed is withdrawn.
+
+use futures_util::StreamExt;
+use futures_util::future::BoxFuture;
+use highwater_proto::v1;
+use prost::Message;
+use tokio::sync::mpsc::Sender;
+
+use super::Client;
+use crate::answers::Answers;
+use crate::permissions::Needs;
+use crate::{Answer, ApiError, ProduceCall, Requests, Result};
+
+impl Client {
+    /// Stores the batches of a stream, and answers each with an acknowledgement or an error. Each batch is checked by
+    /// itself, so a refusal does not end the stream.
+    pub fn produce_stream(
+        self,
+        requests: Requests<ProduceCall>,
+        answers: Sender<Answer<Vec<v1::ProduceResponse>>>,
+    ) -> BoxFuture<'static, Result<()>> {
+        let served = self.0.clone().produce_stream(requests, Answers::new(self.0.clone(), answers, None));
+        self.stream(Box::pin(served))
+    }
+
+    /// Sends the records of a partition while the client grants credit.
+    pub fn read_stream(
+        self,
+        requests: Requests<v1::ReadStreamRequest>,
+        answers: Sender<Answer<v1::ReadResponse>>,
+    ) -> BoxFuture<'static, Result<()>> {
+        let unknown = "a read stream request must be `open` or `credit`";
+        let requests = self.checked("read_stream", requests, |request| request.kind, unknown);
+        let served = self.0.clone().read_stream(requests, self.charged(answers));
+        self.stream(Box::pin(served))
+    }
+
+    /// Serves a member of a consumer group until it leaves or disconnects.
+    pub fn group_session(
+        self,
+        requests: Requests<v1::SessionRequest>,
+        answers: Sender<Answer<v1::SessionResponse>>,
+    ) -> BoxFuture<'static, Result<()>> {
+        let unknown = "unknown session request; upgrade all nodes to the client's version";
+        let requests = self.checked("group_session", requests, |request| request.kind, unknown);
+        let served = self.0.clone().group_session(requests, self.charged(answers));
+        self.stream(Box::pin(served))
+    }
+
+    /// Delivers messages to a worker, and settles them, until it disconnects or is done.
+    pub fn work(
+        self,
+        requests: Requests<v1::WorkRequest>,
+        answers: Sender<Answer<v1::WorkResponse>>,
+    ) -> BoxFuture<'static, Result<()>> {
+        let unknown = "unknown worker request; upgrade all nodes to the client's version";
+        let requests = self.checked("work", requests, |request| request.kind, unknown);
+        let served = self.0.clone().work(requests, self.charged(answers));
+        self.stream(Box::pin(served))
+    }
+
+    fn stream(self, served: BoxFuture<'static, Result<()>>) -> BoxFuture<'static, Result<()>> {
+        Box::pin(async move { self.0.while_allowed(served).await })
+    }
+
+    /// Checks each request, and returns its content. `unknown` is the error for a request without any.
+    fn checked<Q: Needs + 'static, K: 'static>(
+        &self,
+        action: &'static str,
+        requests: Requests<Q>,
+        content: fn(Q) -> Option<K>,
+        unknown: &'static str,
+    ) -> Requests<K> {
+        let service = self.0.clone();
+        Box::pin(requests.map(move |request| {
+            let request = request?;
+            service.hold(action, &request)?;
+            content(request).ok_or_else(|| ApiError::invalid(unknown))
+        }))
+    }
+
+    fn charged<M: Message>(&self, answers: Sender<Answer<M>>) -> Answers<M> {
+        Answers::new(self.0.clone(), answers, Some(M::encoded_len))
+    }
+}

@@ -1,0 +1,175 @@
+//! Maps the node's errors to the failures that a client sees, in one table for every front.
+//!
+//! Owns: the [`ErrorCode`] and the details of each error of each operation. A front only encodes them.
+//!
+//! Never: decides whether something failed, or changes the text: the user reads the error's own message.
+
+mod groups;
+mod message;
+mod queues;
+
+use highwater_broker::controller::ControllerError;
+use highwater_broker::partition::{AppendError, DeleteError, ReadError, RecordsError, SequenceError};
+use highwater_broker::router::RouteError;
+use highwater_broker::transactions::CallError;
+use highwater_broker::usage::UsageError;
+use highwater_runtime::admission::AdmissionError;
+use highwater_types::batch::BatchError;
+use highwater_types::{ErrorCode, NodeId, OffsetRange, Sequence, TopicNameError};
+
+/// The result of a request.
+pub type Result<T, E = ApiError> = std::result::Result<T, E>;
+
+/// The reason why a request failed, in the terms that all fronts share.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct ApiError {
+    /// The code, for programs.
+    pub code: ErrorCode,
+    /// The message, for people.
+    pub message: String,
+    /// The offsets that can be read, if an offset was out of range.
+    pub valid: Option<OffsetRange>,
+    /// The leader of the partition, if it is another node and known.
+    pub leader: Option<NodeId>,
+    /// The address of that node for clients, HOST:PORT.
+    pub leader_address: Option<String>,
+    /// The sequence that would have been accepted.
+    pub expected_sequence: Option<Sequence>,
+    /// The index of the record in its batch, if a single record caused the error.
+    pub record: Option<u32>,
+}
+
+impl ApiError {
+    /// Returns a failure without details.
+    pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
+        Self {
+            code,
+            message: message.into(),
+            valid: None,
+            leader: None,
+            leader_address: None,
+            expected_sequence: None,
+            record: None,
+        }
+    }
+
+    /// Returns the failure of an invalid request.
+    pub fn invalid(message: impl Into<String>) -> Self {
+        Self::new(ErrorCode::InvalidRequest, message)
+    }
+
+    /// Returns the failure for requests that had no effect because the node is stopping.
+    #[must_use]
+    pub fn shutting_down() -> Self {
+        Self::new(ErrorCode::ShuttingDown, "the node is shutting down; retry later or use another node")
+    }
+
+    /// Adds the offsets that can be read.
+    #[must_use]
+    pub fn with_valid(self, range: OffsetRange) -> Self {
+        Self { valid: Some(range), ..self }
+    }
+}
+
+impl From<TopicNameError> for ApiError {
+    fn from(error: TopicNameError) -> Self {
+        Self::new(ErrorCode::InvalidTopicName, error.to_string())
+    }
+}
+
+impl From<BatchError> for ApiError {
+    fn from(error: BatchError) -> Self {
+        Self::new(error.code(), error.to_string())
+    }
+}
+
+impl From<AdmissionError> for ApiError {
+    fn from(error: AdmissionError) -> Self {
+        let code = match error {
+            AdmissionError::LargerThanBudget { .. } => ErrorCode::BatchTooLarge,
+            AdmissionError::Closed => ErrorCode::ShuttingDown,
+        };
+        Self::new(code, error.to_string())
+    }
+}
+
+impl From<RouteError> for ApiError {
+    fn from(error: RouteError) -> Self {
+        let leader = match &error {
+            RouteError::Elsewhere { instead, .. } => Some(*instead),
+            RouteError::UnknownTopic { .. }
+            | RouteError::Internal { .. }
+            | RouteError::UnknownPartition { .. }
+            | RouteError::NotOpen { .. } => None,
+        };
+        Self { leader, ..Self::new(error.code(), error.to_string()) }
+    }
+}
+
+impl From<AppendError> for ApiError {
+    fn from(error: AppendError) -> Self {
+        let api_error = Self::new(error.code(), error.to_string());
+        match error {
+            AppendError::NotLeader { leader } => Self { leader, ..api_error },
+            AppendError::Sequence(SequenceError::OutOfOrder { expected, .. }) => {
+                Self { expected_sequence: Some(expected), ..api_error }
+            }
+            _ => api_error,
+        }
+    }
+}
+
+impl From<RecordsError> for ApiError {
+    fn from(error: RecordsError) -> Self {
+        match error {
+            RecordsError::Read(error) => error.into(),
+            RecordsError::Batch(error) => error.into(),
+            RecordsError::BrokenOff => Self::shutting_down(),
+        }
+    }
+}
+
+impl From<ReadError> for ApiError {
+    fn from(error: ReadError) -> Self {
+        let api_error = Self::new(error.code(), error.to_string());
+        match error {
+            ReadError::NotLeader { leader } => Self { leader, ..api_error },
+            ReadError::OffsetOutOfRange { valid, .. } => api_error.with_valid(valid),
+            _ => api_error,
+        }
+    }
+}
+
+impl From<DeleteError> for ApiError {
+    fn from(error: DeleteError) -> Self {
+        let api_error = Self::new(error.code(), error.to_string());
+        match error {
+            DeleteError::NotLeader { leader } => Self { leader, ..api_error },
+            DeleteError::OffsetOutOfRange { valid, .. } => api_error.with_valid(valid),
+            _ => api_error,
+        }
+    }
+}
+
+impl From<ControllerError> for ApiError {
+    fn from(error: ControllerError) -> Self {
+        let api_error = Self::new(error.code(), error.to_string());
+        match error {
+            ControllerError::NotController { leader } => Self { leader, ..api_error },
+            _ => api_error,
+        }
+    }
+}
+
+impl From<CallError> for ApiError {
+    fn from(error: CallError) -> Self {
+        Self::new(error.code, error.message)
+    }
+}
+
+impl From<UsageError> for ApiError {
+    fn from(error: UsageError) -> Self {
+        Self::new(ErrorCode::Internal, error.to_string())
+    }
+}

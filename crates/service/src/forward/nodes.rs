@@ -1,0 +1,303 @@
+//! Calls other nodes as a client of their gRPC API.
+//!
+//! Owns: the connections to their listeners, which are encrypted as those for replication are.
+//!
+//! Invariant: the number of forwarded calls in flight is bounded; beyond it a call is rejected as overloaded.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use highwater_broker::router::Router;
+use highwater_net::{ConnectError, Connector, Stream};
+use highwater_proto::{ERROR_METADATA_KEY, Method, PROXIED_METADATA_KEY, v1};
+use highwater_types::{ErrorCode, NodeId, limits};
+use hyper_util::rt::TokioIo;
+use prost::Message;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::time::timeout;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::client::Grpc;
+use tonic::codegen::http::Uri;
+use tonic::codegen::http::uri::PathAndQuery;
+use tonic::metadata::MetadataValue;
+use tonic::transport::{Channel, Endpoint};
+use tonic::{Request, Response, Status, Streaming};
+use tower_service::Service;
+
+use crate::error::{ApiError, Result};
+use crate::login::node_authorization;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// The time limit for a node to accept a stream.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
+/// The idle time after which a node is pinged while calls wait for it, and the time it has to answer before the
+/// connection is closed.
+const KEEPALIVE: Duration = Duration::from_secs(2);
+/// The receive window of a connection to another node.
+const WINDOW_BYTES: u32 = 16 << 20;
+/// The receive window of one stream: enough for a gigabyte per second between neighbouring machines, and small enough
+/// that dozens of clients that do not read leave room for the other streams of the connection.
+const STREAM_WINDOW_BYTES: u32 = 256 << 10;
+const FRAME_BYTES_MAX: u32 = 1 << 20;
+/// The maximum number of forwarded calls in flight.
+const CALLS_MAX: usize = 1024;
+/// The maximum number of open connections. Addresses rarely change, and nodes are few.
+const CHANNELS_MAX: usize = 256;
+
+/// The node that leads a partition.
+#[derive(Clone, Debug)]
+pub(crate) struct Leader {
+    pub(crate) node: NodeId,
+    /// Its address for clients, HOST:PORT.
+    pub(crate) address: String,
+}
+
+/// The purpose of a connection to another node. Separate connections keep batches that wait for memory from blocking
+/// other calls.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Traffic {
+    /// Batches to store. A call that broke may have stored its batch, so it must not be repeated.
+    Batches,
+    /// All other calls, which may be repeated when they broke.
+    Other,
+}
+
+/// The connections to other nodes. Cheap to clone; clones share state.
+#[derive(Clone, Debug)]
+pub(crate) struct Nodes {
+    connector: Connector,
+    /// Has the secret by which other nodes recognize this one.
+    router: Router,
+    channels: Arc<Mutex<BTreeMap<(String, Traffic), Channel>>>,
+    calls: Arc<Semaphore>,
+}
+
+/// A stream that another node serves.
+#[derive(Debug)]
+pub(crate) struct RemoteStream<Q, A> {
+    pub(crate) requests: mpsc::Sender<Q>,
+    pub(crate) answers: RemoteAnswers<A>,
+}
+
+/// The answers of another node on a stream.
+#[derive(Debug)]
+pub(crate) struct RemoteAnswers<A> {
+    leader: Leader,
+    stream: Streaming<A>,
+    _slot: OwnedSemaphorePermit,
+}
+
+/// Opens the connections of a channel.
+#[derive(Clone, Debug)]
+struct Dial(Connector);
+
+impl Service<Uri> for Dial {
+    type Response = TokioIo<Stream>;
+    type Error = ConnectError;
+    type Future = BoxFuture<'static, std::result::Result<Self::Response, ConnectError>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<std::result::Result<(), ConnectError>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, uri: Uri) -> Self::Future {
+        let connector = self.0.clone();
+        let address = uri.authority().map(ToString::to_string).unwrap_or_default();
+        Box::pin(async move { connector.connect(&address).await.map(TokioIo::new) })
+    }
+}
+
+impl Nodes {
+    /// Creates the connections, none of which is open yet.
+    pub(crate) fn new(connector: Connector, router: Router) -> Self {
+        Self { connector, router, channels: Arc::default(), calls: Arc::new(Semaphore::new(CALLS_MAX)) }
+    }
+
+    /// Sends a request to a node and returns its answer.
+    pub(crate) async fn call<Q, A>(
+        &self,
+        leader: &Leader,
+        traffic: Traffic,
+        method: Method<Q, A>,
+        request: Q,
+        limit: Duration,
+    ) -> Result<A>
+    where
+        Q: Message + 'static,
+        A: Message + Default + 'static,
+    {
+        let _slot = self.slot()?;
+        let mut client = self.client(leader, traffic)?;
+        // Boxed, so that requests that are answered on this node have no room for a client.
+        let call: BoxFuture<'_, Result<Response<A>, Status>> = Box::pin(async {
+            ready(&mut client).await?;
+            client.unary(self.forwarded(request), PathAndQuery::from_static(method.path()), method.codec()).await
+        });
+        leader.answer(timeout(limit, call).await, traffic)
+    }
+
+    /// Opens a stream at a node, with its first request. Up to `waiting_max` further requests may wait for the node.
+    pub(crate) async fn open<Q, A>(
+        &self,
+        leader: Leader,
+        method: Method<Q, A>,
+        first: Q,
+        waiting_max: usize,
+    ) -> Result<RemoteStream<Q, A>>
+    where
+        Q: Message + 'static,
+        A: Message + Default + 'static,
+    {
+        let slot = self.slot()?;
+        let (requests, outgoing) = mpsc::channel(waiting_max);
+        // Queued before the call, because the server may wait for it before it answers.
+        requests.try_send(first).map_err(|_| leader.unavailable("accepts no request"))?;
+        let stream = self.open_with(&leader, Traffic::Other, method, outgoing, OPEN_TIMEOUT).await?;
+        Ok(RemoteStream { requests, answers: RemoteAnswers { leader, stream, _slot: slot } })
+    }
+
+    /// Opens a stream that sends the requests of a channel.
+    pub(crate) async fn open_with<Q, A>(
+        &self,
+        leader: &Leader,
+        traffic: Traffic,
+        method: Method<Q, A>,
+        requests: mpsc::Receiver<Q>,
+        limit: Duration,
+    ) -> Result<Streaming<A>>
+    where
+        Q: Message + 'static,
+        A: Message + Default + 'static,
+    {
+        let mut client = self.client(leader, traffic)?;
+        let requests = self.forwarded(ReceiverStream::new(requests));
+        let call: BoxFuture<'_, Result<Response<Streaming<A>>, Status>> = Box::pin(async {
+            ready(&mut client).await?;
+            client.streaming(requests, PathAndQuery::from_static(method.path()), method.codec()).await
+        });
+        match timeout(limit, call).await {
+            Err(_) => Err(leader.unavailable("did not answer")),
+            opened => leader.answer(opened, traffic),
+        }
+    }
+
+    /// Marks a request as forwarded. This node has checked the client.
+    fn forwarded<T>(&self, message: T) -> Request<T> {
+        let mut request = Request::new(message);
+        request.metadata_mut().insert(PROXIED_METADATA_KEY, MetadataValue::from_static("1"));
+        let image = self.router.image();
+        if !image.node_secret().is_empty()
+            && let Ok(value) = node_authorization(image.node_secret()).parse()
+        {
+            request.metadata_mut().insert("authorization", value);
+        }
+        request
+    }
+
+    /// Reserves a slot for one call.
+    fn slot(&self) -> Result<OwnedSemaphorePermit> {
+        Arc::clone(&self.calls).try_acquire_owned().map_err(|_| {
+            let message = format!("{CALLS_MAX} forwarded calls are in flight already; call the leader directly");
+            ApiError::new(ErrorCode::Overloaded, message)
+        })
+    }
+
+    /// Returns a client of the node's gRPC listener. The connection opens on first use.
+    fn client(&self, leader: &Leader, traffic: Traffic) -> Result<Grpc<Channel>> {
+        let client = |channel| {
+            Grpc::new(channel)
+                .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
+                .max_encoding_message_size(limits::MESSAGE_BYTES_MAX)
+        };
+        let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        let key = (leader.address.clone(), traffic);
+        if let Some(channel) = channels.get(&key) {
+            return Ok(client(channel.clone()));
+        }
+        let address = &leader.address;
+        let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(|error| {
+            ApiError::new(ErrorCode::LeaderUnavailable, format!("invalid node address {address:?}: {error}"))
+        })?;
+        let channel = endpoint
+            .connect_timeout(CONNECT_TIMEOUT)
+            .initial_stream_window_size(STREAM_WINDOW_BYTES)
+            .initial_connection_window_size(WINDOW_BYTES)
+            .max_frame_size(FRAME_BYTES_MAX)
+            .http2_keep_alive_interval(KEEPALIVE)
+            .keep_alive_timeout(KEEPALIVE)
+            .connect_with_connector_lazy(Dial(self.connector.clone()));
+        if channels.len() >= CHANNELS_MAX {
+            channels.clear();
+        }
+        channels.insert(key, channel.clone());
+        Ok(client(channel))
+    }
+}
+
+impl<A> RemoteAnswers<A> {
+    /// Returns the next answer; `None` at the end.
+    pub(crate) async fn next(&mut self) -> Result<Option<A>> {
+        self.stream.message().await.map_err(|status| repeatable(self.leader.error_of(&status)))
+    }
+}
+
+impl Leader {
+    /// Converts the result of a call.
+    fn answer<T>(
+        &self,
+        result: Result<Result<Response<T>, Status>, tokio::time::error::Elapsed>,
+        traffic: Traffic,
+    ) -> Result<T> {
+        let error = match result {
+            Ok(Ok(answer)) => return Ok(answer.into_inner()),
+            Ok(Err(status)) => self.error_of(&status),
+            Err(_) => {
+                let Self { node, address } = self;
+                let message = format!("node {node} ({address}) did not answer in time; the call may have succeeded");
+                ApiError::new(ErrorCode::OutcomeUnknown, message)
+            }
+        };
+        Err(if traffic == Traffic::Other { repeatable(error) } else { error })
+    }
+
+    fn unavailable(&self, what: &str) -> ApiError {
+        ApiError::new(ErrorCode::LeaderUnavailable, format!("node {} ({}) {what}", self.node, self.address))
+    }
+
+    /// Converts the status of the node's answer to an error.
+    fn error_of(&self, status: &Status) -> ApiError {
+        let details = status.metadata().get_bin(ERROR_METADATA_KEY).and_then(|details| details.to_bytes().ok());
+        if let Some(error) = details.and_then(|details| v1::Error::decode(details).ok()) {
+            return ApiError::from_message(error);
+        }
+        let message = format!("node {} ({}) could not be called: {}", self.node, self.address, status.message());
+        let code = if is_connect_error(status) { ErrorCode::LeaderUnavailable } else { ErrorCode::OutcomeUnknown };
+        ApiError::new(code, message)
+    }
+}
+
+async fn ready(client: &mut Grpc<Channel>) -> Result<(), Status> {
+    client.ready().await.map_err(|error| Status::unknown(format!("Service was not ready: {error}")))
+}
+
+/// Marks a broken call as retryable, because it may be repeated.
+fn repeatable(error: ApiError) -> ApiError {
+    match error.code {
+        ErrorCode::OutcomeUnknown => ApiError { code: ErrorCode::LeaderUnavailable, ..error },
+        _ => error,
+    }
+}
+
+fn is_connect_error(status: &Status) -> bool {
+    let mut cause = std::error::Error::source(status);
+    while let Some(error) = cause {
+        if error.is::<tonic::ConnectError>() {
+            return true;
+        }
+        cause = error.source();
+    }
+    false
+}

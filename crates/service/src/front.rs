@@ -1,0 +1,101 @@
+//! What a front is to the server: a protocol, and a function that serves one connection.
+//!
+//! The server's listener does everything that all protocols have in common: it accepts connections, limits their number,
+//! encrypts them, and closes those that do not log in. A front gets the [`Connection`] after that.
+
+use std::fmt::Debug;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use highwater_net::{Port, Stream};
+use highwater_runtime::admission::ByteBudget;
+use highwater_runtime::shutdown::Shutdown;
+
+use crate::{Client, Guest, ReaderMemory};
+
+/// The server side of one protocol.
+pub trait Front: Debug + Send + Sync + 'static {
+    /// Returns the properties of the protocol.
+    fn protocol(&self) -> &'static Protocol;
+
+    /// Serves a connection until one side ends it. The future is dropped if the connection has to be closed at once.
+    fn serve(self: Arc<Self>, connection: Connection) -> BoxFuture<'static, ()>;
+
+    /// Is called once when the node runs, before any client has logged in, and also if the front has no port. `node`
+    /// acts for the node itself, for work that no client asks for.
+    fn start(self: Arc<Self>, _node: Client) {}
+
+    /// Is called when the server enters a stage.
+    fn enter(&self, _stage: Stage) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
+}
+
+/// The properties of a protocol that the listener and the service act on.
+#[derive(Debug)]
+pub struct Protocol {
+    /// The port. Its name is also the protocol's name in settings, metrics and spans.
+    pub port: Port,
+    /// How long a new connection may stay silent.
+    pub first_byte_timeout: Duration,
+    /// How long a new connection has to log in. `None` if each request logs in by itself and some need no login, as
+    /// health checks do; such a connection is closed only to make room for others.
+    pub login_timeout: Option<Duration>,
+    /// How a client that exceeds a quota is slowed down.
+    pub throttling: Throttling,
+    /// True if the port serves health checks and metrics. It then accepts connections while the node starts and stops,
+    /// and has a reserve of connections.
+    pub is_monitored: bool,
+}
+
+/// The way in which a client that exceeds a quota is slowed down.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Throttling {
+    /// The operation waits.
+    Delay,
+    /// The operation is answered at once, the answer reports [`Client::throttle_time`], and the next request waits.
+    Report,
+}
+
+/// The stage of the server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stage {
+    /// The server does not serve clients yet.
+    Starting,
+    /// The server serves clients.
+    Serving,
+    /// The server no longer serves clients.
+    Stopping,
+}
+
+/// An accepted connection.
+#[derive(Debug)]
+pub struct Connection {
+    /// The bytes in both directions.
+    pub stream: Stream,
+    /// The other end; `None` on the socket in the data directory.
+    pub peer: Option<SocketAddr>,
+    /// The client before its login.
+    pub guest: Guest,
+    /// True if clients need a certificate. A monitored port also accepts connections without one.
+    pub needs_certificate: bool,
+    /// True if the connection is one of the reserve, which is for health checks and metrics only.
+    pub is_reserve: bool,
+    /// Requested when the front should take no further requests, and close the connection after the running ones.
+    pub closing: Shutdown,
+}
+
+/// What all fronts of a server share while they receive requests and send answers. Cheap to clone; clones share state.
+#[derive(Clone, Debug)]
+pub struct Resources {
+    /// The budget for the bytes of produce requests in flight.
+    pub produce_budget: ByteBudget,
+    /// The budget for the answers that clients have not received yet.
+    pub reader_memory: ReaderMemory,
+    /// The longest time that a client may take to send a request, or leave answers unread.
+    pub client_timeout: Duration,
+    /// Ends streams and waiting calls when a shutdown is requested.
+    pub shutdown: Shutdown,
+}

@@ -1,0 +1,96 @@
+//! Stream groups: the sessions of their members, and the requests of operators.
+//!
+//! Owns: the mapping between names and ids, and finding the coordinator of a stream group. A member's stream is in
+//! `session`.
+//!
+//! Never: decides about a stream group; its coordinator does.
+
+mod describe;
+mod lag;
+mod list;
+mod offsets;
+mod seek;
+mod session;
+
+use highwater_broker::coordinator::CoordinatorHandle;
+use highwater_groups::stream::{Answer, Command, GroupId, MemberId};
+use highwater_proto::{Method, methods, v1};
+use highwater_types::{ErrorCode, PartitionId, TopicPartition};
+use prost::Message;
+
+pub(crate) use self::lag::GroupLag;
+pub(crate) use self::session::MemberClaims;
+use super::error::{ApiError, Result};
+use super::{Service, coordinators};
+
+impl Service {
+    /// Deletes a stream group without members.
+    pub(crate) async fn delete_group(&self, request: v1::DeleteGroupRequest) -> Result<v1::DeleteGroupResponse> {
+        let group = &GroupId::new(&request.group)?;
+        let id = self.coordinator_of_existing(group).await?;
+        let delete = |handle: CoordinatorHandle| async move {
+            match handle.ask(Command::DeleteGroup { group: group.clone() }).await? {
+                Answer::DeleteGroup(result) => Ok(result.map(|()| v1::DeleteGroupResponse {})?),
+                other => Err(mismatched(&other)),
+            }
+        };
+        self.at_coordinator(id, methods::DELETE_GROUP, &request, delete).await
+    }
+
+    /// Removes a member from its stream group.
+    pub(crate) async fn fence_member(&self, request: v1::FenceMemberRequest) -> Result<v1::FenceMemberResponse> {
+        let group = &GroupId::new(&request.group)?;
+        let id = self.coordinator_of_existing(group).await?;
+        let member = &request.member_id;
+        let fence = |handle: CoordinatorHandle| async move {
+            let member = MemberId::new(member)?;
+            match handle.ask(Command::FenceMember { group: group.clone(), member }).await? {
+                Answer::Fence(result) => Ok(result.map(|()| v1::FenceMemberResponse {})?),
+                other => Err(mismatched(&other)),
+            }
+        };
+        self.at_coordinator(id, methods::FENCE_MEMBER, &request, fence).await
+    }
+
+    /// Lets a coordinator answer a request: with `answer` if this node leads it, else on the node that does.
+    async fn at_coordinator<Q, A, F>(
+        &self,
+        id: TopicPartition,
+        method: Method<Q, A>,
+        request: &Q,
+        answer: impl Fn(CoordinatorHandle) -> F,
+    ) -> Result<A>
+    where
+        Q: Message + Clone + 'static,
+        A: Message + Default + 'static,
+        F: Future<Output = Result<A>>,
+    {
+        let answer = &answer;
+        let local = || async move { answer(self.led_coordinator(id.partition)?).await };
+        self.at_leader(id, self.may_ask_others(), method, request, local).await
+    }
+
+    /// Returns the coordinator of a stream group, and creates the coordinators if necessary.
+    async fn coordinator_of(&self, group: &GroupId) -> Result<TopicPartition> {
+        coordinators::of_group(&self.router, &self.controller, group).await
+    }
+
+    /// Returns the coordinator of a stream group for a request that makes no sense for a new one.
+    async fn coordinator_of_existing(&self, group: &GroupId) -> Result<TopicPartition> {
+        if coordinators::count(&self.router).is_none() {
+            // Coordinators exist from the first stream group on, and this request must not create them.
+            return Err(ApiError::new(ErrorCode::UnknownGroup, format!("group '{group}' does not exist")));
+        }
+        self.coordinator_of(group).await
+    }
+
+    /// Returns a coordinator if this node leads it.
+    fn led_coordinator(&self, partition: PartitionId) -> Result<CoordinatorHandle> {
+        coordinators::led_coordinator(&self.router, partition)
+    }
+}
+
+/// Reports an answer of the wrong kind from the coordinator, which is a bug.
+fn mismatched(answer: &Answer) -> ApiError {
+    ApiError::new(ErrorCode::Internal, format!("unexpected answer of the coordinator: {answer:?}; this is a bug"))
+}

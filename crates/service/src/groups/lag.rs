@@ -1,0 +1,115 @@
+//! The lag of stream groups: in records, and in time by the timestamp of the first unread record.
+
+use std::time::Duration;
+
+use futures_util::stream::{self, StreamExt};
+use highwater_groups::stream::GroupId;
+use highwater_proto::v1;
+use highwater_types::{ErrorCode, Offset, OffsetRange, TopicName, TopicPartition};
+use tokio::time::timeout;
+
+use crate::Service;
+
+/// The time limit for one partition's answer.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
+/// The maximum number of partitions that are queried concurrently.
+const LOOKUPS_MAX: usize = 16;
+
+/// The lag of a stream group in one partition.
+#[derive(Clone, Debug)]
+pub(crate) struct GroupLag {
+    /// The stream group.
+    pub(crate) group: GroupId,
+    /// The topic.
+    pub(crate) topic: TopicName,
+    /// The partition.
+    pub(crate) at: TopicPartition,
+    /// The next record that it reads.
+    pub(crate) committed: Offset,
+    /// The number of unread records.
+    pub(crate) records: u64,
+    /// The age of the first of them in milliseconds; `None` when that is not known.
+    pub(crate) ms: Option<u64>,
+}
+
+/// The lag of a reader in one partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Lag {
+    /// The offsets that the partition holds.
+    pub(super) range: OffsetRange,
+    pub(super) records: u64,
+    pub(super) ms: Option<u64>,
+}
+
+impl Service {
+    /// Returns the lag of a reader whose next record is at `next`; a reader without an offset starts at the first
+    /// record. Returns `None` when the partition's leader does not answer.
+    pub(super) async fn lag_of(&self, at: TopicPartition, next: Option<Offset>) -> Option<Lag> {
+        // The search for a missing leader would take seconds, for each partition.
+        timeout(LOOKUP_TIMEOUT, self.look_up_lag(at, next)).await.ok()?
+    }
+
+    async fn look_up_lag(&self, at: TopicPartition, next: Option<Offset>) -> Option<Lag> {
+        let topic = self.router.image().topic_by_id(at.topic)?.name.clone();
+        let request = |offset: Offset| v1::ReadRequest {
+            topic: topic.to_string(),
+            partition: at.partition.get(),
+            from: Some(v1::Position { at: Some(v1::position::At::Offset(offset.to_wire())) }),
+            form: v1::Form::Records.into(),
+            bytes_max: 1,
+            ..v1::ReadRequest::default()
+        };
+        let from = next.unwrap_or(Offset::ZERO);
+        let read = match self.fetch(&request(from), true).await {
+            Err(error) if error.code == ErrorCode::OffsetOutOfRange => {
+                let valid = error.valid?;
+                if from >= valid.end {
+                    return Some(Lag { range: valid, records: 0, ms: Some(0) });
+                }
+                self.fetch(&request(valid.start), true).await
+            }
+            read => read,
+        };
+        let response = read.ok()?.answer.message;
+        let range =
+            OffsetRange::new(Offset::from_wire(response.log_start)?, Offset::from_wire(response.high_watermark)?);
+        let from = from.max(range.start);
+        let records = range.end.get().saturating_sub(from.get());
+        let stored = response.records.first().and_then(|record| record.timestamp_ms);
+        let now = self.clock.now().as_ms();
+        let ms = match records {
+            0 => Some(0),
+            _ => stored.map(|stored| u64::try_from(now.saturating_sub(stored)).unwrap_or(0)),
+        };
+        Some(Lag { range, records, ms })
+    }
+
+    /// Returns the stream groups that this node coordinates, with the number of members of each.
+    pub(crate) fn coordinated_groups(&self) -> Vec<(GroupId, usize)> {
+        let images = self.router.led_group_images();
+        images.iter().flat_map(|image| image.groups().map(|(id, group)| (id.clone(), group.members.len()))).collect()
+    }
+
+    /// Returns the number of partitions with a committed offset, and the lag in up to `partitions_max` of them.
+    pub(crate) async fn group_lags(&self, partitions_max: usize) -> (usize, Vec<GroupLag>) {
+        let mut committed = Vec::new();
+        let mut count = 0;
+        for image in self.router.led_group_images() {
+            for (group, known) in image.groups() {
+                count += known.offsets.len();
+                let left = partitions_max - committed.len();
+                committed
+                    .extend(known.offsets.iter().take(left).map(|(at, offset)| (group.clone(), at, offset.offset)));
+            }
+        }
+        let lookups = committed.into_iter().map(|(group, at, committed)| self.group_lag(group, at, committed));
+        let lags = stream::iter(lookups).buffered(LOOKUPS_MAX).filter_map(async |lag| lag).collect().await;
+        (count, lags)
+    }
+
+    async fn group_lag(&self, group: GroupId, at: TopicPartition, committed: Offset) -> Option<GroupLag> {
+        let topic = self.router.image().topic_by_id(at.topic)?.name.clone();
+        let Lag { records, ms, .. } = self.lag_of(at, Some(committed)).await?;
+        Some(GroupLag { group, topic, at, committed, records, ms })
+    }
+}

@@ -1,0 +1,151 @@
+//! Committed offsets of stream groups without members: commits of readers that divide the partitions themselves, and
+//! deletion.
+
+use std::collections::BTreeMap;
+
+use highwater_broker::coordinator::CoordinatorHandle;
+use highwater_broker::router::RouteError;
+use highwater_groups::stream::command::{CommitOffsets, NewOffset, Refused};
+use highwater_groups::stream::{Answer, Command, GroupId};
+use highwater_proto::{methods, v1};
+use highwater_types::{ErrorCode, LeaderEpoch, Offset, OffsetRange, PartitionId, TopicName, TopicPartition};
+
+use super::mismatched;
+use crate::Service;
+use crate::convert::END;
+use crate::error::{ApiError, Result};
+
+impl Service {
+    /// Commits offsets for a stream group without members.
+    pub(crate) async fn commit_offsets(&self, request: v1::CommitOffsetsRequest) -> Result<v1::CommitOffsetsResponse> {
+        let group = &GroupId::new(&request.group)?;
+        let id = self.coordinator_of(group).await?;
+        let offsets = &request.offsets;
+        let commit = |handle: CoordinatorHandle| async move { self.commit_local(&handle, group, offsets).await };
+        self.at_coordinator(id, methods::COMMIT_OFFSETS, &request, commit).await
+    }
+
+    /// Deletes committed offsets of a stream group.
+    pub(crate) async fn delete_offsets(&self, request: v1::DeleteOffsetsRequest) -> Result<v1::DeleteOffsetsResponse> {
+        let group = &GroupId::new(&request.group)?;
+        let id = self.coordinator_of_existing(group).await?;
+        let names = &request.partitions;
+        let delete = |handle: CoordinatorHandle| async move {
+            let partitions = names.iter().map(|name| self.client_partition(&name.topic, name.partition));
+            let partitions = partitions.collect::<Result<Vec<_>>>()?;
+            match handle.ask(Command::DeleteOffsets { group: group.clone(), partitions }).await? {
+                Answer::DeleteOffsets(result) => {
+                    let refused = result?.into_iter().map(|one| self.refused(one)).collect();
+                    Ok(v1::DeleteOffsetsResponse { refused })
+                }
+                other => Err(mismatched(&other)),
+            }
+        };
+        self.at_coordinator(id, methods::DELETE_OFFSETS, &request, delete).await
+    }
+
+    async fn commit_local(
+        &self,
+        handle: &CoordinatorHandle,
+        group: &GroupId,
+        commits: &[v1::OffsetCommit],
+    ) -> Result<v1::CommitOffsetsResponse> {
+        let ends = self.ends_of(commits).await?;
+        let (mut offsets, mut refused) = (Vec::new(), Vec::new());
+        for commit in commits {
+            let known = ends.get(&(commit.topic.clone(), commit.partition)).copied();
+            match self.new_offset(commit, known) {
+                Ok(offset) => offsets.push(offset),
+                Err(error) => refused.push(refused_of(&commit.topic, commit.partition, &error)),
+            }
+        }
+        let command =
+            CommitOffsets { group: group.clone(), by: None, retention_ms: None, offsets, is_beginning: false };
+        match handle.ask(Command::CommitOffsets(command)).await? {
+            Answer::Commit(result) => {
+                refused.extend(result?.refused.into_iter().map(|one| self.refused(one)));
+                Ok(v1::CommitOffsetsResponse { refused })
+            }
+            other => Err(mismatched(&other)),
+        }
+    }
+
+    /// Returns the offsets that the partitions of the commits hold; partitions that do not exist are left out.
+    pub(super) async fn ends_of(&self, commits: &[v1::OffsetCommit]) -> Result<BTreeMap<(String, u32), OffsetRange>> {
+        let mut topics: BTreeMap<String, Vec<u32>> = BTreeMap::new();
+        for commit in commits {
+            if self.client_partition(&commit.topic, commit.partition).is_ok() {
+                topics.entry(commit.topic.clone()).or_default().push(commit.partition);
+            }
+        }
+        let mut ends = BTreeMap::new();
+        for (topic, partitions) in topics {
+            let found = self.ends(&topic, &partitions).await?;
+            ends.extend(found.into_iter().map(|(partition, range)| ((topic.clone(), partition), range)));
+        }
+        Ok(ends)
+    }
+
+    /// Returns the offsets that partitions of one topic hold, from the first record that is kept to the high watermark.
+    pub(super) async fn ends(&self, topic: &str, partitions: &[u32]) -> Result<Vec<(u32, OffsetRange)>> {
+        let found = self.offsets_at(topic, partitions.iter().copied(), END).await?;
+        let range = |found: v1::PartitionOffset| {
+            let (start, end) = (Offset::from_wire(found.log_start), Offset::from_wire(found.high_watermark));
+            let range = OffsetRange::new(start.unwrap_or(Offset::ZERO), end.unwrap_or(Offset::ZERO));
+            (found.partition, range)
+        };
+        Ok(found.into_iter().map(range).collect())
+    }
+
+    /// Resolves the names of a commit to ids. Rejects an offset beyond the end of the partition.
+    pub(super) fn new_offset(
+        &self,
+        commit: &v1::OffsetCommit,
+        range: Option<OffsetRange>,
+    ) -> Result<(TopicPartition, NewOffset)> {
+        let at = self.client_partition(&commit.topic, commit.partition)?;
+        let offset = Offset::from_wire(commit.offset);
+        let Some(offset) = offset.filter(|offset| range.is_none_or(|range| *offset <= range.end)) else {
+            let v1::OffsetCommit { offset, topic, partition, .. } = commit;
+            let message = match range {
+                Some(range) => format!(
+                    "offset {offset} cannot be committed for partition {partition} of topic '{topic}': it ends at {}",
+                    range.end
+                ),
+                None => format!("offset {offset} is negative"),
+            };
+            return Err(ApiError { valid: range, ..ApiError::new(ErrorCode::OffsetOutOfRange, message) });
+        };
+        let leader_epoch = commit.leader_epoch.filter(|epoch| *epoch >= 0).map(LeaderEpoch::new);
+        Ok((at, NewOffset { offset, leader_epoch, metadata: commit.metadata.clone() }))
+    }
+
+    /// Returns the id of a partition of a client's topic.
+    pub(super) fn client_partition(&self, topic: &str, partition: u32) -> Result<TopicPartition> {
+        let name = TopicName::new(topic)?;
+        if highwater_metadata::is_internal(&name) {
+            return Err(RouteError::Internal { topic: name }.into());
+        }
+        let found = self.router.topic(&name)?;
+        let (count, partition) = (found.partition_count(), PartitionId::new(partition));
+        if partition.get() >= count {
+            return Err(RouteError::UnknownPartition { topic: name, partition, count }.into());
+        }
+        Ok(TopicPartition { topic: found.id, partition })
+    }
+
+    /// Returns the name of a partition, with the topic's id in place of its name if the topic was deleted.
+    pub(super) fn partition_name(&self, at: TopicPartition) -> v1::PartitionName {
+        let topic = self.router.image().topic_by_id(at.topic).map(|topic| topic.name.to_string());
+        v1::PartitionName { topic: topic.unwrap_or_else(|| at.topic.to_string()), partition: at.partition.get() }
+    }
+
+    pub(super) fn refused(&self, refused: Refused) -> v1::RefusedOffset {
+        let v1::PartitionName { topic, partition } = self.partition_name(refused.at);
+        refused_of(&topic, partition, &refused.error.into())
+    }
+}
+
+pub(super) fn refused_of(topic: &str, partition: u32, error: &ApiError) -> v1::RefusedOffset {
+    v1::RefusedOffset { topic: topic.to_owned(), partition, error: Some(error.to_message()) }
+}

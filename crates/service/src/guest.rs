@@ -1,0 +1,172 @@
+//! A client before its login. A guest can do nothing but log in, and every login returns a [`Session`].
+
+use std::sync::{Arc, OnceLock};
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use highwater_metadata::Access;
+use highwater_types::{ErrorCode, FeatureLevel, Operation};
+
+use crate::login::{Expulsion, Login, Mechanism, PendingLogin, ScramExchange};
+use crate::metrics::Scrape;
+use crate::service::{Service, Shared};
+use crate::session::Identity;
+use crate::{ApiError, Host, Result, Session};
+
+/// The client of one connection, before its login. Cheap to clone; clones share state.
+#[derive(Clone, Debug)]
+pub struct Guest(Arc<State>);
+
+#[derive(Debug)]
+struct State {
+    host: Host,
+    /// Has the login [`Login::Local`] on the socket in the data directory, and otherwise none.
+    identity: Identity,
+    certificate_name: OnceLock<Arc<str>>,
+    pending: OnceLock<PendingLogin>,
+}
+
+/// A login by SCRAM in progress.
+#[derive(Debug)]
+pub struct ScramLogin {
+    guest: Guest,
+    exchange: ScramExchange,
+}
+
+impl Guest {
+    pub(crate) fn new(host: Host, identity: Identity) -> Self {
+        Self(Arc::new(State { host, identity, certificate_name: OnceLock::new(), pending: OnceLock::new() }))
+    }
+
+    pub(crate) fn expect_login(&self, shared: &Shared) -> Option<Expulsion> {
+        if self.0.pending.get().is_some() {
+            return None;
+        }
+        let (pending, expulsion) = shared.logins.expect(self.0.identity.protocol.login_timeout);
+        self.0.pending.set(pending).ok().map(|()| expulsion)
+    }
+
+    pub(crate) fn show_certificate(&self, name: Arc<str>) {
+        self.0.certificate_name.get_or_init(|| name);
+    }
+
+    /// Returns the name of the listener; `None` for the main one.
+    #[must_use]
+    pub fn listener(&self) -> Option<Arc<str>> {
+        self.0.identity.listener.clone()
+    }
+
+    /// Returns what every node of the cluster understands, which clients ask before they log in.
+    #[must_use]
+    pub fn feature_level(&self) -> FeatureLevel {
+        self.0.host.shared().map(|shared| shared.router.image().feature_level()).unwrap_or_default()
+    }
+
+    /// Returns whether clients need a login, which they do while the node starts.
+    #[must_use]
+    pub fn needs_login(&self) -> bool {
+        self.0.host.shared().is_none_or(|shared| shared.needs_login())
+    }
+
+    /// Returns whether the cluster has an administrator.
+    #[must_use]
+    pub fn has_admin(&self) -> bool {
+        self.0.host.shared().is_some_and(|shared| shared.router.image().has_admin())
+    }
+
+    /// Returns whether clients can log in with a token of an identity provider.
+    #[must_use]
+    pub fn has_provider(&self) -> bool {
+        self.0.host.shared().is_some_and(|shared| shared.logins.has_provider())
+    }
+
+    /// Logs in with the value of HTTP's header `Authorization`; `None` if the client sent none.
+    pub fn login_by_header<'a>(&'a self, authorization: Option<&'a [u8]>) -> BoxFuture<'a, Result<Session>> {
+        Box::pin(async move {
+            let missing = || ApiError::new(ErrorCode::Unauthenticated, "this cluster needs a user and a password");
+            let service = self.service()?;
+            match authorization.filter(|_| self.0.identity.login != Login::Local) {
+                Some(authorization) => Ok(self.session(&service, service.login_by_header(authorization).await?)),
+                None => self.login_without_password().ok_or_else(missing),
+            }
+        })
+    }
+
+    /// Logs in by the certificate of the connection, or without anything if the client needs no login.
+    #[must_use]
+    pub fn login_without_password(&self) -> Option<Session> {
+        let shared = self.0.host.shared()?;
+        let login = match self.0.identity.login {
+            Login::Local => Login::Local,
+            _ => shared.login_without_password(self.0.certificate_name.get().map(|name| &**name))?,
+        };
+        Some(self.session_in(shared, login))
+    }
+
+    /// Logs in with a password. Clients without a login may also send one while the cluster has no users.
+    pub fn login_with_password<'a>(&'a self, name: &'a str, password: &'a str) -> BoxFuture<'a, Result<Session>> {
+        Box::pin(async move {
+            let service = self.service()?;
+            Ok(self.session(&service, service.login_with_password(name, password).await?))
+        })
+    }
+
+    /// Logs in with a token of the cluster or of the identity provider.
+    pub fn login_with_token<'a>(&'a self, token: &'a str) -> BoxFuture<'a, Result<Session>> {
+        Box::pin(async move {
+            let service = self.service()?;
+            Ok(self.session(&service, service.login_with_token(token).await?))
+        })
+    }
+
+    /// Logs in with the text of [`Session::cookie`], if that is still valid.
+    #[must_use]
+    pub fn login_with_cookie(&self, text: &str) -> Option<Session> {
+        let service = self.service().ok()?;
+        Some(self.session(&service, service.login_with_session(text)?))
+    }
+
+    /// Begins a login by SCRAM.
+    pub fn login_with_scram(&self, mechanism: Mechanism) -> Result<ScramLogin> {
+        let exchange = ScramExchange::new(mechanism, self.service()?.router.image());
+        Ok(ScramLogin { guest: self.clone(), exchange })
+    }
+
+    /// Logs in to read the metrics. Before the node runs nobody can log in, and the metrics name nothing of it.
+    pub fn scrape<'a>(&'a self, authorization: Option<&'a [u8]>) -> BoxFuture<'a, Result<Scrape>> {
+        Box::pin(async move {
+            let scrape = self.0.host.metrics().scrape();
+            if self.0.host.shared().is_some() {
+                let session = self.login_by_header(authorization).await?;
+                session.service().check("metrics", &Access::cluster(Operation::Describe))?;
+            }
+            Ok(scrape)
+        })
+    }
+
+    /// Returns the service that checks a login. It never leaves this module, because it has no login itself.
+    fn service(&self) -> Result<Service> {
+        let starting = || ApiError::new(ErrorCode::LeaderUnavailable, "the node is starting; retry or use another one");
+        Ok(Service::of(self.0.host.shared().ok_or_else(starting)?, self.0.identity.clone()))
+    }
+
+    fn session(&self, service: &Service, login: Login) -> Session {
+        self.session_in(service.shared(), login)
+    }
+
+    fn session_in(&self, shared: Arc<Shared>, login: Login) -> Session {
+        self.0.pending.get().into_iter().for_each(PendingLogin::end);
+        Session::new(shared, Identity { login, ..self.0.identity.clone() })
+    }
+}
+
+impl ScramLogin {
+    /// Answers a message of the client. The login is complete with the second answer.
+    pub fn answer<'a>(&'a mut self, message: &'a [u8]) -> BoxFuture<'a, Result<(Bytes, Option<Session>)>> {
+        Box::pin(async move {
+            let service = self.guest.service()?;
+            let (answer, login) = service.answer_scram(&mut self.exchange, message).await?;
+            Ok((answer, login.map(|login| self.guest.session(&service, login))))
+        })
+    }
+}

@@ -1,0 +1,151 @@
+//! The service as the server holds it: opens and closes it, and turns connections into guests. No front gets a [`Host`].
+
+use std::net::IpAddr;
+use std::sync::{Arc, PoisonError, RwLock};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use highwater_broker::node::Node;
+use highwater_net::{Port, Stream};
+use highwater_runtime::clock::Clock;
+
+use crate::front::{Protocol, Resources, Throttling};
+use crate::login::{Expulsion, Login, LoginOptions};
+use crate::metrics::{GroupSource, NodeSource, QueueSource, Source, Sources};
+use crate::service::{Service, Shared};
+use crate::session::Identity;
+use crate::{Client, Guest, Result, audit, traces};
+
+/// The protocol of what the node asks of itself.
+const INTERNAL: Protocol = Protocol {
+    port: Port::NODES,
+    first_byte_timeout: Duration::ZERO,
+    login_timeout: None,
+    throttling: Throttling::Delay,
+    is_monitored: false,
+};
+
+/// What the service needs beside its node.
+#[derive(Clone, Debug)]
+pub struct ServiceOptions {
+    /// Provides the timestamps of records.
+    pub clock: Clock,
+    /// The number of cores; large batches are checked on half of them.
+    pub cores: usize,
+    /// The budgets and limits that the service shares with the fronts.
+    pub resources: Resources,
+    /// The settings about logins.
+    pub login: LoginOptions,
+    /// The topic that records changes and refusals; `None` if nothing does.
+    pub audit_topic: Option<String>,
+}
+
+/// The service of one server. It exists before the node runs, because health checks are answered from the start. Cheap to
+/// clone; clones share state.
+#[derive(Clone, Debug, Default)]
+pub struct Host(Arc<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    /// Set while the node runs.
+    shared: RwLock<Option<Arc<Shared>>>,
+    metrics: Sources,
+}
+
+/// The service while its node runs.
+#[derive(Clone, Debug)]
+pub struct Running(Service);
+
+impl Host {
+    /// Begins to serve from a node that is ready.
+    #[must_use]
+    pub fn open(&self, node: &Node, options: ServiceOptions) -> Running {
+        let (audit, trail) = options.audit_topic.clone().map(audit::Audit::new).unzip();
+        let Resources { produce_budget, reader_memory, .. } = options.resources.clone();
+        let shared = Arc::new(Shared::new(node, options, audit.unwrap_or_default()));
+        let service = Service::of(Arc::clone(&shared), Identity::of_node(&INTERNAL));
+        if let Some(trail) = trail {
+            shared.shutdown.spawn(service.clone().keep_audit(trail));
+        }
+        let (router, metadata, readers) = (node.router().clone(), node.controller_leadership(), reader_memory.budget());
+        self.add_metrics(Arc::new(QueueSource::new(router.clone())));
+        self.add_metrics(Arc::new(NodeSource::new(node.identity(), router, metadata, produce_budget, readers.clone())));
+        self.add_metrics(Arc::new(GroupSource::new(service.clone())));
+        *self.0.shared.write().unwrap_or_else(PoisonError::into_inner) = Some(shared);
+        Running(service)
+    }
+
+    /// Releases every part of the node, and sends the last spans.
+    pub async fn close(&self) {
+        *self.0.shared.write().unwrap_or_else(PoisonError::into_inner) = None;
+        self.0.metrics.clear();
+        traces::flush().await;
+    }
+
+    /// Adds a source to the metrics page.
+    pub fn add_metrics(&self, source: Arc<dyn Source>) {
+        self.0.metrics.add(source);
+    }
+
+    /// Returns the guest of a new connection. `listener` is the name of the listener, unless that is the main one.
+    #[must_use]
+    pub fn guest(&self, protocol: &'static Protocol, listener: Option<Arc<str>>, address: IpAddr) -> Guest {
+        Guest::new(self.clone(), Identity { login: Login::Anonymous, address: Some(address), protocol, listener })
+    }
+
+    /// Returns the guest of a connection to the socket in the data directory, who needs no login.
+    #[must_use]
+    pub fn local_guest(&self, protocol: &'static Protocol) -> Guest {
+        Guest::new(self.clone(), Identity { login: Login::Local, address: None, protocol, listener: None })
+    }
+
+    /// Charges a new connection to the quota of its address, and returns how long it has to wait.
+    #[must_use]
+    pub fn charge_connection(&self, from: IpAddr) -> Duration {
+        self.shared().map_or(Duration::ZERO, |shared| shared.charge_connection(from))
+    }
+
+    /// Counts a guest among those that have not logged in, unless it is counted already or needs no login.
+    #[must_use]
+    pub fn expect_login(&self, guest: &Guest) -> Option<Expulsion> {
+        self.shared().filter(|shared| shared.needs_login()).and_then(|shared| guest.expect_login(&shared))
+    }
+
+    /// Tells a guest the owner of the certificate that its connection has shown, for whom it may then log in.
+    pub fn show_certificate(&self, guest: &Guest, stream: &Stream) {
+        stream.certificate_name().cloned().into_iter().for_each(|name| guest.show_certificate(name));
+    }
+
+    pub(crate) fn shared(&self) -> Option<Arc<Shared>> {
+        self.0.shared.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(crate) fn metrics(&self) -> &Sources {
+        &self.0.metrics
+    }
+}
+
+impl Running {
+    /// Returns a client that acts for the node itself and may do everything.
+    #[must_use]
+    pub fn node_client(&self, protocol: &'static Protocol) -> Client {
+        Client::new(Service::of(self.0.shared(), Identity::of_node(protocol)))
+    }
+
+    /// Returns whether the cluster has an administrator.
+    #[must_use]
+    pub fn has_admin(&self) -> bool {
+        self.0.router.image().has_admin()
+    }
+
+    /// Returns whether the cluster has this user.
+    #[must_use]
+    pub fn has_user(&self, name: &str) -> bool {
+        self.0.router.image().user(name).is_some()
+    }
+
+    /// Creates the first user of a cluster. Returns whether it did: a cluster with an administrator stays as it is.
+    pub fn create_first_user<'a>(&'a self, name: &'a str, password: &'a str) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(self.0.create_first_user(name, password))
+    }
+}

@@ -1,0 +1,66 @@
+//! The service below all fronts: one operation for each thing that a client can ask for, whichever protocol it speaks.
+//!
+//! ```text
+//!   listener ──► Guest ──login──► Session ──request──► Client ──operation──► the node
+//! ```
+//!
+//! A front gets a [`Guest`] with each connection, and can reach the operations only along this path. Each operation of a
+//! [`Client`] checks the permission, charges the quota, writes the audit, and ends when its login or rule is withdrawn.
+//! Requests and answers are mostly the messages of `highwater.v1`, because nodes forward them to each other in that form.
+//! Futures are boxed, so that an operation is compiled here and not again in each front.
+//!
+//! Owns: logins, permissions, quotas, the audit and spans; finding the node that has to answer, and forwarding the
+//! request to it; the sessions of group members and of queue workers; the one table from errors to the failures that a
+//! client sees; the check of incoming batches, and the times that records get.
+//!
+//! Never: names a protocol's codes or encodings; those belong to the fronts.
+
+// The operations await each other, and the compiler computes the size of each future from those inside it.
+#![recursion_limit = "256"]
+
+mod admin;
+mod answers;
+pub mod append;
+mod audit;
+mod client;
+pub mod consumer_protocol;
+mod convert;
+pub mod coordinators;
+pub mod error;
+pub mod fetch;
+mod forward;
+pub mod front;
+mod groups;
+mod guest;
+mod host;
+pub mod intake;
+pub mod kafka_groups;
+pub mod local_replica;
+pub mod login;
+pub mod metrics;
+pub mod permissions;
+mod produce;
+mod queues;
+pub mod quotas;
+mod read;
+mod reader_memory;
+mod service;
+mod session;
+pub mod summary;
+mod timestamps;
+pub mod topics;
+mod traces;
+pub mod transactions;
+pub mod webhooks;
+
+pub use answers::{Answer, COPIED_BELOW_BYTES, Requests, cancelled};
+pub use client::{Client, ReadableTopic};
+pub use error::{ApiError, Result};
+pub use guest::{Guest, ScramLogin};
+pub use highwater_broker::queues::check_header;
+pub use host::{Host, Running, ServiceOptions};
+pub use produce::{ProduceCall, Publish, Published};
+pub use reader_memory::ReaderMemory;
+pub use service::Service;
+pub use session::{Origin, RequestHead, Session};
+pub use traces::TRACEPARENT;

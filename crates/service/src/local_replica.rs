@@ -1,0 +1,139 @@
+//! The replica that this node has of a partition: everything that a client can ask of a single partition.
+//!
+//! Appends are in [`append`](super::append), reads of several partitions in [`fetch`](super::fetch), lookups of offsets
+//! in `offsets`.
+//!
+//! Never: forwards a request to another node. The errors name the leader where it is known.
+
+mod offsets;
+
+use std::sync::Arc;
+
+pub use highwater_broker::partition::ProducerSummary;
+use highwater_broker::partition::{PartitionHandle, Position};
+use highwater_groups::transaction::Transaction;
+use highwater_metadata::Topic;
+use highwater_types::{ErrorCode, LeaderEpoch, Offset, PartitionId, ProducerId, TopicName, TopicPartition};
+
+pub use self::offsets::OffsetSpec;
+use super::Service;
+use super::error::ApiError;
+
+/// The local replica of a partition. Cheap to clone; clones use the same replica.
+#[derive(Clone, Debug)]
+pub struct LocalReplica {
+    pub(crate) topic: Arc<Topic>,
+    pub(crate) partition: PartitionId,
+    pub(crate) handle: PartitionHandle,
+}
+
+/// The client and this node know different leader epochs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum EpochMismatch {
+    /// The client does not know the newest leader.
+    #[error("the leader has epoch {current}, not {claimed}")]
+    ClientBehind {
+        /// The epoch of the leader.
+        current: LeaderEpoch,
+        /// The epoch in the request.
+        claimed: LeaderEpoch,
+    },
+    /// This node does not know the newest leader.
+    #[error("this node does not know epoch {claimed} yet")]
+    NodeBehind {
+        /// The epoch in the request.
+        claimed: LeaderEpoch,
+    },
+}
+
+impl LocalReplica {
+    /// Finds the local replica of a partition, whether it leads or not.
+    pub fn find(service: &Service, topic: &TopicName, partition: PartitionId) -> Result<Self, ApiError> {
+        let found = service.router.topic(topic);
+        let id = found.as_ref().ok().map(|topic| TopicPartition { topic: topic.id, partition });
+        let handle = match id.and_then(|id| service.router.open_partition(id)) {
+            Some(handle) => handle,
+            // The router knows why the partition is not open, and where it is.
+            None => service.router.partition(topic, partition)?,
+        };
+        Ok(Self { topic: found?, partition, handle })
+    }
+
+    pub(crate) fn id(&self) -> TopicPartition {
+        TopicPartition { topic: self.topic.id, partition: self.partition }
+    }
+
+    /// Checks that this node leads the partition.
+    pub fn check_leader(&self) -> Result<(), ApiError> {
+        let led = self.handle.leadership();
+        if led.serves_writes {
+            return Ok(());
+        }
+        let leader = led.other_leader();
+        let code = if leader.is_some() { ErrorCode::NotLeader } else { ErrorCode::LeaderUnavailable };
+        Err(ApiError { leader, ..ApiError::new(code, "this node does not lead the partition") })
+    }
+
+    /// Returns the epoch of the leader, as this replica knows it.
+    pub fn leader_epoch(&self) -> LeaderEpoch {
+        self.handle.leadership().epoch
+    }
+
+    /// Checks that the client and this node know the same leader epoch.
+    pub fn check_epoch(&self, claimed: LeaderEpoch) -> Result<(), EpochMismatch> {
+        let current = self.leader_epoch();
+        match claimed {
+            _ if claimed < current => Err(EpochMismatch::ClientBehind { current, claimed }),
+            _ if claimed > current => Err(EpochMismatch::NodeBehind { claimed }),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the size of the largest batch that the topic accepts, in bytes.
+    pub fn message_bytes_max(&self) -> usize {
+        self.topic.settings.message_bytes_max()
+    }
+
+    /// Returns the first offset that the partition still holds.
+    pub fn log_start(&self) -> Offset {
+        self.handle.watermarks().log_start
+    }
+
+    /// Returns the open transaction of a producer, and its first offset.
+    #[must_use]
+    pub fn open_transaction(&self, producer: ProducerId) -> Option<(Transaction, Offset)> {
+        self.handle.open_transaction(producer)
+    }
+
+    /// Returns the idempotent producers that the partition remembers, sorted by id.
+    pub fn producers(&self) -> Vec<ProducerSummary> {
+        self.handle.producers()
+    }
+
+    /// Deletes the records below an offset on every replica, or all committed records without an offset. Returns the
+    /// first remaining offset. Gives up at `deadline`, and when the node stops.
+    pub async fn delete_records(
+        &self,
+        service: &Service,
+        below: Option<Offset>,
+        deadline: impl Future<Output = ()>,
+    ) -> Result<Offset, ApiError> {
+        let delete = async {
+            let below = match below {
+                Some(below) => below,
+                None => self.handle.resolve(Position::End).await?.offset,
+            };
+            Ok(self.handle.delete_below(below).await?)
+        };
+        tokio::select! {
+            // A deletion that need not wait succeeds even after the deadline.
+            biased;
+            deleted = delete => deleted,
+            () = deadline => {
+                let message = "the deletion did not finish in time; the records may or may not be deleted";
+                Err(ApiError::new(ErrorCode::OutcomeUnknown, message))
+            }
+            () = service.shutdown.requested() => Err(ApiError::shutting_down()),
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! Finds offsets in a partition: its ends, records by their timestamps, and the ends of leader epochs.
+
+use std::time::Duration;
+
+use highwater_broker::partition::{Position, ReadFrom, View};
+use highwater_types::batch::BatchHeader;
+use highwater_types::{ErrorCode, LeaderEpoch, Offset, Timestamp};
+
+use super::LocalReplica;
+use crate::error::ApiError;
+
+/// The position of a wanted offset, as in Kafka's admin client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OffsetSpec {
+    /// The first record that the partition still holds.
+    Earliest,
+    /// After the last committed record.
+    Latest,
+    /// The first record with the largest timestamp.
+    MaxTimestamp,
+    /// The first record with this timestamp or a later one.
+    Timestamp(Timestamp),
+}
+
+type Record = Option<(Offset, Timestamp)>;
+
+impl LocalReplica {
+    /// Finds an offset, with the timestamp of its record if that was looked up; `None` if no record matches.
+    pub async fn find_offset(
+        &self,
+        spec: OffsetSpec,
+        reads_committed: bool,
+    ) -> Result<Option<(Offset, Option<Timestamp>)>, ApiError> {
+        let end = || if reads_committed { self.handle.last_stable() } else { Offset::MAX };
+        let record = match spec {
+            OffsetSpec::Earliest => return Ok(Some((self.handle.resolve(Position::Start).await?.offset, None))),
+            OffsetSpec::Latest => return Ok(Some((self.handle.resolve(Position::End).await?.offset.min(end()), None))),
+            OffsetSpec::MaxTimestamp => self.newest_record().await?,
+            OffsetSpec::Timestamp(timestamp) => self.record_since(timestamp).await?,
+        };
+        Ok(record.filter(|(offset, _)| *offset < end()).map(|(offset, timestamp)| (offset, Some(timestamp))))
+    }
+
+    /// Returns the first record that is not older than `timestamp`; `None` if all are older.
+    async fn record_since(&self, timestamp: Timestamp) -> Result<Record, ApiError> {
+        let resolved = self.handle.resolve(Position::Timestamp(timestamp)).await?;
+        Ok(resolved.timestamp.map(|timestamp| (resolved.offset, timestamp)))
+    }
+
+    /// Returns the first record with the largest timestamp, by binary search between a timestamp that a record reaches
+    /// and one that none reaches.
+    async fn newest_record(&self) -> Result<Record, ApiError> {
+        let Some(mut newest) = self.record_since(Timestamp::from_ms(0)).await? else { return Ok(None) };
+        let mut none_from = i64::MAX;
+        while newest.1.as_ms() < none_from.saturating_sub(1) {
+            let known = newest.1.as_ms();
+            let middle = known + (none_from - known) / 2;
+            match self.record_since(Timestamp::from_ms(middle)).await? {
+                Some(newer) => newest = newer,
+                None => none_from = middle,
+            }
+        }
+        Ok(Some(newest))
+    }
+
+    /// Returns the last leader epoch up to `epoch`, and the end of its records; `None` if this node does not know
+    /// `epoch`. Epochs never decrease within a log, so the end is found by binary search.
+    pub async fn end_of_epoch(&self, epoch: LeaderEpoch) -> Result<Option<(LeaderEpoch, Offset)>, ApiError> {
+        let current = self.leader_epoch();
+        if epoch > current || epoch.get() < 0 {
+            return Ok(None);
+        }
+        let end = self.handle.resolve(Position::End).await?.offset;
+        if epoch == current {
+            return Ok(Some((current, end)));
+        }
+        let (mut low, mut high) = (self.log_start(), end);
+        let mut last = epoch;
+        // Batches below `low` have no later epoch; all batches from `high` on do.
+        while low < high {
+            let middle = low.saturating_add(high.records_since(low) / 2);
+            let header = self.header_at(middle).await?;
+            match header.leader_epoch > epoch {
+                true => high = header.base_offset.max(low),
+                false => {
+                    last = header.leader_epoch;
+                    low = header.next_offset();
+                }
+            }
+        }
+        Ok(Some((last, low)))
+    }
+
+    /// Returns the header of the batch that contains an offset.
+    async fn header_at(&self, offset: Offset) -> Result<BatchHeader, ApiError> {
+        let request = ReadFrom { from: offset, bytes_max: 1, bytes_min: 0, wait: Duration::ZERO, may_follow: true };
+        let result = self.handle.read_now(View::Stored, request).await?;
+        let missing =
+            || ApiError::new(ErrorCode::LeaderUnavailable, "the log changed while it was searched; try again");
+        let batch = result.batches.first().ok_or_else(missing)?;
+        Ok(BatchHeader::read(batch)?)
+    }
+}

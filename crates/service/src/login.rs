@@ -1,0 +1,304 @@
+//! Logins: who may use the node at all. A cluster without an administrator is open to everybody who reaches it. The
+//! module `permissions` says what a user may do.
+//!
+//! Owns: the check of passwords, for every protocol, and how long a login stays valid.
+//!
+//! Never: says whether a user exists. A wrong name and a wrong password get the same answer after the same time.
+//!
+//! Bounded: the hashes that run at the same time, and the remembered logins and failures.
+
+mod certificates;
+mod credentials;
+mod failures;
+mod hash;
+mod header;
+mod pending;
+mod scram;
+mod sessions;
+mod tokens;
+mod users;
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use highwater_metadata::{MetadataImage, User};
+pub use highwater_oidc::{Provider, ProviderError, ProviderOptions};
+use highwater_runtime as runtime;
+use highwater_types::{ErrorCode, Timestamp};
+use tokio::sync::Semaphore;
+
+pub use self::certificates::CertificateRule;
+pub use self::credentials::ScramCredential;
+use self::credentials::verifier_of;
+use self::failures::Failures;
+use self::hash::Digest;
+pub use self::hash::{Mechanism, random};
+pub use self::pending::Expulsion;
+pub(crate) use self::pending::PendingLogin;
+pub(crate) use self::scram::ScramExchange;
+pub use self::sessions::SESSION_LIFETIME;
+use super::Service;
+use super::error::{ApiError, Result};
+use super::service::Shared;
+
+/// The passwords that are hashed at the same time. Each takes a few milliseconds of a processor.
+const HASHES_MAX: usize = 2;
+/// The remembered logins with a password; at the limit all are forgotten.
+const REMEMBERED_MAX: usize = 4_096;
+const PASSWORD_BYTES_MAX: usize = 1_024;
+/// The size of the secret by which nodes recognize each other.
+const NODE_SECRET_BYTES: usize = 32;
+
+/// The settings about logins.
+#[derive(Clone, Debug, Default)]
+pub struct LoginOptions {
+    /// Needs logins also while the cluster has no administrator: a setting is about to create one, or users come from
+    /// elsewhere.
+    pub expects_user: bool,
+    /// Serves clients without a login, while a running cluster is moved to users.
+    pub allows_anonymous: bool,
+    /// The time after which a connection of Kafka's protocol needs another login; `None` if a login has no end of its own.
+    pub lifetime: Option<Duration>,
+    /// The users for whom certificates stand.
+    pub certificate_rules: Vec<CertificateRule>,
+    /// The identity provider whose tokens log in as well.
+    pub provider: Option<Provider>,
+}
+
+/// A successful login. It is valid as long as what the user has shown.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Login {
+    /// The cluster has no administrator, or serves clients without a login, too.
+    Anonymous,
+    /// Another node, which has checked the client.
+    Node,
+    /// Somebody who may use the data directory of this node.
+    Local,
+    /// A user.
+    User {
+        /// The name.
+        name: Arc<str>,
+        /// What the user has shown.
+        by: Proof,
+    },
+}
+
+/// What a user has shown to log in.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Proof {
+    /// The password with this number.
+    Password(u64),
+    /// The token with this hash.
+    Token(Digest),
+    /// A certificate, or a token of the identity provider, which is valid until this time.
+    External(Option<Timestamp>),
+}
+
+/// The state that all logins share.
+#[derive(Debug)]
+pub(crate) struct Logins {
+    options: LoginOptions,
+    hashes: Semaphore,
+    /// The numbers of passwords that were right, by the digest of name and password.
+    remembered: Mutex<HashMap<Digest, u64>>,
+    /// The key of these digests, which exists only in this process.
+    key: Digest,
+    failures: Failures,
+    pending: pending::PendingLogins,
+}
+
+impl Logins {
+    pub(crate) fn new(options: LoginOptions) -> Self {
+        let (hashes, remembered) = (Semaphore::new(HASHES_MAX), Mutex::default());
+        Self {
+            options,
+            hashes,
+            remembered,
+            key: random(),
+            failures: Failures::default(),
+            pending: pending::PendingLogins::default(),
+        }
+    }
+
+    /// Returns whether clients can log in by a token of an identity provider.
+    pub(crate) const fn has_provider(&self) -> bool {
+        self.options.provider.is_some()
+    }
+
+    fn remembered(&self, digest: &Digest) -> Option<u64> {
+        self.remembered.lock().unwrap_or_else(PoisonError::into_inner).get(digest).copied()
+    }
+
+    fn remember(&self, digest: Digest, password_id: u64) {
+        let mut remembered = self.remembered.lock().unwrap_or_else(PoisonError::into_inner);
+        if remembered.len() >= REMEMBERED_MAX {
+            remembered.clear();
+        }
+        remembered.insert(digest, password_id);
+    }
+}
+
+/// Returns the header `Authorization` by which a node shows that it is one.
+pub(crate) fn node_authorization(node_secret: &[u8]) -> String {
+    format!("{} {}", hash::NODE_SCHEME, hash::to_base64(node_secret))
+}
+
+/// Returns a new password that nobody can guess.
+#[must_use]
+pub fn new_password() -> String {
+    hash::to_base64(&random::<18>()).replace(['+', '/'], "-")
+}
+
+/// Returns the error of every failed login.
+fn refused() -> ApiError {
+    ApiError::new(ErrorCode::Unauthenticated, "the user or the password is wrong")
+}
+
+/// Returns the error that ends what was begun with a login that is no longer valid.
+pub(crate) fn withdrawn() -> ApiError {
+    ApiError::new(ErrorCode::Unauthenticated, "the login is no longer valid; log in again")
+}
+
+impl Login {
+    fn by_password(user: &User) -> Self {
+        Self::User { name: user.name.as_str().into(), by: Proof::Password(user.password_id) }
+    }
+
+    /// Returns the name of the user, if there is one.
+    #[must_use]
+    pub(crate) fn name(&self) -> Option<&str> {
+        match self {
+            Self::User { name, .. } => Some(name),
+            Self::Anonymous | Self::Node | Self::Local => None,
+        }
+    }
+}
+
+impl Shared {
+    /// Returns whether clients need a login.
+    pub(crate) fn needs_login(&self) -> bool {
+        self.needs_login_in(&self.router.image())
+    }
+
+    fn needs_login_in(&self, image: &MetadataImage) -> bool {
+        let LoginOptions { expects_user, allows_anonymous, .. } = self.logins.options;
+        !allows_anonymous && (expects_user || image.has_admin())
+    }
+
+    /// Returns whether a login is still valid.
+    pub(crate) fn is_valid(&self, login: &Login, image: &MetadataImage) -> bool {
+        match login {
+            Login::Anonymous => !self.needs_login_in(image),
+            Login::Node | Login::Local => true,
+            Login::User { name, by: Proof::Password(id) } => {
+                image.user(name).is_some_and(|user| user.password_id == *id)
+            }
+            Login::User { by, .. } => self.time_left(by, image) != Some(Duration::ZERO),
+        }
+    }
+
+    /// Returns the time for which a login is still valid, as far as its end is known.
+    pub(crate) fn lifetime(&self, login: &Login) -> Option<Duration> {
+        match login {
+            Login::User { by, .. } => self.time_left(by, &self.router.image()),
+            Login::Anonymous | Login::Node | Login::Local => None,
+        }
+    }
+
+    /// Returns the time for which something is still valid, none if it was withdrawn.
+    fn time_left(&self, by: &Proof, image: &MetadataImage) -> Option<Duration> {
+        let end = match by {
+            Proof::Password(_) => None,
+            Proof::Token(digest) => match image.token(digest) {
+                Some(token) => token.expires_at,
+                None => return Some(Duration::ZERO),
+            },
+            Proof::External(end) => *end,
+        };
+        end.map(|end| Duration::from_millis(u64::try_from(end.as_ms() - self.clock.now().as_ms()).unwrap_or(0)))
+    }
+
+    /// Returns the time after which a connection of Kafka's protocol needs another login.
+    pub(crate) fn session_lifetime(&self, login: &Login) -> Option<Duration> {
+        [self.lifetime(login), self.logins.options.lifetime].into_iter().flatten().min()
+    }
+}
+
+impl Service {
+    /// Returns whether the cluster has users.
+    #[must_use]
+    pub fn has_users(&self) -> bool {
+        self.router.image().users().len() > 0
+    }
+
+    /// Logs in with a password. Clients without a login may also send one while the cluster has no users.
+    ///
+    /// # Errors
+    /// When the user does not exist or the password is wrong.
+    pub(crate) async fn login_with_password(&self, name: &str, password: &str) -> Result<Login> {
+        let (image, from) = (self.router.image(), self.address());
+        if image.users().len() == 0 && !self.logins.options.expects_user {
+            return Ok(Login::Anonymous);
+        }
+        if let Some(login) = self.login_with_own_token(password, &image).filter(|login| login.name() == Some(name)) {
+            return Ok(login);
+        }
+        let user = image.user(name).cloned();
+        let digest = hash::digest(&self.logins.key, name, password);
+        if let Some(user) = &user
+            && self.logins.remembered(&digest) == Some(user.password_id)
+        {
+            return Ok(Login::by_password(user));
+        }
+        // A source that fails again and again waits longer each time.
+        tokio::time::sleep(self.logins.failures.pause(from)).await;
+        let turn = self.logins.hashes.acquire().await;
+        // Kafka's tools can give a user a password for one mechanism only.
+        let has =
+            |mechanism: &Mechanism| user.as_ref().is_some_and(|user| verifier_of(user, *mechanism).iterations > 0);
+        let mechanism = Mechanism::ALL.into_iter().find(has).unwrap_or(Mechanism::Sha256);
+        let verifier = user.as_ref().map_or_else(hash::nobody, |user| verifier_of(user, mechanism).clone());
+        let password = password.to_owned();
+        let is_right = runtime::blocking(move || {
+            password.len() <= PASSWORD_BYTES_MAX && hash::is_password(mechanism, &verifier, &password)
+        });
+        let is_right = is_right.await.unwrap_or(false);
+        drop(turn);
+        match user.filter(|_| is_right) {
+            Some(user) => {
+                self.logins.failures.forget(from);
+                self.logins.remember(digest, user.password_id);
+                Ok(Login::by_password(&user))
+            }
+            None => {
+                self.note_failed_login(name);
+                Err(refused())
+            }
+        }
+    }
+
+    /// Answers a message of a login by SCRAM.
+    pub(crate) async fn answer_scram(
+        &self,
+        exchange: &mut ScramExchange,
+        message: &[u8],
+    ) -> Result<(Bytes, Option<Login>)> {
+        if !exchange.has_begun() {
+            tokio::time::sleep(self.logins.failures.pause(self.address())).await;
+        }
+        let answered = exchange.answer(message);
+        match answered {
+            Ok((_, None)) => {}
+            Ok((_, Some(_))) => self.logins.failures.forget(self.address()),
+            Err(_) => self.note_failed_login(exchange.name()),
+        }
+        answered
+    }
+
+    fn note_failed_login(&self, name: &str) {
+        self.logins.failures.note(self.address());
+        self.audit_failed_login(name);
+    }
+}

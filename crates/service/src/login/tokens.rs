@@ -1,0 +1,97 @@
+//! Logins by token: those of the cluster itself, and those of the identity provider.
+
+use base64::Engine as _;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use bytes::Bytes;
+use highwater_metadata::{Command, MetadataImage, Token};
+use highwater_proto::v1;
+use highwater_types::{ErrorCode, Timestamp};
+
+use super::hash::{Digest, Mechanism, random};
+use super::{Login, Proof, refused};
+use crate::Service;
+use crate::error::{ApiError, Result};
+
+/// The beginning of every token of the cluster, by which tools that search for secrets find one in the wrong place.
+const PREFIX: &str = "hw_";
+const SECRET_BYTES: usize = 32;
+
+/// Returns the hash by which a token is known.
+fn digest(secret: &str) -> Digest {
+    let mut digest = Digest::default();
+    digest.copy_from_slice(&Mechanism::Sha256.hash(secret.as_bytes()));
+    digest
+}
+
+impl Service {
+    /// Logs in with a token of the cluster or of the identity provider.
+    ///
+    /// # Errors
+    /// When the token is invalid, expired or withdrawn.
+    pub(crate) async fn login_with_token(&self, token: &str) -> Result<Login> {
+        let from = self.address();
+        // Every HTTP request logs in, and even a sleep of no length lasts until the timer's next tick.
+        let pause = self.logins.failures.pause(from);
+        if !pause.is_zero() {
+            tokio::time::sleep(pause).await;
+        }
+        let login = match (self.login_with_own_token(token, &self.router.image()), &self.logins.options.provider) {
+            (Some(login), _) => Ok(login),
+            (None, Some(provider)) if !token.starts_with(PREFIX) => match provider.check(token).await {
+                Ok(identity) => {
+                    let end = i64::try_from(identity.expires_at_seconds.saturating_mul(1_000)).unwrap_or(i64::MAX);
+                    let by = Proof::External(Some(Timestamp::from_ms(end)));
+                    Ok(Login::User { name: identity.user.into(), by })
+                }
+                Err(error) => Err(ApiError::new(ErrorCode::Unauthenticated, error.to_string())),
+            },
+            (None, _) => Err(refused()),
+        };
+        match login.is_ok() {
+            true => self.logins.failures.forget(from),
+            false => self.note_failed_login(""),
+        }
+        login
+    }
+
+    /// Returns the login of a token of the cluster.
+    pub(super) fn login_with_own_token(&self, token: &str, image: &MetadataImage) -> Option<Login> {
+        let digest = token.starts_with(PREFIX).then(|| digest(token))?;
+        let token = image.token(&digest).filter(|token| token.is_valid_at(self.clock.now()))?;
+        Some(Login::User { name: token.user.as_str().into(), by: Proof::Token(digest) })
+    }
+
+    /// Creates a token, and returns it. The cluster keeps only its hash.
+    pub(crate) async fn create_token(&self, request: v1::CreateTokenRequest) -> Result<v1::CreateTokenResponse> {
+        let v1::CreateTokenRequest { name, user, lifetime_ms } = request;
+        let lifetime = match lifetime_ms.map(u64::try_from) {
+            Some(Ok(lifetime)) if lifetime > 0 => Some(lifetime),
+            Some(_) => return Err(ApiError::invalid("a token is valid for at least a millisecond")),
+            None => None,
+        };
+        let secret = format!("{PREFIX}{}", BASE64_URL_SAFE_NO_PAD.encode(random::<SECRET_BYTES>()));
+        let expires_at = lifetime.map(|lifetime| self.clock.now().plus_ms(lifetime));
+        let token = Token { name, user, digest: Bytes::copy_from_slice(&digest(&secret)), expires_at };
+        self.controller.submit(Command::CreateToken(token)).await?;
+        Ok(v1::CreateTokenResponse { secret })
+    }
+
+    /// Withdraws a token.
+    pub(crate) async fn delete_token(&self, request: v1::DeleteTokenRequest) -> Result<v1::DeleteTokenResponse> {
+        self.controller.submit(Command::RemoveToken { name: request.name }).await?;
+        Ok(v1::DeleteTokenResponse {})
+    }
+
+    /// Lists the tokens, sorted by name.
+    pub(crate) async fn list_tokens(&self, _: v1::ListTokensRequest) -> Result<v1::ListTokensResponse> {
+        let image = self.router.image();
+        let token = |Token { name, user, expires_at, .. }: &Token| v1::Token {
+            name: name.clone(),
+            user: user.clone(),
+            expires_at_ms: expires_at.map(Timestamp::as_ms),
+        };
+        let mut tokens: Vec<_> = image.tokens().map(token).collect();
+        tokens.sort_by(|one, other| one.name.cmp(&other.name));
+        Ok(v1::ListTokensResponse { tokens })
+    }
+}

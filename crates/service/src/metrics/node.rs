@@ -1,0 +1,224 @@
+//! Metrics of the node: its disk, its memory budgets, and the partitions that it holds.
+//!
+//! Owns: the selection of values that are shown, and their names.
+//!
+//! Never: slows down the node. It takes no lock that a write waits for, and reads large numbers of partitions on a
+//! blocking thread instead of a thread that serves requests.
+
+use futures_util::future::BoxFuture;
+use highwater_broker::raft::Leadership;
+use highwater_broker::router::Router;
+use highwater_runtime as runtime;
+use highwater_runtime::admission::ByteBudget;
+use highwater_storage::Identity;
+use highwater_types::{LeaderEpoch, Offset, PartitionId, TopicName, Watermarks};
+use tokio::sync::watch;
+
+use super::{Family, Labels, Source, Value};
+
+/// The node without its fronts. Cheap to clone; clones share state.
+#[derive(Clone, Debug)]
+pub(crate) struct NodeSource {
+    identity: Identity,
+    router: Router,
+    metadata: watch::Receiver<Leadership>,
+    produce: ByteBudget,
+    readers: ByteBudget,
+}
+
+/// All values that are shown, read together.
+#[derive(Clone, Debug)]
+pub struct Reading {
+    /// The node and its cluster.
+    pub identity: Identity,
+    /// The free space of the disk.
+    pub disk_free_bytes: u64,
+    /// The size of the disk.
+    pub disk_size_bytes: u64,
+    /// The free space below which records are refused.
+    pub disk_floor_bytes: u64,
+    /// True if records are refused for lack of space.
+    pub is_disk_full: bool,
+    /// The bytes of produce requests in progress.
+    pub produce_in_flight_bytes: usize,
+    /// The limit for these bytes.
+    pub produce_budget_bytes: usize,
+    /// The bytes of answers that clients have not received yet.
+    pub readers_held_bytes: usize,
+    /// The limit for these bytes.
+    pub readers_budget_bytes: usize,
+    /// True if this node is the controller.
+    pub leads_metadata: bool,
+    /// The partitions that this node holds.
+    pub partitions: Vec<PartitionReading>,
+}
+
+/// The values of a partition that this node holds.
+#[derive(Clone, Debug)]
+pub struct PartitionReading {
+    /// The name of its topic.
+    pub topic: TopicName,
+    /// Its number.
+    pub partition: PartitionId,
+    /// The start and the ends of its log.
+    pub watermarks: Watermarks,
+    /// The first offset whose transaction is undecided.
+    pub last_stable: Offset,
+    /// The offset below which it is compacted.
+    pub compacted_below: Offset,
+    /// The start of its latest gap.
+    pub missing_from: Option<Offset>,
+    /// The size of its log.
+    pub size_bytes: u64,
+    /// True if this node leads it.
+    pub is_leader: bool,
+    /// The epoch of its leader.
+    pub epoch: LeaderEpoch,
+}
+
+impl NodeSource {
+    /// Creates the source from the node, the leadership of its metadata, and the budgets for produce requests and
+    /// readers.
+    pub(crate) const fn new(
+        identity: Identity,
+        router: Router,
+        metadata: watch::Receiver<Leadership>,
+        produce: ByteBudget,
+        readers: ByteBudget,
+    ) -> Self {
+        Self { identity, router, metadata, produce, readers }
+    }
+
+    fn read(&self) -> Reading {
+        let gate = self.router.disk_gate();
+        Reading {
+            identity: self.identity,
+            disk_free_bytes: gate.free_bytes(),
+            disk_size_bytes: gate.total_bytes(),
+            disk_floor_bytes: gate.floor_bytes(),
+            is_disk_full: gate.check().is_err(),
+            produce_in_flight_bytes: self.produce.total().saturating_sub(self.produce.available()),
+            produce_budget_bytes: self.produce.total(),
+            readers_held_bytes: self.readers.total().saturating_sub(self.readers.available()),
+            readers_budget_bytes: self.readers.total(),
+            leads_metadata: self.metadata.borrow().is_leader,
+            partitions: self.partitions(),
+        }
+    }
+
+    fn partitions(&self) -> Vec<PartitionReading> {
+        let image = self.router.image();
+        let open = self.router.open_partitions().into_iter();
+        let readings = open.filter_map(|(id, handle)| {
+            // A topic that is being deleted no longer has a name.
+            let topic = image.topic_by_id(id.topic)?.name.clone();
+            Some(PartitionReading {
+                topic,
+                partition: id.partition,
+                watermarks: handle.watermarks(),
+                last_stable: handle.last_stable(),
+                compacted_below: handle.compacted_below(),
+                missing_from: handle.gaps().last().map(|gap| gap.start),
+                size_bytes: handle.size_bytes(),
+                is_leader: handle.leads(),
+                epoch: handle.leadership().epoch,
+            })
+        });
+        readings.collect()
+    }
+}
+
+impl Source for NodeSource {
+    fn name(&self) -> &'static str {
+        "node"
+    }
+
+    fn gather(&self) -> BoxFuture<'_, Vec<Family>> {
+        let source = self.clone();
+        // This fails only while the runtime stops, and then the page is no longer needed.
+        Box::pin(async move { runtime::blocking(move || source.read().families()).await.unwrap_or_default() })
+    }
+}
+
+impl Reading {
+    /// Returns the values as families, those of partitions last.
+    pub fn families(&self) -> Vec<Family> {
+        let identity =
+            Labels::new([("cluster", self.identity.cluster.to_string()), ("node", self.identity.node.to_string())]);
+        let led = self.partitions.iter().filter(|partition| partition.is_leader).count();
+        let mut families = vec![
+            Family::gauge("node_info", "The node and its cluster, always 1").with(identity, true),
+            Family::gauge("data_disk_free_bytes", "Free space of the filesystem that holds the data")
+                .of(self.disk_free_bytes),
+            Family::gauge("data_disk_size_bytes", "Size of the filesystem that holds the data")
+                .of(self.disk_size_bytes),
+            Family::gauge("data_disk_floor_bytes", "Free space below which the node refuses records")
+                .of(self.disk_floor_bytes),
+            Family::gauge("data_disk_full", "1 while the node refuses records because its disk is too full")
+                .of(self.is_disk_full),
+            Family::gauge(
+                "produce_in_flight_bytes",
+                "Bytes of produce requests between their first byte and their answer",
+            )
+            .of(self.produce_in_flight_bytes),
+            Family::gauge("produce_in_flight_limit_bytes", "How many of those there may be")
+                .of(self.produce_budget_bytes),
+            Family::gauge("readers_held_bytes", "Memory of answers that clients have not taken")
+                .of(self.readers_held_bytes),
+            Family::gauge("readers_held_limit_bytes", "How much of that there may be").of(self.readers_budget_bytes),
+            Family::gauge("metadata_is_leader", "1 on the node that leads the metadata, the controller")
+                .of(self.leads_metadata),
+            Family::gauge("partitions_held", "Partitions of which this node has a replica").of(self.partitions.len()),
+            Family::gauge("partitions_led", "Partitions that this node leads").of(led),
+        ];
+        families.extend(of_partitions(&self.partitions));
+        families
+    }
+}
+
+/// Returns one family for each value of partitions.
+fn of_partitions(partitions: &[PartitionReading]) -> Vec<Family> {
+    type Read = fn(&PartitionReading) -> Value;
+    let families: [(&'static str, &'static str, Read); 8] = [
+        ("partition_log_start_offset", "The first offset that is still kept", |at| {
+            at.watermarks.log_start.get().into()
+        }),
+        ("partition_high_watermark", "The first offset that is not committed, as this node knows", |at| {
+            at.watermarks.committed.get().into()
+        }),
+        ("partition_last_stable_offset", "The first offset whose transaction is undecided", |at| {
+            at.last_stable.get().into()
+        }),
+        ("partition_compacted_offset", "The offset below which the replica here is compacted", |at| {
+            at.compacted_below.get().into()
+        }),
+        ("partition_log_end_offset", "The next offset that will be written here", |at| {
+            at.watermarks.log_end.get().into()
+        }),
+        ("partition_size_bytes", "What the replica here takes on disk", |at| at.size_bytes.into()),
+        ("partition_is_leader", "1 where this node leads the partition", |at| at.is_leader.into()),
+        ("partition_leader_epoch", "The epoch of the partition's leader, which grows with every election", |at| {
+            // An epoch is never negative.
+            u64::try_from(at.epoch.get()).unwrap_or(0).into()
+        }),
+    ];
+    let named = |partition: &PartitionReading| {
+        Labels::new([("topic", partition.topic.to_string()), ("partition", partition.partition.to_string())])
+    };
+    let labels: Vec<Labels> = partitions.iter().map(named).collect();
+    let help = "The offset from which acknowledged records may be missing after a power loss; absent without one";
+    let mut missing = Family::gauge("partition_missing_from_offset", help);
+    for (labels, partition) in labels.iter().zip(partitions) {
+        if let Some(from) = partition.missing_from {
+            missing.push(labels.clone(), from.get());
+        }
+    }
+    let families = families.map(|(name, help, read)| {
+        let mut family = Family::gauge(name, help);
+        for (labels, partition) in labels.iter().zip(partitions) {
+            family.push(labels.clone(), read(partition));
+        }
+        family
+    });
+    families.into_iter().chain([missing]).collect()
+}

@@ -1,0 +1,84 @@
+//! Metrics of the queue groups in partitions that this node leads: messages that are open, dead or done.
+//!
+//! Never: shows more queue groups than a scrape can handle; a metric of its own counts the omitted ones. Never: shows
+//! what only a lease table knows (leases, delays), because a scrape must not create lease tables.
+
+use futures_util::future::BoxFuture;
+use highwater_broker::router::Router;
+use highwater_groups::queue::Queue;
+use highwater_types::Offset;
+
+use super::{Family, Labels, Source, Value};
+
+/// The most queue groups on one page; a group counts once for each partition.
+const GROUPS_MAX: usize = 5_000;
+
+/// The queue groups for which this node decides.
+#[derive(Clone, Debug)]
+pub(crate) struct QueueSource(Router);
+
+impl QueueSource {
+    /// Creates the source.
+    pub(crate) const fn new(router: Router) -> Self {
+        Self(router)
+    }
+}
+
+impl Source for QueueSource {
+    fn name(&self) -> &'static str {
+        "queues"
+    }
+
+    fn gather(&self) -> BoxFuture<'_, Vec<Family>> {
+        Box::pin(async {
+            let image = self.0.image();
+            let (mut metrics, mut count) = (METRICS, 0);
+            for (at, handle) in self.0.open_partitions() {
+                let Some(topic) = image.topic_by_id(at.topic).filter(|_| handle.leadership().serves_writes) else {
+                    continue;
+                };
+                let (queues, log_end) = (handle.queues().image(), handle.watermarks().committed);
+                for (group, queue) in queues.queues() {
+                    count += 1;
+                    if count > GROUPS_MAX {
+                        continue;
+                    }
+                    let (topic, partition) = (topic.name.to_string(), at.partition.to_string());
+                    let labels =
+                        Labels::new([("topic", topic), ("partition", partition), ("group", group.to_string())]);
+                    for (family, reading) in &mut metrics {
+                        family.push(labels.clone(), reading(queue, log_end));
+                    }
+                }
+            }
+            let omitted = Family::gauge("queues_omitted", "Queue groups whose metrics are not shown");
+            let omitted = omitted.of(count.saturating_sub(GROUPS_MAX));
+            metrics.into_iter().map(|(family, _)| family).chain([omitted]).collect()
+        })
+    }
+}
+
+/// Returns a value of a queue, given the end of the log.
+type Reading = fn(&Queue, Offset) -> Value;
+
+const METRICS: [(Family, Reading); 6] = [
+    (
+        Family::gauge("queue_messages_open", "Messages that are neither done nor dead, whether leased or not"),
+        |queue, log_end| queue.open_count(log_end).into(),
+    ),
+    (Family::gauge("queue_messages_dead", "Messages that are not retried unless redriven"), |queue, _| {
+        queue.dead_count().into()
+    }),
+    (Family::gauge("queue_paused", "1 while the group is paused and delivers nothing, else 0"), |queue, _| {
+        queue.pause().is_some().into()
+    }),
+    (Family::counter("queue_messages_acked", "Messages acknowledged since the group was created"), |queue, _| {
+        queue.counts().0.into()
+    }),
+    (Family::counter("queue_messages_dropped", "Messages dropped since the group was created"), |queue, _| {
+        queue.counts().1.into()
+    }),
+    (Family::counter("queue_messages_trimmed", "Messages that retention removed before they were done"), |queue, _| {
+        queue.counts().2.into()
+    }),
+];

@@ -1,0 +1,164 @@
+//! Permissions: what the client of a request may do, for every protocol. The rules are in the cluster's metadata.
+//!
+//! Owns: the check of each access, and the end of operations whose login or permission is withdrawn. `needs` lists what
+//! each request of `highwater.v1` needs.
+//!
+//! Never: says whether a thing exists that the client may not see.
+//!
+//! Invariant: a request that another node has forwarded was checked there.
+
+mod needs;
+mod rules;
+
+use std::collections::BTreeSet;
+use std::pin::pin;
+use std::sync::{MutexGuard, PoisonError};
+use std::task::Poll;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+pub use highwater_metadata::Access;
+use highwater_metadata::MetadataImage;
+use highwater_types::{ErrorCode, Operation, ResourceKind};
+
+pub(crate) use self::needs::Needs;
+pub use self::rules::RuleFilter;
+use crate::Service;
+use crate::audit::Grant;
+use crate::error::{ApiError, Result};
+use crate::login::{Login, Proof, withdrawn};
+
+impl Service {
+    /// Returns whether the client may do something.
+    pub(crate) fn may(&self, access: &Access<'_>) -> bool {
+        self.may_in(&self.router.image(), access)
+    }
+
+    fn may_in(&self, image: &MetadataImage, access: &Access<'_>) -> bool {
+        let Login::User { name, by } = self.login() else { return true };
+        match image.user(name) {
+            Some(user) => user.is_admin || image.allows(name, self.address(), access),
+            None => matches!(by, Proof::External(_)) && image.allows(name, self.address(), access),
+        }
+    }
+
+    /// Returns those operations on a resource that the client may do.
+    pub(crate) fn allowed_operations(&self, resource: ResourceKind, name: &str) -> Vec<Operation> {
+        let image = self.router.image();
+        let access = |operation| Access { operation, resource, name: name.into(), is_prefix: false };
+        let may = |operation: &Operation| self.may_in(&image, &access(*operation));
+        resource.operations().iter().copied().filter(may).collect()
+    }
+
+    /// Checks one permission of an operation that the audit records only if it is refused. `action` names the operation.
+    pub fn check(&self, action: &'static str, access: &Access<'_>) -> Result<()> {
+        self.check_about(action, access, &String::new)
+    }
+
+    /// TRANSITIONAL: becomes private.
+    pub fn check_about(&self, action: &'static str, access: &Access<'_>, about: &dyn Fn() -> String) -> Result<()> {
+        let image = self.router.image();
+        // A client may outlive its login, such as one that follows a topic for hours.
+        if !self.is_valid(self.login(), &image) {
+            return Err(withdrawn());
+        }
+        if self.may_in(&image, access) {
+            return Ok(());
+        }
+        self.audit_refusal(action, access, about);
+        Err(self.denied(access))
+    }
+
+    /// Checks all permissions of an operation. If it changes something, the audit records it with the outcome that
+    /// [`Grant::end`] gets. `about` returns what is to change, if that is more than the resource.
+    pub(crate) fn authorize(
+        &self,
+        action: &'static str,
+        needs: &[Access<'_>],
+        about: &dyn Fn() -> String,
+    ) -> Result<Grant<'_>> {
+        needs.iter().try_for_each(|access| self.check_about(action, access, about))?;
+        Ok(self.grant(action, needs, about))
+    }
+
+    /// Does the same for a request of `highwater.v1`.
+    pub(crate) fn authorize_request(&self, action: &'static str, request: &dyn Needs) -> Result<Grant<'_>> {
+        self.authorize(action, &request.needs(), &|| request.about())
+    }
+
+    /// Checks the permissions of a request that needs them for as long as it lasts; see [`Service::while_allowed`].
+    pub(crate) fn hold(&self, action: &'static str, request: &dyn Needs) -> Result<()> {
+        request.needs().iter().try_for_each(|access| self.hold_access(action, access))
+    }
+
+    /// Does the same for one permission.
+    pub(crate) fn hold_access(&self, action: &'static str, access: &Access<'_>) -> Result<()> {
+        self.check(action, access)?;
+        if let Login::User { .. } = self.login()
+            && self.in_use().insert(access.clone().into_owned())
+            // A withdrawal between the check and the note would otherwise be seen by nobody.
+            && !self.may(access)
+        {
+            return Err(self.denied(access));
+        }
+        Ok(())
+    }
+
+    fn in_use(&self) -> MutexGuard<'_, BTreeSet<Access<'static>>> {
+        self.request.in_use.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Runs work until it ends, or until the login or a permission that the request holds is withdrawn.
+    pub(crate) async fn while_allowed<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
+        let (mut work, mut withdrawal) = (pin!(work), None::<BoxFuture<'_, ApiError>>);
+        std::future::poll_fn(|context| {
+            // Most calls end without waiting, and need not watch the metadata. Once they do, the withdrawal comes first,
+            // so that a busy stream cannot outrun it.
+            if withdrawal.is_none() {
+                if let done @ Poll::Ready(_) = work.as_mut().poll(context) {
+                    return done;
+                }
+                return withdrawal.insert(self.until_withdrawn()).as_mut().poll(context).map(Err);
+            }
+            match withdrawal.as_mut().map(|withdrawal| withdrawal.as_mut().poll(context)) {
+                Some(Poll::Ready(error)) => Poll::Ready(Err(error)),
+                _ => work.as_mut().poll(context),
+            }
+        })
+        .await
+        .map_err(|error| self.located(error))
+    }
+
+    /// Resolves when the client's login, or a permission that the request holds, is no longer valid. Returns the error
+    /// that ends the request.
+    pub(crate) fn until_withdrawn(&self) -> BoxFuture<'_, ApiError> {
+        Box::pin(async move {
+            let refused = |image: &MetadataImage| {
+                self.in_use().iter().find(|access| !self.may_in(image, access)).map(|access| self.denied(access))
+            };
+            let is_over = |image: &MetadataImage| !self.is_valid(self.login(), image) || refused(image).is_some();
+            // Without an end, the login ends only by a change of the cluster's metadata.
+            let end = self.lifetime(self.login()).unwrap_or(Duration::MAX);
+            let _expired = tokio::time::timeout(end, self.router.until(is_over)).await;
+            let image = self.router.image();
+            refused(&image).filter(|_| self.is_valid(self.login(), &image)).unwrap_or_else(withdrawn)
+        })
+    }
+
+    /// Returns the error for something that the client may not do, which is the same whether the thing exists or not.
+    fn denied(&self, access: &Access<'_>) -> ApiError {
+        let user = self.login().name().unwrap_or_default();
+        let Access { operation, resource, name, is_prefix } = access;
+        let thing = match (resource, is_prefix) {
+            (ResourceKind::Cluster, _) => "the cluster".to_owned(),
+            (_, true) => format!("every {resource} that begins with '{name}'"),
+            (_, false) => format!("{resource} '{name}'"),
+        };
+        let message = match operation {
+            // Producers ask for this first. It follows from the permission to write somewhere.
+            Operation::IdempotentWrite => format!("user '{user}' may not write to any topic"),
+            _ => format!("user '{user}' has no permission '{operation}' for {thing}"),
+        };
+        ApiError::new(ErrorCode::PermissionDenied, message)
+    }
+}

@@ -1,0 +1,183 @@
+//! The table of permissions: what each request of `highwater.v1` needs. A call without a row does not compile.
+//!
+//! A request that lists things needs nothing, and its answer has only what the client may see.
+
+use highwater_metadata::Access;
+use highwater_proto::v1;
+use highwater_types::Operation::{
+    Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, IdempotentWrite, Read, Write,
+};
+
+use super::rules;
+use crate::quotas::entity_of;
+
+/// A request, with the permissions that it needs.
+pub(crate) trait Needs {
+    /// Returns the permissions, all of which the client must have.
+    fn needs(&self) -> Vec<Access<'_>>;
+
+    /// Returns what a request about the cluster changes, for the audit.
+    fn about(&self) -> String {
+        String::new()
+    }
+}
+
+macro_rules! needs {
+    ($($Request:ident($request:pat) $(about($changed:pat) $about:expr)? => $needs:expr;)+) => {$(
+        impl Needs for v1::$Request {
+            fn needs(&self) -> Vec<Access<'_>> {
+                let $request = self;
+                $needs.into()
+            }
+
+            $(fn about(&self) -> String {
+                let $changed = self;
+                $about
+            })?
+        }
+    )+};
+}
+
+/// Something that a client does to a queue: to a group, whose messages are those of a topic.
+macro_rules! queue {
+    ($of_group:ident, $of_topic:ident, $request:expr) => {
+        [Access::group($of_group, &$request.group), Access::topic($of_topic, &$request.topic)]
+    };
+}
+
+needs! {
+    ProduceRequest(it) => match it.transactional_id.as_str() {
+        "" => vec![Access::topic(Write, &it.topic)],
+        id => vec![Access::topic(Write, &it.topic), Access::transactional_id(Write, id)],
+    };
+    InitProducerRequest(_) => [Access::cluster(IdempotentWrite)];
+
+    ReadRequest(it) => [Access::topic(Read, &it.topic)];
+    ReadStreamRequest(it) => match &it.kind {
+        Some(v1::read_stream_request::Kind::Open(open)) => vec![Access::topic(Read, &open.topic)],
+        _ => Vec::new(),
+    };
+    LookupOffsetsRequest(it) => [Access::topic(Describe, &it.topic)];
+
+    SessionRequest(it) => of_session(it);
+    CommitOffsetsRequest(it) => in_group(Read, &it.group, it.offsets.iter().map(|offset| &offset.topic));
+    ListGroupsRequest(_) => [];
+    DescribeGroupRequest(it) => [Access::group(Describe, &it.group)];
+    SeekGroupRequest(it) => in_group(Read, &it.group, it.targets.iter().map(|target| &target.topic));
+    DeleteGroupRequest(it) => [Access::group(Delete, &it.group)];
+    DeleteOffsetsRequest(it) => in_group(Delete, &it.group, it.partitions.iter().map(|partition| &partition.topic));
+    FenceMemberRequest(it) => [Access::group(AlterConfigs, &it.group)];
+
+    WorkRequest(it) => match &it.kind {
+        Some(v1::work_request::Kind::Open(open)) => queue!(Read, Read, open).to_vec(),
+        _ => Vec::new(),
+    };
+    ReceiveRequest(it) => queue!(Read, Read, it);
+    SettleRequest(it) => queue!(Read, Read, it);
+    // A worker that creates its queue by arriving needs no more than one that finds it.
+    SetQueueRequest(it) => if it.if_missing { queue!(Read, Read, it) } else { queue!(AlterConfigs, Describe, it) };
+    DeleteQueueRequest(it) => queue!(Delete, Describe, it);
+    ListQueuesRequest(it) => match it.topic.as_str() {
+        "" => Vec::new(),
+        topic => vec![Access::topic(Describe, topic)],
+    };
+    DescribeQueueRequest(it) => queue!(Describe, Describe, it);
+    PeekQueueRequest(it) => queue!(Describe, Read, it);
+    PauseQueueRequest(it) => queue!(AlterConfigs, Describe, it);
+    ResumeQueueRequest(it) => queue!(AlterConfigs, Describe, it);
+    RescheduleRequest(it) => queue!(AlterConfigs, Describe, it);
+    CancelRequest(it) => queue!(AlterConfigs, Describe, it);
+    ListDeadRequest(it) => queue!(Describe, Read, it);
+    MoveDeadRequest(it) => queue!(AlterConfigs, Describe, it);
+    DescribeMessageRequest(it) => queue!(Read, Describe, it);
+    LocateRequest(it) => [Access::topic(Read, &it.topic)];
+
+    CreateTopicRequest(it) => [Access::topic(Create, &it.name)];
+    DeleteTopicRequest(it) => [Access::topic(Delete, &it.name)];
+    AlterTopicRequest(it) => {
+        let has_settings = !it.set.is_empty() || !it.unset.is_empty();
+        let has_size = it.partitions.is_some() || it.replicas.is_some();
+        let operations = [(AlterConfigs, has_settings || !has_size), (Alter, has_size)];
+        let needed = operations.into_iter().filter(|(_, is_needed)| *is_needed);
+        needed.map(|(operation, _)| Access::topic(operation, &it.name)).collect::<Vec<_>>()
+    };
+    ListTopicsRequest(_) => [];
+    DescribeTopicRequest(it) => [Access::topic(Describe, &it.name)];
+
+    // Every client finds the nodes by it.
+    DescribeClusterRequest(_) => [];
+    NodeUsageRequest(_) => [Access::cluster(Describe)];
+    ClusterHealthRequest(_) => [Access::cluster(Describe)];
+    SetNodeStateRequest(_) about(it) format!("node:{}", it.node) => [Access::cluster(Alter)];
+    ReplaceNodeRequest(_) about(it) format!("node:{}", it.node) => [Access::cluster(Alter)];
+    RemoveNodeRequest(_) about(it) format!("node:{}", it.node) => [Access::cluster(Alter)];
+    BalanceRequest(_) => [Access::cluster(Alter)];
+    TransferLeaderRequest(_) about(it) format!("topic:{}", it.topic) => [Access::cluster(Alter)];
+    MoveReplicasRequest(_) about(it) format!("topic:{}", it.topic) => [Access::cluster(Alter)];
+
+    CreateUserRequest(_) about(it) format!("user:{}", it.name) => [Access::cluster(Alter)];
+    SetPasswordRequest(_) about(it) format!("user:{}", it.name) => [Access::cluster(Alter)];
+    SetRolesRequest(_) about(it) format!("user:{}", it.name) => [Access::cluster(Alter)];
+    DeleteUserRequest(_) about(it) format!("user:{}", it.name) => [Access::cluster(Alter)];
+    ListUsersRequest(_) => [Access::cluster(Describe)];
+    AddRulesRequest(_) about(it) rules::shown(&it.rules) => [Access::cluster(Alter)];
+    RemoveRulesRequest(_) about(it) rules::shown(&it.rules) => [Access::cluster(Alter)];
+    ListRulesRequest(_) => [Access::cluster(Describe)];
+    CreateTokenRequest(_) about(it) format!("token:{}", it.name) => [Access::cluster(Alter)];
+    DeleteTokenRequest(_) about(it) format!("token:{}", it.name) => [Access::cluster(Alter)];
+    ListTokensRequest(_) => [Access::cluster(Describe)];
+
+    ListTransactionsRequest(_) => [];
+    DescribeTransactionRequest(it) => [Access::transactional_id(Describe, &it.transactional_id)];
+    AbortTransactionRequest(_) about(it) format!("abort the transaction of {}", it.transactional_id)
+        => [Access::cluster(Alter)];
+    AlterQuotaRequest(_) about(it) quota_of(it) => [Access::cluster(AlterConfigs)];
+    ListQuotasRequest(_) => [Access::cluster(DescribeConfigs)];
+}
+
+/// Returns what it takes to do something to a group's offsets in some topics.
+fn in_group<'a>(
+    operation: highwater_types::Operation,
+    group: &'a str,
+    topics: impl Iterator<Item = &'a String>,
+) -> Vec<Access<'a>> {
+    let mut needs = vec![Access::group(operation, group)];
+    needs.extend(topics.map(|topic| Access::topic(Read, topic)));
+    // A topic is often named once for each partition.
+    needs.dedup();
+    needs
+}
+
+fn of_session(request: &v1::SessionRequest) -> Vec<Access<'_>> {
+    use v1::session_request::Kind;
+    match &request.kind {
+        Some(Kind::Open(open)) => {
+            let mut needs = vec![Access::group(Read, &open.group)];
+            needs.extend(open.subscription.iter().flat_map(of_subscription));
+            needs
+        }
+        Some(Kind::Subscribe(subscription)) => of_subscription(subscription),
+        Some(Kind::Commit(commit)) => {
+            let mut needs: Vec<_> = commit.offsets.iter().map(|offset| Access::topic(Read, &offset.topic)).collect();
+            needs.dedup();
+            needs
+        }
+        Some(Kind::Seek(seek)) => vec![Access::topic(Read, &seek.topic)],
+        _ => Vec::new(),
+    }
+}
+
+/// A pattern needs a permission for every topic that it could ever match.
+fn of_subscription(subscription: &v1::Subscription) -> Vec<Access<'_>> {
+    let v1::Subscription { topics, patterns } = subscription;
+    let of_pattern = |pattern: &str| {
+        let start = pattern.split(['*', '?']).next().unwrap_or_default();
+        Access { is_prefix: true, ..Access::topic(Read, start) }.into_owned()
+    };
+    let topics = topics.iter().map(|topic| Access::topic(Read, topic));
+    topics.chain(patterns.iter().map(|pattern| of_pattern(pattern))).collect()
+}
+
+fn quota_of(request: &v1::AlterQuotaRequest) -> String {
+    format!("quota:{}", entity_of(request.entity.clone()))
+}

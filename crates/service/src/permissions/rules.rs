@@ -1,0 +1,119 @@
+//! The rules about permissions, as operators manage them.
+
+use highwater_metadata::Command;
+use highwater_proto::v1;
+use highwater_types::access::{ANY, CLUSTER_NAME};
+use highwater_types::{AccessRule, Operation, ResourceKind};
+
+use crate::Service;
+use crate::error::{ApiError, Result};
+
+/// Selects rules. Without a value, a field selects all.
+#[derive(Clone, Debug, Default)]
+pub struct RuleFilter {
+    /// The user.
+    pub user: Option<String>,
+    /// The kind of the resource.
+    pub resource: Option<ResourceKind>,
+    /// The name of the resource, as it is in the rule.
+    pub name: Option<String>,
+    /// Selects also the rules about other names that concern this one: all, and prefixes of it.
+    pub has_matches: bool,
+    /// Whether the rule is about a prefix.
+    pub is_prefix: Option<bool>,
+    /// The operation.
+    pub operation: Option<Operation>,
+    /// The address.
+    pub host: Option<String>,
+    /// Whether the rule denies.
+    pub is_denied: Option<bool>,
+}
+
+impl RuleFilter {
+    fn selects(&self, rule: &AccessRule) -> bool {
+        let has_name = |name: &String| match self.has_matches {
+            true if rule.is_prefix => name.starts_with(&rule.name),
+            true => rule.name == *name || rule.name == ANY,
+            false => rule.name == *name,
+        };
+        self.user.as_ref().is_none_or(|user| rule.user == *user)
+            && self.resource.is_none_or(|resource| rule.resource == resource)
+            && self.name.as_ref().is_none_or(has_name)
+            && self.is_prefix.is_none_or(|is_prefix| rule.is_prefix == is_prefix)
+            && self.operation.is_none_or(|operation| rule.operation == operation)
+            && self.host.as_ref().is_none_or(|host| rule.host == *host)
+            && self.is_denied.is_none_or(|is_denied| rule.is_denied == is_denied)
+    }
+}
+
+impl Service {
+    /// Returns the selected rules, sorted by user.
+    #[must_use]
+    pub fn rules(&self, filter: &RuleFilter) -> Vec<AccessRule> {
+        self.router.image().rules().iter().filter(|rule| filter.selects(rule)).cloned().collect()
+    }
+
+    /// Adds and removes rules.
+    ///
+    /// # Errors
+    /// When one of them is invalid; then none is added or removed.
+    pub async fn change_rules(&self, added: Vec<AccessRule>, removed: Vec<AccessRule>) -> Result<()> {
+        for command in [Command::AddRules { rules: added }, Command::RemoveRules { rules: removed }] {
+            if !matches!(&command, Command::AddRules { rules } | Command::RemoveRules { rules } if rules.is_empty()) {
+                self.controller.submit(command).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds rules.
+    pub(crate) async fn add_rules(&self, request: v1::AddRulesRequest) -> Result<v1::AddRulesResponse> {
+        self.change_rules(from_wire(request.rules)?, Vec::new()).await?;
+        Ok(v1::AddRulesResponse {})
+    }
+
+    /// Removes rules.
+    pub(crate) async fn remove_rules(&self, request: v1::RemoveRulesRequest) -> Result<v1::RemoveRulesResponse> {
+        self.change_rules(Vec::new(), from_wire(request.rules)?).await?;
+        Ok(v1::RemoveRulesResponse {})
+    }
+
+    /// Lists the rules.
+    pub(crate) async fn list_rules(&self, _: v1::ListRulesRequest) -> Result<v1::ListRulesResponse> {
+        let rules = self.rules(&RuleFilter::default()).into_iter().map(to_wire).collect();
+        Ok(v1::ListRulesResponse { rules })
+    }
+}
+
+fn from_wire(rules: Vec<v1::AccessRule>) -> Result<Vec<AccessRule>> {
+    let rule = |rule: v1::AccessRule| {
+        let unknown = || ApiError::invalid("a rule has a resource or an operation that this version does not know");
+        let resource = ResourceKind::from_number(rule.resource).ok_or_else(unknown)?;
+        let operation = Operation::from_number(rule.operation).ok_or_else(unknown)?;
+        let is_whole = resource == ResourceKind::Cluster && rule.name.is_empty();
+        let name = if is_whole { CLUSTER_NAME.to_owned() } else { rule.name };
+        let host = if rule.host.is_empty() { ANY.to_owned() } else { rule.host };
+        let v1::AccessRule { user, prefix, denied, .. } = rule;
+        Ok(AccessRule { user, resource, name, is_prefix: prefix, operation, host, is_denied: denied })
+    };
+    rules.into_iter().map(rule).collect()
+}
+
+fn to_wire(rule: AccessRule) -> v1::AccessRule {
+    let AccessRule { user, resource, name, is_prefix, operation, host, is_denied } = rule;
+    v1::AccessRule {
+        user,
+        resource: resource.number(),
+        name: if resource == ResourceKind::Cluster { String::new() } else { name },
+        prefix: is_prefix,
+        operation: operation.number(),
+        host: if host == ANY { String::new() } else { host },
+        denied: is_denied,
+    }
+}
+
+/// Returns rules as the command line writes them.
+pub(super) fn shown(rules: &[v1::AccessRule]) -> String {
+    let rules = from_wire(rules.to_vec()).unwrap_or_default();
+    rules.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+}

@@ -1,0 +1,159 @@
+//! Inspection of queue groups: their list, their state, and their next messages.
+
+use highwater_groups::queue::{GroupId, Pause, PausedBy, QueueConfig};
+use highwater_metadata::Access;
+use highwater_proto::{methods, v1};
+use highwater_types::{ErrorCode, Offset, Operation, Timestamp, TopicName};
+
+use super::limits::{Part, messages_max};
+use super::partitions::{LedPartition, offset_of};
+use super::records::{read, read_by_offset};
+use super::settings;
+use super::status::status;
+use crate::Service;
+use crate::error::Result;
+
+impl Service {
+    /// Lists the queue groups of one topic or of all topics, as known to the first partition unless the request names
+    /// another.
+    pub(crate) async fn list_queues(&self, request: v1::ListQueuesRequest) -> Result<v1::ListQueuesResponse> {
+        let image = self.router.image();
+        let topics: Vec<TopicName> = match request.topic.as_str() {
+            "" => image.topics().filter(|topic| !topic.is_internal()).map(|topic| topic.name.clone()).collect(),
+            name => vec![TopicName::new(name)?],
+        };
+        let partition = request.partition.unwrap_or(0);
+        let mut queues = Vec::new();
+        for topic in topics {
+            let part = v1::ListQueuesRequest { topic: topic.to_string(), partition: Some(partition) };
+            let topic = &part.topic;
+            let list = |led: LedPartition| async move {
+                let image = led.handle.queues().image();
+                let listing = |group: &GroupId| v1::QueueListing { topic: topic.clone(), group: group.to_string() };
+                Ok(v1::ListQueuesResponse { queues: image.queues().map(|(group, _)| listing(group)).collect() })
+            };
+            match self.at_partition(topic, partition, methods::LIST_QUEUES, &part, list).await {
+                Ok(answer) => queues.extend(answer.queues),
+                // The topic was deleted in the meantime.
+                Err(error) if request.topic.is_empty() && error.code == ErrorCode::UnknownTopic => {}
+                Err(error) => return Err(error),
+            }
+        }
+        let is_seen = |topic: &str| self.may(&Access::topic(Operation::Describe, topic));
+        queues.retain(|queue: &v1::QueueListing| is_seen(&queue.topic) && self.sees_group(&queue.group));
+        Ok(v1::ListQueuesResponse { queues })
+    }
+
+    /// Describes a queue group: its settings, and the state of each partition.
+    pub(crate) async fn describe_queue(&self, request: v1::DescribeQueueRequest) -> Result<v1::DescribeQueueResponse> {
+        let request = &request;
+        let describe = |led: LedPartition| async move { led.describe(request, self.clock.now()).await };
+        let merge = |answers: Vec<v1::DescribeQueueResponse>| {
+            let mut answers = answers.into_iter();
+            let mut whole = answers.next().unwrap_or_default();
+            whole.partitions.extend(answers.flat_map(|answer| answer.partitions));
+            whole
+        };
+        self.at_partitions(methods::DESCRIBE_QUEUE, request, describe, merge).await
+    }
+
+    /// Lists the next messages of a queue group without leasing them.
+    pub(crate) async fn peek_queue(&self, request: v1::PeekQueueRequest) -> Result<v1::PeekQueueResponse> {
+        let request = &request;
+        let max = messages_max(request.messages_max, request.with_records);
+        let peek = |led: LedPartition| async move { led.peek(request, max).await };
+        let merge = |answers: Vec<v1::PeekQueueResponse>| {
+            let parts = answers.into_iter().map(|part| Part { messages: part.messages, has_more: part.has_more });
+            let Part { messages, has_more } = Part::joined(parts, max);
+            v1::PeekQueueResponse { messages, has_more }
+        };
+        self.at_partitions(methods::PEEK_QUEUE, request, peek, merge).await
+    }
+}
+
+impl LedPartition {
+    async fn describe(&self, request: &v1::DescribeQueueRequest, now: Timestamp) -> Result<v1::DescribeQueueResponse> {
+        let group = GroupId::new(&request.group)?;
+        let partition = self.number.get();
+        let described = self.handle.queues().inspect(&group, move |leases, queue, context| {
+            let stats = leases.stats(queue, context);
+            let wide = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
+            let waiting =
+                wide(stats.ready + stats.blocked + stats.delayed + stats.resting).saturating_add(stats.unseen);
+            let oldest = queue.first_open();
+            let described = v1::QueuePartition {
+                partition,
+                waiting,
+                ready: wide(stats.ready),
+                blocked: wide(stats.blocked),
+                delayed: wide(stats.delayed),
+                resting: wide(stats.resting),
+                leased: wide(stats.leased + stats.settling),
+                dead: wide(stats.dead),
+                unseen: stats.unseen,
+                acked: stats.acked,
+                dropped: stats.dropped,
+                trimmed: stats.trimmed,
+                workers: u32::try_from(stats.workers).unwrap_or(u32::MAX),
+                is_full: stats.is_full,
+                pause: queue.pause().map(pause),
+                oldest_offset: (oldest < context.log_end).then(|| oldest.to_wire()),
+                oldest_age_ms: None,
+                done_ranges: u32::try_from(stats.done_ranges).unwrap_or(u32::MAX),
+                log_end: context.log_end.to_wire(),
+            };
+            (described, *queue.config())
+        });
+        let (mut described, config): (v1::QueuePartition, QueueConfig) = described.await?;
+        if let Some(oldest) = described.oldest_offset.and_then(Offset::from_wire) {
+            let found = read(&self.handle, &[oldest]).await?;
+            let stored = found.first().and_then(|record| record.timestamp_ms);
+            described.oldest_age_ms =
+                stored.map(|stored| u64::try_from(now.as_ms().saturating_sub(stored)).unwrap_or(0));
+        }
+        Ok(v1::DescribeQueueResponse {
+            topic: request.topic.clone(),
+            group: request.group.clone(),
+            settings: Some(settings::to_wire(&config)),
+            partitions: vec![described],
+        })
+    }
+
+    async fn peek(&self, request: &v1::PeekQueueRequest, max: usize) -> Result<v1::PeekQueueResponse> {
+        let group = GroupId::new(&request.group)?;
+        let from = request.from.map_or(Ok(Offset::ZERO), offset_of)?;
+        let partition = self.number.get();
+        let peeked = self.handle.queues().inspect(&group, move |leases, queue, context| {
+            let peeked = leases.peek(from, max, context).into_iter();
+            let messages = peeked.map(|(offset, priority, state)| v1::PeekedMessage {
+                partition,
+                offset: offset.to_wire(),
+                priority: priority.get().into(),
+                status: Some(status(&state, queue.entry(offset))),
+                record: None,
+            });
+            messages.collect::<Vec<_>>()
+        });
+        let mut messages = peeked.await?;
+        let mut has_more = false;
+        if request.with_records {
+            let offsets: Vec<Offset> = messages.iter().filter_map(|peeked| Offset::from_wire(peeked.offset)).collect();
+            let (mut records, searched) = read_by_offset(&self.handle, &offsets).await?;
+            has_more = searched < messages.len();
+            messages.truncate(searched);
+            for peeked in &mut messages {
+                peeked.record = Offset::from_wire(peeked.offset).and_then(|offset| records.remove(&offset));
+            }
+        }
+        let Part { messages, has_more } = Part::of(messages, max, has_more);
+        Ok(v1::PeekQueueResponse { messages, has_more })
+    }
+}
+
+fn pause(pause: &Pause) -> v1::QueuePause {
+    let by = match pause.by {
+        PausedBy::Operator => v1::PausedBy::Operator,
+        PausedBy::Breaker => v1::PausedBy::Breaker,
+    };
+    v1::QueuePause { by: by.into(), at_ms: pause.at.as_ms(), reason: pause.reason.to_string() }
+}

@@ -1,0 +1,86 @@
+//! One message as a job: its sender asks what became of it, and may wait for its end.
+
+use std::time::Duration;
+
+use highwater_broker::partition::Position;
+use highwater_groups::queue::GroupId;
+use highwater_proto::{methods, v1};
+use highwater_types::queue::RECEIVE_WAIT_MS_MAX;
+use highwater_types::{ErrorCode, FeatureLevel, Offset};
+use tokio::time::{sleep, timeout};
+
+use super::partitions::{LedPartition, offset_of};
+use super::status::status_of;
+use crate::Service;
+use crate::error::{ApiError, Result};
+
+/// The longest wait in one call to a leader, well within the time limit of calls between nodes.
+const CALL_WAIT_MAX: Duration = Duration::from_secs(10);
+/// The pauses between two looks at a message. Looking costs the acks of other messages nothing, unlike a signal.
+const PAUSE_MIN: Duration = Duration::from_millis(2);
+const PAUSE_MAX: Duration = Duration::from_millis(100);
+
+impl Service {
+    /// Makes sure that the queue group for a job exists, so that operators see the job waiting.
+    pub(crate) async fn prepare_job(&self, topic: &str, group: &str) -> Result<()> {
+        self.require(FeatureLevel::FOUR, "a job")?;
+        self.ensure_queue(topic, &GroupId::new(group)?, None).await
+    }
+
+    /// Returns the status of a message in a queue group, and the result that its worker left.
+    pub(crate) async fn describe_message(
+        &self,
+        mut request: v1::DescribeMessageRequest,
+    ) -> Result<v1::DescribeMessageResponse> {
+        self.require(FeatureLevel::FOUR, "the status of a job")?;
+        let (group, offset) = (&GroupId::new(&request.group)?, offset_of(request.offset)?);
+        let mut left = Duration::from_millis(u64::from(request.wait_ms_max).min(RECEIVE_WAIT_MS_MAX));
+        loop {
+            let wait = left.min(CALL_WAIT_MAX);
+            left -= wait;
+            request.wait_ms_max = u32::try_from(wait.as_millis()).unwrap_or(0);
+            let local = |led| self.describe_led_message(led, group, offset, wait);
+            let (topic, method) = (&request.topic, methods::DESCRIBE_MESSAGE);
+            let answer = tokio::select! {
+                answer = self.at_partition(topic, request.partition, method, &request, local) => answer?,
+                () = self.shutdown.requested() => return Err(ApiError::shutting_down()),
+            };
+            let state = answer.status.as_ref().map(v1::MessageStatus::state);
+            if left.is_zero() || matches!(state, Some(v1::MessageState::Done | v1::MessageState::Dead)) {
+                return Ok(answer);
+            }
+        }
+    }
+
+    async fn describe_led_message(
+        &self,
+        led: LedPartition,
+        group: &GroupId,
+        offset: Offset,
+        wait: Duration,
+    ) -> Result<v1::DescribeMessageResponse> {
+        if offset >= led.handle.resolve(Position::End).await?.offset {
+            let text = format!("partition {} has no message at offset {offset}", led.number);
+            return Err(ApiError::new(ErrorCode::OffsetOutOfRange, text));
+        }
+        let queues = led.handle.queues();
+        let ended = async {
+            let mut pause = PAUSE_MIN;
+            while !wait.is_zero() && queues.is_open(group, offset) {
+                sleep(pause).await;
+                pause = (pause + pause / 4).min(PAUSE_MAX);
+            }
+        };
+        let _still_open = timeout(wait, ended).await;
+        let status = queues.inspect(group, move |leases, queue, context| status_of(leases, queue, offset, context));
+        let status = status.await?;
+        let result =
+            queues.result(group, offset, self.clock.now()).filter(|_| status.state() == v1::MessageState::Done);
+        let result = result.map(|kept| v1::MessageResult {
+            value: kept.value,
+            content_type: kept.content_type,
+            keep_ms: kept.keep_ms,
+        });
+        Ok(v1::DescribeMessageResponse { status: Some(status), result })
+    }
+}

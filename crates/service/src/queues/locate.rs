@@ -1,0 +1,132 @@
+//! Finds messages by offset, key or id, with their status in each queue group of the partition.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use bytes::Bytes;
+use highwater_broker::partition::{PartitionHandle, ReadFrom};
+use highwater_proto::{methods, v1};
+use highwater_runtime::blocking;
+use highwater_types::queue::headers::MESSAGE_ID;
+use highwater_types::{Offset, batch};
+
+use super::limits::{ANSWER_BYTES, Part, fitting};
+use super::partitions::{LedPartition, offset_of};
+use super::records::read;
+use super::status::status_of;
+use crate::Service;
+use crate::error::{ApiError, Result};
+use crate::read::message_of;
+
+/// The number of records that the search goes back by default, and at most.
+const SEARCHED_DEFAULT: u64 = 100_000;
+const SEARCHED_MAX: u64 = 10_000_000;
+const FOUND_DEFAULT: u32 = 10;
+const FOUND_MAX: u32 = 1_000;
+/// The number of bytes that are searched in one step.
+const BYTES_MAX: usize = 4 << 20;
+
+impl Service {
+    /// Finds messages by offset, key or id, with their status in each queue group.
+    pub(crate) async fn locate_messages(&self, request: v1::LocateRequest) -> Result<v1::LocateResponse> {
+        let request = &request;
+        let locate = |led: LedPartition| async move { led.locate(request).await };
+        let merge = |answers: Vec<v1::LocateResponse>| {
+            let has_more = answers.iter().any(|answer| answer.has_more);
+            let mut messages: Vec<_> = answers.into_iter().flat_map(|answer| answer.messages).collect();
+            let timestamp = |message: &v1::LocatedMessage| message.record.as_ref()?.timestamp_ms;
+            messages.sort_by_key(|message| Reverse(timestamp(message)));
+            let Part { messages, has_more } = Part::of(messages, found_max(request), has_more);
+            v1::LocateResponse { messages, has_more }
+        };
+        let mut answer = self.at_partitions(methods::LOCATE, request, locate, merge).await?;
+        for message in &mut answer.messages {
+            message.groups.retain(|status| self.sees_group(&status.group));
+        }
+        Ok(answer)
+    }
+}
+
+impl LedPartition {
+    async fn locate(&self, request: &v1::LocateRequest) -> Result<v1::LocateResponse> {
+        let records = match request.offset {
+            Some(offset) => read(&self.handle, &[offset_of(offset)?]).await?,
+            None if request.key.is_some() || !request.message_id.is_empty() => search(request, &self.handle).await?,
+            None => {
+                return Err(ApiError::invalid("name the message by partition and offset, by key, or by message id"));
+            }
+        };
+        let mut messages = Vec::with_capacity(records.len());
+        for record in records {
+            let groups = self.statuses(&record).await?;
+            messages.push(v1::LocatedMessage { partition: self.number.get(), record: Some(record), groups });
+        }
+        let Part { messages, has_more } = Part::of(messages, found_max(request), false);
+        Ok(v1::LocateResponse { messages, has_more })
+    }
+
+    /// Returns the message's status in each queue group.
+    async fn statuses(&self, record: &v1::Record) -> Result<Vec<v1::LocatedStatus>> {
+        let Some(offset) = Offset::from_wire(record.offset) else { return Ok(Vec::new()) };
+        let groups: Vec<_> = self.handle.queues().image().queues().map(|(group, _)| group.clone()).collect();
+        let mut statuses = Vec::with_capacity(groups.len());
+        for group in groups {
+            let look = move |leases: &_, queue: &_, context: &_| status_of(leases, queue, offset, context);
+            let status = self.handle.queues().inspect(&group, look).await?;
+            statuses.push(v1::LocatedStatus { group: group.to_string(), status: Some(status) });
+        }
+        Ok(statuses)
+    }
+}
+
+/// Returns how many messages an answer may have.
+fn found_max(request: &v1::LocateRequest) -> usize {
+    let most = if request.messages_max == 0 { FOUND_DEFAULT } else { request.messages_max.min(FOUND_MAX) };
+    usize::try_from(most).unwrap_or(usize::MAX)
+}
+
+/// Returns the newest records with the key or the id, newest first.
+async fn search(request: &v1::LocateRequest, handle: &PartitionHandle) -> Result<Vec<v1::Record>> {
+    let marks = handle.watermarks();
+    let back = if request.look_back == 0 { SEARCHED_DEFAULT } else { request.look_back.min(SEARCHED_MAX) };
+    let first = Offset::new(marks.committed.get().saturating_sub(back)).unwrap_or(Offset::ZERO).max(marks.log_start);
+    let most = found_max(request);
+    let mut found: Vec<v1::Record> = Vec::new();
+    let mut from = first;
+    while from < marks.committed {
+        let some = ReadFrom { from, bytes_max: BYTES_MAX, bytes_min: 1, wait: Duration::ZERO, may_follow: false };
+        let read = handle.read(some).await?;
+        if read.next_offset <= from {
+            break;
+        }
+        from = read.next_offset;
+        let (key, id) = (request.key.clone(), request.message_id.clone());
+        let some = blocking(move || matching(read.batches, first, key.as_ref(), &id)).await;
+        found.extend(some.map_err(|_| ApiError::shutting_down())??);
+        // Keeps only the newest, which come last, and one more than fits into an answer, to know whether there are
+        // more.
+        let fitting = fitting(found.iter().rev().map(prost::Message::encoded_len), ANSWER_BYTES);
+        let surplus = found.len().saturating_sub(most.min(fitting + 1));
+        found.drain(..surplus);
+    }
+    found.reverse();
+    Ok(found)
+}
+
+fn matching(batches: Vec<Bytes>, first: Offset, key: Option<&Bytes>, id: &str) -> Result<Vec<v1::Record>> {
+    let mut found = Vec::new();
+    for bytes in batches {
+        // A record that cannot be read has no key to compare.
+        for record in batch::each_record(bytes)?.filter_map(|(_, record)| record.ok()) {
+            let has_key = key.is_none_or(|key| record.key.as_ref() == Some(key));
+            let is_id = |header: &batch::RecordHeader| {
+                header.name.as_str() == MESSAGE_ID && header.value.as_deref() == Some(id.as_bytes())
+            };
+            let has_id = id.is_empty() || record.headers.iter().any(is_id);
+            if record.offset >= first && has_key && has_id {
+                found.push(message_of(record));
+            }
+        }
+    }
+    Ok(found)
+}

@@ -1,0 +1,147 @@
+//! Operations on queue groups: creates, configures, pauses and deletes them, and reschedules or cancels single
+//! messages.
+
+use highwater_groups::queue::{Answer, Command, GroupId, QueueConfig, Reason};
+use highwater_proto::{Method, methods, v1};
+use highwater_types::{ErrorCode, Timestamp, TopicName};
+use prost::Message;
+
+use super::outcomes::mismatched;
+use super::partitions::{LedPartition, PartitionRequest, offset_of};
+use super::settings;
+use crate::Service;
+use crate::error::Result;
+
+impl Service {
+    /// Creates a queue group or changes its settings. All partitions get the settings of the first partition, with the
+    /// changes.
+    pub(crate) async fn set_queue(&self, request: v1::SetQueueRequest) -> Result<v1::SetQueueResponse> {
+        let group = GroupId::new(&request.group)?;
+        if request.partition.is_some() {
+            return self.set_in_partitions(&request).await;
+        }
+        let now = self.queue_config(&request.topic, &group).await?;
+        let config = settings::changed(now.unwrap_or_default(), &request.settings.unwrap_or_default())?;
+        let whole = v1::SetQueueRequest { settings: Some(settings::to_wire(&config)), ..request };
+        let answer = self.set_in_partitions(&whole).await?;
+        Ok(v1::SetQueueResponse { is_new: now.is_none(), ..answer })
+    }
+
+    /// Deletes a queue group.
+    pub(crate) async fn delete_queue(&self, request: v1::DeleteQueueRequest) -> Result<v1::DeleteQueueResponse> {
+        self.run_command(methods::DELETE_QUEUE, &request, &request.group, Command::Delete).await
+    }
+
+    /// Stops the delivery of messages.
+    pub(crate) async fn pause_queue(&self, request: v1::PauseQueueRequest) -> Result<v1::PauseQueueResponse> {
+        let command = Command::Pause { reason: Reason::new(&request.reason) };
+        self.run_command(methods::PAUSE_QUEUE, &request, &request.group, command).await
+    }
+
+    /// Starts the delivery of messages again.
+    pub(crate) async fn resume_queue(&self, request: v1::ResumeQueueRequest) -> Result<v1::ResumeQueueResponse> {
+        self.run_command(methods::RESUME_QUEUE, &request, &request.group, Command::Resume).await
+    }
+
+    /// Changes the time at which a message is delivered.
+    pub(crate) async fn reschedule_message(&self, request: v1::RescheduleRequest) -> Result<v1::RescheduleResponse> {
+        let (offset, deliver_at) = (offset_of(request.offset)?, Timestamp::from_ms(request.deliver_at_ms));
+        let command = Command::Reschedule { offset, deliver_at };
+        self.run_command(methods::RESCHEDULE, &request, &request.group, command).await
+    }
+
+    /// Cancels a message.
+    pub(crate) async fn cancel_message(&self, request: v1::CancelRequest) -> Result<v1::CancelResponse> {
+        let command = Command::Cancel { offset: offset_of(request.offset)? };
+        self.run_command(methods::CANCEL, &request, &request.group, command).await
+    }
+
+    /// Runs a command that returns nothing but success in every partition that a request concerns.
+    async fn run_command<Q, A>(&self, method: Method<Q, A>, request: &Q, group: &str, command: Command) -> Result<A>
+    where
+        Q: PartitionRequest,
+        A: Message + Default + 'static,
+    {
+        let command = &command;
+        let run = |led: LedPartition| async move {
+            match led.handle.queues().ask(&GroupId::new(group)?, command.clone()).await? {
+                Answer::Done => Ok(A::default()),
+                Answer::Move(result) => Ok(result.map(|()| A::default())?),
+                other => Err(mismatched(&other)),
+            }
+        };
+        self.at_partitions(method, request, run, |_| A::default()).await
+    }
+
+    /// Returns the settings of a queue group, as known to the first partition; `None` if the queue group does not
+    /// exist.
+    async fn queue_config(&self, topic: &str, group: &GroupId) -> Result<Option<QueueConfig>> {
+        let request =
+            v1::DescribeQueueRequest { topic: topic.to_owned(), group: group.to_string(), partition: Some(0) };
+        match self.describe_queue(request).await {
+            Ok(answer) => {
+                let settings = answer.settings.unwrap_or_default();
+                Ok(Some(settings::changed(QueueConfig::default(), &settings)?))
+            }
+            Err(error) if error.code == ErrorCode::UnknownGroup => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Creates a queue group where it is missing, in every partition or in one, so that workers need not create it
+    /// first.
+    pub(super) async fn prepare_queue(
+        &self,
+        topic: &str,
+        group: &GroupId,
+        partition: Option<u32>,
+    ) -> Result<QueueConfig> {
+        // The node that forwarded the request has done this already.
+        if !self.may_ask_others() {
+            return Ok(QueueConfig::default());
+        }
+        let config = self.queue_config(topic, group).await?.unwrap_or_default();
+        let request = v1::SetQueueRequest {
+            topic: topic.to_owned(),
+            group: group.to_string(),
+            // Partitions without the queue group get the settings of the first partition.
+            settings: Some(settings::to_wire(&config)),
+            from_end: false,
+            partition,
+            if_missing: true,
+        };
+        self.set_in_partitions(&request).await?;
+        Ok(config)
+    }
+
+    /// Does the same for requests that come often: asks no leader if the replicas on this node have the queue group.
+    pub(super) async fn ensure_queue(&self, topic: &str, group: &GroupId, partition: Option<u32>) -> Result<()> {
+        let has_group = |number| self.partition(topic, number).is_ok_and(|here| here.queues().config(group).is_some());
+        let count = self.router.topic(&TopicName::new(topic)?)?.partition_count();
+        if !partition.map_or_else(|| (0..count).all(has_group), has_group) {
+            self.prepare_queue(topic, group, partition).await?;
+        }
+        Ok(())
+    }
+
+    async fn set_in_partitions(&self, request: &v1::SetQueueRequest) -> Result<v1::SetQueueResponse> {
+        let set = |led: LedPartition| async move { set_in(&led, request).await };
+        let first = |answers: Vec<_>| answers.into_iter().next().unwrap_or_default();
+        self.at_partitions(methods::SET_QUEUE, request, set, first).await
+    }
+}
+
+/// Creates a queue group in one partition, or changes its settings there.
+async fn set_in(led: &LedPartition, request: &v1::SetQueueRequest) -> Result<v1::SetQueueResponse> {
+    let (group, queues) = (GroupId::new(&request.group)?, led.handle.queues());
+    let now = queues.config(&group);
+    let config = settings::changed(now.unwrap_or_default(), &request.settings.unwrap_or_default())?;
+    let is_new = now.is_none() && queues.create(&group, config, request.from_end).await?;
+    if !is_new && !request.if_missing {
+        match queues.ask(&group, Command::Configure { config }).await? {
+            Answer::Configure(result) => result?,
+            other => return Err(mismatched(&other)),
+        }
+    }
+    Ok(v1::SetQueueResponse { settings: Some(settings::to_wire(&config)), is_new })
+}

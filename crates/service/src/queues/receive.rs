@@ -1,0 +1,145 @@
+//! Receives and settles messages with single requests, for clients without streams.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use highwater_groups::queue::GroupId;
+use highwater_proto::{methods, v1};
+use highwater_types::queue::RECEIVE_WAIT_MS_MAX;
+use highwater_types::{PartitionId, TopicName};
+use tokio::sync::mpsc;
+use tokio::time::timeout_at;
+
+use super::delivery::{Delivery, Event, Grant, Request};
+use super::limits::ANSWER_BYTES;
+use super::outcomes::{by_partition, refused};
+use super::partitions::LedPartition;
+use super::records::bytes_of;
+use crate::Service;
+use crate::error::{ApiError, Result};
+
+/// The maximum number of messages in one answer.
+const MESSAGES_MAX: u32 = 1_000;
+/// The maximum number of waiting events from deliveries.
+const EVENTS_MAX: usize = 16;
+/// The wait for further partitions once the request has messages: they may be searching for their leader.
+const OTHERS_TIMEOUT: Duration = Duration::from_millis(20);
+/// The time that every partition gets to report, even if the request does not wait: its leader may be another node.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl Service {
+    /// Returns the messages that are available now, or the first ones that arrive.
+    pub(crate) async fn receive_messages(&self, request: v1::ReceiveRequest) -> Result<v1::ReceiveResponse> {
+        let group = GroupId::new(&request.group)?;
+        let worker = self.worker_id(&request.worker)?;
+        self.ensure_queue(&request.topic, &group, request.partition).await?;
+        let count = self.router.topic(&TopicName::new(&request.topic)?)?.partition_count();
+        let partitions = request.partition.map_or(0..count, |partition| partition..partition.saturating_add(1));
+        let delivery = Delivery::new(self.clone(), request.topic, group, worker, true)?;
+        let max = request.messages_max.clamp(1, MESSAGES_MAX);
+        let wait = Duration::from_millis(u64::from(request.wait_ms_max).min(RECEIVE_WAIT_MS_MAX));
+        let messages = tokio::select! {
+            messages = gather(&delivery, partitions, max, wait) => messages?,
+            () = self.shutdown.requested() => return Err(ApiError::shutting_down()),
+        };
+        delivery.trace(&messages);
+        Ok(v1::ReceiveResponse { messages })
+    }
+
+    /// Settles messages, whether they came from [`Service::receive_messages`] or from a worker's stream.
+    pub(crate) async fn settle_messages(&self, mut request: v1::SettleRequest) -> Result<v1::SettleResponse> {
+        self.router.topic(&TopicName::new(&request.topic)?)?;
+        let (by_partition, mut results) = by_partition(self, std::mem::take(&mut request.outcomes));
+        for (partition, outcomes) in by_partition {
+            let part = outcomes.iter().map(|token| token.outcome.clone()).collect();
+            let part = v1::SettleRequest { outcomes: part, ..request.clone() };
+            let (part, outcomes) = (&part, &outcomes);
+            let local = |led: LedPartition| async move {
+                let (group, worker) = (GroupId::new(&part.group)?, self.worker_id(&part.worker)?);
+                let at = self.partition_id(&part.topic, partition.get())?;
+                Ok(v1::SettleResponse {
+                    results: self.settle_reported(at, led.handle.queues(), &group, &worker, outcomes).await,
+                })
+            };
+            let settled = self.at_partition(&part.topic, partition.get(), methods::SETTLE, part, local).await;
+            let settled = match settled {
+                Ok(answer) => answer.results,
+                Err(error) => vec![refused(&error); outcomes.len()],
+            };
+            for (token, settled) in outcomes.iter().zip(settled) {
+                if let Some(result) = results.get_mut(token.index) {
+                    *result = settled;
+                }
+            }
+        }
+        Ok(v1::SettleResponse { results })
+    }
+}
+
+/// Gets messages from one partition after the other, as they report some, until there are enough or the time is up.
+async fn gather(
+    delivery: &Delivery,
+    partitions: std::ops::Range<u32>,
+    max: u32,
+    wait: Duration,
+) -> Result<Vec<v1::QueueMessage>> {
+    let (event_sender, mut events) = mpsc::channel(EVENTS_MAX);
+    let deliveries: BTreeMap<PartitionId, mpsc::Sender<Request>> = partitions
+        .map(PartitionId::new)
+        .map(|partition| (partition, delivery.start(partition, event_sender.clone())))
+        .collect();
+    let clock = &delivery.service.clock;
+    let (mut deadline, reported_by) = (clock.instant() + wait, clock.instant() + wait.max(REPORT_TIMEOUT));
+    let mut available: VecDeque<PartitionId> = VecDeque::new();
+    let mut gathered: Vec<v1::QueueMessage> = Vec::new();
+    let (mut is_granted, mut unheard) = (false, deliveries.len());
+    loop {
+        let left = max.saturating_sub(u32::try_from(gathered.len()).unwrap_or(u32::MAX));
+        let bytes: usize = gathered.iter().map(bytes_of).sum();
+        if left == 0 || bytes >= ANSWER_BYTES {
+            return Ok(gathered);
+        }
+        if let Some(partition) = available.pop_front_if(|_| !is_granted) {
+            let grant = Grant { messages: left, bytes: ANSWER_BYTES.saturating_sub(bytes) };
+            let requests = deliveries.get(&partition);
+            is_granted = requests.is_some_and(|requests| requests.try_send(Request::Grant(grant)).is_ok());
+            continue;
+        }
+        // With messages in hand, the request does not wait for partitions that have none.
+        if !gathered.is_empty() && !is_granted && unheard == 0 {
+            return Ok(gathered);
+        }
+        let limit = if gathered.is_empty() && unheard > 0 { reported_by } else { deadline };
+        let next = match is_granted {
+            // Granted messages may be leased already, so the request waits for them.
+            true => events.recv().await,
+            false => match timeout_at(limit, events.recv()).await {
+                Ok(next) => next,
+                Err(_) => return Ok(gathered),
+            },
+        };
+        match next {
+            None => return Ok(gathered),
+            Some((partition, Event::Available)) => {
+                unheard = unheard.saturating_sub(1);
+                available.push_back(partition);
+            }
+            Some((partition, Event::Messages { granted, messages, .. })) => {
+                is_granted = false;
+                if messages.is_empty() && !gathered.is_empty() {
+                    // The partition has no more messages, or none that fits into the answer.
+                    return Ok(gathered);
+                }
+                if messages.len() == usize::try_from(granted).unwrap_or(usize::MAX) {
+                    available.push_back(partition);
+                }
+                if gathered.is_empty() && !messages.is_empty() {
+                    deadline = clock.instant() + OTHERS_TIMEOUT;
+                }
+                gathered.extend(messages);
+            }
+            Some((_, Event::Ended(error))) if gathered.is_empty() => return Err(error),
+            Some((_, Event::Ended(_) | Event::Settled(_))) => {}
+        }
+    }
+}

@@ -1,0 +1,182 @@
+//! Quotas: how long a client has to pause for what it uses. The limits are in the cluster's metadata, and hold on each node.
+//!
+//! Owns: what each client has used lately. Depending on the protocol, the operation waits, or the client is told to pause
+//! and its next request waits.
+//!
+//! Bounded: the clients that are remembered.
+
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use highwater_metadata::Command;
+pub use highwater_metadata::{Quota, QuotaChange};
+use highwater_proto::v1;
+use highwater_types::{QuotaEntity, QuotaKind};
+use tokio::time::Instant;
+
+use super::Service;
+use super::error::{ApiError, Result};
+use super::front::Throttling;
+use super::login::Login;
+use super::service::Shared;
+
+/// What a client may use at once after a pause, as the time in which the limit allows it.
+const BURST: Duration = Duration::from_secs(1);
+/// The longest pause: clients give up on a server that is silent for longer. The rest is paid by the next pause.
+const PAUSE_MAX: Duration = Duration::from_secs(10);
+/// The remembered clients; at the limit, those that owe nothing are forgotten.
+const REMEMBERED_MAX: usize = 10_000;
+
+/// The time at which each client will have paid for all that it used.
+#[derive(Debug, Default)]
+pub(crate) struct Usage(Mutex<HashMap<(QuotaKind, QuotaEntity), Instant>>);
+
+impl Usage {
+    /// Adds what a client used, and returns how long it has to pause.
+    fn add(&self, key: (QuotaKind, QuotaEntity), amount: u64, limit: u64, now: Instant) -> Duration {
+        let cost = Duration::from_micros(amount.saturating_mul(1_000_000) / limit.max(1));
+        let mut paid = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if paid.len() >= REMEMBERED_MAX {
+            paid.retain(|_, paid_at| *paid_at > now);
+        }
+        let known = paid.get(&key).copied().filter(|paid_at| *paid_at + BURST > now);
+        let paid_at = known.unwrap_or_else(|| now.checked_sub(BURST).unwrap_or(now)) + cost;
+        paid.insert(key, paid_at);
+        paid_at.saturating_duration_since(now).min(PAUSE_MAX)
+    }
+}
+
+/// The end of the pause that answers have reported to a client.
+#[derive(Debug, Default)]
+pub(crate) struct Throttle(Mutex<Option<Instant>>);
+
+impl Throttle {
+    fn end(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the rest of the pause.
+    pub(crate) fn left(&self, now: Instant) -> Duration {
+        self.end().map_or(Duration::ZERO, |end| end.saturating_duration_since(now))
+    }
+
+    /// Returns the end of the pause, for somebody who waits for it.
+    pub(crate) fn take(&self) -> Option<Instant> {
+        self.end().take()
+    }
+}
+
+impl Shared {
+    /// Notes a new connection, and returns how long it has to wait.
+    pub(crate) fn charge_connection(&self, from: IpAddr) -> Duration {
+        let (image, ip) = (self.router.image(), from.to_canonical().to_string());
+        let key =
+            || (QuotaKind::ConnectionCreationRate, QuotaEntity { ip: Some(ip.clone()), ..QuotaEntity::default() });
+        let pause = |limit| self.usage.add(key(), 1, limit, self.clock.instant());
+        image.quota_of_ip(&ip).map_or(Duration::ZERO, pause)
+    }
+}
+
+impl Service {
+    /// Notes what the client uses, and returns how long the operation has to wait. In a protocol that reports the pause,
+    /// the next request waits instead. `amount` is called only if a quota applies.
+    pub fn charge(&self, kind: QuotaKind, amount: &dyn Fn() -> usize) -> Duration {
+        let image = self.router.image();
+        if image.quotas().is_empty() || matches!(self.login(), Login::Node | Login::Local) {
+            return Duration::ZERO;
+        }
+        let quota = image.quota_of(kind, self.login().name().unwrap_or_default(), &self.request.client_id);
+        let Some((entity, limit)) = quota else { return Duration::ZERO };
+        let now = self.clock.instant();
+        let pause = self.usage.add((kind, entity), amount() as u64, limit, now);
+        if pause.is_zero() || self.identity().protocol.throttling == Throttling::Delay {
+            return pause;
+        }
+        let mut end = self.request.session.throttle.end();
+        *end = (*end).max(Some(now + pause));
+        Duration::ZERO
+    }
+
+    /// Notes what the client uses, and waits as long as [`Service::charge`] says.
+    pub(crate) fn pay<F: Fn() -> usize>(&self, kind: QuotaKind, amount: F) -> impl Future<Output = ()> + use<F> {
+        let pause = self.charge(kind, &amount);
+        async move {
+            if !pause.is_zero() {
+                // Boxed, because a timer is large, and most requests need none.
+                Box::pin(tokio::time::sleep(pause)).await;
+            }
+        }
+    }
+
+    /// Returns all quotas, sorted by client.
+    #[must_use]
+    pub fn quotas(&self) -> Vec<Quota> {
+        let image = self.router.image();
+        image.quotas().iter().map(|(entity, limits)| Quota { entity: entity.clone(), limits: limits.clone() }).collect()
+    }
+
+    /// Changes some limits of clients, and leaves the others.
+    ///
+    /// # Errors
+    /// When a limit does not fit these clients; then none is changed.
+    pub async fn change_quota(&self, entity: QuotaEntity, changes: Vec<QuotaChange>) -> Result<()> {
+        self.controller.submit(Command::AlterQuota { entity, changes }).await?;
+        Ok(())
+    }
+
+    /// Changes some limits of clients, and leaves the others.
+    pub(crate) async fn alter_quota(&self, request: v1::AlterQuotaRequest) -> Result<v1::AlterQuotaResponse> {
+        let v1::AlterQuotaRequest { entity, set, unset } = request;
+        let set = set.into_iter().map(|(name, limit)| (name, Some(limit)));
+        let changes = set.chain(unset.into_iter().map(|name| (name, None))).map(|(name, limit)| {
+            let names = || QuotaKind::ALL.map(QuotaKind::name).join(", ");
+            let unknown = || ApiError::invalid(format!("there is no quota '{name}', only {}", names()));
+            Ok(QuotaChange { kind: QuotaKind::from_name(&name).ok_or_else(unknown)?, limit })
+        });
+        self.change_quota(entity_of(entity), changes.collect::<Result<_>>()?).await?;
+        Ok(v1::AlterQuotaResponse {})
+    }
+
+    /// Lists the quotas.
+    pub(crate) async fn list_quotas(&self, _: v1::ListQuotasRequest) -> Result<v1::ListQuotasResponse> {
+        let quota = |Quota { entity, limits }| {
+            let QuotaEntity { user, client_id, ip } = entity;
+            let limits = limits.into_iter().map(|(kind, limit)| (kind.name().to_owned(), limit)).collect();
+            v1::Quota { entity: Some(v1::QuotaEntity { user, client_id, ip }), limits }
+        };
+        Ok(v1::ListQuotasResponse { quotas: self.quotas().into_iter().map(quota).collect() })
+    }
+}
+
+/// Returns the clients that a request names.
+pub(crate) fn entity_of(entity: Option<v1::QuotaEntity>) -> QuotaEntity {
+    let v1::QuotaEntity { user, client_id, ip } = entity.unwrap_or_default();
+    QuotaEntity { user, client_id, ip }
+}
+
+#[cfg(test)]
+mod tests {
+    use highwater_runtime::clock::Clock;
+
+    use super::*;
+
+    #[test]
+    fn a_client_gets_on_average_what_its_limit_allows() {
+        let (usage, start) = (Usage::default(), Clock::system().instant());
+        let key = || (QuotaKind::ProducerByteRate, QuotaEntity::default());
+        let (mut now, mut bytes, mut pauses) = (start, 0, 0);
+        while now < start + Duration::from_secs(20) {
+            let pause = usage.add(key(), 500, 1_000, now);
+            bytes += 500;
+            pauses += u32::from(!pause.is_zero());
+            now += pause + Duration::from_millis(1);
+        }
+        assert!((20_000..=22_000).contains(&bytes), "{bytes} bytes in 20 s");
+        assert!(pauses > 30);
+        now += Duration::from_secs(60);
+        assert_eq!(usage.add(key(), 1_000, 1_000, now), Duration::ZERO, "a rested client may use one second's worth");
+        assert_eq!(usage.add(key(), 1_000_000, 1_000, now), PAUSE_MAX);
+    }
+}

@@ -1,0 +1,172 @@
+//! Reads records, once or as a stream.
+//!
+//! Owns: single reads. Streams are in `stream`, the lookup of offsets in `lookup`.
+//!
+//! Never: copies a large batch. Answers are slices of the memory-mapped segments until they reach the socket. Nor holds
+//! another node's answer without a permit for its bytes.
+
+mod lookup;
+mod records;
+mod stream;
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use highwater_broker::partition::{PartitionHandle, Position, ReadFrom, ReadResult};
+use highwater_proto::{methods, v1};
+use highwater_types::{ErrorCode, Offset, OffsetRange, limits};
+use prost::Message;
+
+use self::records::Unpacking;
+pub(crate) use self::records::message_of;
+use super::Service;
+use super::answers::{Answer, COPIED_BELOW_BYTES};
+use super::convert::{bytes_of, position_of, wait_of};
+use super::error::{ApiError, Result};
+use super::forward::{Leader, Target, Traffic};
+use crate::traces::Delivered;
+
+/// The time limit for a leader's answer, in addition to the wait that a read requests.
+const FORWARD_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The answer to a read, with the number of bytes that count against the reader's credit.
+#[derive(Debug)]
+pub(crate) struct Fetched {
+    pub(crate) answer: Answer<v1::ReadResponse>,
+    pub(crate) bytes: usize,
+    pub(crate) next_offset: Offset,
+}
+
+impl Service {
+    /// Reads records once.
+    pub(crate) async fn read(&self, request: v1::ReadRequest) -> Result<Answer<v1::ReadResponse>> {
+        let answer = self.fetch(&request, self.may_forward()).await?.answer;
+        let records = Delivered::Answer(&answer.message);
+        self.tracer().deliver((&request.topic, request.partition), None, records);
+        Ok(answer)
+    }
+
+    /// Reads on this node, or on the partition's leader.
+    pub(crate) async fn fetch(&self, request: &v1::ReadRequest, may_forward: bool) -> Result<Fetched> {
+        let mut search = self.search(self.partition_id(&request.topic, request.partition)?, may_forward);
+        loop {
+            let fetched = match search.next().await? {
+                Target::Local => self.read_local(request).await,
+                Target::Leader(leader) => self.read_remote(request, &leader).await,
+            };
+            if let Some(fetched) = search.result(fetched)? {
+                return Ok(fetched);
+            }
+        }
+    }
+
+    async fn read_local(&self, request: &v1::ReadRequest) -> Result<Fetched> {
+        loop {
+            match self.read_once(request).await {
+                Err(error) if has_moved(request.from.as_ref(), &error) => {}
+                result => return result,
+            }
+        }
+    }
+
+    async fn read_once(&self, request: &v1::ReadRequest) -> Result<Fetched> {
+        let handle = self.partition(&request.topic, request.partition)?;
+        let from = resolve(&handle, request.from).await?;
+        let bytes_max = bytes_of(request.bytes_max, limits::ANSWER_BYTES_DEFAULT, limits::READ_BYTES_MAX);
+        let read = handle.read(ReadFrom {
+            from,
+            bytes_max,
+            bytes_min: bytes_of(request.bytes_min, 1, bytes_max),
+            wait: wait_of(request.wait_ms_max),
+            may_follow: request.may_follow,
+        });
+        let result = tokio::select! {
+            result = read => result?,
+            () = self.shutdown.requested() => return Err(ApiError::shutting_down()),
+        };
+        self.fetched(result, request.form(), OffsetRange::new(from, Offset::MAX), bytes_max).await
+    }
+
+    async fn read_remote(&self, request: &v1::ReadRequest, leader: &Leader) -> Result<Fetched> {
+        let limit = FORWARD_TIMEOUT + wait_of(request.wait_ms_max);
+        self.admitted(self.nodes.call(leader, Traffic::Other, methods::READ, request.clone(), limit).await?).await
+    }
+
+    /// Builds the answer in the requested form. It contains records only within `wanted`.
+    async fn fetched(
+        &self,
+        result: ReadResult,
+        form: v1::Form,
+        wanted: OffsetRange,
+        bytes_max: usize,
+    ) -> Result<Fetched> {
+        let mut response = v1::ReadResponse {
+            batches: Vec::new(),
+            records: Vec::new(),
+            next_offset: result.next_offset.to_wire(),
+            log_start: result.log_start.to_wire(),
+            high_watermark: result.high_watermark.to_wire(),
+            unreadable: Vec::new(),
+        };
+        let memory = &self.reader_memory;
+        if form != v1::Form::Records {
+            let (bytes, next_offset) = (result.bytes, result.next_offset);
+            let sizes = result.batches.iter().map(Bytes::len);
+            let permit = match sizes.filter(|bytes| *bytes < COPIED_BELOW_BYTES).sum() {
+                0 => None,
+                copied => Some(memory.acquire(copied).await?),
+            };
+            response.batches = result.batches;
+            let answer = Answer { message: response, permit, has_log_slices: true };
+            return Ok(Fetched { answer, bytes, next_offset });
+        }
+        let unpacking = Unpacking { memory, intake: &self.intake };
+        let decoded = unpacking.decode(result.batches, wanted, result.next_offset, bytes_max).await?;
+        (response.records, response.unreadable) = (decoded.records, decoded.unreadable);
+        response.next_offset = decoded.next_offset.to_wire();
+        let answer = Answer { message: response, permit: Some(decoded.permit), has_log_slices: false };
+        Ok(Fetched { answer, bytes: decoded.bytes, next_offset: decoded.next_offset })
+    }
+
+    /// Acquires reader memory for another node's answer.
+    async fn admitted(&self, response: v1::ReadResponse) -> Result<Fetched> {
+        let permit = Some(self.reader_memory.acquire(response.encoded_len()).await?);
+        let next_offset = Offset::from_wire(response.next_offset)
+            .ok_or_else(|| ApiError::new(ErrorCode::Internal, "another node returned a negative offset"))?;
+        let bytes = bytes_of_records(&response);
+        Ok(Fetched { answer: Answer { message: response, permit, has_log_slices: false }, bytes, next_offset })
+    }
+}
+
+/// Returns how much of a reader's credit an answer takes.
+pub(crate) fn bytes_of_records(response: &v1::ReadResponse) -> usize {
+    response.batches.iter().map(Bytes::len).sum::<usize>()
+        + response.records.iter().map(Message::encoded_len).sum::<usize>()
+}
+
+/// Returns the current offset of a position.
+async fn resolve(handle: &PartitionHandle, position: Option<v1::Position>) -> Result<Offset> {
+    match checked(handle, position)? {
+        // The read itself checks whether the offset is in range.
+        Position::Offset(offset) => Ok(offset),
+        position => Ok(handle.resolve(position).await?.offset),
+    }
+}
+
+/// Returns whether a read failed because its start was deleted by retention after the position was resolved. Such a
+/// read is repeated, except when the client named the offset itself.
+fn has_moved(position: Option<&v1::Position>, error: &ApiError) -> bool {
+    let is_offset = matches!(position, Some(v1::Position { at: Some(v1::position::At::Offset(_)) }));
+    !is_offset && error.code == ErrorCode::OffsetOutOfRange
+}
+
+/// Converts a position; the error for a negative offset contains the valid range.
+fn checked(handle: &PartitionHandle, position: Option<v1::Position>) -> Result<Position> {
+    position_of(position).map_err(|error| {
+        let marks = handle.watermarks();
+        match error.code {
+            ErrorCode::OffsetOutOfRange => error.with_valid(OffsetRange::new(marks.log_start, marks.committed)),
+            _ => error,
+        }
+    })
+}

@@ -1,0 +1,90 @@
+//! The memory that readers hold until their connections have taken it: decoded records, messages of workers, and
+//! answers of other nodes.
+//!
+//! Owns: one limit for all readers. At the limit, new requests for memory wait. After a moment, readers that hold
+//! memory while their clients read nothing have to release it ([`ReaderMemory::wanted`]).
+//!
+//! Batches that are sent as they are in the log do not count: they are slices of its files and hold no memory.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_runtime::admission::{AdmissionError, ByteBudget, BytePermit};
+use tokio::sync::Notify;
+use tokio::time::timeout;
+
+/// The interval at which holders of memory are notified while a request for memory waits.
+const NOTICE_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The memory budget of readers, as described in the module's documentation. Cheap to clone; clones share state.
+#[derive(Clone, Debug)]
+pub struct ReaderMemory {
+    budget: ByteBudget,
+    wanted: Arc<Notify>,
+}
+
+impl ReaderMemory {
+    /// Creates a budget of this many bytes.
+    pub fn new(bytes: usize) -> Self {
+        Self { budget: ByteBudget::new(bytes), wanted: Arc::default() }
+    }
+
+    /// Waits until `bytes` are free, and takes them. A request for more than the whole budget takes the whole budget.
+    pub async fn acquire(&self, bytes: usize) -> Result<BytePermit, AdmissionError> {
+        let bytes = bytes.min(self.budget.total());
+        if let Some(permit) = self.budget.try_acquire(bytes) {
+            return Ok(permit);
+        }
+        let mut acquiring = pin!(self.budget.acquire(bytes));
+        loop {
+            match timeout(NOTICE_INTERVAL, &mut acquiring).await {
+                Ok(acquired) => return acquired,
+                Err(_) => self.wanted.notify_waiters(),
+            }
+        }
+    }
+
+    /// Exchanges a permit for one of `bytes`.
+    pub(crate) async fn resized(&self, mut permit: BytePermit, bytes: usize) -> Result<BytePermit, AdmissionError> {
+        if bytes <= permit.bytes() {
+            permit.shrink_to(bytes);
+            return Ok(permit);
+        }
+        // The old permit is released first, because two readers that each hold a part could wait for each other for
+        // ever.
+        drop(permit);
+        self.acquire(bytes).await
+    }
+
+    /// Resolves when a request for memory has waited for a moment.
+    pub async fn wanted(&self) {
+        self.wanted.notified().await;
+    }
+
+    /// Returns the budget.
+    pub const fn budget(&self) -> &ByteBudget {
+        &self.budget
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn holders_of_memory_are_notified_when_others_wait_for_it() {
+        let memory = ReaderMemory::new(100);
+        let held = memory.acquire(1_000).await.unwrap();
+        assert_eq!(held.bytes(), 100, "what is larger takes all");
+        let holder = async {
+            memory.wanted().await;
+            drop(held);
+        };
+        let (waited, ()) = tokio::join!(memory.acquire(10), holder);
+        let grown = memory.resized(waited.unwrap(), 60).await.unwrap();
+        assert_eq!((grown.bytes(), memory.budget().available()), (60, 40));
+        let shrunk = memory.resized(grown, 5).await.unwrap();
+        assert_eq!((shrunk.bytes(), memory.budget().available()), (5, 95));
+    }
+}

@@ -1,0 +1,252 @@
+//! The service as it acts for one request: the parts of the node, and the client that it acts for.
+//!
+//! The functions of [`Service`] do the work of the operations, and call each other without checks. No other crate can name
+//! it: fronts have a [`Client`](crate::Client), whose operations check first.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::ops::Deref;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use highwater_broker::cluster_description::ClusterDescription;
+use highwater_broker::controller::ControllerHandle;
+use highwater_broker::node::Node;
+use highwater_broker::partition::PartitionHandle;
+use highwater_broker::queues::QueueError;
+use highwater_broker::raft::Leadership;
+use highwater_broker::router::Router;
+use highwater_broker::transactions::Transactions;
+use highwater_metadata::Access;
+use highwater_net::Port;
+use highwater_runtime::admission::ByteBudget;
+use highwater_runtime::clock::Clock;
+use highwater_runtime::shutdown::Shutdown;
+use highwater_types::{ErrorCode, FeatureLevel, PartitionId, TopicName, TopicPartition};
+use tokio::sync::watch;
+
+use crate::answers::{Answers, Requests};
+use crate::front::Resources;
+use crate::login::Login;
+use crate::session::{Identity, Origin, RequestHead, SessionState};
+use crate::traces::{RemoteSpan, Tracer, Traces};
+use crate::{ApiError, ReaderMemory, Result, ServiceOptions};
+use crate::{audit, forward, groups, intake, login, produce, quotas, transactions};
+
+/// The service for one request. Cheap to clone; clones share state.
+#[derive(Clone, Debug)]
+pub struct Service {
+    shared: Arc<Shared>,
+    pub(crate) request: Arc<RequestState>,
+    origin: Origin,
+}
+
+#[derive(Debug)]
+pub(crate) struct RequestState {
+    pub(crate) session: Arc<SessionState>,
+    /// Empty unless the cluster has quotas, which it selects.
+    pub(crate) client_id: Box<str>,
+    /// The span that the request names, while traces are on.
+    span: Option<RemoteSpan>,
+    /// The permissions that the request needs for as long as it waits or streams.
+    pub(crate) in_use: Mutex<BTreeSet<Access<'static>>>,
+}
+
+/// What all requests share.
+#[derive(Debug)]
+pub struct Shared {
+    /// Finds a partition by its topic's name and its number.
+    pub(crate) router: Router,
+    /// Changes the cluster's metadata.
+    pub(crate) controller: ControllerHandle,
+    /// The leader of the metadata, as far as this node knows.
+    pub(crate) controller_leadership: watch::Receiver<Leadership>,
+    /// Reports of the nodes about themselves and their replicas.
+    pub(crate) cluster_description: ClusterDescription,
+    /// Provides the timestamps of records.
+    pub clock: Clock,
+    /// Checks incoming batches.
+    pub(crate) intake: intake::Intake,
+    pub(crate) shutdown: Shutdown,
+    pub(crate) produce_budget: ByteBudget,
+    pub(crate) reader_memory: ReaderMemory,
+    pub(crate) client_timeout: Duration,
+    /// The connections to other nodes.
+    pub(crate) nodes: forward::Nodes,
+    pub(crate) leaders: forward::KnownLeaders,
+    /// The members of consumer groups that streams of this node serve.
+    pub(crate) member_claims: groups::MemberClaims,
+    pub(crate) partition_chooser: produce::PartitionChooser,
+    traces: Traces,
+    pub(crate) logins: login::Logins,
+    /// What clients have used of their quotas.
+    pub(crate) usage: quotas::Usage,
+    pub(crate) audit: audit::Audit,
+    /// The settings of consumer groups.
+    pub group_config: highwater_groups::stream::Config,
+    pub(crate) transactions: Transactions,
+    pub(crate) own_producers: transactions::OwnProducers,
+    pub(crate) singles: produce::Singles,
+}
+
+impl Shared {
+    pub(crate) fn new(node: &Node, options: ServiceOptions, audit: audit::Audit) -> Self {
+        let Resources { produce_budget, reader_memory, client_timeout, shutdown } = options.resources;
+        Self {
+            router: node.router().clone(),
+            controller: node.controller().clone(),
+            controller_leadership: node.controller_leadership(),
+            cluster_description: node.cluster_description(),
+            traces: Traces::of_process(options.clock.clone()),
+            clock: options.clock,
+            intake: intake::Intake::new(options.cores),
+            shutdown,
+            produce_budget,
+            reader_memory,
+            client_timeout,
+            nodes: forward::Nodes::new(node.tls().connector(Port::GRPC), node.router().clone()),
+            leaders: forward::KnownLeaders::default(),
+            member_claims: groups::MemberClaims::default(),
+            partition_chooser: produce::PartitionChooser::default(),
+            logins: login::Logins::new(options.login),
+            usage: quotas::Usage::default(),
+            audit,
+            group_config: node.group_config(),
+            transactions: node.transactions().clone(),
+            own_producers: transactions::OwnProducers::default(),
+            singles: produce::Singles::default(),
+        }
+    }
+}
+
+impl Deref for Service {
+    type Target = Shared;
+
+    fn deref(&self) -> &Shared {
+        &self.shared
+    }
+}
+
+impl Service {
+    pub(crate) fn new(shared: Arc<Shared>, session: Arc<SessionState>, head: RequestHead<'_>) -> Self {
+        let span = shared.traces.span_of(head.traceparent);
+        let needs_id = !head.client_id.is_empty() && !shared.router.image().quotas().is_empty();
+        let client_id = if needs_id { head.client_id.into() } else { Box::default() };
+        let request = Arc::new(RequestState { session, client_id, span, in_use: Mutex::default() });
+        Self { shared, request, origin: head.origin }
+    }
+
+    /// Returns the service for work that does not come as a request.
+    pub(crate) fn of(shared: Arc<Shared>, identity: Identity) -> Self {
+        Self::new(shared, SessionState::new(identity), RequestHead::default())
+    }
+
+    /// Returns the service for work that the node does after it has checked and charged the client.
+    pub(crate) fn as_node(&self) -> Self {
+        Self { origin: self.origin, ..Self::of(self.shared(), Identity::of_node(self.identity().protocol)) }
+    }
+
+    /// Returns the service for a request that this node answers as if the client had sent it here.
+    pub(crate) fn as_entry_node(self) -> Self {
+        Self { origin: Origin::Client, ..self }
+    }
+
+    pub(crate) fn shared(&self) -> Arc<Shared> {
+        Arc::clone(&self.shared)
+    }
+
+    pub(crate) fn identity(&self) -> &Identity {
+        &self.request.session.identity
+    }
+
+    pub(crate) fn login(&self) -> &Login {
+        &self.identity().login
+    }
+
+    pub(crate) fn address(&self) -> Option<IpAddr> {
+        self.identity().address
+    }
+
+    pub(crate) fn listener(&self) -> Option<&str> {
+        self.identity().listener.as_deref()
+    }
+
+    /// Returns whether a request for one leader may be forwarded.
+    pub(crate) fn may_forward(&self) -> bool {
+        self.origin == Origin::Client
+    }
+
+    /// Returns whether a request may be forwarded that can concern several leaders, or that any node should answer.
+    /// This includes requests of clients that find leaders themselves.
+    pub(crate) fn may_ask_others(&self) -> bool {
+        self.origin != Origin::Node
+    }
+
+    /// Returns whether the request names a span, and traces are on.
+    pub(crate) fn has_span(&self) -> bool {
+        self.request.span.is_some()
+    }
+
+    /// Returns what makes the spans of the request. One that another node has forwarded gets them there.
+    pub(crate) fn tracer(&self) -> Tracer<'_> {
+        self.traces.tracer(self.origin != Origin::Node, self.identity().protocol.port.name, self.request.span)
+    }
+
+    /// Adds the leader's address for this client to an error that names a leader.
+    pub(crate) fn located(&self, mut error: ApiError) -> ApiError {
+        // The error of another node has the address that nodes use.
+        if let (Some(leader), true) = (error.leader, self.listener().is_some() || error.leader_address.is_none())
+            && let Some(node) = self.router.image().node(leader)
+        {
+            error.leader_address = Some(node.address_for(self.listener()).to_owned());
+        }
+        error
+    }
+
+    /// Refuses something that not every node of the cluster knows yet.
+    pub(crate) fn require(&self, level: FeatureLevel, what: &str) -> Result<()> {
+        match self.router.image().feature_level() {
+            found if found < level => Err(ApiError::new(
+                ErrorCode::Unsupported,
+                format!("{what} needs feature level {level}, and the cluster is at {found}; upgrade all nodes"),
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    /// Waits for the first request on a stream; `None` if the client ends the stream before.
+    pub(crate) async fn first_request<Q, M>(
+        &self,
+        requests: &mut Requests<Q>,
+        answers: &Answers<M>,
+    ) -> Result<Option<Q>> {
+        tokio::select! {
+            biased;
+            () = self.shutdown.requested() => Err(ApiError::shutting_down()),
+            request = requests.next() => request.transpose(),
+            () = answers.gone() => Ok(None),
+        }
+    }
+
+    /// Returns the id of a partition. Does not check whether the topic has a partition of that number.
+    pub(crate) fn partition_id(&self, topic: &str, partition: u32) -> Result<TopicPartition> {
+        let topic = self.router.topic(&TopicName::new(topic)?)?.id;
+        Ok(TopicPartition { topic, partition: PartitionId::new(partition) })
+    }
+
+    /// Returns the partition if this node has a replica of it.
+    pub(crate) fn partition(&self, topic: &str, partition: u32) -> Result<PartitionHandle> {
+        Ok(self.router.partition(&TopicName::new(topic)?, PartitionId::new(partition))?)
+    }
+
+    /// Returns the partition if this node leads it.
+    pub(crate) fn led_partition(&self, topic: &str, partition: u32) -> Result<PartitionHandle> {
+        let handle = self.partition(topic, partition)?;
+        let led = handle.leadership();
+        match led.serves_writes {
+            true => Ok(handle),
+            false => Err(QueueError::NotLeader { leader: led.other_leader() }.into()),
+        }
+    }
+}

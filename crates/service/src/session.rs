@@ -1,0 +1,139 @@
+//! A client after its login. Each of its requests begins with [`Session::request`], which returns the [`Client`] that has
+//! the operations. So no front can forget to check that the login is still valid, or to charge the request.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use highwater_types::QuotaKind;
+
+use crate::front::Protocol;
+use crate::login::{Login, withdrawn};
+use crate::quotas::Throttle;
+use crate::service::{Service, Shared};
+use crate::{Client, Result};
+
+/// A login, with the address, the protocol and the listener of its connection. Cheap to clone; clones share state.
+#[derive(Clone, Debug)]
+pub struct Session {
+    shared: Arc<Shared>,
+    state: Arc<SessionState>,
+}
+
+#[derive(Debug)]
+pub(crate) struct SessionState {
+    pub(crate) identity: Identity,
+    pub(crate) throttle: Throttle,
+}
+
+/// Who a client is, and how it has reached the node.
+#[derive(Clone, Debug)]
+pub(crate) struct Identity {
+    pub(crate) login: Login,
+    pub(crate) address: Option<IpAddr>,
+    pub(crate) protocol: &'static Protocol,
+    /// The name of the listener; `None` for the main one. The client is told the nodes' addresses for this listener.
+    pub(crate) listener: Option<Arc<str>>,
+}
+
+/// What a request says about itself.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RequestHead<'a> {
+    /// The kind of sender.
+    pub origin: Origin,
+    /// The name that the client gives itself, which selects quotas.
+    pub client_id: &'a str,
+    /// The value of the header `traceparent`.
+    pub traceparent: Option<&'a [u8]>,
+}
+
+/// The kind of sender, which decides whether a request may be forwarded.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Origin {
+    /// A client that may use any node, which calls the leader for it.
+    #[default]
+    Client,
+    /// A client that connects to leaders itself. A node that is not the leader names the leader to it.
+    LeaderAwareClient,
+    /// Another node, which has forwarded the request. It is not forwarded again, so that no request goes in circles.
+    Node,
+}
+
+impl Identity {
+    pub(crate) const fn of_node(protocol: &'static Protocol) -> Self {
+        Self { login: Login::Node, address: None, protocol, listener: None }
+    }
+}
+
+impl SessionState {
+    pub(crate) fn new(identity: Identity) -> Arc<Self> {
+        Arc::new(Self { identity, throttle: Throttle::default() })
+    }
+}
+
+impl Session {
+    pub(crate) fn new(shared: Arc<Shared>, identity: Identity) -> Self {
+        Self { shared, state: SessionState::new(identity) }
+    }
+
+    pub(crate) fn service(&self) -> Service {
+        Service::new(Arc::clone(&self.shared), Arc::clone(&self.state), RequestHead::default())
+    }
+
+    /// Begins a request, and charges it to the client's quota.
+    ///
+    /// # Errors
+    /// When the login is no longer valid.
+    pub fn request<'a>(&'a self, head: RequestHead<'a>) -> BoxFuture<'a, Result<Client>> {
+        Box::pin(async move {
+            self.throttled().await;
+            let service = Service::new(Arc::clone(&self.shared), Arc::clone(&self.state), head);
+            if !service.is_valid(service.login(), &service.router.image()) {
+                return Err(withdrawn());
+            }
+            service.pay(QuotaKind::RequestRate, || 1).await;
+            Ok(Client::new(service))
+        })
+    }
+
+    /// Waits until the time is over that earlier answers have reported. The next request waits for it in any case, but
+    /// holds memory meanwhile if the front has read it already.
+    pub async fn throttled(&self) {
+        if let Some(end) = self.state.throttle.take() {
+            tokio::time::sleep_until(end).await;
+        }
+    }
+
+    /// Returns the name of the user, if there is one.
+    #[must_use]
+    pub fn user(&self) -> Option<&str> {
+        self.state.identity.login.name()
+    }
+
+    /// Returns whether the client has shown nothing, because the cluster needs no login.
+    #[must_use]
+    pub fn is_anonymous(&self) -> bool {
+        self.state.identity.login == Login::Anonymous
+    }
+
+    /// Returns the time after which a connection needs another login.
+    #[must_use]
+    pub fn lifetime(&self) -> Option<Duration> {
+        self.shared.session_lifetime(&self.state.identity.login).filter(|_| !self.is_anonymous())
+    }
+
+    /// Resolves when the login is withdrawn or its lifetime, counted from now, is over, so that a front can close an
+    /// idle connection.
+    pub fn ended(&self) -> BoxFuture<'static, ()> {
+        let (service, lifetime) = (self.service(), self.lifetime().unwrap_or(Duration::MAX));
+        let ended = tokio::time::timeout(lifetime, async move { service.until_withdrawn().await });
+        Box::pin(async move { drop(ended.await) })
+    }
+
+    /// Returns a text with which a browser stays logged in on every node; `None` if there is no user.
+    #[must_use]
+    pub fn cookie(&self) -> Option<String> {
+        self.shared.begin_session(&self.state.identity.login)
+    }
+}

@@ -1,0 +1,61 @@
+//! Moves of partitions to other nodes. A move that was accepted is scheduled, not complete.
+
+use highwater_metadata::{Assignment, Command};
+use highwater_types::{ErrorCode, NodeId, TopicPartition};
+
+use crate::Service;
+use crate::error::ApiError;
+
+/// A move that was neither started nor cancelled.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReassignmentError {
+    /// The fault of the request, unless the controller failed for another reason.
+    pub fault: Option<ReassignmentFault>,
+    /// The failure.
+    pub failure: ApiError,
+}
+
+/// The fault of a request to move a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReassignmentFault {
+    /// The partition is moving to other nodes already.
+    InProgress,
+    /// The partition is not moving, so no move can be cancelled.
+    NotInProgress,
+    /// The request names more or fewer nodes than the topic has replicas.
+    ReplicationFactor,
+    /// The partition cannot move to these nodes.
+    Nodes,
+}
+
+/// Moves a partition to these nodes, the preferred leader first.
+pub async fn reassign(service: &Service, at: TopicPartition, target: Vec<NodeId>) -> Result<(), ReassignmentError> {
+    let command = Command::MoveReplicas { partition: at, target: target.clone() };
+    let Err(failure) = submit(service, command).await else { return Ok(()) };
+    let image = service.router.image();
+    let (assignment, topic) = (image.assignment(at), image.topic_by_id(at.topic));
+    let is_moving =
+        assignment.is_some_and(|assignment| assignment.is_moving() && assignment.target_replicas() != target);
+    let has_other_count = topic.is_some_and(|topic| usize::try_from(topic.replicas) != Ok(target.len()));
+    let fault = match failure.code {
+        ErrorCode::InvalidRequest if is_moving => Some(ReassignmentFault::InProgress),
+        ErrorCode::InvalidRequest if has_other_count => Some(ReassignmentFault::ReplicationFactor),
+        ErrorCode::InvalidRequest => Some(ReassignmentFault::Nodes),
+        _ => None,
+    };
+    Err(ReassignmentError { fault, failure })
+}
+
+/// Cancels the move of a partition.
+pub async fn cancel(service: &Service, at: TopicPartition) -> Result<(), ReassignmentError> {
+    let Err(failure) = submit(service, Command::CancelMove { partition: at }).await else { return Ok(()) };
+    // A move can also be refused because it adds no replicas, and so cannot be cancelled.
+    let is_moving = service.router.image().assignment(at).is_some_and(Assignment::is_moving);
+    let is_fault = failure.code == ErrorCode::InvalidRequest && !is_moving;
+    Err(ReassignmentError { fault: is_fault.then_some(ReassignmentFault::NotInProgress), failure })
+}
+
+async fn submit(service: &Service, command: Command) -> Result<(), ApiError> {
+    service.controller.submit(command).await?;
+    Ok(())
+}

@@ -1,0 +1,116 @@
+//! Acks a queue message and publishes its results in one step: the node writes them in a transaction of its own, which
+//! commits exactly if the queue takes the ack. The coordinator sends that ack, so this node may die at any point.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use highwater_groups::transaction::{Command, Ending, Producer, QueueAck};
+use highwater_proto::v1;
+use highwater_types::{ErrorCode, Operation};
+use tokio::sync::Semaphore;
+
+use crate::produce::Publications;
+use crate::{ApiError, Result, Service};
+
+/// The most transactions that a node runs at once.
+const PRODUCERS: usize = 128;
+/// For how long a node that dies holds back the readers of what it was writing.
+const TIMEOUT_MS: u32 = 10_000;
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
+
+/// The transactional producers of this node.
+#[derive(Debug)]
+pub(crate) struct OwnProducers {
+    turns: Arc<Semaphore>,
+    /// The numbers of those that are not in use, each with its instance unless it has to be started.
+    idle: Mutex<Vec<(usize, Option<Producer>)>>,
+}
+
+impl Default for OwnProducers {
+    fn default() -> Self {
+        let idle = Mutex::new((0..PRODUCERS).rev().map(|number| (number, None)).collect());
+        Self { turns: Arc::new(Semaphore::new(PRODUCERS)), idle }
+    }
+}
+
+impl OwnProducers {
+    fn idle(&self) -> MutexGuard<'_, Vec<(usize, Option<Producer>)>> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Service {
+    /// Returns true if the message is acked and the records are published, and false if neither happened.
+    pub(crate) async fn ack_and_publish(&self, ack: QueueAck, publications: &[v1::Publication]) -> Result<bool> {
+        let publications = Publications::check(self, publications).await?;
+        let turn =
+            Arc::clone(&self.own_producers.turns).acquire_owned().await.map_err(|_| ApiError::shutting_down())?;
+        let node = self.as_node();
+        // A task of its own: a worker that leaves must not leave the transaction open.
+        let task = self.shutdown.spawn(async move {
+            let (number, producer) = node.own_producers.idle().pop().ok_or_else(ApiError::shutting_down)?;
+            let id = format!("highwater-node-{}-{number}", node.router.node());
+            let next = node.run_transaction(&id, producer, ack, &publications).await;
+            let producer = match next {
+                Ok(Some(next)) => Some(next),
+                // Aborts whatever is open.
+                _ => node.init_transactions(&id, TIMEOUT_MS, None).await.ok(),
+            };
+            node.own_producers.idle().push((number, producer));
+            drop(turn);
+            next.map(|next| next.is_some())
+        });
+        task.await.map_err(|error| unknown(&error))?
+    }
+
+    /// Returns the producer of the next transaction if this one is committed.
+    async fn run_transaction(
+        &self,
+        id: &str,
+        producer: Option<Producer>,
+        ack: QueueAck,
+        publications: &Publications,
+    ) -> Result<Option<Producer>> {
+        let join =
+            |producer| self.retried(move || self.join_transaction(id, producer, publications.partitions(), true));
+        let joined = match producer {
+            // The coordinator may have forgotten a producer that was idle for long.
+            Some(producer) => join(producer).await.ok(),
+            None => None,
+        };
+        let transaction = match joined {
+            Some(transaction) => transaction,
+            None => join(self.retried(|| self.init_transactions(id, TIMEOUT_MS, None)).await?).await?,
+        };
+        self.retried(|| publications.store(self, &transaction)).await?;
+        let (id, producer) = (self.transactional_id(Operation::Write, id)?, transaction.producer);
+        let end = Command::End(Ending { producer, is_commit: true, raises_epoch: true, ack: Some(ack), spare: None });
+        match self.retried(|| self.coordinate(&id, end.clone())).await {
+            Ok(status) => Ok(Some(status.producer)),
+            Err(error) if error.code == ErrorCode::ProducerFenced => Ok(None),
+            Err(error) => Err(unknown(&error)),
+        }
+    }
+
+    /// Repeats a step while leaders change, for half the timeout at most.
+    async fn retried<T, F: Future<Output = Result<T>>>(&self, step: impl Fn() -> F) -> Result<T> {
+        let deadline = self.clock.instant() + Duration::from_millis((TIMEOUT_MS / 2).into());
+        loop {
+            match step().await {
+                Err(error)
+                    if error.code.is_retryable()
+                        && self.clock.instant() < deadline
+                        && !self.shutdown.is_requested() =>
+                {
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                }
+                result => return result,
+            }
+        }
+    }
+}
+
+fn unknown(cause: &impl std::fmt::Display) -> ApiError {
+    let message = format!("it is not known whether the message is acked and its records published: {cause}");
+    ApiError::new(ErrorCode::OutcomeUnknown, message)
+}

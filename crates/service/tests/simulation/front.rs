@@ -1,0 +1,312 @@
+//! The simulated front: the requests of clients to a node, and the node's side of them.
+//!
+//! It replaces the gRPC front and has as little logic: it decodes, calls and encodes.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use highwater_broker::controller::ControllerHandle;
+use highwater_broker::coordinator::{self, CoordinatorHandle};
+use highwater_broker::node::Node;
+use highwater_broker::partition::{PartitionHandle, Position, ReadError, ReadFrom};
+use highwater_broker::queues;
+use highwater_broker::router::{RouteError, Router};
+use highwater_groups::queue::{self, QueueConfig};
+use highwater_groups::stream::{Answer, Command, GroupId};
+use highwater_metadata::{AlterTopic, CreateTopic, GROUPS_TOPIC};
+use highwater_runtime::admission::ByteBudget;
+use highwater_runtime::clock::Clock;
+use highwater_runtime::shutdown::Shutdown;
+use highwater_service::append::{Acks, AppendOptions, FirstSequence};
+use highwater_service::error::ApiError;
+use highwater_service::front::{Protocol, Resources, Throttling};
+use highwater_service::local_replica::LocalReplica;
+use highwater_service::login::LoginOptions;
+use highwater_service::{Host, ReaderMemory, Service, ServiceOptions};
+use highwater_types::batch::{BatchHeader, records};
+use highwater_types::partitioner::partition_of;
+use highwater_types::{ErrorCode, NodeId, Offset, PartitionId, TopicId, TopicName};
+use tokio::sync::{mpsc, oneshot};
+
+use crate::history::Seen;
+
+const PROTOCOL: Protocol = Protocol {
+    port: highwater_net::Port::GRPC,
+    first_byte_timeout: Duration::ZERO,
+    login_timeout: None,
+    throttling: Throttling::Delay,
+    is_monitored: false,
+};
+
+/// A request of a client.
+#[derive(Clone, Debug)]
+pub enum Request {
+    ProducerId,
+    Produce {
+        topic: TopicName,
+        partition: u32,
+        batch: Bytes,
+    },
+    Read {
+        topic: TopicName,
+        partition: u32,
+        from: u64,
+    },
+    End {
+        topic: TopicName,
+        partition: u32,
+    },
+    Create {
+        topic: TopicName,
+        partitions: u32,
+        replicas: u32,
+    },
+    AddPartitions {
+        topic: TopicName,
+        partitions: u32,
+    },
+    Delete {
+        topic: TopicName,
+    },
+    Describe {
+        topic: TopicName,
+    },
+    /// A command for the coordinator of a stream group. With `confirms`, the node first confirms that it still leads.
+    Group {
+        group: GroupId,
+        command: Command,
+        confirms: bool,
+    },
+    /// A command for a queue group on a partition.
+    Queue {
+        topic: TopicName,
+        partition: u32,
+        group: GroupId,
+        command: queue::Command,
+    },
+    /// Creates a queue group on a partition.
+    MakeQueue {
+        topic: TopicName,
+        partition: u32,
+        group: GroupId,
+        config: QueueConfig,
+    },
+    /// Returns the state of a queue group on a partition.
+    LookAtQueue {
+        topic: TopicName,
+        partition: u32,
+        group: GroupId,
+    },
+}
+
+/// The answer to a request.
+#[derive(Clone, Debug)]
+pub enum Response {
+    Producer { id: i64, epoch: i16 },
+    Stored { base: u64 },
+    Records(Read),
+    End(u64),
+    Topic { id: TopicId },
+    Done,
+    Group(Answer),
+    Queue(queue::Answer),
+    QueueState(QueueState),
+    Refused { code: ErrorCode, leader: Option<NodeId>, words: String },
+}
+
+/// The records that a reader got.
+#[derive(Clone, Debug)]
+pub struct Read {
+    pub records: Vec<(u64, Seen)>,
+    pub next: u64,
+    pub start: u64,
+    pub high_watermark: u64,
+}
+
+/// The state of a queue.
+#[derive(Clone, Copy, Debug)]
+pub struct QueueState {
+    /// The first message that is neither done nor dead.
+    pub first_open: u64,
+    pub dead: usize,
+    pub is_paused: bool,
+}
+
+/// A request with the channel for its answer.
+pub struct Call {
+    pub request: Request,
+    pub reply: oneshot::Sender<Response>,
+}
+
+/// An answer that has not arrived yet. An error is a refusal.
+type Pending = BoxFuture<'static, Result<Response, Response>>;
+
+/// The parts of a node that answer requests.
+#[derive(Clone)]
+pub struct Front {
+    pub service: Service,
+    router: Router,
+    controller: ControllerHandle,
+    budget: ByteBudget,
+}
+
+impl Front {
+    pub fn new(node: &Node, clock: Clock) -> Self {
+        let (router, controller) = (node.router().clone(), node.controller().clone());
+        let budget = ByteBudget::new(64 << 20);
+        let resources = Resources {
+            produce_budget: budget.clone(),
+            reader_memory: ReaderMemory::new(64 << 20),
+            client_timeout: Duration::from_secs(30),
+            shutdown: Shutdown::new(),
+        };
+        let options = ServiceOptions { login: LoginOptions::default(), audit_topic: None, clock, cores: 1, resources };
+        let client = Host::default().open(node, options).node_client(&PROTOCOL);
+        Self { service: client.service().clone(), router, controller, budget }
+    }
+
+    /// Answers calls until all clients are gone.
+    pub async fn serve(self, mut calls: mpsc::Receiver<Call>) {
+        while let Some(Call { request, reply }) = calls.recv().await {
+            let answer = self.take(request).await;
+            tokio::spawn(async move {
+                let _client_gone = reply.send(answer.await.unwrap_or_else(|refused| refused));
+            });
+        }
+    }
+
+    /// Takes a request. Batches and commands are decided in the order in which they were sent, as on a client's stream.
+    async fn take(&self, request: Request) -> Pending {
+        let taken = match request {
+            Request::Produce { topic, partition, batch } => self.produce(&topic, partition, batch).await,
+            Request::Group { group, command, confirms: false } => self.command(&group, command).await,
+            Request::Queue { topic, partition, group, command }
+                if !matches!(command, queue::Command::Acquire { .. }) =>
+            {
+                self.queue_command(&topic, partition, &group, command).await
+            }
+            other => {
+                let front = self.clone();
+                Ok(Box::pin(async move { front.answer(other).await }) as Pending)
+            }
+        };
+        taken.unwrap_or_else(|refused| Box::pin(async move { Err(refused) }))
+    }
+
+    /// Queues a batch as the server's fronts do; the answer comes when the batch is committed.
+    async fn produce(&self, topic: &TopicName, partition: u32, batch: Bytes) -> Result<Pending, Response> {
+        let replica = LocalReplica::find(&self.service, topic, PartitionId::new(partition))?;
+        // Every other producer speaks Kafka's protocol.
+        let producer = BatchHeader::read(&batch).unwrap().producer;
+        let is_of_kafka = producer.is_some_and(|producer| producer.id.get() % 2 == 1);
+        let first_sequence = if is_of_kafka { FirstSequence::Any } else { FirstSequence::Zero };
+        let permit = self.budget.acquire(batch.len()).await.unwrap();
+        let options = AppendOptions { first_sequence, acks: Acks::Quorum, permit, transaction: None };
+        let pending = replica.append(&self.service, batch, options).await?;
+        Ok(Box::pin(async move { Ok(Response::Stored { base: pending.await?.base_offset.unwrap().get() }) }))
+    }
+
+    async fn command(&self, group: &GroupId, command: Command) -> Result<Pending, Response> {
+        let asked = self.coordinator(group)?.send(command).await?;
+        Ok(Box::pin(async move { Ok(Response::Group(coordinator::received(asked).await?)) }))
+    }
+
+    async fn queue_command(
+        &self,
+        topic: &TopicName,
+        partition: u32,
+        group: &GroupId,
+        command: queue::Command,
+    ) -> Result<Pending, Response> {
+        let asked = self.partition(topic, partition)?.queues().send(group, command).await?;
+        Ok(Box::pin(async move { Ok(Response::Queue(queues::received(asked).await?)) }))
+    }
+
+    async fn answer(&self, request: Request) -> Result<Response, Response> {
+        Ok(match request {
+            Request::ProducerId => {
+                let (id, epoch) = self.controller.allocate_producer_id().await?;
+                Response::Producer { id: id.get(), epoch: epoch.get() }
+            }
+            Request::Read { topic, partition, from } => read(&self.partition(&topic, partition)?, from).await?,
+            Request::End { topic, partition } => {
+                Response::End(self.partition(&topic, partition)?.resolve(Position::End).await?.offset.get())
+            }
+            Request::Create { topic, partitions, replicas } => {
+                let create =
+                    CreateTopic { name: topic, partitions, replicas, settings: Vec::new(), is_validate_only: false };
+                Response::Topic { id: self.controller.create_topic(create).await?.id }
+            }
+            Request::AddPartitions { topic, partitions } => {
+                let partitions = Some(partitions);
+                let change = AlterTopic { name: topic, set: Vec::new(), unset: Vec::new(), partitions };
+                Response::Topic { id: self.controller.alter_topic(change).await?.id }
+            }
+            Request::Delete { topic } => {
+                self.controller.delete_topic(topic).await?;
+                Response::Done
+            }
+            Request::Describe { topic } => Response::Topic { id: self.router.topic(&topic)?.id },
+            Request::Group { group, command, .. } => {
+                let handle = self.coordinator(&group)?;
+                handle.confirm().await?;
+                Response::Group(handle.ask(command).await?)
+            }
+            Request::MakeQueue { topic, partition, group, config } => {
+                self.partition(&topic, partition)?.queues().create(&group, config, false).await?;
+                Response::Done
+            }
+            Request::LookAtQueue { topic, partition, group } => {
+                let look = |_: &queue::LeaseTable, queue: &queue::Queue, _: &queue::Context| QueueState {
+                    first_open: queue.first_open().get(),
+                    dead: queue.dead_count(),
+                    is_paused: queue.pause().is_some(),
+                };
+                Response::QueueState(self.partition(&topic, partition)?.queues().inspect(&group, look).await?)
+            }
+            Request::Queue { topic, partition, group, command: queue::Command::Acquire { worker, max } } => {
+                let acquired = self.partition(&topic, partition)?.queues().acquire(&group, worker, max).await?;
+                Response::Queue(queue::Answer::Acquire(acquired))
+            }
+            Request::Produce { .. } | Request::Queue { .. } => unreachable!("these requests are handled in `take`"),
+        })
+    }
+
+    fn partition(&self, topic: &TopicName, partition: u32) -> Result<PartitionHandle, RouteError> {
+        self.router.partition(topic, PartitionId::new(partition))
+    }
+
+    /// Returns the coordinator of a group, chosen as the real front does.
+    fn coordinator(&self, group: &GroupId) -> Result<CoordinatorHandle, RouteError> {
+        let name = TopicName::new(GROUPS_TOPIC).unwrap();
+        let count = self.router.topic(&name)?.partition_count();
+        self.router.coordinator(&name, partition_of(group.as_str().as_bytes(), count))
+    }
+}
+
+async fn read(partition: &PartitionHandle, from: u64) -> Result<Response, ReadError> {
+    let (from, wait) = (Offset::new(from).unwrap(), Duration::from_millis(50));
+    let request = ReadFrom { from, bytes_max: 64 << 10, bytes_min: 1, wait, may_follow: false };
+    let read = partition.read(request).await?;
+    Ok(Response::Records(Read {
+        records: read.batches.into_iter().flat_map(seen).collect(),
+        next: read.next_offset.get(),
+        start: read.log_start.get(),
+        high_watermark: read.high_watermark.get(),
+    }))
+}
+
+/// Returns the records of a batch.
+pub fn seen(batch: Bytes) -> Vec<(u64, Seen)> {
+    let records = records(batch).unwrap().map(Result::unwrap);
+    records.map(|record| (record.offset.get(), Seen::read(record.value.as_deref()))).collect()
+}
+
+/// Turns the errors of a node into refusals, as the server's fronts do.
+impl<E: Into<ApiError>> From<E> for Response {
+    fn from(error: E) -> Self {
+        let ApiError { code, leader, message, .. } = error.into();
+        Self::Refused { code, leader, words: message }
+    }
+}
