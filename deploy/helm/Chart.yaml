@@ -2,8 +2,8 @@ apiVersion: v2
 name: highwater
 description: A message broker and event log in one program; existing Kafka clients work
 type: application
-version: 0.1.0
+version: 0.3.0
 # The tag of the image, unless image.tag sets another.
-appVersion: 0.1.0
+appVersion: 0.3.0
 # The index of a pod is one of its labels from this version on.
 kubeVersion: ">=1.28.0-0"
