@@ -87,14 +87,14 @@ dev:
 image TAG="highwater":
     deploy/image {{ TAG }}
 
-# make the files of a release page in target/release-page; deploy/release says what that needs
+# build the packages of a release in target/packages; docs/install.md lists the tools that this needs
 release *TRIPLES="x86_64-unknown-linux-gnu aarch64-unknown-linux-gnu":
-    rm -rf target/release-page
-    deploy/release/all target/release-page {{ TRIPLES }}
+    rm -rf target/packages
+    deploy/release/make-release target/packages {{ TRIPLES }}
 
 # install the files of `just release` in clean places, and run what they install; needs mmdebstrap and qemu-user-static
 release-test:
-    HIGHWATER_RELEASE="$PWD/target/release-page" cargo test --locked --workspace --test system -- --include-ignored --nocapture packages
+    HIGHWATER_RELEASE="$PWD/target/packages" cargo test --locked --workspace --test system -- --include-ignored --nocapture packages
 
 # test three containers under faults, and the commands of the README; needs Docker and docker-compose
 compose-test:

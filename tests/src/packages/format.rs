@@ -27,7 +27,7 @@ pub enum Format {
 }
 
 impl Format {
-    /// Returns the name of the script that packs it, the end of its file names, and its words for x86-64 and Arm64.
+    /// Returns its name for `make-packages`, the end of its file names, and its words for x86-64 and Arm64.
     const fn names(self) -> (&'static str, &'static str, [&'static str; 2]) {
         match self {
             Self::Tar => ("tar", ".tar.gz", ["x86_64", "aarch64"]),
@@ -66,7 +66,7 @@ pub fn package(format: Format, build: &Path) -> Result<PathBuf, String> {
         return Ok(format.file(Path::new(&release), ARCH));
     }
     let folder = material(build)?;
-    let mut pack = Command::new(root().join("deploy/release/package"));
+    let mut pack = Command::new(root().join("deploy/release/make-packages"));
     pack.arg(format!("{ARCH}-unknown-linux-gnu"));
     pack.args([folder.join("highwater"), folder.join("share"), folder.join("files")]).arg(format.names().0);
     run(pack.env("HIGHWATER_QUICK", "1"))?;
@@ -81,7 +81,8 @@ fn material(build: &Path) -> Result<&'static Path, String> {
         let _ = std::fs::remove_dir_all(&folder);
         std::fs::create_dir_all(&folder).expect("the build folder can be written");
         run(Command::new("strip").arg("-o").args([folder.join("highwater"), highwater_binary()]))?;
-        run(Command::new(root().join("deploy/release/share")).args([folder.join("share"), highwater_binary()]))?;
+        run(Command::new(root().join("deploy/release/collect-shared-files"))
+            .args([folder.join("share"), highwater_binary()]))?;
         Ok(folder)
     });
     folder.as_deref().map_err(Clone::clone)

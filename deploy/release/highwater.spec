@@ -1,4 +1,4 @@
-# For `rpm`, which gives the version in the environment, and as macros: here, this folder, and tree, the packed files.
+# For `make-rpm`, which passes the version in the environment, and two macros: here (this folder) and tree (the files).
 Name: highwater
 Version: %{getenv:VERSION}
 Release: 1
@@ -18,15 +18,15 @@ AutoReqProv: no
 
 %description
 Publish a message once: many services can read it, workers can share it as a queue, and it can be replayed later.
-Nothing is confirmed before it is safely on disk. Existing Kafka clients work.
+By default, a write is acknowledged only after it is synced to disk. Existing Kafka clients work.
 
 %install
 cp -r %{tree}/. %{buildroot}
 find %{buildroot}/usr -type f -printf "/usr/%%P\n" >files
 
-%post -f %{here}/installed
-%preun -f %{here}/removing
-%postun -f %{here}/removed
+%post -f %{here}/after-install
+%preun -f %{here}/before-remove
+%postun -f %{here}/after-remove
 
 %files -f files
 %defattr(-, root, root)

@@ -1,5 +1,5 @@
 /*
- * Linked into static binaries by `build`. To look up a host, the C library loads the modules that /etc/nsswitch.conf
+ * Linked into static binaries by `build-binary`. To look up a host, the C library loads the modules that /etc/nsswitch.conf
  * lists. On Fedora, Arch Linux and others these belong to another version of the library, which crashes a static program.
  * Without them, names come from /etc/hosts and from DNS, and so do those of systemd-resolved.
  */
