@@ -54,22 +54,25 @@ crash POINTS="1000000":
 chaos SECONDS="300" SEED="7":
     HIGHWATER_CHAOS_SECONDS={{ SECONDS }} HIGHWATER_CHAOS_SEED={{ SEED }} cargo test --locked -p highwater-tests --test system -- --ignored --exact chaos::three_nodes_at_length --nocapture
 
-# upgrade three nodes of the first release one after the other under load; OLD is the path of their binary
-upgrade OLD="":
+# upgrade three nodes one by one under load, from 0.2.0 and from 0.1.0; each OLD is a commit or the path of a binary
+upgrade *OLD="430fca7 8e21f5c":
     #!/usr/bin/env bash
     set -euo pipefail
-    old="{{ OLD }}"
-    if [[ -z "$old" ]]; then
-        commit=8e21f5c
-        tree="$PWD/target/upgrade/$commit"
-        if [[ ! -x "$tree/target/release/highwater" ]]; then
-            mkdir -p "$tree"
-            git archive "$commit" | tar -x -C "$tree"
-            (cd "$tree" && CARGO_TARGET_DIR="$tree/target" cargo build --locked --release --bin highwater)
+    for old in {{ OLD }}; do
+        binary=$old
+        if [[ ! -f $binary ]]; then
+            commit=$(git rev-parse --verify --quiet "$old^{commit}") || { echo "$old is neither a file nor a commit" >&2; exit 2; }
+            tree="$PWD/target/upgrade/$commit"
+            binary="$tree/target/release/highwater"
+            if [[ ! -x $binary ]]; then
+                mkdir -p "$tree"
+                git archive "$commit" | tar -x -C "$tree"
+                (cd "$tree" && CARGO_TARGET_DIR="$tree/target" cargo build --locked --release --bin highwater)
+            fi
         fi
-        old="$tree/target/release/highwater"
-    fi
-    HIGHWATER_OLD_BINARY="$(realpath "$old")" cargo test --locked --workspace --test system upgrade -- --ignored --nocapture
+        echo "upgrading from $old"
+        HIGHWATER_OLD_BINARY="$(realpath "$binary")" cargo test --locked --workspace --test system upgrade -- --ignored --nocapture
+    done
 
 # run the simulation with many seeds: just simulate 1000, or just simulate 1000 5000 to start at seed 5000
 simulate SEEDS FIRST="1":
@@ -96,7 +99,7 @@ release *TRIPLES="x86_64-unknown-linux-gnu aarch64-unknown-linux-gnu":
 release-test:
     HIGHWATER_RELEASE="$PWD/target/packages" cargo test --locked --workspace --test system -- --include-ignored --nocapture packages
 
-# test three containers under faults, and the commands of the README; needs Docker and docker-compose
+# test three containers under faults, and the commands of deploy/README.md; needs Docker and docker-compose
 compose-test:
     cargo test --locked -p highwater-tests --test system -- --nocapture compose
 

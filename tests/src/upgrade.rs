@@ -1,5 +1,5 @@
-//! The state that users have in a cluster besides records: settings, the offsets of a stream group, and the state of a
-//! queue group. Created with one version of the binary, and read with another.
+//! The state that users have in a cluster besides records: settings, the offsets of a consumer group, and the state of
+//! a queue group. Created with one version of the binary, and read with another.
 
 use std::path::Path;
 
@@ -11,7 +11,7 @@ const TOPIC: &str = "kept";
 const READERS: &str = "readers";
 const WORKERS: &str = "workers";
 const RECORDS: usize = 100;
-/// The number of records that the stream group has read.
+/// The number of records that the consumer group has read.
 const READ: usize = 40;
 
 /// Runs the commands of one binary against one cluster.
@@ -24,8 +24,8 @@ pub struct Verbs<'a> {
 }
 
 impl Verbs<'_> {
-    /// Creates a topic with settings, records, a stream group that has read some of them, and a queue group in which
-    /// some are done and some are dead.
+    /// Creates a topic with settings, records, a consumer group that has read some of them, and a queue group in
+    /// which some are done and some are dead.
     ///
     /// # Panics
     /// If a command fails.

@@ -1,5 +1,5 @@
-//! Upgrades a cluster of the first release node by node, under load. `HIGHWATER_OLD_BINARY` is the path of the old
-//! binary; `just upgrade` builds it.
+//! Upgrades a cluster of an earlier release node by node, under load. `HIGHWATER_OLD_BINARY` is the path of the old
+//! binary; `just upgrade` builds each release and runs the test with it.
 #![allow(clippy::expect_used, clippy::panic, reason = "a test fails by panicking")]
 #![allow(clippy::disallowed_methods, reason = "deadlines come from the machine itself")]
 
@@ -54,9 +54,9 @@ async fn restart_as(scene: &mut Scene, node: u64, binary: &Path) {
     scene.advance(300).await;
 }
 
-/// Returns the feature level that a node reports.
-async fn level(scene: &Scene) -> Option<u32> {
-    scene.describe_cluster().await.feature_level
+/// Returns the feature level that a node reports. The first release reports none, and is at level 0.
+async fn level(scene: &Scene) -> u32 {
+    scene.describe_cluster().await.feature_level.unwrap_or(0)
 }
 
 async fn look(scene: &Scene, binary: &Path) -> Value {
@@ -66,7 +66,7 @@ async fn look(scene: &Scene, binary: &Path) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the binary of the first release: just upgrade"]
+#[ignore = "needs the binary of an earlier release: just upgrade"]
 async fn three_nodes_are_upgraded_one_after_the_other_under_load() {
     let old =
         PathBuf::from(std::env::var_os("HIGHWATER_OLD_BINARY").expect("HIGHWATER_OLD_BINARY names the old binary"));
@@ -79,6 +79,7 @@ async fn three_nodes_are_upgraded_one_after_the_other_under_load() {
     let make = move || Verbs { binary: &binary, servers: &servers }.make();
     tokio::task::spawn_blocking(make).await.expect("the old version works");
     let kept = look(&scene, &old).await;
+    let old_level = level(&scene).await;
     let clients = scene.start_clients();
     scene.advance(500).await;
 
@@ -88,19 +89,26 @@ async fn three_nodes_are_upgraded_one_after_the_other_under_load() {
     restart_as(&mut scene, 1, &old).await;
     restart_as(&mut scene, 1, &new).await;
     restart_as(&mut scene, 2, &new).await;
-    assert_eq!(level(&scene).await.unwrap_or(0), 0, "node 3 does not support it");
+    assert_eq!(level(&scene).await, old_level, "node 3 supports no higher level");
     assert_eq!(look(&scene, &old).await, kept, "with the old command line");
     restart_as(&mut scene, 3, &new).await;
 
     let deadline = Deadline::after(TIMEOUT);
-    while level(&scene).await != Some(FeatureLevel::NEWEST.get()) {
+    while level(&scene).await != FeatureLevel::NEWEST.get() {
         deadline.retry("the feature level does not rise").await;
     }
     assert_eq!(look(&scene, &new).await, kept);
-    refuses_to_run(&mut scene, 3, &old).await;
-    scene.cluster.use_binary(&new);
-    scene.cluster.start_one(3).await;
-    scene.advance(300).await;
+    if old_level < FeatureLevel::NEWEST.get() {
+        refuses_to_run(&mut scene, 3, &old).await;
+        scene.cluster.use_binary(&new);
+        scene.cluster.start_one(3).await;
+        scene.advance(300).await;
+    } else {
+        // The level did not have to rise, so the old version must still read everything that the new one wrote.
+        restart_as(&mut scene, 3, &old).await;
+        assert_eq!(look(&scene, &old).await, kept, "after node 3 has returned to the old version");
+        restart_as(&mut scene, 3, &new).await;
+    }
     assert_eq!(look(&scene, &new).await, kept);
     scene.conclude(clients).await.assert_good();
 }
