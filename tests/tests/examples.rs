@@ -1,5 +1,5 @@
-//! The examples for Python and Node.js, as they stand in the pages, against a real node; and the tests and linters of the
-//! Python client. What cannot be installed prints SKIPPED.
+//! The README's queue and the examples for Python and Node.js, as they stand in the pages, against a real node; and the
+//! tests and linters of the Python client. What cannot be installed prints SKIPPED.
 #![allow(clippy::expect_used, clippy::panic, reason = "a test fails by panicking")]
 #![allow(clippy::disallowed_methods, reason = "these tests read the source tree")]
 
@@ -126,6 +126,27 @@ fn the_pages_contain_the_examples_word_for_word() {
             assert!(text.contains(&format!("`{name}`")), "docs/{page} does not name {name}");
         }
     }
+}
+
+#[test]
+fn the_readmes_worker_handles_each_message() {
+    let page = std::fs::read_to_string(root().join("README.md")).expect("the page");
+    let script = blocks(&page).into_iter().find(|block| block.contains("highwater queue work"));
+    let script = script.expect("the README shows a worker");
+    let (binary, folder) = (highwater_binary(), TempDir::new().expect("a temporary folder"));
+    let node = Node::start(&binary.to_string_lossy(), &folder.path().join("node"));
+    // The commands look for the program where the README's build puts it.
+    let release = folder.path().join("target/release");
+    std::fs::create_dir_all(&release).expect("the folder can be written");
+    let binary = binary.canonicalize().expect("the binary exists");
+    std::os::unix::fs::symlink(binary, release.join("highwater")).expect("the folder can be written");
+
+    let mut shell = Command::new("bash");
+    shell.arg("-ec").arg(script).current_dir(folder.path()).env("HIGHWATER_SERVER", node.address());
+    let ran = shell.output().expect("bash starts");
+    let [printed, errors] = [&ran.stdout, &ran.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+    assert!(ran.status.success(), "{printed}\n{errors}");
+    assert!(printed.ends_with("billed tea\nbilled coffee\ntea\ncoffee\n"), "{printed}\n{errors}");
 }
 
 #[test]

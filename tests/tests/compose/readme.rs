@@ -1,4 +1,4 @@
-//! Runs the commands of the READMEs' sections about clusters, groups and logins, exactly as they are on the page.
+//! Runs the commands of the sections of `deploy/README.md` about failovers and logins, exactly as they are on the page.
 //!
 //! Needs Docker and docker-compose; without them, the tests print SKIPPED.
 #![allow(clippy::expect_used, clippy::panic, reason = "a test fails by panicking")]
@@ -35,23 +35,23 @@ impl Drop for Project {
 }
 
 #[test]
-fn the_readmes_cluster_section_works_as_it_stands() {
-    follow("README.md", "## Three nodes", "every record, once, in order");
+fn no_record_is_lost_when_a_partition_leader_is_killed() {
+    follow("### Kill a partition leader", "every record, once, in order");
 }
 
 #[test]
-fn the_readmes_section_about_groups_works_as_it_stands() {
-    follow("README.md", "## Groups", "every group saw every order, one of them again");
+fn no_group_misses_a_record_when_its_coordinator_is_killed() {
+    follow("### Kill a group coordinator", "every group saw every order, one of them again");
 }
 
 #[test]
 fn certificates_and_logins_need_one_more_file() {
-    follow("deploy/README.md", "## With certificates and logins", "coffee");
+    follow("## With certificates and logins", "coffee");
 }
 
 /// Runs the commands of a section, which print `proof` if everything worked.
-fn follow(page: &str, heading: &str, proof: &str) {
-    let path = root().join(page);
+fn follow(heading: &str, proof: &str) {
+    let path = root().join("deploy/README.md");
     let page = std::fs::read_to_string(&path).expect("the page");
     let commands = commands(&page, heading);
     assert!(commands.len() > 5, "the section's commands were not found: {commands:?}");
@@ -59,7 +59,7 @@ fn follow(page: &str, heading: &str, proof: &str) {
     if let Err(why) = available() {
         // Written directly to standard error, because the test runner captures `println`.
         let why = why.lines().next().unwrap_or("");
-        let _ = writeln!(std::io::stderr(), "SKIPPED: 1 test, the README's section '{heading}': {why}");
+        let _ = writeln!(std::io::stderr(), "SKIPPED: 1 test, '{heading}' of deploy/README.md: {why}");
         return;
     }
     highwater_tests::turn::wait();
