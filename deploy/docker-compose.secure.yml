@@ -1,4 +1,4 @@
-# Encrypts docker-compose.yml, and lets in only those who log in. README.md has the commands.
+# Adds TLS and logins to docker-compose.yml. README.md has the commands.
 #
 # All keys are in one volume here, because all nodes are on one machine. Elsewhere, give each node only its own files:
 # docs/security.md.
@@ -9,7 +9,7 @@ x-node: &node
       condition: service_completed_successfully
 
 x-environment: &environment
-  # Who may run commands in a container needs no login there.
+  # Commands that run inside a node's container need no login.
   HIGHWATER_SERVER: "unix:/var/lib/highwater/data/local.sock"
   HIGHWATER_AUTH__FIRST_USER: "admin"
   HIGHWATER_TLS__AUTHORITY: "/etc/highwater/tls/certs/authority.crt"

@@ -5,5 +5,5 @@ type: application
 version: 0.3.0
 # The tag of the image, unless image.tag sets another.
 appVersion: 0.3.0
-# The index of a pod is one of its labels from this version on.
+# The chart needs the pod index label, which Kubernetes sets from this version on.
 kubeVersion: ">=1.28.0-0"

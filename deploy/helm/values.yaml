@@ -1,7 +1,7 @@
 # The values of the chart with their defaults. docs/kubernetes.md explains how to run a cluster with it.
 
 # The number of nodes. To add some, raise it; to remove some, decommission the ones with the highest numbers first. With
-# 0, the whole cluster stands still and keeps its data.
+# 0, the whole cluster is stopped and keeps its data.
 replicas: 3
 
 image:
@@ -15,26 +15,26 @@ image:
 cluster:
   # The number of nodes that form a new cluster: 1, 3 or 5. Do not change it later; further nodes join.
   firstVoters: 3
-  # The indexes of pods that lost their volume, such as [1] for the pod that ends in -1: they join under new numbers.
+  # The indexes of pods that lost their volume, such as [1] for the pod that ends in -1: they join under new node ids.
   rejoin: []
 
-# Certificates and logins. Without them, whoever reaches the ports may do everything.
+# Certificates and logins. Without them, every client that reaches the ports has full access.
 security:
-  # The name of a secret with tls.crt, tls.key and ca.crt, as cert-manager makes it. The certificate is for servers and
-  # clients, and names *.RELEASE-nodes.NAMESPACE.svc and RELEASE.NAMESPACE.svc.
+  # The name of a secret with tls.crt, tls.key and ca.crt, as cert-manager creates it. The certificate must be valid for
+  # server and client authentication, and for the names *.RELEASE-nodes.NAMESPACE.svc and RELEASE.NAMESPACE.svc.
   certificateSecret: ""
   # The first user, an administrator, and the name of a secret with its password under the key "password".
   firstUser: ""
   passwordSecret: ""
 
-# Settings of every node, as in deploy/highwater.toml, such as {limits: {connections: 2000}}
+# Settings of every node (docs/settings.md), such as {limits: {connections: 2000}}
 settings: {}
 
 storage:
   # Empty: the default class of the Kubernetes cluster. Local or block storage; no NFS.
   class: ""
   size: 100Gi
-  # Whether the volumes outlive the release, and the nodes that are removed: Retain or Delete.
+  # What happens to the volumes when the release is deleted, and when it is scaled down: Retain or Delete.
   whenDeleted: Retain
   whenScaled: Retain
 
@@ -47,10 +47,10 @@ resources:
     memory: 2Gi
 
 stop:
-  # How long a node that is to stop may wait until the others are a majority of every partition without it. It waits while
-  # another node is down or has not caught up. 0: it does not wait.
+  # How long a terminating pod waits until every partition has a majority without it, which is not the case while another
+  # node is down or catching up. 0: it does not wait.
   waitSeconds: 300
-  # How long it may then take to hand over its leaders and to finish requests.
+  # How long it may then take to transfer leadership and finish requests.
   graceSeconds: 60
 
 # Whether two nodes may run on one machine: hard (never), soft (if there is no other), or none.
@@ -68,8 +68,8 @@ service:
   type: ClusterIP
   annotations: {}
 
-# These rules let in the nodes themselves, the pods of the same namespace, and the ones named here. They need a network plugin that
-# enforces them.
+# This policy admits the nodes themselves, the pods of the same namespace, and the clients listed here. It needs a network
+# plugin that enforces policies.
 networkPolicy:
   enabled: true
   # Further clients, as in `from` of a NetworkPolicy, such as [{namespaceSelector: {matchLabels: {team: shop}}}]

@@ -22,7 +22,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 {{- end }}
 
-{{- /* The addresses of the first voters for other nodes, as a list of TOML. */}}
+{{- /* The addresses of the first voters for other nodes, as a TOML array. */}}
 {{- define "highwater.firstVoters" -}}
 {{- $name := include "highwater.name" . }}
 {{- $voters := list }}
@@ -32,7 +32,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- toJson $voters }}
 {{- end }}
 
-{{- /* The settings of every node as variables: the chart's own, and above them the ones in values.settings. */}}
+{{- /* The settings of every node as environment variables; values.settings overrides the chart's own. */}}
 {{- define "highwater.settings" -}}
 {{- $own := printf "$(POD_NAME).%s-nodes.%s.svc" (include "highwater.name" .) .Release.Namespace }}
 {{- $all := dict
@@ -54,7 +54,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end }}
 {{- range $section, $settings := mustMergeOverwrite $all (deepCopy .Values.settings) }}
 {{- range $name, $value := $settings }}
-{{- /* Whole numbers of a values file are floating, and large ones would be written with an exponent. */}}
+{{- /* Helm reads integers in a values file as floats, and large ones would be written with an exponent. */}}
 {{- if kindIs "float64" $value }}{{ $value = int64 $value }}{{ end }}
 {{- if kindIs "slice" $value }}{{ $value = join "," $value }}{{ end }}
 {{ printf "HIGHWATER_%s__%s" (upper $section) (upper $name) }}: {{ toString $value | quote }}

@@ -22,7 +22,7 @@ spec:
       {{- end }}
       {{- with $monitoring.serviceMonitor.endpoint }}{{ toYaml . | nindent 6 }}{{ end }}
       relabelings:
-        # Alerts and dashboard take one job for one cluster.
+        # The alerts and the dashboard expect one job per cluster.
         - targetLabel: job
           replacement: {{ .Release.Namespace }}/{{ $name }}
 {{- end }}

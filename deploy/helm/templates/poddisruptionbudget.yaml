@@ -1,4 +1,4 @@
-# A drained machine takes one node away at a time, and only while all others are ready.
+# Draining a machine evicts one node at a time, and only while all others are ready.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

@@ -23,7 +23,7 @@ spec:
       port: 7480
       targetPort: http
 ---
-# The name of each node. Nodes must find each other before any is ready.
+# A DNS name for each node. Nodes must find each other before any is ready.
 apiVersion: v1
 kind: Service
 metadata:

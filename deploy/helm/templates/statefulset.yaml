@@ -33,8 +33,8 @@ spec:
     spec:
       terminationGracePeriodSeconds: {{ add .Values.stop.waitSeconds .Values.stop.graceSeconds }}
       automountServiceAccountToken: false
-      # Otherwise every service of the namespace becomes variables, and one called "highwater" makes some that look like
-      # settings.
+      # Otherwise Kubernetes sets environment variables for every service of the namespace, and those of a service named
+      # "highwater" would be read as settings.
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
@@ -59,7 +59,7 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['topology.kubernetes.io/zone']
-            # The commands that are run in this container ask its own node, and need no login there.
+            # Commands in this container connect to its own node, and need no login there.
             - name: HIGHWATER_SERVER
               value: {{ if $security }}unix:/var/lib/highwater/data/local.sock{{ else }}{{ $own }}:7400{{ end }}
             {{- range $variable, $value := include "highwater.settings" . | fromYaml }}
@@ -75,7 +75,7 @@ spec:
               containerPort: 7480
             - name: kafka
               containerPort: 9092
-          # Alive from the first moment, also while it recovers its logs and waits for other nodes.
+          # Succeeds from the start, even while the node recovers its logs and waits for other nodes.
           livenessProbe:
             httpGet:
               path: /healthz
@@ -84,7 +84,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # The state of this node alone, whatever happens to the others.
+          # Depends only on this node, not on the others.
           readinessProbe:
             httpGet:
               path: /readyz
@@ -97,8 +97,8 @@ spec:
           lifecycle:
             preStop:
               exec:
-                # Over the socket of the node, where no login is needed. Afterwards, SIGTERM makes the node hand over its
-                # leaders.
+                # Over the socket of the node, where no login is needed. Afterwards, SIGTERM makes the node transfer
+                # leadership.
                 command:
                   - highwater
                   - cluster
