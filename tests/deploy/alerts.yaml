@@ -134,7 +134,7 @@ tests:
           - exp_labels: {severity: warning, job: highwater, group: invoice, topic: orders}
             exp_annotations:
               summary: Group invoice is 10m 0s behind in orders (highwater)
-              description: Its members are too few or too slow, or are stuck at a record that they cannot process.
+              description: It has too few or slow readers, or meets a record that it cannot process.
     promql_expr_test:
       - expr: count by (alertname, group) (ALERTS{alertstate="firing"})
         eval_time: 25m
