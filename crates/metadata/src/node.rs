@@ -115,16 +115,16 @@ impl NodeRegistration {
         let named = lists.iter().flat_map(|list| list.values());
         let mut addresses = [address, peer_address, kafka_address].into_iter().chain(named);
         if addresses.any(|address| address.len() > ADDRESS_BYTES_MAX) {
-            return Some("an address has at most 300 bytes");
+            return Some("address exceeds the limit of 300 bytes");
         }
         let mut names = lists.iter().flat_map(|list| list.keys());
         let are_many = lists.iter().any(|list| list.len() > LISTENERS_MAX);
         if are_many || names.any(|name| name.len() > LISTENER_NAME_BYTES_MAX) {
-            return Some("a node has at most 8 named listeners for each protocol, with names of at most 64 bytes");
+            return Some("a node can have at most 8 named listeners for each protocol, with names of at most 64 bytes");
         }
         let is_plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-' | '/' | ':');
         if rack.len() > RACK_BYTES_MAX || !rack.chars().all(is_plain) {
-            return Some("a rack has at most 64 of the characters a-z A-Z 0-9 . _ - / :");
+            return Some("rack must be at most 64 characters from a-z A-Z 0-9 . _ - / :");
         }
         None
     }

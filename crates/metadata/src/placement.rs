@@ -81,7 +81,7 @@ pub struct Placement {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PlacementError {
     /// The cluster has too few nodes.
-    #[error("{replicas} replicas need as many nodes; the cluster has {nodes}")]
+    #[error("{replicas} replicas require as many nodes, but the cluster has {nodes}")]
     TooFewNodes {
         /// The requested number of replicas.
         replicas: u32,
@@ -90,7 +90,8 @@ pub enum PlacementError {
     },
     /// Too few nodes answer, so the partitions could not elect leaders.
     #[error(
-        "most of {replicas} replicas must be on nodes that answer, and {alive} of {nodes} do; try again when more are up"
+        "a majority of the {replicas} replicas must be on live nodes, but only {alive} of {nodes} nodes are up; try \
+         again when more are up"
     )]
     TooFewAlive {
         /// The requested number of replicas.

@@ -246,7 +246,7 @@ pub enum SettingError {
         name: String,
     },
     /// The text is not a value of the setting.
-    #[error("'{value}' is no value of {setting}; {}", expected(*.setting))]
+    #[error("'{value}' is not a valid value for {setting}; {}", expected(*.setting))]
     Malformed {
         /// The setting.
         setting: Setting,
@@ -254,7 +254,7 @@ pub enum SettingError {
         value: String,
     },
     /// The value is too small, too large, or may not be unlimited.
-    #[error("{value} is out of the range of {setting}; {}", expected(*.setting))]
+    #[error("{value} is out of range for {setting}; {}", expected(*.setting))]
     OutOfRange {
         /// The setting.
         setting: Setting,
@@ -263,7 +263,8 @@ pub enum SettingError {
     },
     /// `min.insync.replicas` is above the majority for which an acknowledgement waits.
     #[error(
-        "min.insync.replicas={asked} cannot be kept: of {replicas} replicas, a record is acknowledged when {majority} have it"
+        "min.insync.replicas={asked} cannot be guaranteed: with {replicas} replicas, a record is acknowledged when \
+         {majority} have it"
     )]
     TooManyInSync {
         /// The requested value.
@@ -299,20 +300,20 @@ fn expected(setting: Setting) -> String {
         Unit::Bytes => "bytes, or with a unit as in 64KiB, 512MiB, 1GiB",
         Unit::Records => "records",
         Unit::Replicas => "replicas, or majority",
-        Unit::Fixed => return format!("it takes {} only. {}", definition.default, definition.description),
-        Unit::OneOf(words) => return format!("it takes one of {}", words.join(", ")),
-        Unit::Policy => return "it takes delete, compact, or compact,delete".to_owned(),
-        Unit::Ratio => return "it takes a fraction from 0 to 1".to_owned(),
-        Unit::Unused => return format!("it takes one line of up to {TEXT_BYTES_MAX} bytes"),
-        Unit::Queues => return "it takes none, interest, or ack:GROUP,GROUP".to_owned(),
-        Unit::TimestampType => return "it takes CreateTime or LogAppendTime".to_owned(),
+        Unit::Fixed => return format!("it must be {}. {}", definition.default, definition.description),
+        Unit::OneOf(words) => return format!("it must be one of {}", words.join(", ")),
+        Unit::Policy => return "it must be delete, compact, or compact,delete".to_owned(),
+        Unit::Ratio => return "it must be between 0 and 1".to_owned(),
+        Unit::Unused => return format!("it must be one line of up to {TEXT_BYTES_MAX} bytes"),
+        Unit::Queues => return "it must be none, interest, or ack:GROUP,GROUP".to_owned(),
+        Unit::TimestampType => return "it must be CreateTime or LogAppendTime".to_owned(),
     };
     let unlimited = if definition.may_be_unlimited { ", or -1 for no limit" } else { "" };
     let range = match definition.max {
-        table::NUMBER_MAX => format!("{} or more", definition.min),
-        max => format!("{} to {max}", definition.min),
+        table::NUMBER_MAX => format!("at least {}", definition.min),
+        max => format!("between {} and {max}", definition.min),
     };
-    format!("it takes {range} {unit}{unlimited}")
+    format!("it must be {range} {unit}{unlimited}")
 }
 
 #[cfg(test)]
@@ -343,7 +344,7 @@ mod tests {
         let malformed = Setting::RetentionMs.parse("7 days").unwrap_err().to_string();
         assert!(malformed.contains("'7 days'") && malformed.contains("7d"), "{malformed}");
         let range = Setting::SegmentBytes.parse("1KiB").unwrap_err().to_string();
-        assert!(range.contains("1048576 to 1073741824"), "{range}");
+        assert!(range.contains("between 1048576 and 1073741824"), "{range}");
         assert!(Setting::SegmentMs.parse("-1").is_err());
         let kind = Setting::MessageTimestampType.parse("logappendtime").unwrap_err().to_string();
         assert!(kind.contains("CreateTime or LogAppendTime"), "{kind}");

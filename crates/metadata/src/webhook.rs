@@ -40,12 +40,12 @@ impl Webhook {
         let rules = [
             (
                 self.name.len() <= 128 && TopicName::new(&self.name).is_ok(),
-                "a name has 1 to 128 letters, digits, '.', '_' and '-'",
+                "name must be between 1 and 128 characters long and contain only letters, digits, '.', '_' and '-'",
             ),
-            (self.url.len() <= 2_048, "an address has at most 2,048 bytes"),
-            ((24..=64).contains(&self.secret.len()), "a secret has 24 to 64 bytes"),
-            ((1..=256).contains(&self.parallel), "it makes 1 to 256 calls in parallel"),
-            ((100..=900_000).contains(&self.timeout_ms), "a timeout is between 100ms and 15m"),
+            (self.url.len() <= 2_048, "url exceeds the limit of 2,048 bytes"),
+            ((24..=64).contains(&self.secret.len()), "secret must be between 24 and 64 bytes long"),
+            ((1..=256).contains(&self.parallel), "parallel must be between 1 and 256"),
+            ((100..=900_000).contains(&self.timeout_ms), "timeout must be between 100ms and 15m"),
         ];
         rules.into_iter().find(|(holds, _)| !holds).map(|(_, rule)| rule)
     }

@@ -43,7 +43,7 @@ const DESCRIPTION: &str = "/.well-known/openid-configuration";
 #[derive(Debug, thiserror::Error)]
 pub enum ProviderError {
     /// The authorities of its certificate cannot be read.
-    #[error("the authorities of the identity provider cannot be read from {path}: {reason}")]
+    #[error("the CA certificates of the identity provider cannot be read from {path}: {reason}")]
     Authority {
         /// The file, or the place in the system.
         path: String,
@@ -51,7 +51,7 @@ pub enum ProviderError {
         reason: String,
     },
     /// It does not answer, or with something else.
-    #[error("the identity provider does not answer with its keys at {address}: {reason}")]
+    #[error("cannot fetch the identity provider's keys from {address}: {reason}")]
     Answer {
         /// The address.
         address: String,
@@ -139,7 +139,7 @@ impl Keys {
 
     async fn get<T: DeserializeOwned>(&self, address: &str) -> Result<T, ProviderError> {
         let failed = |reason: String| ProviderError::Answer { address: address.to_owned(), reason };
-        let uri: Uri = address.parse().map_err(|_| failed("it is no address".to_owned()))?;
+        let uri: Uri = address.parse().map_err(|_| failed("it is not a valid URL".to_owned()))?;
         let answer = self.client.get(uri).await.map_err(|error| failed(whole(&error)))?;
         if !answer.status().is_success() {
             return Err(failed(format!("status {}", answer.status())));
@@ -187,7 +187,7 @@ fn config(authority: Option<&Path>) -> Result<ClientConfig, ProviderError> {
     let mut store = RootCertStore::empty();
     let (added, _unusable) = store.add_parsable_certificates(roots);
     if authority.is_some() && added == 0 {
-        return Err(failed("it has no certificate in PEM".to_owned()));
+        return Err(failed("it contains no PEM certificate".to_owned()));
     }
     Ok(builder.with_root_certificates(store).with_no_client_auth())
 }

@@ -113,7 +113,7 @@ impl Shared {
         let Some(task) = lock(&self.queue).tasks.pop_front() else { return false };
         let Some(task) = task.upgrade() else { return true };
         if catch_unwind(AssertUnwindSafe(|| task.work())).is_err() {
-            tracing::error!("background work panicked; appends will do it instead");
+            tracing::error!("a background task panicked; appends do its work instead");
         }
         true
     }

@@ -177,7 +177,7 @@ impl DataDir {
         let foreign_logs = foreign_names(&*data_dir.disk, &path.join(LOGS), |entry| log_key(entry).is_some())?;
         data_dir.report.foreign.extend(foreign_logs);
         for name in &data_dir.report.foreign {
-            tracing::warn!(name = %name.display(), "not made by highwater; left alone");
+            tracing::warn!(name = %name.display(), "ignoring a file that highwater did not create");
         }
         if is_new {
             let format = path.join(FORMAT);

@@ -61,13 +61,13 @@ impl FileStep {
             Self::Write => "write",
             Self::Allocate => "reserve space for",
             Self::Sync => "sync",
-            Self::SyncDir => "sync the folder",
+            Self::SyncDir => "sync the directory",
             Self::SyncFilesystem => "sync the filesystem of",
             Self::Rename => "rename",
             Self::Remove => "remove",
             Self::Map => "map",
             Self::List => "list",
-            Self::CreateDir => "create the folder",
+            Self::CreateDir => "create the directory",
             Self::Space => "read the free space of",
             Self::Lock => "lock",
         }
@@ -79,7 +79,7 @@ impl FileStep {
 #[non_exhaustive]
 pub enum Damage {
     /// The magic bytes at its beginning are wrong.
-    #[error("it does not begin with the magic bytes of such a file")]
+    #[error("it does not begin with the expected magic bytes")]
     BadMagic,
     /// It is shorter or longer than its header says, in bytes.
     #[error("it should have {expected} bytes and has {found}")]

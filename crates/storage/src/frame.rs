@@ -81,10 +81,10 @@ pub enum FrameError {
     #[error("nothing was written here")]
     End,
     /// The data ends before the frame does.
-    #[error("the frame is cut short")]
+    #[error("the frame is truncated")]
     Short,
     /// The length is outside the valid range.
-    #[error("the length of the frame is impossible")]
+    #[error("the length of the frame is invalid")]
     BadLength,
     /// A field has a value that no version writes.
     #[error("the header of the frame is invalid")]

@@ -67,7 +67,7 @@ impl fmt::Debug for LogKey {
 
 /// Error for a text that is not the folder name of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the folder name of a log consists of 32 lower-case hex digits, '-', and a number")]
+#[error("the directory name of a log must consist of 32 lower-case hex digits, '-', and a number")]
 pub struct NotALogKey;
 
 impl FromStr for LogKey {

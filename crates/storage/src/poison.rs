@@ -53,7 +53,7 @@ impl Poison {
             Poisoned::new(reason)
         });
         if is_first {
-            tracing::error!(reason = cause.reason(), "the data directory is poisoned: no more writes until a restart");
+            tracing::error!(reason = cause.reason(), "the data directory accepts no more writes until a restart");
             self.run_hooks(cause);
         }
         cause.clone()

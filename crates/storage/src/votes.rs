@@ -91,7 +91,7 @@ impl VoteFile {
         match writer.replace() {
             // Everything below the mark is known to be durable, so a full disk does not prevent the start.
             Err(error) if error.is_disk_full() && !found.is_torn && found.end <= found.durable_through => {
-                tracing::debug!(%error, "the disk is full: the vote file was not written again");
+                tracing::debug!(%error, "the disk is full: the vote file could not be rewritten");
             }
             replaced => replaced?,
         }

@@ -148,13 +148,13 @@ pub enum TopicNameError {
     #[error("a topic name cannot be empty")]
     Empty,
     /// The name is too long.
-    #[error("a topic name has at most {max} characters, this one has {0}", max = limits::TOPIC_NAME_BYTES_MAX)]
+    #[error("topic name of {0} characters exceeds the limit of {max}", max = limits::TOPIC_NAME_BYTES_MAX)]
     TooLong(usize),
     /// The name is `.` or `..`.
     #[error("a topic name cannot be '.' or '..'")]
     Dots,
     /// The name contains a character that is not allowed.
-    #[error("a topic name holds only a-z, A-Z, 0-9, '.', '_' and '-', not {0:?}")]
+    #[error("a topic name can contain only a-z, A-Z, 0-9, '.', '_' and '-', not {0:?}")]
     BadCharacter(char),
 }
 

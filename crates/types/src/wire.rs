@@ -262,7 +262,7 @@ pub fn put_number(mut number: u64, out: &mut Vec<u8>) {
 fn take_number(rest: &mut &[u8]) -> Result<u64, DecodeError> {
     let mut number = 0_u64;
     for shift in (0..64).step_by(7) {
-        let (byte, after) = rest.split_first().ok_or_else(|| malformed("a number is cut off"))?;
+        let (byte, after) = rest.split_first().ok_or_else(|| malformed("a number is truncated"))?;
         *rest = after;
         let bits = u64::from(byte & 0x7F);
         // The tenth byte has only the last of the 64 bits.
@@ -279,7 +279,7 @@ fn take_number(rest: &mut &[u8]) -> Result<u64, DecodeError> {
 
 fn take_bytes<'a>(rest: &mut &'a [u8], length: u64) -> Result<&'a [u8], DecodeError> {
     let parts = usize::try_from(length).ok().and_then(|length| rest.split_at_checked(length));
-    let (taken, after) = parts.ok_or_else(|| malformed("a field is cut off"))?;
+    let (taken, after) = parts.ok_or_else(|| malformed("a field is truncated"))?;
     *rest = after;
     Ok(taken)
 }

@@ -57,7 +57,7 @@ impl Value for Backoff {
             1 => Ok(Self::Fixed { pause_ms: first_ms }),
             2 => Ok(Self::Linear { step_ms: first_ms, cap_ms }),
             3 => Ok(Self::Exponential { first_ms, cap_ms }),
-            unknown => Err(malformed(format!("this version does not know the back-off {unknown}"))),
+            unknown => Err(malformed(format!("this version does not support the back-off {unknown}"))),
         }
     }
 }
@@ -201,7 +201,7 @@ impl Default for QueueConfig {
 
 /// A setting that is out of its bounds. Settings are refused, never silently adjusted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{setting} is from {min} to {max}, not {value}")]
+#[error("{setting} must be between {min} and {max}, not {value}")]
 pub struct ConfigError {
     /// The setting.
     pub setting: &'static str,
@@ -236,17 +236,17 @@ impl QueueConfig {
         let day_ms = 24 * 60 * 60 * 1_000;
         for (setting, value, min, max) in [
             ("the lease in milliseconds", self.lease_ms, 1, limits::LEASE_MS_MAX),
-            ("the longest lease in milliseconds", self.lease_total_ms_max, self.lease_ms, limits::LEASE_MS_MAX),
+            ("the maximum lease in milliseconds", self.lease_total_ms_max, self.lease_ms, limits::LEASE_MS_MAX),
             ("the attempt limit", self.attempts_max.into(), 1, limits::ATTEMPTS_MAX.into()),
-            ("the first back-off in milliseconds", first_ms, 0, limits::BACKOFF_MS_MAX),
-            ("the longest back-off in milliseconds", cap_ms, first_ms, limits::BACKOFF_MS_MAX),
+            ("the initial back-off in milliseconds", first_ms, 0, limits::BACKOFF_MS_MAX),
+            ("the maximum back-off in milliseconds", cap_ms, first_ms, limits::BACKOFF_MS_MAX),
             ("the in-flight limit", wide(self.in_flight_max), 1, wide(limits::ENTRIES_MAX)),
             ("the in-flight limit of a worker", wide(self.worker_in_flight_max), 1, wide(limits::ENTRIES_MAX)),
             ("the look-ahead", wide(self.look_ahead), 1, wide(limits::ENTRIES_MAX)),
             ("the limit of window entries", wide(self.entries_max), 1, wide(limits::ENTRIES_MAX)),
             ("the limit of dead messages", wide(self.dead_max), 1, wide(limits::DEAD_MAX)),
-            ("the breaker's share of failures in per cent", breaker.failures_percent.into(), 1, 100),
-            ("the breaker's minimum of outcomes", breaker.outcomes_min.into(), 1, 1_000_000),
+            ("the breaker's failure percentage", breaker.failures_percent.into(), 1, 100),
+            ("the breaker's minimum number of outcomes", breaker.outcomes_min.into(), 1, 1_000_000),
             ("the breaker's window in milliseconds", breaker.window_ms, 1_000, day_ms),
             ("the breaker's delay before a probe in milliseconds", breaker.probe_after_ms, 0, day_ms),
         ] {
@@ -284,6 +284,6 @@ mod tests {
     fn the_defaults_are_in_their_bounds() {
         assert_eq!(QueueConfig::default().check(), Ok(()));
         let error = QueueConfig { attempts_max: 0, ..QueueConfig::default() }.check().unwrap_err();
-        assert_eq!(error.to_string(), "the attempt limit is from 1 to 1000, not 0");
+        assert_eq!(error.to_string(), "the attempt limit must be between 1 and 1000, not 0");
     }
 }

@@ -12,13 +12,13 @@ use super::limits;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum IdError {
     /// It has no characters.
-    #[error("a {what} cannot be empty")]
+    #[error("{what} must not be empty")]
     Empty {
         /// The kind of id or name.
         what: &'static str,
     },
     /// It has too many bytes.
-    #[error("a {what} has at most {max} bytes, this one has {bytes}")]
+    #[error("{what} of {bytes} bytes exceeds the limit of {max} bytes")]
     TooLong {
         /// The kind of id or name.
         what: &'static str,
@@ -28,7 +28,7 @@ pub enum IdError {
         max: usize,
     },
     /// It contains a control character.
-    #[error("a {what} cannot contain control characters, this one has {character:?}")]
+    #[error("{what} must not contain control characters; found {character:?}")]
     ControlCharacter {
         /// The kind of id or name.
         what: &'static str,

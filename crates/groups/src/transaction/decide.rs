@@ -94,13 +94,13 @@ pub enum TransactionError {
     #[error("it is unknown, or was unused for 7 days")]
     Unknown,
     /// The sender is not the current instance.
-    #[error("a newer producer has it, or its transaction was aborted; start the producer again")]
+    #[error("the producer was fenced by a newer one, or its transaction was aborted; start the producer again")]
     Fenced,
     /// The last transaction is still ending.
     #[error("its last transaction is still ending; try again")]
     Concurrent,
     /// No transaction is open, or it lacks a participant.
-    #[error("it has no open transaction that this request fits")]
+    #[error("it has no open transaction that matches this request")]
     NotOpen,
 }
 

@@ -15,16 +15,19 @@ use crate::webhook::WEBHOOKS_MAX;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CommandError {
     /// The cluster is formed already.
-    #[error("the cluster was formed already; its id is {cluster}")]
+    #[error("the cluster is already formed; its id is {cluster}")]
     AlreadyFormed {
         /// Its id.
         cluster: ClusterId,
     },
     /// The cluster is not formed yet.
-    #[error("the cluster was not formed yet")]
+    #[error("the cluster is not formed yet")]
     NotFormed,
     /// The node with this number has another data directory.
-    #[error("node {node} has another data directory; a node that lost its data joins again under a new id")]
+    #[error(
+        "node {node} is registered with a different data directory; a node that lost its data must rejoin under a \
+         new id"
+    )]
     NodeIdTaken {
         /// The node.
         node: NodeId,
@@ -37,7 +40,7 @@ pub enum CommandError {
     },
     /// The node was removed from the cluster.
     #[error(
-        "node {node} was removed from the cluster; to come back it joins with an empty data directory, under a new id"
+        "node {node} was removed from the cluster; to rejoin under a new id, start it with an empty data directory"
     )]
     NodeRemoved {
         /// The node.
@@ -53,15 +56,15 @@ pub enum CommandError {
     #[error("the cluster already has its maximum of {} nodes", limits::CLUSTER_NODES_MAX)]
     TooManyNodes,
     /// The node is the last one of the cluster.
-    #[error("node {node} is the last one; a cluster keeps at least one node")]
+    #[error("node {node} is the last node; a cluster must have at least one node")]
     LastNode {
         /// The node.
         node: NodeId,
     },
     /// Without the node a topic cannot have all its replicas.
     #[error(
-        "topic '{topic}' has {replicas} replicas, and without node {node} only {others} nodes could hold them; \
-         add a node first, or lower the topic's replicas"
+        "topic '{topic}' has {replicas} replicas, and without node {node} only {others} nodes could hold them; add a \
+         node first, or lower the topic's number of replicas"
     )]
     NodeNeeded {
         /// The node.
@@ -90,7 +93,7 @@ pub enum CommandError {
         state: NodeState,
     },
     /// The node is a voter of the metadata group.
-    #[error("node {node} still votes on the cluster's metadata; decommission it, and another node takes its place")]
+    #[error("node {node} is still a metadata voter; decommission it, and another node takes its place")]
     NodeVotes {
         /// The node.
         node: NodeId,
@@ -118,7 +121,7 @@ pub enum CommandError {
         partition: TopicPartition,
     },
     /// The named nodes do not match the number of replicas of the topic.
-    #[error("topic '{topic}' has {replicas} replicas, so a move names that many different nodes, not [{named}]")]
+    #[error("topic '{topic}' has {replicas} replicas, so a move must name that many different nodes, not [{named}]")]
     InvalidTarget {
         /// The topic.
         topic: TopicName,
@@ -128,7 +131,7 @@ pub enum CommandError {
         named: String,
     },
     /// The partition is moving already.
-    #[error("the partition is moving to [{target}] already; wait for that, or cancel it first")]
+    #[error("the partition is already moving to [{target}]; wait until it is done, or cancel it first")]
     MoveInProgress {
         /// The target of the current move.
         target: String,
@@ -137,10 +140,10 @@ pub enum CommandError {
     #[error("the partition is not moving")]
     NotMoving,
     /// The move adds no replicas, so it cannot be cancelled.
-    #[error("the move only takes replicas away and is not taken back; move the partition again when it is done")]
+    #[error("the move only removes replicas and cannot be cancelled; move the partition again when it is done")]
     MoveAddsNothing,
     /// The node does not hold the partition.
-    #[error("node {node} holds no replica of the partition; those that do are [{replicas}]")]
+    #[error("node {node} holds no replica of the partition; its replicas are on [{replicas}]")]
     NoReplica {
         /// The node.
         node: NodeId,
@@ -148,13 +151,13 @@ pub enum CommandError {
         replicas: String,
     },
     /// The number of replicas is invalid.
-    #[error("a partition has 1 to {} replicas, not {asked}", limits::REPLICAS_MAX)]
+    #[error("the number of replicas must be between 1 and {}, not {asked}", limits::REPLICAS_MAX)]
     InvalidReplicas {
         /// The requested number.
         asked: u32,
     },
     /// A topic with this name exists already.
-    #[error("topic '{name}' exists already")]
+    #[error("topic '{name}' already exists")]
     TopicExists {
         /// The name.
         name: TopicName,
@@ -166,7 +169,7 @@ pub enum CommandError {
         name: TopicName,
     },
     /// The topic would have too many partitions.
-    #[error("a topic has at most {} partitions, not {asked}", limits::TOPIC_PARTITIONS_MAX)]
+    #[error("{asked} partitions exceed the limit of {} per topic", limits::TOPIC_PARTITIONS_MAX)]
     TooManyPartitions {
         /// The requested number.
         asked: u32,
@@ -189,8 +192,8 @@ pub enum CommandError {
     Setting(#[from] SettingError),
     /// Some nodes of the cluster may not support the request yet.
     #[error(
-        "{what} needs feature level {needed}, and the cluster is at level {level}: start the newer version on {}; \
-         then the level rises by itself",
+        "{what} needs feature level {needed}, and the cluster is at level {level}: upgrade {}; the level then rises \
+         automatically",
         named(behind)
     )]
     LevelTooLow {
@@ -204,9 +207,7 @@ pub enum CommandError {
         behind: Vec<NodeId>,
     },
     /// The node does not support the feature level of the cluster.
-    #[error(
-        "the cluster is at feature level {level}, and the node knows levels up to {known}; start the newer version on it"
-    )]
+    #[error("the cluster is at feature level {level}, and the node supports levels up to {known}; upgrade it")]
     NodeTooOld {
         /// The level of the cluster.
         level: FeatureLevel,
@@ -226,7 +227,7 @@ pub enum CommandError {
         name: String,
     },
     /// The name of a user is invalid.
-    #[error("{name:?} cannot be the name of a user or a role: {reason}")]
+    #[error("{name:?} is not a valid user or role name: {reason}")]
     InvalidUser {
         /// The name.
         name: String,
@@ -240,7 +241,7 @@ pub enum CommandError {
         name: String,
     },
     /// The user would have too many roles.
-    #[error("a user has at most {ROLES_MAX} roles")]
+    #[error("a user can have at most {ROLES_MAX} roles")]
     TooManyRoles,
     /// A rule about permissions is invalid.
     #[error("the rule '{rule}' is invalid: {reason}")]
@@ -251,7 +252,7 @@ pub enum CommandError {
         reason: &'static str,
     },
     /// The cluster has its maximum number of rules.
-    #[error("a cluster has at most {RULES_MAX} rules about permissions; use prefixes")]
+    #[error("the cluster has reached the limit of {RULES_MAX} ACL rules; use prefixes")]
     TooManyRules,
     /// The cluster has its maximum number of users.
     #[error("the cluster already has its maximum of {} users", USERS_MAX)]
@@ -269,7 +270,7 @@ pub enum CommandError {
         name: String,
     },
     /// The name of a token is invalid.
-    #[error("{name:?} cannot be the name of a token: {reason}")]
+    #[error("{name:?} is not a valid token name: {reason}")]
     InvalidToken {
         /// The name.
         name: String,
@@ -277,7 +278,7 @@ pub enum CommandError {
         reason: &'static str,
     },
     /// The cluster has its maximum number of tokens.
-    #[error("a cluster has at most {TOKENS_MAX} tokens; delete those that nobody uses")]
+    #[error("the cluster has reached the limit of {TOKENS_MAX} tokens; delete unused ones")]
     TooManyTokens,
     /// A webhook is invalid.
     #[error("the webhook {name:?} is invalid: {reason}")]
@@ -288,7 +289,7 @@ pub enum CommandError {
         reason: &'static str,
     },
     /// The cluster has its maximum number of webhooks.
-    #[error("a cluster has at most {WEBHOOKS_MAX} webhooks; delete those that nobody uses")]
+    #[error("the cluster has reached the limit of {WEBHOOKS_MAX} webhooks; delete unused ones")]
     TooManyWebhooks,
     /// A quota is invalid.
     #[error("the quota of '{entity}' is invalid: {reason}")]
@@ -299,7 +300,7 @@ pub enum CommandError {
         reason: &'static str,
     },
     /// The cluster has its maximum number of quotas.
-    #[error("a cluster has at most {QUOTAS_MAX} quotas; use defaults")]
+    #[error("the cluster has reached the limit of {QUOTAS_MAX} quotas; use defaults")]
     TooManyQuotas,
     /// Not enough producer ids are left.
     #[error("fewer than {count} producer ids are left")]

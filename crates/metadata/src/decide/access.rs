@@ -15,7 +15,7 @@ use crate::record::MetadataRecord;
 const NAME_BYTES_MAX: usize = 256;
 
 pub(super) fn add(image: &MetadataImage, rules: &[AccessRule], context: &Context) -> Result<Decision, CommandError> {
-    context.require(image, FeatureLevel::THREE, "a rule about permissions")?;
+    context.require(image, FeatureLevel::THREE, "an ACL rule")?;
     for rule in rules {
         if let Some(reason) = invalid(rule) {
             return Err(CommandError::InvalidRule { rule: rule.to_string(), reason });
@@ -37,12 +37,12 @@ pub(super) fn remove(image: &MetadataImage, rules: &[AccessRule]) -> Result<Deci
 fn invalid(rule: &AccessRule) -> Option<&'static str> {
     let is_text = |text: &str| !text.is_empty() && text.len() <= NAME_BYTES_MAX && !text.contains(char::is_control);
     match rule.resource {
-        _ if !is_text(&rule.user) => Some("a user has 1 to 256 characters"),
-        _ if !is_text(&rule.name) => Some("a name has 1 to 256 characters"),
-        _ if rule.host != ANY && rule.host.parse::<IpAddr>().is_err() => {
-            Some("the host is neither '*' nor an IP address")
+        _ if !is_text(&rule.user) => Some("user name must be between 1 and 256 characters long"),
+        _ if !is_text(&rule.name) => Some("resource name must be between 1 and 256 characters long"),
+        _ if rule.host != ANY && rule.host.parse::<IpAddr>().is_err() => Some("host must be '*' or an IP address"),
+        ResourceKind::Cluster if rule.name != CLUSTER_NAME || rule.is_prefix => {
+            Some("the name of the cluster resource must be 'kafka-cluster'")
         }
-        ResourceKind::Cluster if rule.name != CLUSTER_NAME || rule.is_prefix => Some("the cluster is 'kafka-cluster'"),
         _ => None,
     }
 }

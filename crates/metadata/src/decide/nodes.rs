@@ -70,7 +70,7 @@ pub(super) fn replace(image: &MetadataImage, node: NodeId, by: NodeId) -> Result
     let (known, successor) = (member(image, node)?, member(image, by)?);
     let not_ready = |reason| Err(CommandError::NodeNotReady { node: by, reason });
     match (successor.state, successor.is_fenced) {
-        _ if by == node => return not_ready("is the node that is to go"),
+        _ if by == node => return not_ready("is the node that is being replaced"),
         (NodeState::Active, false) => {}
         (NodeState::Active, true) => return not_ready("does not answer"),
         (NodeState::Draining, _) => return not_ready("is being drained"),

@@ -28,10 +28,12 @@ pub(super) fn alter(
     let mut limits = known.cloned().unwrap_or_default();
     for QuotaChange { kind, limit } in changes {
         if (*kind == QuotaKind::ConnectionCreationRate) != entity.ip.is_some() {
-            return Err(refused("connection_creation_rate is for addresses, and the others are for users and clients"));
+            return Err(refused(
+                "connection_creation_rate applies only to IP addresses, and the other limits only to users and clients",
+            ));
         }
         match limit {
-            Some(0) => return Err(refused("a limit is at least 1")),
+            Some(0) => return Err(refused("limit must be at least 1")),
             Some(limit) => drop(limits.insert(*kind, *limit)),
             None => drop(limits.remove(kind)),
         }
@@ -51,13 +53,15 @@ fn invalid(entity: &QuotaEntity) -> Option<&'static str> {
     let QuotaEntity { user, client_id, ip } = entity;
     let mut names = [user, client_id].into_iter().flatten();
     match ip.as_deref() {
-        None if user.is_none() && client_id.is_none() => Some("it names no user, client or address"),
+        None if user.is_none() && client_id.is_none() => Some("it must name a user, a client or an IP address"),
         None if names.any(|name| name.len() > NAME_BYTES_MAX || name.contains(char::is_control)) => {
-            Some("a name has at most 256 characters")
+            Some("name exceeds the limit of 256 characters")
         }
         None => None,
-        Some(_) if user.is_some() || client_id.is_some() => Some("an address stands alone"),
-        Some(ip) if !ip.is_empty() && ip.parse::<IpAddr>().is_err() => Some("it is no IP address"),
+        Some(_) if user.is_some() || client_id.is_some() => {
+            Some("an IP address cannot be combined with a user or a client")
+        }
+        Some(ip) if !ip.is_empty() && ip.parse::<IpAddr>().is_err() => Some("it is not a valid IP address"),
         Some(_) => None,
     }
 }

@@ -110,7 +110,8 @@ macro_rules! settings {
 settings! {
     /// `cleanup.policy`
     CleanupPolicy: "cleanup.policy", Policy, Fixed("delete"), 0 => 0, false, ONE,
-        "With delete, old segments go by age and by size. With compact, the newest record of each key stays.";
+        "With delete, old segments are deleted by age and by size. With compact, the newest record of each key is \
+         retained.";
     /// `compression.gzip.level`
     CompressionGzipLevel: "compression.gzip.level", Unused, Fixed("-1"), 0 => 0, false, FIVE,
         "Has no effect.";
@@ -120,24 +121,24 @@ settings! {
     /// `compression.type`
     CompressionType: "compression.type",
         OneOf(&["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"]), Fixed("producer"), 0 => 0, false, ONE,
-        "Batches are stored as their producers compressed them, whatever this says.";
+        "Batches are stored as their producers compressed them, regardless of this setting.";
     /// `compression.zstd.level`
     CompressionZstdLevel: "compression.zstd.level", Unused, Fixed("3"), 0 => 0, false, FIVE,
         "Has no effect.";
     /// `delete.retention.ms`
     DeleteRetentionMs: "delete.retention.ms", Milliseconds, Number(86_400_000), 0 => NUMBER_MAX, false, FIVE,
-        "A tombstone stays at least this long after compaction has removed the older records of its key.";
+        "A tombstone is retained at least this long after compaction has removed the older records of its key.";
     /// `file.delete.delay.ms`
     FileDeleteDelayMs: "file.delete.delay.ms", Unused, Fixed("60000"), 0 => 0, false, FIVE,
         "Has no effect.";
     /// `flush.messages`
     FlushMessages: "flush.messages", Records, Number(1), 1 => NUMBER_MAX, false, ONE,
         "With 1, every record is synced to disk before it is acknowledged. With more, records are acknowledged from \
-         memory and synced after so many at the latest: a power loss may take the newest.";
+         memory and synced after at most this many records, so a power failure may lose the newest ones.";
     /// `flush.ms`
     FlushMs: "flush.ms", Milliseconds, Number(NUMBER_MAX), 0 => NUMBER_MAX, false, SIX,
         "If this is set above 0, and flush.messages is not set to 1, records are acknowledged from memory and synced \
-         after so long at the latest.";
+         after at most this much time.";
     /// `follower.replication.throttled.replicas`
     FollowerReplicationThrottledReplicas: "follower.replication.throttled.replicas",
         Unused, Fixed(""), 0 => 0, false, FIVE,
@@ -157,7 +158,7 @@ settings! {
         "Has no effect.";
     /// `max.compaction.lag.ms`
     MaxCompactionLagMs: "max.compaction.lag.ms", Milliseconds, Number(NUMBER_MAX), 1 => NUMBER_MAX, false, FIVE,
-        "A record that arrived this long ago is compacted, however little else there is to compact.";
+        "A record is compacted after at most this much time, regardless of min.cleanable.dirty.ratio.";
     /// `max.message.bytes`
     MaxMessageBytes: "max.message.bytes", Bytes, Number(limits::BATCH_BYTES_DEFAULT as u64),
         1_024 => limits::BATCH_BYTES_MAX as u64, false, ZERO,
@@ -171,32 +172,32 @@ settings! {
     /// `message.timestamp.after.max.ms`
     MessageTimestampAfterMaxMs: "message.timestamp.after.max.ms", Milliseconds, Number(3_600_000),
         0 => NUMBER_MAX, true, ONE,
-        "A batch with a record that is dated further ahead of the node's clock is refused.";
+        "A batch is refused if a record's timestamp is more than this far ahead of the node's clock.";
     /// `message.timestamp.before.max.ms`
     MessageTimestampBeforeMaxMs: "message.timestamp.before.max.ms", Milliseconds, Unlimited,
         0 => NUMBER_MAX, true, ONE,
-        "A batch with a record that is dated further back than this is refused.";
+        "A batch is refused if a record's timestamp is more than this far behind the node's clock.";
     /// `message.timestamp.type`
     MessageTimestampType: "message.timestamp.type", TimestampType, TimestampType(TimestampType::CreateTime),
         0 => 0, false, ZERO,
-        "Whose time records have: the producer's, or that of the node that took them in.";
+        "Whether a record's timestamp is set by the producer or by the node that receives it.";
     /// `min.cleanable.dirty.ratio`
     MinCleanableDirtyRatio: "min.cleanable.dirty.ratio", Ratio, Fixed("0.5"), 0 => 1, false, FIVE,
-        "A partition is compacted when this share of its closed segments is not compacted yet.";
+        "A partition is compacted when this fraction of its closed segments is not compacted yet.";
     /// `min.compaction.lag.ms`
     MinCompactionLagMs: "min.compaction.lag.ms", Milliseconds, Number(0), 0 => NUMBER_MAX, false, FIVE,
-        "Compaction leaves records alone that are younger than this.";
+        "Records that are newer than this are not compacted.";
     /// `min.insync.replicas`
     MinInsyncReplicas: "min.insync.replicas", Replicas, Majority,
         1 => majority(limits::REPLICAS_MAX) as u64, false, ONE,
-        "So many replicas at least have a record on disk before it is acknowledged with acks=all. They are always \
-         more than half of them, so that is the most that can be asked for.";
+        "The minimum number of replicas that have a record on disk before it is acknowledged with acks=all. \
+         Highwater always waits for a majority, so a higher value is refused.";
     /// `preallocate`
     Preallocate: "preallocate", Unused, Fixed("false"), 0 => 0, false, FIVE,
         "Has no effect.";
     /// `remote.storage.enable`
     RemoteStorageEnable: "remote.storage.enable", Fixed, Fixed("false"), 0 => 0, false, FIVE,
-        "All records are on the disks of the nodes.";
+        "All records are stored on the nodes' local disks.";
     /// `retention.bytes`
     RetentionBytes: "retention.bytes", Bytes, Unlimited, 1 => NUMBER_MAX, true, ZERO,
         "Whole old segments of a partition are deleted while the rest still holds this many bytes.";
@@ -205,11 +206,11 @@ settings! {
         "A segment is deleted once all its records are older than this.";
     /// `retention.queues`
     RetentionQueues: "retention.queues", Queues, Queues(QueueRetention::None), 0 => 0, false, ZERO,
-        "A segment is deleted as soon as these queue groups are done with all its records: acked, dropped or called \
-         off. Dead ones are kept until they are redriven or dropped.";
+        "A segment is deleted as soon as these queue groups are done with all its records: acked, dropped or \
+         cancelled. Dead messages are kept until they are redriven or dropped.";
     /// `segment.bytes`
     SegmentBytes: "segment.bytes", Bytes, Number(256 << 20), 1 << 20 => 1 << 30, false, ZERO,
-        "A partition begins a new segment file when the present one would grow beyond this.";
+        "A partition starts a new segment file when the active one would exceed this size.";
     /// `segment.index.bytes`
     SegmentIndexBytes: "segment.index.bytes", Unused, Fixed("10485760"), 0 => 0, false, FIVE,
         "Has no effect.";
@@ -218,8 +219,8 @@ settings! {
         "Has no effect.";
     /// `segment.ms`
     SegmentMs: "segment.ms", Milliseconds, Number(7 * 86_400_000), 1_000 => NUMBER_MAX, false, ZERO,
-        "A partition begins a new segment file when the present one is older than this.";
+        "A partition starts a new segment file when the active one is older than this.";
     /// `unclean.leader.election.enable`
     UncleanLeaderElectionEnable: "unclean.leader.election.enable", Fixed, Fixed("false"), 0 => 0, false, ONE,
-        "A replica that lacks records never leads.";
+        "An out-of-sync replica never becomes the leader.";
 }

@@ -109,7 +109,7 @@ pub enum OpenLogError {
     #[error(transparent)]
     Corrupt(#[from] Corrupt),
     /// Segments exist, but the manifest that lists them is missing.
-    #[error("{} is missing, although its folder contains segments; {REPLACE_THE_NODE}", .0.display())]
+    #[error("{} is missing, although its directory contains segments; {REPLACE_THE_NODE}", .0.display())]
     NoManifest(PathBuf),
     /// The manifest belongs to another log.
     #[error("{} belongs to another log; {REPLACE_THE_NODE}", .0.display())]
@@ -205,7 +205,7 @@ pub enum AppendError {
     #[error("the log is full: no offset is left after {0}")]
     OffsetsUsedUp(Offset),
     /// An entry or a whole append is too large.
-    #[error("an append of {bytes} bytes is too large; the maximum is {bytes_max}")]
+    #[error("an append of {bytes} bytes exceeds the limit of {bytes_max} bytes")]
     TooLarge {
         /// Actual size.
         bytes: u64,

@@ -242,7 +242,7 @@ fn write_sealed_again(
         match place.reserve.retry_when_full(write) {
             // A full disk must not prevent a log from opening, because space is freed by purging logs.
             Err(error) if error.is_disk_full() && report.torn_tail.is_none() => {
-                tracing::debug!(%error, "the disk is full: a file of a log was not written again");
+                tracing::debug!(%error, "the disk is full: a log file could not be rewritten");
                 Ok(())
             }
             written => written,

@@ -70,13 +70,13 @@ pub struct SegmentHeader {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SegmentHeaderError {
     /// The data ends before the header does.
-    #[error("the header of the segment is cut short")]
+    #[error("the header of the segment is truncated")]
     Short,
     /// The magic bytes are wrong.
     #[error("it does not begin with the magic bytes of a segment")]
     BadMagic,
     /// The length is outside the valid range.
-    #[error("the length of the segment's header is impossible")]
+    #[error("the length of the segment's header is invalid")]
     BadLength,
     /// The checksum does not match.
     #[error("the checksum of the segment's header does not match")]

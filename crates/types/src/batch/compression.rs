@@ -55,7 +55,7 @@ impl FromStr for Compression {
 
 /// Error for a text that is not the name of a codec.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("unknown compression {0:?}; known are none, gzip, snappy, lz4, zstd")]
+#[error("unknown compression {0:?}; use none, gzip, snappy, lz4 or zstd")]
 pub struct UnknownCompressionName(pub String);
 
 /// Compresses `records` and appends them to `out`.

@@ -13,7 +13,7 @@ pub enum BatchError {
     #[error("the batch is empty; send at least one record")]
     Empty,
     /// The batch is larger than the limit.
-    #[error("the batch has {bytes} bytes, at most {bytes_max} are accepted; send fewer or smaller records")]
+    #[error("batch of {bytes} bytes exceeds the limit of {bytes_max} bytes; send fewer or smaller records")]
     TooLarge {
         /// Size of the batch in bytes.
         bytes: usize,
@@ -55,7 +55,9 @@ pub enum BatchError {
         computed: u32,
     },
     /// The codec number is unknown.
-    #[error("the batch is compressed with codec {codec}; known are 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd")]
+    #[error(
+        "the batch is compressed with codec {codec}; the supported codecs are 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd"
+    )]
     UnknownCompression {
         /// Codec number from bits 0 to 2 of the attributes.
         codec: u8,
@@ -82,7 +84,7 @@ pub enum BatchError {
         base_offset: i64,
     },
     /// The number of records is 0, negative or above the limit.
-    #[error("the batch's header counts {count} records; 1 to {} are accepted", limits::BATCH_RECORDS_MAX)]
+    #[error("the batch's record count must be between 1 and {}, not {count}", limits::BATCH_RECORDS_MAX)]
     BadRecordCount {
         /// Number of records according to the header.
         count: i32,
@@ -109,7 +111,7 @@ pub enum BatchError {
         sequence: i32,
     },
     /// One of the records is invalid.
-    #[error("record {index} of the batch is not well formed: {problem}")]
+    #[error("record {index} of the batch is malformed: {problem}")]
     Record {
         /// Index of the record, counted from 0.
         index: u32,
@@ -174,13 +176,13 @@ pub enum RecordProblem {
     #[error("it contains an integer that is too long")]
     VarintTooLong,
     /// A length is negative and does not mean null.
-    #[error("it contains the length {length}")]
+    #[error("it contains the invalid length {length}")]
     NegativeLength {
         /// Value of the length.
         length: i32,
     },
     /// The record does not fit into a message to a reader.
-    #[error("it has {bytes} bytes; at most {} are accepted", limits::RECORD_BYTES_MAX)]
+    #[error("its {bytes} bytes exceed the limit of {} bytes", limits::RECORD_BYTES_MAX)]
     TooLarge {
         /// Size of the record in bytes.
         bytes: usize,
@@ -201,7 +203,7 @@ pub enum RecordProblem {
     #[error("the difference between its timestamp and the batch's first one is too large")]
     Timestamp,
     /// The number of headers is negative or above the limit.
-    #[error("it counts {count} headers; 0 to {} are accepted", limits::RECORD_HEADERS_MAX)]
+    #[error("its header count must be between 0 and {}, not {count}", limits::RECORD_HEADERS_MAX)]
     HeaderCount {
         /// Number of headers.
         count: i64,

@@ -244,5 +244,5 @@ fn codecs_have_names() {
         assert_eq!(compression.to_string().parse(), Ok(compression));
     }
     let error = "brotli".parse::<Compression>().unwrap_err();
-    assert_eq!(error.to_string(), "unknown compression \"brotli\"; known are none, gzip, snappy, lz4, zstd");
+    assert_eq!(error.to_string(), "unknown compression \"brotli\"; use none, gzip, snappy, lz4 or zstd");
 }

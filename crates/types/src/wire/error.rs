@@ -10,7 +10,7 @@ pub enum DecodeError {
     #[error("the data is empty")]
     Empty,
     /// A newer version wrote the data.
-    #[error("the data has format {found}, this version knows formats up to {known}; start a newer version")]
+    #[error("the data has format {found}, this version supports formats up to {known}; start a newer version")]
     NewerFormat {
         /// The format of the data.
         found: u8,
@@ -19,7 +19,7 @@ pub enum DecodeError {
     },
     /// The cluster uses a feature level that this version does not know.
     #[error(
-        "the cluster is at feature level {found}, this version knows levels up to {}; start a newer version",
+        "the cluster is at feature level {found}, this version supports levels up to {}; start a newer version",
         FeatureLevel::NEWEST
     )]
     NewerLevel {

@@ -5,10 +5,10 @@
 pub enum SettleError {
     /// The lease is over: it expired, the message was settled, or another node leads now. Another worker may have the
     /// message.
-    #[error("the lease is over; the message may be with another worker")]
+    #[error("the lease has ended; another worker may have the message")]
     Stale,
     /// The lease belongs to another worker.
-    #[error("the lease is another worker's")]
+    #[error("the lease belongs to another worker")]
     Foreign,
     /// The message is done.
     #[error("the message is done")]
@@ -17,7 +17,7 @@ pub enum SettleError {
     #[error("the message is dead; redrive it, or drop it")]
     Dead,
     /// The lease would exceed its maximum length.
-    #[error("a lease lasts {max_ms} ms with all that it is extended by; {left_ms} ms of it are left")]
+    #[error("a lease is limited to {max_ms} ms including extensions; {left_ms} ms are left")]
     TooLong {
         /// The maximum length of a lease including its extensions, in milliseconds.
         max_ms: u64,
@@ -33,7 +33,7 @@ pub enum MoveError {
     #[error("a worker has the message")]
     Leased,
     /// A record about it is in flight.
-    #[error("the message is just being settled or moved; ask again")]
+    #[error("the message is being settled or moved; try again")]
     Busy,
     /// It is done, or no longer in the log.
     #[error("the message is done, or no longer in the log")]
@@ -51,7 +51,7 @@ pub enum MoveError {
 
 /// A request has more parts than one decision may handle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a request has at most {max} parts, this one has {found}")]
+#[error("request with {found} items exceeds the limit of {max}")]
 pub struct TooLarge {
     /// The number of parts in the request.
     pub found: usize,

@@ -12,7 +12,7 @@ use crate::stream::limits;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MemberError {
     /// The stream group has no such member: it was removed, it left, or it never joined.
-    #[error("group '{group}' has no such member as {}; join again", name_of(.member.as_ref(), .instance.as_ref()))]
+    #[error("group '{group}' has no member {}; join again", name_of(.member.as_ref(), .instance.as_ref()))]
     UnknownMember {
         /// The stream group.
         group: GroupId,
@@ -23,7 +23,8 @@ pub enum MemberError {
     },
     /// Another client has replaced this static member.
     #[error(
-        "instance '{instance}' of group '{group}' is another member by now; stop this one, or give it a name of its own"
+        "instance '{instance}' of group '{group}' was fenced by a newer member; stop this one, or give it a unique \
+         instance id"
     )]
     FencedInstance {
         /// The stream group.
@@ -47,7 +48,7 @@ fn name_of(member: Option<&MemberId>, instance: Option<&InstanceId>) -> String {
     match (member, instance) {
         (Some(member), _) => format!("'{member}'"),
         (None, Some(instance)) => format!("instance '{instance}'"),
-        (None, None) => "one without a name".to_owned(),
+        (None, None) => "with an empty id".to_owned(),
     }
 }
 
@@ -58,21 +59,21 @@ pub enum InvalidJoin {
     #[error("it names no protocol")]
     NoProtocol,
     /// It offers too many protocols.
-    #[error("it names {0} protocols, and at most {max} are allowed", max = limits::MEMBER_PROTOCOLS_MAX)]
+    #[error("its {0} protocols exceed the limit of {max}", max = limits::MEMBER_PROTOCOLS_MAX)]
     TooManyProtocols(usize),
     /// Its metadata, subscription and partitions are too large.
     #[error(
-        "its metadata, subscription and partitions have {0} bytes, and at most {max} are allowed",
+        "its metadata, subscription and partitions ({0} bytes) exceed the limit of {max} bytes",
         max = limits::MEMBER_BYTES_MAX
     )]
     TooLarge(usize),
     /// The server has to assign the partitions but does not have the requested assignor.
     #[error(
-        "it names an assignor that this server does not have; there are range, roundrobin, sticky and cooperative-sticky"
+        "it names an assignor that this server does not support; use range, roundrobin, sticky or cooperative-sticky"
     )]
     UnknownAssignor,
     /// The server has to assign the partitions but does not know which topics the member reads.
-    #[error("it does not say which topics it reads")]
+    #[error("it has no subscription")]
     NoSubscription,
 }
 
@@ -83,7 +84,7 @@ pub enum JoinError {
     #[error(transparent)]
     Member(#[from] MemberError),
     /// The request is invalid.
-    #[error("group '{group}' cannot be joined like this: {reason}")]
+    #[error("invalid request to join group '{group}': {reason}")]
     Invalid {
         /// The stream group.
         group: GroupId,
@@ -99,7 +100,7 @@ pub enum JoinError {
         member: MemberId,
     },
     /// Its session timeout is out of bounds.
-    #[error("a session time-out is {min} to {max} ms here, not {given}")]
+    #[error("session timeout must be between {min} and {max} ms, not {given}")]
     InvalidSessionTimeout {
         /// The requested timeout, in milliseconds.
         given: u32,
@@ -110,11 +111,12 @@ pub enum JoinError {
     },
     /// It has no protocol in common with the members, or another type.
     #[error(
-        "the members of group '{0}' assign in other ways, or are of another type; use one that all of them know, or another group"
+        "the members of group '{0}' use a different protocol type or assignor; use one that all of them support, or \
+         another group"
     )]
     InconsistentProtocol(GroupId),
     /// The stream group has its maximum number of members.
-    #[error("group '{group}' is full: it has at most {max} members")]
+    #[error("group '{group}' is full: it has reached the limit of {max} members")]
     GroupFull {
         /// The stream group.
         group: GroupId,
@@ -123,13 +125,13 @@ pub enum JoinError {
     },
     /// The metadata of all members together is too large.
     #[error(
-        "the members of group '{0}' bring more than {max} bytes of metadata together",
+        "the total metadata of the members of group '{0}' exceeds the limit of {max} bytes",
         max = limits::GROUP_MEMBERS_BYTES_MAX
     )]
     GroupTooLarge(GroupId),
     /// The members read more partitions together than the server assigns.
     #[error(
-        "the members of group '{group}' read {count} partitions together, and at most {} are assigned",
+        "group '{group}' subscribes to {count} partitions, which exceeds the limit of {}",
         limits::GROUP_PARTITIONS_MAX
     )]
     TooManyPartitions {
@@ -139,10 +141,10 @@ pub enum JoinError {
         count: usize,
     },
     /// The coordinator has its maximum number of stream groups.
-    #[error("the coordinator has {} groups already; delete unused ones", limits::COORDINATOR_GROUPS_MAX)]
+    #[error("the coordinator has reached the limit of {} groups; delete unused ones", limits::COORDINATOR_GROUPS_MAX)]
     TooManyGroups,
     /// A newer request of the same member replaced this one.
-    #[error("a newer request of the same member to join group '{0}' replaced this one")]
+    #[error("a newer request from the same member to join group '{0}' replaced this one")]
     Superseded(GroupId),
 }
 
@@ -160,7 +162,7 @@ pub enum SyncError {
     InconsistentProtocol(GroupId),
     /// The assignments of the leader are too large.
     #[error(
-        "the assignments of group '{group}' have {bytes} bytes, and at most {} are allowed",
+        "the assignments of group '{group}' ({bytes} bytes) exceed the limit of {} bytes",
         limits::GROUP_ASSIGNMENTS_BYTES_MAX
     )]
     AssignmentsTooLarge {
@@ -186,7 +188,7 @@ pub enum HeartbeatError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LeaveError {
     /// It names more members than a stream group has.
-    #[error("{0} members cannot leave at once, at most {max}", max = limits::GROUP_MEMBERS_MAX)]
+    #[error("leave request with {0} members exceeds the limit of {max}", max = limits::GROUP_MEMBERS_MAX)]
     TooManyMembers(usize),
 }
 
@@ -204,11 +206,11 @@ pub enum CommitError {
     #[error("group '{0}' has members, and only they may commit; use another group, or stop them")]
     NotEmpty(GroupId),
     /// The request names too many partitions.
-    #[error("{0} partitions cannot be committed at once, at most {max}", max = limits::REQUEST_PARTITIONS_MAX)]
+    #[error("commit of {0} partitions exceeds the limit of {max}", max = limits::REQUEST_PARTITIONS_MAX)]
     TooManyPartitions(usize),
     /// The texts of all offsets together are too long.
     #[error(
-        "the texts of a commit have {0} bytes together, and at most {max} are allowed",
+        "commit metadata of {0} bytes in total exceeds the limit of {max} bytes",
         max = limits::COMMIT_METADATA_BYTES_MAX
     )]
     TooLarge(usize),
@@ -216,7 +218,7 @@ pub enum CommitError {
     #[error("group '{0}' has too many committed offsets; delete those of topics that it no longer reads")]
     GroupFull(GroupId),
     /// The coordinator has its maximum number of stream groups.
-    #[error("the coordinator has {} groups already; delete unused ones", limits::COORDINATOR_GROUPS_MAX)]
+    #[error("the coordinator has reached the limit of {} groups; delete unused ones", limits::COORDINATOR_GROUPS_MAX)]
     TooManyGroups,
 }
 
@@ -224,7 +226,7 @@ pub enum CommitError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OffsetError {
     /// The text of the offset is too long.
-    #[error("the text beside an offset has at most {max} bytes, this one has {bytes}")]
+    #[error("offset metadata of {bytes} bytes exceeds the limit of {max} bytes")]
     MetadataTooLarge {
         /// Its length in bytes.
         bytes: usize,
@@ -240,7 +242,7 @@ pub enum OffsetError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FetchError {
     /// The request names too many partitions.
-    #[error("{0} partitions cannot be fetched at once, at most {max}", max = limits::REQUEST_PARTITIONS_MAX)]
+    #[error("offset fetch of {0} partitions exceeds the limit of {max}", max = limits::REQUEST_PARTITIONS_MAX)]
     TooManyPartitions(usize),
 }
 
@@ -270,7 +272,7 @@ pub enum DeleteOffsetsError {
     #[error("there is no group '{0}'")]
     GroupNotFound(GroupId),
     /// The request names too many partitions.
-    #[error("{0} partitions cannot be deleted at once, at most {max}", max = limits::REQUEST_PARTITIONS_MAX)]
+    #[error("offset deletion of {0} partitions exceeds the limit of {max}", max = limits::REQUEST_PARTITIONS_MAX)]
     TooManyPartitions(usize),
 }
 
@@ -278,16 +280,16 @@ pub enum DeleteOffsetsError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SeekError {
     /// The stream group has members.
-    #[error("group '{0}' has members; stop them first, or force it: then they have to join again")]
+    #[error("group '{0}' has members; stop them first, or force the seek, which makes them rejoin")]
     NotEmpty(GroupId),
     /// The request names too many partitions.
-    #[error("{0} partitions cannot be set at once, at most {max}", max = limits::REQUEST_PARTITIONS_MAX)]
+    #[error("seek of {0} partitions exceeds the limit of {max}", max = limits::REQUEST_PARTITIONS_MAX)]
     TooManyPartitions(usize),
     /// The stream group has its maximum number of offsets.
     #[error("group '{0}' has too many committed offsets; delete those of topics that it no longer reads")]
     GroupFull(GroupId),
     /// The coordinator has its maximum number of stream groups.
-    #[error("the coordinator has {} groups already; delete unused ones", limits::COORDINATOR_GROUPS_MAX)]
+    #[error("the coordinator has reached the limit of {} groups; delete unused ones", limits::COORDINATOR_GROUPS_MAX)]
     TooManyGroups,
 }
 

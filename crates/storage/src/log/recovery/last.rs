@@ -130,7 +130,7 @@ pub(super) fn make_durable(
     if let Some(torn) = &report.torn_tail {
         tracing::info!(
             file = %torn.file.display(), position = torn.position, bytes = torn.bytes,
-            "dropped what follows the last entry: an append that was never synced, or the rest of a recycled file"
+            "truncated the data after the last entry: an append that was never synced, or old data in a recycled file"
         );
         manifest.tail = Tail::Sealed;
     }

@@ -58,16 +58,16 @@ impl<'a> Blocks<'a> {
         }
         while self.rest.starts_with(&MAGIC) {
             // Ignore the version numbers; the Java reader only checks that they are at least 1.
-            self.rest = self.rest.get(HEAD.len()..).ok_or_else(|| io::Error::other("the head is cut short"))?;
+            self.rest = self.rest.get(HEAD.len()..).ok_or_else(|| io::Error::other("the header is truncated"))?;
         }
         if self.rest.is_empty() {
             return Ok(None);
         }
         let (length, after) =
-            self.rest.split_first_chunk().ok_or_else(|| io::Error::other("a block's length is cut short"))?;
+            self.rest.split_first_chunk().ok_or_else(|| io::Error::other("a block's length is truncated"))?;
         let length =
             usize::try_from(u32::from_be_bytes(*length)).map_err(|_| io::Error::other("a block is too long"))?;
-        let (block, after) = after.split_at_checked(length).ok_or_else(|| io::Error::other("a block is cut short"))?;
+        let (block, after) = after.split_at_checked(length).ok_or_else(|| io::Error::other("a block is truncated"))?;
         self.rest = after;
         Ok(Some(block))
     }

@@ -105,7 +105,7 @@ fn a_snappy_block_is_not_believed_beyond_what_its_bytes_can_hold() {
 #[test]
 fn snappy_lengths_are_held_against_the_rest() {
     let whole = compressed(Compression::Snappy, b"records");
-    for (field, reason) in [(u32::MAX, "a block is cut short"), (0, "")] {
+    for (field, reason) in [(u32::MAX, "a block is truncated"), (0, "")] {
         let mut bytes = whole.clone();
         bytes[16..20].copy_from_slice(&field.to_be_bytes());
         let Err(BatchError::Decompress { reason: found, .. }) = decompress(Compression::Snappy, &bytes, 100) else {
