@@ -18,24 +18,24 @@ Examples:
   highwater acl allow team read 'topic:orders.*' 'group:team-*'
   highwater acl allow ops alter cluster
 
-A '*' at the end stands for every name that begins so. The operations read, write, delete and alter include describe.";
+A trailing '*' matches every name with that prefix. The operations read, write, delete and alter include describe.";
 
 /// The subcommands of `highwater acl`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum AclVerb {
-    /// Let a user do something
+    /// Allow a user to do something
     #[command(after_help = HELP)]
     Allow(RuleArgs),
-    /// Forbid a user something, whatever else allows it
+    /// Deny a user an operation, even if another rule allows it
     #[command(after_help = HELP)]
     Deny(RuleArgs),
-    /// Remove rules, those that allow and those that deny
+    /// Remove rules, both allow and deny
     #[command(visible_alias = "rm", alias = "delete")]
     Remove(RuleArgs),
     /// List the rules
     #[command(visible_alias = "ls")]
     List {
-        /// Only the rules about this user [default: all]
+        /// Only the rules for this user [default: all]
         #[arg(value_name = "USER")]
         name: Option<String>,
         #[command(flatten)]
@@ -80,7 +80,7 @@ impl FromStr for Resource {
         let known = named.and_then(|(kind, name)| Some((ResourceKind::from_name(kind)?, name)));
         match known.filter(|(kind, _)| *kind != ResourceKind::Cluster) {
             Some((kind, name)) => Ok(Self { kind, name: name.to_owned() }),
-            None => Err("write topic:NAME, group:NAME, transactional-id:NAME or cluster".to_owned()),
+            None => Err("expected topic:NAME, group:NAME, transactional-id:NAME or cluster".to_owned()),
         }
     }
 }
@@ -96,7 +96,8 @@ impl RuleArgs {
         let rule = |Resource { kind, name }: &Resource| {
             if self.operation != Operation::All && !kind.operations().contains(&self.operation) {
                 let names: Vec<_> = kind.operations().iter().map(|operation| operation.name()).collect();
-                let message = format!("a {kind} has no operation '{}', only {}", self.operation, names.join(", "));
+                let message =
+                    format!("a {kind} has no operation '{}'; its operations are {}", self.operation, names.join(", "));
                 return Err(CliError::Usage(message));
             }
             let rule = AccessRule::allow(&self.name, self.operation, *kind, name);
@@ -127,7 +128,7 @@ impl From<AccessRule> for RuleRow {
 impl Report for Vec<RuleRow> {
     fn table(&self, page: Page) -> String {
         if self.is_empty() {
-            return "there are no rules, so only administrators may do anything\n".to_owned();
+            return "there are no rules, so only administrators have access\n".to_owned();
         }
         let cells = self.iter().map(|row| (&row.user, row.rule, row.operation, &row.resource, &row.host));
         Table::new(["USER", "RULE", "OPERATION", "RESOURCE", "HOST"]).rows(cells).render(page)

@@ -30,7 +30,7 @@ Exit codes:
   4    no server could be reached
   130  interrupted
 
-An option on the command line counts before its environment variable, and that before the current profile.";
+An option on the command line overrides its environment variable, which overrides the current profile.";
 
 /// Highwater: publish once, read as a stream, share as a queue, replay later
 #[derive(Debug, Parser)]
@@ -44,7 +44,7 @@ pub(crate) struct Cli {
 /// The subcommands. `command` has their order on the first help page.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// Start a node, or several, on this machine without any preparation
+    /// Start one or more nodes on this machine, without configuration
     Dev(dev::DevArgs),
     /// Start a node from a configuration file
     Server(server::ServerArgs),
@@ -56,15 +56,15 @@ pub(crate) enum Verb {
     /// Create, list, describe, alter and delete topics
     #[command(alias = "topics")]
     Topic(OnCluster<topic::TopicVerb>),
-    /// Show stream groups and their lag, move and delete them
+    /// Show consumer groups and their lag, reset offsets, delete groups
     #[command(alias = "groups")]
     Group(OnCluster<group::GroupVerb>),
-    /// Work through the messages of a topic one by one
+    /// Process a topic as a queue, and manage queue groups
     #[command(alias = "queues")]
     Queue(OnCluster<queue::QueueVerb>),
-    /// Show, retry and drop the messages that a queue gave up on
+    /// Show, retry and drop dead letters
     Dlq(OnCluster<dlq::DlqVerb>),
-    /// Find a message and show what became of it
+    /// Find a message and show its state
     #[command(alias = "messages")]
     Message(OnCluster<message::MessageVerb>),
     /// Write records: the lines of standard input, values or files
@@ -73,33 +73,33 @@ pub(crate) enum Verb {
     /// Read records and print them
     #[command(alias = "subscribe", alias = "sub")]
     Consume(consume::ConsumeArgs),
-    /// Check that one node serves
+    /// Check that one node is ready
     Health(health::HealthArgs),
     /// Show the settings of a node, and where they come from
     Config(config::ConfigArgs),
-    /// Show and check the log files of a node, also while it runs
+    /// Show and check the log files of a node, even while it runs
     Dump(dump::DumpArgs),
     /// Restore a cluster from copies of its data directories
     Restore(restore::RestoreArgs),
-    /// Make certificates for the nodes of a cluster and for its clients
+    /// Create TLS certificates for nodes and clients
     #[command(subcommand, alias = "certs")]
     Cert(cert::CertVerb),
-    /// Create, list and delete users, and give them passwords
+    /// Create, list and delete users, and set their passwords
     #[command(alias = "users")]
     User(OnCluster<user::UserVerb>),
-    /// Create, list and delete the tokens by which programs log in
+    /// Create, list and delete login tokens for programs
     #[command(alias = "tokens")]
     Token(OnCluster<token::TokenVerb>),
-    /// Say what users may do
+    /// Manage the ACL rules that say what users may do
     #[command(alias = "acls")]
     Acl(OnCluster<acl::AclVerb>),
-    /// Limit what clients may use
+    /// Set, list and remove client quotas
     #[command(alias = "quotas")]
     Quota(OnCluster<quota::QuotaVerb>),
     /// Measure a running cluster
     #[command(subcommand)]
     Bench(bench::BenchVerb),
-    /// Name clusters, and choose the one that commands reach
+    /// Save connection settings, and choose the current cluster
     #[command(subcommand, alias = "profiles")]
     Profile(profile::ProfileVerb),
     /// Print the completions for a shell
@@ -141,7 +141,7 @@ pub(crate) const DEFAULT_SERVER: &str = "127.0.0.1:7400";
 /// How to reach the cluster.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ConnectArgs {
-    /// Nodes to contact first; they name the others [env: HIGHWATER_SERVER]
+    /// Bootstrap servers; the other nodes are discovered [env: HIGHWATER_SERVER]
     #[arg(long, global = true, display_order = 100, value_name = "HOST:PORT", value_delimiter = ',',
           default_value = DEFAULT_SERVER)]
     server: Vec<String>,
@@ -156,16 +156,16 @@ pub(crate) const SYSTEM: &str = "system";
 /// The variable with the password of `--user`. There is no option for it, because others can see the command line.
 const PASSWORD: &str = "HIGHWATER_PASSWORD";
 
-/// The means to be let in: encryption and a login. Without any of these options there is neither.
+/// TLS and login options. Without them, the connection is unencrypted and anonymous.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct AccessArgs {
-    /// Encrypt, and accept nodes by this authority in PEM, or by those of this 'system' [env: HIGHWATER_CA]
+    /// CA certificate (PEM) that the nodes must present, or 'system'; enables TLS [env: HIGHWATER_CA]
     #[arg(long, global = true, display_order = 101, value_name = "FILE")]
     ca: Option<PathBuf>,
-    /// Show the nodes this certificate in PEM [env: HIGHWATER_CERT]
+    /// Client certificate (PEM) [env: HIGHWATER_CERT]
     #[arg(long, global = true, display_order = 101, value_name = "FILE", requires = "cert_key")]
     cert: Option<PathBuf>,
-    /// The key of --cert in PEM [env: HIGHWATER_CERT_KEY]
+    /// Private key (PEM) of --cert [env: HIGHWATER_CERT_KEY]
     #[arg(long, global = true, display_order = 101, value_name = "FILE", requires = "cert")]
     cert_key: Option<PathBuf>,
     /// Log in as this user [env: HIGHWATER_USER]
@@ -213,9 +213,7 @@ impl AccessArgs {
         let password = match &self.password_file {
             Some(path) => String::from_utf8_lossy(&read(path)?).trim_end_matches(['\r', '\n']).to_owned(),
             None => std::env::var(PASSWORD).map_err(|_| {
-                CliError::Usage(format!(
-                    "no password for user {user}: set {PASSWORD}, or name its file with --password-file"
-                ))
+                CliError::Usage(format!("no password for user {user}: set {PASSWORD}, or use --password-file"))
             })?,
         };
         Ok(Some((user, password)))

@@ -41,7 +41,7 @@ pub(crate) enum BenchVerb {
     ///
     /// The percentiles are the waiting times for the next batch.
     Consume(consume::ConsumeLoadArgs),
-    /// Measure how long a record takes to a reader, at a fixed rate
+    /// Measure the end-to-end latency from producer to reader, at a fixed rate
     ///
     /// The time begins when the record is due, so that a stall counts for every record.
     Latency(latency::LatencyLoadArgs),
@@ -196,7 +196,7 @@ impl Meter {
         let (before, silent) = Self::usage(client).await?;
         for node in silent {
             // Reported because the measured cost is then too low.
-            remark(format_args!("node {node} does not answer: what it costs is not counted"));
+            remark(format_args!("node {node} does not answer: its CPU time and memory are not counted"));
         }
         Ok(Self { started: clock::now(), before })
     }

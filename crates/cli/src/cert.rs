@@ -25,7 +25,7 @@ const DAYS_MAX: u16 = 3_650;
 /// The subcommands of `highwater cert`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum CertVerb {
-    /// Make certificates for nodes and clients, and the authorities that sign them
+    /// Create certificates for nodes and clients, and the CAs that sign them
     Create(CreateArgs),
 }
 
@@ -34,18 +34,18 @@ pub(crate) enum CertVerb {
 #[command(after_help = "Examples:\n  \
     highwater cert create node-1 node-2,10.0.0.2 node-3\n  \
     highwater cert create --client billing    adds a certificate for a client\n\n\
-    Repeat it to renew certificates or to add some: the authorities stay as they are.")]
+    Run it again to renew or add certificates: the CAs stay the same.")]
 pub(crate) struct CreateArgs {
-    /// The nodes, each by the names and IP addresses at which others reach it, separated by commas
+    /// The nodes, each as its host names and IP addresses, separated by commas
     #[arg(value_name = "NODE")]
     nodes: Vec<String>,
-    /// A client; may be repeated [default: client, with the first nodes]
+    /// A client; may be repeated [default: 'client', on the first run]
     #[arg(long = "client", value_name = "NAME")]
     clients: Vec<String>,
-    /// The folder of the certificates
+    /// The directory for the certificates
     #[arg(long, value_name = "DIR", default_value = "certs")]
     dir: PathBuf,
-    /// How long the certificates of nodes and clients are valid; their authorities are for ten years
+    /// Validity of the node and client certificates in days; the CA certificates are valid for ten years
     #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u16).range(1..=i64::from(DAYS_MAX)))]
     days: u16,
     #[command(flatten)]
@@ -87,9 +87,7 @@ impl Report for Created {
                  --cert-key {key}\n\n"
             ));
         }
-        text.push_str(
-            "Keep the keys of the two authorities off the nodes: who has them can make certificates for everybody.\n",
-        );
+        text.push_str("Keep the two CA keys off the nodes: anyone who has them can issue certificates.\n");
         text
     }
 }
@@ -137,7 +135,8 @@ fn open_authority(dir: &Path, name: &str, title: &str) -> Result<Authority, CliE
 fn issue(dir: &Path, authority: &Authority, name: &str, holder: Holder, days: u16) -> Result<Issued, CliError> {
     let is_allowed = |c: char| c.is_alphanumeric() || ['.', '_', '-', ':'].contains(&c);
     if name.is_empty() || name.starts_with(['.', '-']) || !name.chars().all(is_allowed) {
-        let text = format!("{name:?} is no name for a certificate: it has letters, digits, '.', ':', '_' and '-'");
+        let text =
+            format!("invalid certificate name {name:?}: it must contain only letters, digits, '.', ':', '_' and '-'");
         return Err(CliError::Usage(text));
     }
     let pair = authority.issue(name, holder, days).map_err(|error| refused(name, &error))?;
@@ -166,5 +165,5 @@ fn failed(path: &Path, error: std::io::Error) -> CliError {
 }
 
 fn refused(name: &str, error: &IssueError) -> CliError {
-    CliError::Usage(format!("the certificate {name} cannot be made: {error}"))
+    CliError::Usage(format!("the certificate {name} cannot be created: {error}"))
 }

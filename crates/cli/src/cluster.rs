@@ -27,7 +27,7 @@ use crate::text::list;
 /// The subcommands of `highwater cluster`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterVerb {
-    /// Show the nodes: where they are, how they are, and what they have
+    /// Show the nodes: their addresses, states and replicas
     #[command(visible_alias = "ls", alias = "list", alias = "describe")]
     Status(OutputArgs),
     /// Show problems, and what to do about them
@@ -110,7 +110,7 @@ pub(crate) enum ClusterVerb {
         #[command(flatten)]
         wait: WaitArgs,
     },
-    /// Remove a node that holds no replicas, for ever
+    /// Permanently remove a node that holds no replicas
     Remove {
         /// The node to remove
         node: u64,
@@ -150,7 +150,7 @@ async fn administer(connect: ConnectArgs, verb: ClusterVerb) -> Result<(), CliEr
         ClusterVerb::Drain { node, wait, .. } => {
             admin.set_node_state(NodeId::new(node), NodeState::Draining).await?;
             let begun = format!("node {node} hands over its partitions; 'cluster status' shows the progress");
-            let done = format!("node {node} leads nothing; it can be stopped");
+            let done = format!("node {node} leads no partitions; it can be stopped");
             wait.report(|| wait::leaders(admin, NodeId::new(node)), begun, done).await
         }
         ClusterVerb::Decommission { node, undo: true, wait, .. } => {
@@ -199,7 +199,7 @@ fn check_confirmed(verb: &ClusterVerb) -> Result<(), CliError> {
         ClusterVerb::Replace { node, by, yes: false, .. } => {
             format!("moves everything that node {node} holds to node {by} and removes node {node}")
         }
-        ClusterVerb::Remove { node, yes: false, .. } => format!("removes node {node} for ever"),
+        ClusterVerb::Remove { node, yes: false, .. } => format!("removes node {node} permanently"),
         _ => return Ok(()),
     }))
 }

@@ -25,7 +25,7 @@ const NAME: &str = "highwater";
 /// Arguments of `highwater completions`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Put one of these lines into the file that your shell reads at its start:
+Put one of these lines into your shell's startup file:
   source <(highwater completions bash)      ~/.bashrc
   source <(highwater completions zsh)       ~/.zshrc, after compinit
   highwater completions fish | source       ~/.config/fish/config.fish

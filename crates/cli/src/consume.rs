@@ -1,7 +1,7 @@
 //! `highwater consume`: prints the records of a topic on standard output.
 //!
 //! Owns: the arguments, the start position, and printing in the order in which records are read. `plain` reads without
-//! a group, `group` as a member of a stream group.
+//! a group, `group` as a member of a consumer group.
 //!
 //! Invariant: all records that were read are written to standard output before the command waits for more.
 
@@ -58,12 +58,12 @@ pub(crate) struct ConsumeArgs {
     /// The partition to read [default: all, in the order in which their records arrive]
     #[arg(long, value_name = "PARTITION")]
     partition: Option<u32>,
-    /// Read as a member of this stream group: share the partitions with its other members, continue where the group
+    /// Read as a member of this consumer group: share the partitions with its other members, continue where the group
     /// stopped, and commit the printed records; 'group seek' sets where the group continues
     #[arg(short, long, value_name = "GROUP", conflicts_with = "partition",
           value_parser = NonEmptyStringValueParser::new())]
     group: Option<String>,
-    /// A name for this member that stays the same across restarts, so that it keeps its place in the group
+    /// Static member ID (group.instance.id): the member keeps its partitions across restarts
     #[arg(long, value_name = "NAME", requires = "group", value_parser = NonEmptyStringValueParser::new())]
     instance_id: Option<String>,
     /// Stop when no record has arrived for this long, such as 10s
@@ -78,7 +78,8 @@ pub(crate) struct ConsumeArgs {
     /// What to print: text (the value, or what --format says), or json (one object per line)
     #[arg(short, long, value_enum, value_name = "FORM", default_value = "text", hide_possible_values = true)]
     output: Form,
-    /// Stop after the last record that exists at the start; with --group, of the partitions that this member has
+    /// Stop after the last record that exists when the command starts; with --group, in the partitions assigned to this
+    /// member
     #[arg(long)]
     exit_at_end: bool,
     /// Read to the end, then print only the newest record of each key that is not deleted

@@ -106,7 +106,7 @@ pub(crate) enum CliError {
     #[error(transparent)]
     Start(Box<StartError>),
     /// The node stopped because of an error.
-    #[error("the node stopped: {0}; all acknowledged records are on the disk")]
+    #[error("the node stopped: {0}; all acknowledged records are on disk")]
     NodeFailed(NodeFailure),
     /// A bug in Highwater: the subcommand panicked.
     #[error("the command crashed: {0}")]

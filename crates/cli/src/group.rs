@@ -21,7 +21,7 @@ use crate::names::Names;
 use crate::output::OutputArgs;
 use crate::queue::{self, QueueName};
 
-/// The states of a stream group.
+/// The states of a consumer group.
 static STATES: Names<GroupState> = Names(&[
     (GroupState::Empty, "empty", "The group has no members, but may have offsets"),
     (GroupState::PreparingRebalance, "preparing-rebalance", "Members are joining the next generation"),
@@ -33,7 +33,7 @@ static STATES: Names<GroupState> = Names(&[
 /// The subcommands of `highwater group`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum GroupVerb {
-    /// List the stream groups
+    /// List the consumer groups
     #[command(visible_alias = "ls")]
     List {
         /// Only groups in this state; may be repeated [default: all]
@@ -42,21 +42,21 @@ pub(crate) enum GroupVerb {
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// Show the offsets, the lag and the members of a stream group
+    /// Show the offsets, the lag and the members of a consumer group
     #[command(alias = "show", alias = "info", alias = "get")]
     Describe {
-        /// The stream group
+        /// The consumer group
         #[arg(value_parser = NonEmptyStringValueParser::new())]
         group: String,
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// Set the offsets of a stream group, to replay or to skip records
+    /// Set the offsets of a consumer group, to replay or to skip records
     Seek(SeekArgs),
-    /// Delete a stream group that has no members, with its offsets
+    /// Delete a consumer group that has no members, with its offsets
     #[command(visible_alias = "rm", alias = "remove")]
     Delete {
-        /// The stream group
+        /// The consumer group
         #[arg(value_parser = NonEmptyStringValueParser::new())]
         group: String,
         /// Confirm the deletion, which cannot be undone
@@ -65,9 +65,9 @@ pub(crate) enum GroupVerb {
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// Remove a member, whose partitions go to the others
+    /// Remove a member and reassign its partitions
     Fence {
-        /// The stream group
+        /// The consumer group
         #[arg(value_parser = NonEmptyStringValueParser::new())]
         group: String,
         /// The ID of the member, as 'group describe' shows it

@@ -30,7 +30,7 @@ pub(crate) struct HealthArgs {
     /// How long to wait for the node's answer
     #[arg(long, value_name = "DURATION", default_value = "3s", value_parser = humantime::parse_duration)]
     timeout: Duration,
-    /// Keep trying until the node serves, for at most this long
+    /// Keep trying until the node is ready, for at most this long
     #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = humantime::parse_duration)]
     wait: Duration,
     #[command(flatten)]
@@ -40,7 +40,10 @@ pub(crate) struct HealthArgs {
 /// Checks the node.
 pub(crate) async fn run(args: HealthArgs) -> Result<(), CliError> {
     if args.server.contains(',') {
-        let text = format!("{} are several nodes, but this checks one: name it with --server HOST:PORT", args.server);
+        let text = format!(
+            "{} lists several nodes, but this command checks only one: specify it with --server HOST:PORT",
+            args.server
+        );
         return Err(CliError::Usage(text));
     }
     let deadline = clock::now() + args.wait;

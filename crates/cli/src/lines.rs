@@ -10,7 +10,7 @@ use memchr::memmem;
 
 /// An error: a line is longer than the largest possible record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("line {line} is longer than {bytes_max} bytes, the limit for one record")]
+#[error("line {line} exceeds the limit of {bytes_max} bytes for one record")]
 pub(crate) struct LineTooLong {
     /// The number of the line, counted from 1.
     pub(crate) line: u64,

@@ -16,7 +16,7 @@ use crate::text::count;
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  highwater man ~/.local/share/man/man1\n  man highwater-topic-create")]
 pub(crate) struct ManArgs {
-    /// The folder to write them to; it is created if needed
+    /// The directory to write them to; it is created if needed
     #[arg(value_name = "DIR")]
     folder: PathBuf,
 }

@@ -114,7 +114,7 @@ impl FoundRow {
         let key = self.key.as_ref().map_or_else(String::new, |key| format!(", key {}", key.line()));
         let head = format!("{}-{} {}, {}{key}\n\n", self.topic, self.partition, self.offset, self.timestamp);
         if self.groups.is_empty() {
-            return format!("{head}the topic has no queue groups; stream groups read the message at its offset\n");
+            return format!("{head}the topic has no queue groups; consumer groups read the message at its offset\n");
         }
         let table = Table::new(["GROUP", "STATE", "FAILED", "DETAIL", "LAST REASON"]);
         let mut table = table.wrap(["DETAIL", "LAST REASON"]);

@@ -1,5 +1,5 @@
-//! The names that a cluster knows: of topics, stream groups and queue groups. Completions offer them, and errors about a
-//! misspelt name suggest one.
+//! The names that a cluster knows: of topics, consumer groups and queue groups. Completions offer them, and errors
+//! about a misspelt name suggest one.
 //!
 //! Invariant: nobody waits long for them. A cluster that does not answer soon has no names.
 
@@ -29,7 +29,7 @@ pub(crate) async fn topics(admin: Admin) -> Result<Vec<String>, RequestError> {
     Ok(admin.list_topics().await?.into_iter().map(|topic| topic.name).collect())
 }
 
-/// Returns the names of all stream groups.
+/// Returns the names of all consumer groups.
 pub(crate) async fn groups(admin: Admin) -> Result<Vec<String>, RequestError> {
     Ok(admin.list_groups(&[]).await?.into_iter().map(|listing| listing.group).collect())
 }

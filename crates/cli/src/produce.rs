@@ -33,7 +33,7 @@ use crate::sink::Sink;
 
 /// Arguments of `highwater produce`.
 #[derive(Debug, Args)]
-#[command(after_help = "Every line is a record, also an empty one. A line may contain any bytes except the newline.\n\
+#[command(after_help = "Every line is a record, even an empty one. A line may contain any bytes except the newline.\n\
                         A separator may be written with \\t \\n \\r \\0 \\\\ and \\xFF, as in -K '\\t'.\n\
                         Queue groups use the headers delay, ttl (durations such as 5m), deliver-at, priority (0 to 9), \
                         tenant and message-id; an invalid value is refused.\n\
@@ -50,7 +50,7 @@ pub(crate) struct ProduceArgs {
     /// The separator between records on standard input, instead of the newline
     #[arg(short = 'D', long, value_name = "SEPARATOR", value_parser = parse_separator, conflicts_with = "values")]
     delimiter: Option<Bytes>,
-    /// The partition [default: chosen by the key, or in turn for records without a key]
+    /// The partition [default: chosen by the key, or round-robin for records without a key]
     #[arg(long, value_name = "PARTITION")]
     partition: Option<u32>,
     /// The key of every record

@@ -55,17 +55,17 @@ pub(crate) enum ProfileVerb {
 pub(crate) struct CreateArgs {
     /// The name: letters, digits, '.', '_' and '-'
     name: ProfileName,
-    /// The nodes to contact first, as HOST:PORT; they name the other nodes
+    /// Bootstrap servers, as HOST:PORT; the other nodes are discovered
     #[arg(id = "nodes", long = "server", value_name = "HOST:PORT", value_delimiter = ',', required = true,
           value_parser = parse_address)]
     server: Vec<String>,
-    /// The authority of the nodes in PEM, for encrypted connections; 'system' for those of this machine
+    /// CA certificate (PEM) that the nodes must present, or 'system' for this machine's CAs; enables TLS
     #[arg(id = "authority", long = "ca", value_name = "FILE")]
     ca: Option<String>,
-    /// The certificate to show to the nodes, in PEM
+    /// Client certificate (PEM)
     #[arg(id = "certificate", long = "cert", value_name = "FILE", requires = "certificate_key")]
     cert: Option<String>,
-    /// The key of --cert, in PEM
+    /// Private key (PEM) of --cert
     #[arg(id = "certificate_key", long = "cert-key", value_name = "FILE", requires = "certificate")]
     cert_key: Option<String>,
     /// The user to log in as
@@ -91,7 +91,7 @@ pub(crate) struct UseArgs {
     /// The profile
     #[arg(required_unless_present = "none")]
     name: Option<ProfileName>,
-    /// Use no profile: commands reach a node on this machine
+    /// Use no profile: commands connect to a node on this machine
     #[arg(long, conflicts_with = "name")]
     none: bool,
 }
@@ -109,7 +109,7 @@ row! {
 impl Report for Vec<ProfileRow> {
     fn table(&self, page: Page) -> String {
         if self.is_empty() {
-            return "there are no profiles; 'highwater profile create' makes one\n".to_owned();
+            return "there are no profiles; 'highwater profile create' creates one\n".to_owned();
         }
         let rows = self.iter().map(|row| {
             let mark = if row.current { "*" } else { "" };

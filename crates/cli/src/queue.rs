@@ -71,7 +71,7 @@ pub(crate) enum QueueVerb {
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// Deliver messages again, after a pause by hand or by the breaker
+    /// Resume delivery after a manual pause, or a pause by the breaker
     Resume {
         #[command(flatten)]
         queue: QueueName,
@@ -140,7 +140,7 @@ pub(crate) struct MessageArgs {
 
 /// Parses an offset.
 pub(crate) fn parse_offset(text: &str) -> Result<Offset, &'static str> {
-    let number: u64 = text.parse().map_err(|_| "an offset is a number, starting at 0")?;
+    let number: u64 = text.parse().map_err(|_| "offset must be a number, starting at 0")?;
     Offset::new(number).ok_or("the number is too large for an offset")
 }
 

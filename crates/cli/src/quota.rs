@@ -19,13 +19,13 @@ Examples:
   highwater quota set 'user:*' consumer_byte_rate=10MiB
   highwater quota set 'ip:*' connection_creation_rate=20
 
-The clients are user:NAME, client:ID, both with a comma between, or ip:ADDRESS. A '*' is the default for each that has \
-no quota of its own. Every limit is for a second and on each node.";
+The clients are user:NAME, client:ID, both with a comma between, or ip:ADDRESS. A '*' is the default for clients with \
+no quota of their own. Every limit is per second and per node.";
 
 /// The subcommands of `highwater quota`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum QuotaVerb {
-    /// Set limits of clients; their other limits stay
+    /// Set quota limits for clients; their other limits are unchanged
     #[command(after_help = HELP)]
     Set {
         #[command(flatten)]
@@ -36,7 +36,7 @@ pub(crate) enum QuotaVerb {
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// Remove all limits of clients
+    /// Remove all limits of a quota
     #[command(visible_alias = "rm", alias = "delete")]
     Remove {
         #[command(flatten)]
@@ -60,7 +60,7 @@ pub(crate) struct Clients {
 fn entity(text: &str) -> Result<QuotaEntity, String> {
     let mut entity = QuotaEntity::default();
     for part in text.split(',') {
-        let expected = || "write user:NAME, client:ID, user:NAME,client:ID or ip:ADDRESS".to_owned();
+        let expected = || "expected user:NAME, client:ID, user:NAME,client:ID or ip:ADDRESS".to_owned();
         let (kind, name) = part.split_once(':').filter(|(_, name)| !name.is_empty()).ok_or_else(expected)?;
         let field = match kind {
             "user" => &mut entity.user,
@@ -81,7 +81,7 @@ impl FromStr for Limit {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (name, value) = text.split_once('=').ok_or("write LIMIT=VALUE, such as request_rate=100")?;
+        let (name, value) = text.split_once('=').ok_or("expected LIMIT=VALUE, such as request_rate=100")?;
         let names = || QuotaKind::ALL.map(QuotaKind::name).join(", ");
         let kind = QuotaKind::from_name(name).ok_or_else(|| format!("the limits are {}", names()))?;
         let ByteSize(value) = value.parse().map_err(|error| format!("{value:?}: {error}"))?;
@@ -121,7 +121,8 @@ pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<QuotaVerb>) -> Re
             let set: BTreeMap<_, _> = limits.iter().map(|Limit(kind, limit)| (kind.name(), *limit)).collect();
             let changes = limits.iter().map(|Limit(kind, limit)| (*kind, Some(*limit)));
             admin.alter_quota(entity.clone(), changes).await?;
-            output.done(format_args!("{entity} has the quota"), &json!({"clients": entity.to_string(), "limits": set}))
+            output
+                .done(format_args!("set the quota of {entity}"), &json!({"clients": entity.to_string(), "limits": set}))
         }
         QuotaVerb::Remove { clients: Clients { entity }, output } => {
             let is_of_clients = |kind: &QuotaKind| (*kind == QuotaKind::ConnectionCreationRate) == entity.ip.is_some();

@@ -70,8 +70,9 @@ pub(crate) fn run(args: RestoreArgs) -> Result<(), CliError> {
 fn warn_of_missing_data(oldest: Option<Timestamp>) {
     let since = oldest.map_or_else(|| "the oldest copy was made".to_owned(), time);
     remark(format_args!(
-        "what was acknowledged after {since} may be missing: records, offsets of groups, topics; messages that queue \
-         groups finished later may be delivered again. If another machine has an older copy, its time counts instead"
+        "records, group offsets and topics that were acknowledged after {since} may be missing; messages that queue \
+         groups finished later may be delivered again. If another machine has an older copy, the time of that copy \
+         applies"
     ));
 }
 

@@ -17,7 +17,7 @@ use crate::text::{parse_duration, time};
 pub(crate) enum TokenVerb {
     /// Create a token, with which a program logs in instead of the user's password
     Create {
-        /// The name by which the token is listed and deleted
+        /// The name of the token
         #[arg(value_name = "TOKEN")]
         name: String,
         /// The user who logs in with it
@@ -32,7 +32,7 @@ pub(crate) enum TokenVerb {
     /// List the tokens
     #[command(visible_alias = "ls")]
     List(OutputArgs),
-    /// Delete a token; what was opened with it ends
+    /// Delete a token; connections that use it are closed
     #[command(visible_alias = "rm", alias = "remove")]
     Delete {
         /// The token
@@ -75,7 +75,7 @@ impl Report for Vec<TokenRow> {
 pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<TokenVerb>) -> Result<(), CliError> {
     if let TokenVerb::Delete { name, yes: false, .. } = &verb {
         return Err(CliError::NeedsYes(format!(
-            "deletes the token {name}, and programs with it cannot log in any more"
+            "deletes the token {name}, and programs that use it can no longer log in"
         )));
     }
     let admin = connect.admin().await?;

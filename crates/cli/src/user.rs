@@ -19,21 +19,21 @@ const STDIN: &str = "-";
 /// The subcommands of `highwater user`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum UserVerb {
-    /// Create a user; the first one made here is an administrator, and then everybody needs a login
+    /// Create a user; the first one is an administrator, and from then on all clients must log in
     Create {
         #[command(flatten)]
         password: PasswordArgs,
-        /// Let the user do everything; others may do what 'highwater acl' allows
+        /// Make the user an administrator; others may do what 'highwater acl' allows
         #[arg(long)]
         admin: bool,
     },
     /// List the users
     #[command(visible_alias = "ls")]
     List(OutputArgs),
-    /// Give a user another password; connections with the earlier one end
+    /// Change a user's password; connections that used the old one are closed
     #[command(alias = "password")]
     Passwd(PasswordArgs),
-    /// Give a user these roles, and no others; 'highwater acl allow role:NAME' says what a role may do
+    /// Replace a user's roles; 'highwater acl allow role:NAME' says what a role may do
     Roles {
         /// The user
         #[arg(value_name = "USER")]
@@ -44,7 +44,7 @@ pub(crate) enum UserVerb {
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// Delete a user; its connections end
+    /// Delete a user; its connections are closed
     #[command(visible_alias = "rm", alias = "remove")]
     Delete {
         /// The user
@@ -64,7 +64,7 @@ pub(crate) struct PasswordArgs {
     /// The user
     #[arg(value_name = "USER")]
     name: String,
-    /// The file with the new password, '-' for standard input [default: make one, and print it]
+    /// The file with the new password, '-' for standard input [default: generate one, and print it]
     #[arg(long, value_name = "FILE")]
     new_password_file: Option<String>,
     #[command(flatten)]
@@ -111,7 +111,9 @@ impl Report for Vec<UserRow> {
         let cells = self.iter().map(|row| (&row.user, is_admin(row), row.roles.join(",")));
         let mut text = Table::new(["USER", "ADMINISTRATOR", "ROLES"]).rows(cells).render(page);
         if !self.iter().any(|row| row.is_admin) {
-            text.push_str("there is no administrator; 'highwater user create' makes one, and then all need a login\n");
+            text.push_str(
+                "there is no administrator; 'highwater user create' creates one, after which all clients must log in\n",
+            );
         }
         text
     }

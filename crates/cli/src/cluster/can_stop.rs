@@ -25,7 +25,7 @@ const CHECK_INTERVAL_STEP: Duration = Duration::from_millis(70);
 
 /// Arguments of `cluster can-stop`.
 #[derive(Debug, Args)]
-#[command(after_help = "Partitions with one or two replicas do not count: they stand still whenever a node stops.")]
+#[command(after_help = "Partitions with one or two replicas are not checked: they are unavailable when a node stops.")]
 pub(crate) struct CanStopArgs {
     /// The node [default: the one at --server]
     node: Option<u64>,
@@ -48,7 +48,7 @@ pub(super) async fn run(args: CanStopArgs, connect: &ConnectArgs) -> Result<(), 
             Ok(Some(problems)) => problems,
             Ok(None) => {
                 let servers = connect.servers().join(",");
-                return Err(CliError::Usage(format!("no node has the address {servers}: name the node by its number")));
+                return Err(CliError::Usage(format!("no node has the address {servers}: specify the node by its id")));
             }
             Err(error) if error.is_retryable() && clock::now() < deadline => {
                 tokio::time::sleep(CHECK_INTERVAL).await;

@@ -158,8 +158,11 @@ impl Report for Plan {
         if self.moves.is_empty() {
             return "replicas and leaders are spread evenly; nothing to do\n".to_owned();
         }
-        let what =
-            if self.begun { "begun; more steps follow as these are done" } else { "this is what would be done first" };
+        let what = if self.begun {
+            "started; more steps follow when these are done"
+        } else {
+            "these would be the first steps"
+        };
         let rows = self.moves.iter().map(|row| (&row.topic, row.partition, &row.from, &row.to));
         format!(
             "{what}\n\n{}",

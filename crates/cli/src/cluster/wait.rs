@@ -28,7 +28,8 @@ type Remaining = Result<Option<String>, RequestError>;
 /// Waiting for an operation to finish.
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct WaitArgs {
-    /// Wait until it is done, at most this long [without a value: 1h]; it goes on if this command is interrupted
+    /// Wait until it is done, at most this long [without a value: 1h]; the operation continues if this command is
+    /// interrupted
     #[arg(long, value_name = "DURATION", num_args = 0..=1, default_missing_value = "1h", require_equals = true,
           value_parser = humantime::parse_duration)]
     wait: Option<Duration>,

@@ -1,4 +1,4 @@
-//! Reads a topic as a member of a stream group.
+//! Reads a topic as a member of a consumer group.
 //!
 //! Owns: the decision which records are done. The consumer may commit a record as soon as the next one is requested,
 //! and that happens only after standard output has the record.

@@ -34,7 +34,8 @@ pub(super) fn parse_condition(text: &str) -> Result<Condition, String> {
         ("reason", "~") if !value.is_empty() => Ok(Condition::Reason(value.to_owned())),
         ("key", "=") => Ok(Condition::Key(value.to_owned())),
         ("cause", "=") => {
-            let cause = CAUSES.value(value.trim()).ok_or_else(|| "a cause is attempts, rejected or expired".to_owned());
+            let cause =
+                CAUSES.value(value.trim()).ok_or_else(|| "cause must be attempts, rejected or expired".to_owned());
             cause.map(Condition::Cause)
         }
         // `age>=1h` means the same as `age>1h`.
@@ -42,7 +43,7 @@ pub(super) fn parse_condition(text: &str) -> Result<Condition, String> {
         ("age", "<") => parse_duration(value.strip_prefix('=').unwrap_or(value).trim()).map(Condition::YoungerThan),
         ("offset", "=") => parse_offsets(value.trim()).map(Condition::Offsets),
         ("partition", "=") => {
-            let number = value.trim().parse().map_err(|_| "a partition is a number, starting at 0".to_owned());
+            let number = value.trim().parse().map_err(|_| "partition must be a number, starting at 0".to_owned());
             number.map(Condition::Partition)
         }
         _ => Err(FORMS.to_owned()),
@@ -64,7 +65,7 @@ pub(super) fn parse_offsets(text: &str) -> Result<OffsetRange, String> {
     let start = if start.is_empty() { Offset::ZERO } else { offset(start)? };
     let end = if end.is_empty() { Offset::MAX } else { offset(end)? };
     if start >= end {
-        return Err(format!("the range {text} is empty; its end is not part of it"));
+        return Err(format!("the range {text} is empty; its end is exclusive"));
     }
     Ok(OffsetRange::new(start, end))
 }
@@ -78,8 +79,8 @@ pub(super) fn combine(conditions: impl Iterator<Item = Condition>) -> Result<Dea
             Condition::Reason(text) => ("reason", filter.reason(text)),
             Condition::Key(key) => ("key", filter.key(key)),
             Condition::Cause(cause) => ("cause", filter.cause(cause)),
-            Condition::OlderThan(age) => ("least age", filter.dead_for_at_least(age)),
-            Condition::YoungerThan(age) => ("greatest age", filter.dead_for_at_most(age)),
+            Condition::OlderThan(age) => ("minimum age", filter.dead_for_at_least(age)),
+            Condition::YoungerThan(age) => ("maximum age", filter.dead_for_at_most(age)),
             Condition::Offsets(offsets) => ("offset", filter.offsets(offsets)),
             Condition::Partition(partition) => ("partition", filter.partition(PartitionId::new(partition))),
         };

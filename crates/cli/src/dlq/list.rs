@@ -45,7 +45,7 @@ pub(super) async fn run(dead: &DeadMessages, max: Option<u64>, form: OutputForm)
 
 fn table(rows: &[DeadRow], page: Page) -> String {
     if rows.is_empty() {
-        return "no message is dead\n".to_owned();
+        return "there are no dead messages\n".to_owned();
     }
     let table = Table::new(["PARTITION", "OFFSET", "ATTEMPTS", "CAUSE", "DEAD SINCE", "KEY", "LAST REASON"]);
     let mut table = table.keys(2).cut(["KEY", "LAST REASON"]);
@@ -81,7 +81,7 @@ PARTITION  OFFSET  ATTEMPTS  CAUSE     DEAD SINCE                KEY   LAST REAS
 1          17      5         attempts  2026-01-31T09:00:00.000Z  anna  no ink
 ";
         assert_eq!(table(&[row()], Page::PLAIN), shown);
-        assert_eq!(table(&[], Page::PLAIN), "no message is dead\n");
+        assert_eq!(table(&[], Page::PLAIN), "there are no dead messages\n");
     }
 
     #[test]

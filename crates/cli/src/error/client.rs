@@ -50,13 +50,14 @@ pub(crate) enum Subject {
     /// No particular topic or group.
     Cluster,
     Topic(TopicName),
-    /// A stream group, and the advice for the case that it has members although the request requires that it has none.
+    /// A consumer group, and the advice for the case that it has members although the request requires that it has
+    /// none.
     Group(String, Option<&'static str>),
     Queue(QueueName),
 }
 
 impl Subject {
-    /// Returns a stream group as the subject.
+    /// Returns a consumer group as the subject.
     pub(crate) fn group(group: &str) -> Self {
         Self::Group(group.to_owned(), None)
     }

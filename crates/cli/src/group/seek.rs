@@ -1,4 +1,4 @@
-//! `highwater group seek`: sets the offsets at which a stream group continues.
+//! `highwater group seek`: sets the offsets at which a consumer group continues.
 //!
 //! Owns: the arguments, and the output of the changes. The names of the JSON keys are a contract.
 //!
@@ -22,7 +22,7 @@ highwater group seek <GROUP> --topic <TOPIC> --to <POSITION> [OPTIONS]
        highwater group seek <GROUP> --topic <TOPIC> --by <RECORDS> [OPTIONS]")]
 #[group(id = "target", required = true, multiple = false, args = ["to", "by"])]
 pub(crate) struct SeekArgs {
-    /// The stream group
+    /// The consumer group
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     group: String,
     /// The topic; may be repeated
@@ -41,14 +41,14 @@ pub(crate) struct SeekArgs {
     /// Only show what would change
     #[arg(long)]
     dry_run: bool,
-    /// Seek although the group has members; they stop and continue from the new offsets
+    /// Seek even if the group has members; they stop and continue from the new offsets
     #[arg(long)]
     force: bool,
     #[command(flatten)]
     output: OutputArgs,
 }
 
-/// Sets the offsets of a stream group.
+/// Sets the offsets of a consumer group.
 pub(super) async fn run(admin: &Admin, args: SeekArgs) -> Result<(), CliError> {
     let advice = "stop its members first, or use --force to move them while they read";
     let mut changes = admin.seek_group(seek(&args)).await.about(Subject::Group(args.group.clone(), Some(advice)))?;

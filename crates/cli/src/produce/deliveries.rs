@@ -36,7 +36,7 @@ impl fmt::Display for Counts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { acknowledged, not_stored, unknown } = self;
         let acknowledged = count(*acknowledged, "record");
-        write!(f, "{acknowledged} acknowledged, {not_stored} not stored, {unknown} perhaps stored")
+        write!(f, "{acknowledged} acknowledged, {not_stored} not stored, {unknown} possibly stored")
     }
 }
 

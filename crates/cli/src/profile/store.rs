@@ -109,7 +109,7 @@ impl FromStr for ProfileName {
         let is_allowed = |c: char| c.is_alphanumeric() || ['.', '_', '-'].contains(&c);
         match !text.is_empty() && !text.starts_with('-') && text.chars().all(is_allowed) {
             true => Ok(Self(text.to_owned())),
-            false => Err("a name has letters, digits, '.', '_' and '-', and does not start with '-'"),
+            false => Err("name must contain only letters, digits, '.', '_' and '-', and must not start with '-'"),
         }
     }
 }
@@ -134,7 +134,7 @@ pub(super) fn path() -> Result<PathBuf, CliError> {
     let folder = std::env::var_os("XDG_CONFIG_HOME").map(PathBuf::from).filter(|folder| folder.is_absolute());
     let folder = folder.or_else(|| Some(std::env::home_dir()?.join(".config")));
     let folder = folder.ok_or_else(|| {
-        CliError::Usage("there is no folder for profiles: neither XDG_CONFIG_HOME nor HOME is set".to_owned())
+        CliError::Usage("there is no directory for profiles: neither XDG_CONFIG_HOME nor HOME is set".to_owned())
     })?;
     Ok(folder.join("highwater").join("profiles.toml"))
 }
@@ -149,7 +149,7 @@ impl Profiles {
             Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => Ok(Self::default()),
             // As with `sudo -u`, which may keep the home of another user.
             Err(error) if error.kind() == ErrorKind::PermissionDenied => {
-                remark(format_args!("going on without profiles: {} cannot be read: {error}", path.display()));
+                remark(format_args!("continuing without profiles: {} cannot be read: {error}", path.display()));
                 Ok(Self::default())
             }
             Err(error) => Err(CliError::Usage(format!("{} cannot be read: {error}", path.display()))),

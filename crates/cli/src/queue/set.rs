@@ -28,7 +28,7 @@ pub(crate) struct SetArgs {
     /// Number of failed attempts after which a message is dead
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
     max_attempts: Option<u32>,
-    /// Pause before a message is retried after a failure: none, fixed:D, linear:D:CAP or exponential:D:CAP
+    /// Back-off before a message is retried after a failure: none, fixed:D, linear:D:CAP or exponential:D:CAP
     #[arg(long, value_name = "BACKOFF", value_parser = parse_backoff)]
     backoff: Option<QueueBackoff>,
     /// How long a worker may keep a message without extending the lease
@@ -37,13 +37,13 @@ pub(crate) struct SetArgs {
     /// Maximum total duration of a lease, including extensions
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
     max_lease: Option<Duration>,
-    /// Restriction on the messages that workers may have at the same time
+    /// Ordering guarantee: which messages may be leased at the same time
     #[arg(long, value_name = "ORDER", value_parser = ORDERS.parser())]
     order: Option<QueueOrder>,
-    /// Maximum number of messages with workers, per partition
+    /// Maximum number of leased messages, per partition
     #[arg(long, value_name = "COUNT")]
     in_flight: Option<u32>,
-    /// Maximum number of messages with one worker, per partition
+    /// Maximum number of messages leased to one worker, per partition
     #[arg(long, value_name = "COUNT")]
     worker_in_flight: Option<u32>,
     /// Every Nth message delivered is the oldest, whatever its priority; 0 disables this

@@ -37,9 +37,11 @@ pub(super) fn parse_backoff(text: &str) -> Result<QueueBackoff, String> {
     let kind = parts.next().unwrap_or_default();
     let spans: Vec<Duration> = parts.map(parse_duration).collect::<Result<_, _>>()?;
     let capped = |first: Duration, cap: Option<&Duration>| match cap {
-        Some(cap) if *cap < first => {
-            Err(format!("the cap {} is shorter than the first pause {}", exact_duration(*cap), exact_duration(first)))
-        }
+        Some(cap) if *cap < first => Err(format!(
+            "the cap {} is shorter than the initial back-off {}",
+            exact_duration(*cap),
+            exact_duration(first)
+        )),
         Some(cap) => Ok(*cap),
         None => Ok(BACKOFF_CAP.max(first)),
     };

@@ -93,7 +93,7 @@ impl PauseRow {
     fn text(&self) -> String {
         let by = match self.by {
             "breaker" => "by the breaker: nearly everything failed, which looks like an outage",
-            "operator" => "by hand",
+            "operator" => "manually",
             other => other,
         };
         let reason = if self.reason.is_empty() { String::new() } else { format!(" ({})", self.reason) };

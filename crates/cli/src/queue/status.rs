@@ -13,7 +13,7 @@ use crate::text::{ms, rounded_duration, time};
 pub(crate) static CAUSES: Names<DeathCause> = Names(&[
     (DeathCause::Attempts, "attempts", "It failed too often"),
     (DeathCause::Rejected, "rejected", "A worker rejected it"),
-    (DeathCause::Expired, "expired", "Its time to live was over"),
+    (DeathCause::Expired, "expired", "Its time to live expired"),
 ]);
 
 row! {

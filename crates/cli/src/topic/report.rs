@@ -119,7 +119,7 @@ impl ReplicaRow {
         let lag = || self.lag_records.map_or_else(String::new, |lag| format!(", {lag} records behind"));
         match self {
             Self { recovering: Some(true), .. } => {
-                Some(format!("was damaged or lost power, and is being filled again{}", lag()))
+                Some(format!("was damaged or lost power, and is being rebuilt{}", lag()))
             }
             Self { role: Some("learner"), .. } => Some(format!("is new and catching up{}", lag())),
             Self { in_sync: Some(true), .. } => None,

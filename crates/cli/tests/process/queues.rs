@@ -64,7 +64,7 @@ fn what_keeps_failing_is_dead_with_its_history_and_comes_back_when_it_is_redrive
     assert!(fixture.text(&[&redrive[..], &["--yes"]].concat()).contains("redriven 1 message"));
     assert_eq!(work(&fixture, &[], "cat; echo"), ["job 7"]);
     assert_eq!(fixture.json(&["dlq", "drop", "jobs", "--group", "g", "--yes"])["messages"], 1);
-    assert!(fixture.text(&["dlq", "list", "jobs", "--group", "g"]).contains("no message is dead"));
+    assert!(fixture.text(&["dlq", "list", "jobs", "--group", "g"]).contains("there are no dead messages"));
     let stream = fixture.text(&["consume", "jobs", "--exit-at-end"]);
     assert_eq!(stream.lines().count(), 20, "the stream still has all records");
 }
@@ -141,7 +141,7 @@ fn a_group_that_is_paused_hands_out_nothing() {
     let fixture = with_jobs(2, &[]);
     fixture.run(&["group", "pause", "g", "--topic", "jobs", "--reason", "lunch"]).ok();
     let stats = fixture.text(&["queue", "stats", "jobs", "--group", "g"]);
-    assert!(stats.contains("paused by hand") && stats.contains("(lunch)"), "{stats}");
+    assert!(stats.contains("paused manually") && stats.contains("(lunch)"), "{stats}");
     fixture.run(&["queue", "resume", "jobs", "--group", "g"]).ok();
     assert_eq!(work(&fixture, &[], "cat; echo").len(), 2);
 }

@@ -1,4 +1,4 @@
-//! The end offsets of a stream group's member that reads only the records that exist when it starts.
+//! The end offsets of a consumer group's member that reads only the records that exist when it starts.
 //!
 //! Invariant: no record beyond these offsets is printed or committed; the group's next reader starts there.
 

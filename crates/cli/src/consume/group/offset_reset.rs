@@ -1,4 +1,4 @@
-//! The position at which a stream group starts to read a topic that is new to it.
+//! The position at which a consumer group starts to read a topic that is new to it.
 //!
 //! Each member can choose `start` or `end` itself. Any other position is set for the whole group before its first
 //! member joins.
@@ -36,7 +36,9 @@ pub(super) async fn offset_reset(
     };
     let new: Vec<_> = partitions.filter(|partition| !known.contains(partition)).collect();
     if new.is_empty() {
-        remark(format_args!("group {group} continues where it stopped; --offset is only for partitions new to it"));
+        remark(format_args!(
+            "group {group} continues where it stopped; --offset applies only to partitions without a committed offset"
+        ));
     } else if has_members {
         remark(format_args!("group {group} already has members, so --offset is ignored; use 'group seek' instead"));
     } else {
