@@ -9,15 +9,15 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} of {{ $labels.job }} does not answer"
-          description: Start it again. If its data is lost, replace it (docs/operations.md, "A node lost its data").
+          description: Restart it. If its data is lost, replace it (docs/operations.md, "A node lost its data").
 
       - alert: HighwaterNodeNotReady
         expr: highwater_ready == 0
         for: 10m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} of {{ $labels.job }} runs, but does not serve"
-          description: It recovers its logs, or waits for a majority of its cluster. Its own log says which.
+          summary: "{{ $labels.instance }} of {{ $labels.job }} is running, but not ready"
+          description: It is recovering its logs, or waiting for a majority of its cluster. Its log says which.
 
       # A controller that has lost the other nodes still counts itself as one.
       - alert: HighwaterNoController
@@ -29,7 +29,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }} has no controller"
-          description: Most of the nodes that vote on the metadata are down. Topics and nodes cannot be changed.
+          description: A majority of the metadata voters are down. Topics and nodes cannot be changed.
 
       # The same is true of the leader of a partition, so its replicas are counted, too.
       - alert: HighwaterPartitionWithoutLeader
@@ -51,8 +51,8 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "Partition {{ $labels.partition }} of {{ $labels.topic }} in {{ $labels.job }} confirms nothing"
-          description: Records are written that no majority has. Most of its other replicas are down, slow or full.
+          summary: "Partition {{ $labels.partition }} of {{ $labels.topic }} in {{ $labels.job }} commits no records"
+          description: New records do not reach a majority. Most of the other replicas are down, slow or full.
 
       - alert: HighwaterReplicaBehind
         expr: |
@@ -62,7 +62,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A replica of partition {{ $labels.partition }} of {{ $labels.topic }} in {{ $labels.job }} is behind"
-          description: It lacks records that are older than five minutes. A new replica of a large partition may take longer.
+          description: It is more than five minutes behind. A new replica of a large partition may need longer.
 
       - alert: HighwaterLeadersKeepChanging
         expr: max by (job, topic, partition) (changes(highwater_partition_leader_epoch[10m])) > 5
@@ -115,7 +115,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Queue group {{ $labels.group }} of {{ $labels.topic }} delivers nothing ({{ $labels.job }})"
-          description: Somebody has paused it, or nearly all its messages fail (docs/queues.md, "When messages die").
+          description: An operator has paused it, or nearly all its messages fail (docs/queues.md, "When messages die").
 
       - alert: HighwaterProducersHeldBack
         expr: highwater_produce_in_flight_bytes > 0.9 * highwater_produce_in_flight_limit_bytes
@@ -130,7 +130,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} of {{ $labels.job }} refuses connections ({{ $labels.front }})"
-          description: Clients open too many, or the limit of open files is low (docs/operations.md, "Requirements").
+          description: Clients open too many, or the open file limit is low (docs/operations.md, "Requirements").
 
       - alert: HighwaterMetricsMissing
         expr: highwater_metrics_source_up == 0
@@ -138,4 +138,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} of {{ $labels.job }} does not report its {{ $labels.source }} in time"
-          description: The alerts on them cannot fire. The node is overloaded, or its disk hangs.
+          description: Alerts on these metrics cannot fire. The node is overloaded, or its disk does not respond.

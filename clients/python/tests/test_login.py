@@ -51,5 +51,5 @@ def test_half_of_a_login_is_refused() -> None:
     """A program learns at once what is missing."""
     with pytest.raises(ValueError, match="needs a password"):
         highwater.Client(user="admin")
-    with pytest.raises(ValueError, match="needs its key"):
+    with pytest.raises(ValueError, match="must be given together"):
         highwater.Client(certificate="client.crt")

@@ -53,7 +53,7 @@ def test_an_error_says_what_happened_and_whether_to_retry(client: highwater.Clie
 @pytest.mark.parametrize("servers", ["localhost", "http://localhost:7400", "a:1,,b:1", "user@host:1", "host:port"])
 def test_a_wrong_address_is_refused_at_once(servers: str) -> None:
     """Nothing is connected for that."""
-    with pytest.raises(ValueError, match="write HOST:PORT"):
+    with pytest.raises(ValueError, match="expected HOST:PORT"):
         highwater.Client(servers)
 
 

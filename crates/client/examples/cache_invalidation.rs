@@ -1,6 +1,6 @@
 //! Cache invalidation with a broadcast. Two processes cache prices. When a price changes, a record is sent to a topic,
 //! and both processes, not only one of them, drop the old price. A process does not need changes from before its start,
-//! and no committed offsets, so it needs no stream group.
+//! and no committed offsets, so it needs no consumer group.
 //!
 //! `cargo run -p highwater-client --example cache_invalidation`, beside a running `highwater dev`; the server is at
 //! HIGHWATER_SERVER or 127.0.0.1:7400. Two tasks play the two processes. The example ends when both caches are up to

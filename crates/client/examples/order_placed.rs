@@ -1,5 +1,5 @@
 //! Three services process each placed order: one sends an e-mail, one updates the inventory, one writes the invoice.
-//! Each has its own stream group, so each receives every order, independently of the others.
+//! Each has its own consumer group, so each receives every order, independently of the others.
 //!
 //! `cargo run -p highwater-client --example order_placed`, beside a running `highwater dev`; the server is at
 //! HIGHWATER_SERVER or 127.0.0.1:7400. The example ends when all three services have seen all orders.
@@ -50,7 +50,7 @@ async fn main() -> Result<(), Failure> {
     Ok(())
 }
 
-/// Runs one service: a stream group with one member. A second process of the same service would share the orders.
+/// Runs one service: a consumer group with one member. A second process of the same service would share the orders.
 async fn serve(client: Client, group: &'static str, does: &'static str, run: String) -> Result<(), Failure> {
     let mut consumer = client.consumer(group).topics([TOPIC]).client_id(group).build().await?;
     let mut seen = 0;

@@ -1,4 +1,4 @@
-//! The admin client: topics, offsets, stream groups, queue groups and the cluster.
+//! The admin client: topics, offsets, consumer groups, queue groups and the cluster.
 //!
 //! Never: holds state. An answer is a snapshot from the server.
 
@@ -25,7 +25,8 @@ use crate::wire::{FromWire, Required};
 // `lib.rs` lists the names that programs see.
 pub use {cluster::*, groups::*, model::*, queues::*, quotas::Quota, tokens::Token, transactions::*, users::User};
 
-/// Manages topics, offsets, stream groups, queue groups and the cluster. Created by [`Client::admin`]; cheap to clone.
+/// Manages topics, offsets, consumer groups, queue groups and the cluster. Created by [`Client::admin`]; cheap to
+/// clone.
 ///
 /// A request that only reads is retried until the client's request timeout. A request that changes something is retried
 /// only while it is certain that it had no effect; see [`RequestError::outcome`].

@@ -1,4 +1,4 @@
-//! Follows several topics without a stream group: every process gets every record, and no offsets are committed.
+//! Follows several topics without a consumer group: every process gets every record, and no offsets are committed.
 //!
 //! ```text
 //!   Reader of topic a ─┐
@@ -25,7 +25,7 @@ use crate::unknown_topic::describe_topic;
 
 pub use config::BroadcastBuilder;
 
-/// Follows several topics without a stream group. Created by [`Client::broadcast`](crate::Client::broadcast).
+/// Follows several topics without a consumer group. Created by [`Client::broadcast`](crate::Client::broadcast).
 ///
 /// Every process that follows the topics gets every record. Use it to invalidate caches, or for screens that show
 /// events as they happen. The stream never ends by itself.

@@ -95,12 +95,12 @@ impl Client {
         ReaderBuilder::new(self.clone())
     }
 
-    /// Returns a builder for a [`Broadcast`](crate::Broadcast), which follows several topics without a stream group.
+    /// Returns a builder for a [`Broadcast`](crate::Broadcast), which follows several topics without a consumer group.
     pub fn broadcast(&self) -> BroadcastBuilder {
         BroadcastBuilder::new(self.clone())
     }
 
-    /// Returns a builder for a [`Consumer`](crate::Consumer), which reads topics as a member of a stream group.
+    /// Returns a builder for a [`Consumer`](crate::Consumer), which reads topics as a member of a consumer group.
     pub fn consumer(&self, group: impl Into<String>) -> ConsumerBuilder {
         ConsumerBuilder::new(self.clone(), group.into())
     }
@@ -116,7 +116,7 @@ impl Client {
         Queue::new(self.clone(), topic.into(), group.into())
     }
 
-    /// Returns an [`Admin`], which manages topics, offsets, stream groups, queue groups and the cluster.
+    /// Returns an [`Admin`], which manages topics, offsets, consumer groups, queue groups and the cluster.
     #[must_use]
     pub fn admin(&self) -> Admin {
         Admin::new(self.clone())
@@ -295,10 +295,10 @@ async fn discover_servers(client: Weak<Shared>) {
 #[non_exhaustive]
 pub enum ConnectError {
     /// No address was given.
-    #[error("no server was given; name at least one, for instance 127.0.0.1:7400")]
+    #[error("no server was given; specify at least one, such as 127.0.0.1:7400")]
     NoServers,
     /// An address does not have the form `HOST:PORT`.
-    #[error("{address:?} is not the address of a server; it has the form HOST:PORT, for instance 127.0.0.1:7400")]
+    #[error("{address:?} is not a valid server address; expected HOST:PORT, such as 127.0.0.1:7400")]
     InvalidAddress {
         /// The address as it was given.
         address: String,

@@ -285,7 +285,7 @@ pub(crate) async fn open_channel(server: &str, options: &ConnectOptions) -> Resu
         let reason = describe_transport(&error);
         // A port that needs TLS closes every other connection without a word.
         let reason = match options.tls.is_none() && reason.ends_with("connection closed") {
-            true => "it closed the connection at once; does it need TLS?",
+            true => "it closed the connection immediately; does it require TLS?",
             false => &reason,
         };
         ConnectError::Unreachable(ConnectionError::new(server, reason))

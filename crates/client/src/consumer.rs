@@ -1,4 +1,4 @@
-//! The consumer: reads topics as a member of a stream group, which shares partitions among its members and stores
+//! The consumer: reads topics as a member of a consumer group, which shares partitions among its members and stores
 //! committed offsets.
 //!
 //! ```text
@@ -57,13 +57,13 @@ pub use config::{Assignor, Commit, ConsumerBuilder, OffsetReset};
 pub use error::ConsumeError;
 pub use rebalance::{AssignedPartition, RebalanceListener};
 
-/// Reads topics as a member of a stream group, which shares the partitions among its members. Created by
+/// Reads topics as a member of a consumer group, which shares the partitions among its members. Created by
 /// [`Client::consumer`](crate::Client::consumer).
 ///
-/// Every stream group gets every record, and within a group each record goes to one member. The group stores committed
-/// offsets, so a new member continues where the group stopped. Delivery is *at least once*: with [`Commit::Every`], the
-/// default, a record counts as done when the program requests the next one, and only records that are done are
-/// committed. After a crash the records since the last commit come again.
+/// Every consumer group gets every record, and within a group each record goes to one member. The group stores
+/// committed offsets, so a new member continues where the group stopped. Delivery is *at least once*: with
+/// [`Commit::Every`], the default, a record counts as done when the program requests the next one, and only records
+/// that are done are committed. After a crash the records since the last commit come again.
 ///
 /// ```no_run
 /// # async fn example(client: highwater_client::Client) -> Result<(), highwater_client::ConsumeError> {
@@ -141,7 +141,7 @@ impl Consumer {
         Ok(consumer)
     }
 
-    /// Returns the name of the stream group.
+    /// Returns the name of the consumer group.
     #[must_use]
     pub fn group(&self) -> &str {
         &self.shared.group

@@ -104,7 +104,7 @@ pub(crate) struct Events {
 /// The thing that an operation waits for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Subject {
-    /// The thing that related subjects have in common, such as a topic or a stream group. A problem is reported once
+    /// The thing that related subjects have in common, such as a topic or a consumer group. A problem is reported once
     /// per scope.
     pub(crate) scope: String,
     /// The name of the thing itself, for people.

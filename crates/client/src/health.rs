@@ -10,10 +10,10 @@ use crate::client::ConnectError;
 use crate::connection::{ConnectOptions, health_status, open_channel};
 use crate::tls::Tls;
 
-/// Checks whether the server at `HOST:PORT` serves, and waits for at most `timeout`.
+/// Checks whether the server at `HOST:PORT` is ready, and waits for at most `timeout`.
 ///
 /// # Errors
-/// Returns a [`HealthError`] if the server does not serve, for any reason.
+/// Returns a [`HealthError`] if the server is not ready, for any reason.
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), highwater_client::HealthError> {
@@ -46,15 +46,15 @@ async fn check(server: &str, options: &ConnectOptions) -> Result<(), HealthError
     tokio::time::timeout(options.timeout, checked).await.unwrap_or_else(|_| silent())
 }
 
-/// The reason why a server does not count as serving.
+/// The reason why a server is not ready.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum HealthError {
     /// The server cannot be reached, or its address is invalid.
     #[error(transparent)]
     Connect(#[from] ConnectError),
-    /// The server accepted the connection and did not answer: it is starting, or it hangs.
-    #[error("server {server} does not answer within {waited:?}; it is starting, or it hangs")]
+    /// The server accepted the connection and did not answer: it is starting, or not responding.
+    #[error("server {server} did not answer within {waited:?}; it is starting, or not responding")]
     Silent {
         /// The server's address.
         server: String,
@@ -62,7 +62,7 @@ pub enum HealthError {
         waited: Duration,
     },
     /// The server answered that it does not serve.
-    #[error("server {server} does not serve: it is starting or stopping")]
+    #[error("server {server} is not ready: it is starting or stopping")]
     NotServing {
         /// The server's address.
         server: String,

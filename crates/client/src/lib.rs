@@ -6,11 +6,11 @@
 //! |---|---|
 //! | [`Client`] | connect to a cluster |
 //! | [`Producer`], [`Record`] | write records to topics: batched, in order, stored once |
-//! | [`Consumer`] | read topics as a member of a stream group, which shares partitions and stores committed offsets |
+//! | [`Consumer`] | read topics as a member of a consumer group, which shares partitions and stores committed offsets |
 //! | [`Reader`], [`ReadRecord`] | read partitions from any position, live or as a replay |
-//! | [`Broadcast`] | follow several topics without a stream group: every process gets every record |
+//! | [`Broadcast`] | follow several topics without a consumer group: every process gets every record |
 //! | [`Worker`], [`Queue`] | process a topic as a queue: each message is leased to one worker until acked or dead |
-//! | [`Admin`] | manage topics, offsets, stream groups, queue groups and the cluster |
+//! | [`Admin`] | manage topics, offsets, consumer groups, queue groups and the cluster |
 //!
 //! Every builder ends with `build`, which is awaited if it asks the server something.
 //!

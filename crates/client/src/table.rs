@@ -11,8 +11,8 @@ use crate::{Client, Position, ReadBatch, ReadError, Reader};
 /// The newest value of each key of a topic. A tombstone removes its key, and records without a key are ignored. Cheap to
 /// clone; it follows the topic until its last clone is dropped.
 ///
-/// While the cluster cannot be reached, it answers with what it has. On a topic with `cleanup.policy=compact`, loading
-/// takes about as long as there are keys.
+/// While the cluster cannot be reached, it answers with what it has. On a topic with `cleanup.policy=compact`, the time
+/// to load is proportional to the number of keys.
 ///
 /// ```no_run
 /// # async fn example(client: highwater_client::Client) -> Result<(), Box<dyn std::error::Error>> {

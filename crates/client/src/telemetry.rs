@@ -189,8 +189,8 @@ impl ReadRecord {
         context_in(self.headers.iter().map(|header| (header.name.as_str(), header.value.as_deref())))
     }
 
-    /// Creates a span for processing this record, in the trace in which it was sent. For records of a stream group, use
-    /// [`Consumer::processing_span`], which also names the group.
+    /// Creates a span for processing this record, in the trace in which it was sent. For records of a consumer group,
+    /// use [`Consumer::processing_span`], which also names the group.
     ///
     /// Needs the feature `opentelemetry`.
     #[must_use = "it describes the code that runs in it"]

@@ -25,17 +25,17 @@ pub struct Tls {
 }
 
 impl Tls {
-    /// Accepts servers whose certificates come from an authority that this machine trusts.
+    /// Accepts servers whose certificates are signed by a CA that this machine trusts.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Accepts servers whose certificates come from these authorities instead, given in PEM.
+    /// Sets the CA certificates (PEM) that must have signed the servers' certificates, instead of this machine's CAs.
     pub fn authority(self, pem: impl Into<Vec<u8>>) -> Self {
         Self { authority: Some(pem.into()), ..self }
     }
 
-    /// Shows this certificate to the servers. The certificate and its key are given in PEM.
+    /// Sets the client certificate and its private key, both in PEM.
     pub fn certificate(self, certificate: impl Into<Vec<u8>>, key: impl Into<Vec<u8>>) -> Self {
         Self { certificate: Some((certificate.into(), key.into())), ..self }
     }

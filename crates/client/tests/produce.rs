@@ -250,7 +250,7 @@ async fn a_record_for_an_unknown_topic_is_not_accepted() {
     let error = producer.send("nothing", Record::new("x")).await.unwrap_err();
     assert_eq!(error.to_string(), "topic nothing: there is no topic nothing (UNKNOWN_TOPIC)");
     let error = producer.send("no/name", Record::new("x")).await.unwrap_err();
-    assert!(error.to_string().contains("holds only"), "{error}");
+    assert!(error.to_string().contains("can contain only"), "{error}");
 }
 
 #[tokio::test]

@@ -132,7 +132,7 @@ async fn an_offset_out_of_range_is_an_error_unless_the_program_chose_a_policy() 
     let at = |from: u64| client.reader().topic("t").from(offset(from));
     let mut reader = at(10).build().await.unwrap();
     let error = reader.next_record().await.unwrap().unwrap_err();
-    assert_eq!(error.to_string(), "t-0: offset 10 cannot be read, offsets 50 up to 100 can");
+    assert_eq!(error.to_string(), "t-0: offset 10 cannot be read; the readable offsets are 50 up to 100");
     let valid = error.valid_range().unwrap();
     assert_eq!((valid.start, valid.end, error.is_retryable()), (offset(50), offset(100), false));
     assert!(reader.next_record().await.is_none(), "the partition has ended");

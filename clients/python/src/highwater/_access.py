@@ -1,4 +1,4 @@
-"""The means to be let in: encryption and a login."""
+"""TLS and login settings."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ SYSTEM = "system"
 
 
 class Access:
-    """What a client shows to the nodes. What the program leaves out comes from the variables of the command line."""
+    """A client's credentials. Those that the program omits come from the HIGHWATER_* environment variables."""
 
     def __init__(
         self,
@@ -27,7 +27,7 @@ class Access:
         certificate = certificate or os.environ.get("HIGHWATER_CERT")
         certificate_key = certificate_key or os.environ.get("HIGHWATER_CERT_KEY")
         if (certificate is None) != (certificate_key is None):
-            message = "a certificate needs its key: give certificate and certificate_key, or neither"
+            message = "certificate and certificate_key must be given together"
             raise ValueError(message)
         self.metadata: tuple[tuple[str, str], ...] = ()
         if user:

@@ -18,11 +18,11 @@ from highwater.v1 import admin_pb2, produce_pb2, queue_pb2
 class AsyncClient(contextlib.AbstractAsyncContextManager["AsyncClient", None]):
     """A client of a cluster. It belongs to one event loop, and connects when it is used.
 
-    `servers` is `HOST:PORT` of any node, or of several with commas between, so that one may be down. Without it, the
-    variable HIGHWATER_SERVER counts, or else 127.0.0.1:7400.
+    `servers` is `HOST:PORT` of any node, or a comma-separated list of them, so that one may be down. Without it, the
+    variable HIGHWATER_SERVER is used, or else 127.0.0.1:7400.
 
-    `user` logs in with `password`, which may be a token. `ca` encrypts the connections: it is the file with the
-    authority of the nodes' certificates, or "system". `certificate` and `certificate_key` are the client's own.
+    `user` logs in with `password`, which may be a token. `ca` enables TLS: it is the CA certificate file (PEM),
+    or "system". `certificate` and `certificate_key` are the client certificate and its private key.
     What is missing comes from HIGHWATER_USER, HIGHWATER_PASSWORD, HIGHWATER_PASSWORD_FILE, HIGHWATER_CA,
     HIGHWATER_CERT and HIGHWATER_CERT_KEY.
     """
@@ -49,7 +49,7 @@ class AsyncClient(contextlib.AbstractAsyncContextManager["AsyncClient", None]):
     async def create_topic(
         self, topic: str, partitions: int = 0, *, replicas: int = 0, settings: Mapping[str, str] | None = None
     ) -> bool:
-        """Create a topic unless it exists; returns whether it is new. With 0, the cluster's defaults count."""
+        """Create a topic unless it exists; returns whether it is new. 0 means the cluster's default."""
         request = admin_pb2.CreateTopicRequest(name=topic, partitions=partitions, replicas=replicas, config=settings)
         try:
             await self._connection.call(admin_pb2.CreateTopicResponse, request)
@@ -70,7 +70,7 @@ class AsyncClient(contextlib.AbstractAsyncContextManager["AsyncClient", None]):
         timeout: float = 30,
         may_repeat: bool = True,
     ) -> Position:
-        """Publish a record, and return its place once a majority of the replicas has it on disk.
+        """Publish a record, and return its position once a majority of the replicas has it on disk.
 
         Records with the same key stay in order. If the answer is lost, the record is sent again and may then be there
         twice; with `may_repeat=False` that is an error instead.

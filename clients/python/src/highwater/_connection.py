@@ -72,7 +72,7 @@ class Connection:
         self._servers = [server.strip() for server in servers.split(",")]
         for server in self._servers:
             if not re.fullmatch(r"(\[[0-9a-fA-F:.]+\]|[^\s:/@\[\]]+):[0-9]+", server):
-                message = f"{server!r} is not the address of a server: write HOST:PORT, several with commas between"
+                message = f"{server!r} is not a valid server address: expected HOST:PORT, or a comma-separated list"
                 raise ValueError(message)
         self._access = access
         self._channels: dict[str, grpc.aio.Channel] = {}

@@ -30,7 +30,7 @@ class HighwaterError(Exception):
     retryable: bool
     """Whether the same call may succeed later."""
     may_be_done: bool
-    """Whether the operation may have taken effect all the same."""
+    """Whether the operation may have taken effect despite the error."""
 
     def __init__(self, message: str, code: str, *, retryable: bool = False, may_be_done: bool = False) -> None:
         super().__init__(message)

@@ -22,7 +22,7 @@ Fields: TypeAlias = tuple[str, int, int, int, bytes | None, bytes | None, list[t
 
 
 class Position(NamedTuple):
-    """The place of a record, which never changes."""
+    """The position of a record, which never changes."""
 
     topic: str
     partition: int
@@ -48,7 +48,7 @@ class Record:
 
     @property
     def position(self) -> Position:
-        """The place of the record."""
+        """The position of the record."""
         return Position(self.topic, self.partition, self.offset)
 
     @property

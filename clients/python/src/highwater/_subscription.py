@@ -1,4 +1,4 @@
-"""Reading topics: without a group, or as a member of a stream group."""
+"""Reading topics: without a group, or as a member of a consumer group."""
 
 from __future__ import annotations
 
@@ -80,7 +80,7 @@ async def read(connection: Connection, topics: tuple[str, ...], *, from_start: b
 async def consume(
     connection: Connection, group: str, topics: tuple[str, ...], *, from_start: bool
 ) -> AsyncGenerator[Record, None]:
-    """Yield records as a member of a stream group."""
+    """Yield records as a member of a consumer group."""
     for topic in topics:  # the group would wait for a topic that does not exist
         await connection.call(admin_pb2.DescribeTopicResponse, admin_pb2.DescribeTopicRequest(name=topic))
     member = _Member(connection, group, topics, from_start=from_start)

@@ -44,7 +44,7 @@ class Message(Record):
         self._settle(release={})
 
     def fail(self, reason: str = "", retry_after: float | None = None) -> None:
-        """Have it retried after these seconds or the group's back-off; a dead letter after too many failures."""
+        """Retry it after this many seconds or the group's back-off. Too many failures make it a dead letter."""
         pause = {} if retry_after is None else {"retry_after_ms": int(retry_after * 1_000)}
         self._settle(fail={"reason": reason, **pause})
 
@@ -105,7 +105,7 @@ class AsyncWorker:
             for task in [extender, *self._handlers]:
                 task.cancel()
         if self._outbox or self._unanswered:
-            log.warning("the server did not confirm all outcomes: some messages may come again")
+            log.warning("the server did not confirm all outcomes: some messages may be redelivered")
 
     def stop(self) -> None:
         """Take no more messages, let running handlers finish, and end `run`. May be called from any thread."""
@@ -114,7 +114,7 @@ class AsyncWorker:
             self._loop.call_soon_threadsafe(self._begin_drain)
 
     def _begin_drain(self) -> None:
-        log.info("stopping, with %d messages in hand", len(self._handlers))
+        log.info("stopping, with %d messages in progress", len(self._handlers))
         self._wake.set()
         for task in self._handlers:
             asyncio.get_running_loop().call_later(self._drain, task.cancel)

@@ -9,7 +9,7 @@ use crate::request::{RequestError, RetryPolicy};
 use crate::wire::wire_values;
 
 impl Admin {
-    /// Adds rules about permissions. Those that exist already stay as they are.
+    /// Adds ACL rules. Existing rules are unchanged.
     ///
     /// # Errors
     /// Fails if a rule is invalid, or if the request fails; then none is added.
@@ -25,16 +25,16 @@ impl Admin {
         self.call(RetryPolicy::Idempotent, message, |_| ()).await
     }
 
-    /// Removes rules about permissions. Streams that need them end within seconds.
+    /// Removes ACL rules. Streams that depend on them end within seconds.
     ///
     /// # Errors
-    /// Fails if the request fails. A rule that does not exist is no error.
+    /// Fails if the request fails. A rule that does not exist is not an error.
     pub async fn remove_rules(&self, rules: Vec<AccessRule>) -> Result<(), RequestError> {
         let message = v1::RemoveRulesRequest { rules: rules.into_iter().map(to_wire).collect() };
         self.call(RetryPolicy::Idempotent, message, |_| ()).await
     }
 
-    /// Returns all rules about permissions, sorted by user.
+    /// Returns all ACL rules, sorted by user.
     ///
     /// # Errors
     /// Fails if the request fails.

@@ -114,7 +114,7 @@ pub struct PlannedMove {
 pub struct NodeUsage {
     /// The node.
     pub node: NodeId,
-    /// The processor time, user and system.
+    /// The CPU time, user and system.
     pub cpu: Duration,
     /// The current resident memory, in bytes.
     pub rss_bytes: u64,
@@ -124,7 +124,7 @@ pub struct NodeUsage {
     pub uptime: Duration,
     /// The free space on the data volume, in bytes.
     pub data_free_bytes: u64,
-    /// An identifier of the process: nodes with the same identifier share its processor time and memory.
+    /// An identifier of the process: nodes with the same identifier share its CPU time and memory.
     pub process: String,
 }
 
@@ -146,10 +146,10 @@ impl Admin {
         self.call(RetryPolicy::Idempotent, message, |answer| answer.problems).await
     }
 
-    /// Returns what would stand still if this node stopped now: partitions whose other replicas in sync are no
-    /// majority. Partitions with one or two replicas do not count.
+    /// Returns the partitions that would become unavailable if this node stopped now, because their other in-sync
+    /// replicas are not a majority. Partitions with one or two replicas do not count.
     ///
-    /// If nothing would, and the node itself answers, the other nodes do not count on it for some seconds. So of two
+    /// If there are none, and the node itself answers, the other nodes do not count on it for some seconds. So of two
     /// nodes that ask at the same time, at most one may stop.
     ///
     /// # Errors

@@ -1,9 +1,10 @@
-//! The operator's view of stream groups: lists, committed offsets, lag and seeks.
+//! The operator's view of consumer groups: lists, committed offsets, lag and seeks.
 //!
-//! Owns: the unary calls about stream groups. Any node accepts them and forwards them to the coordinator of the group.
+//! Owns: the unary calls about consumer groups. Any node accepts them and forwards them to the coordinator of the
+//! group.
 //!
-//! Never: joins a stream group. Invariant: a request that changes something is retried only while it is certain that it
-//! had no effect.
+//! Never: joins a consumer group. Invariant: a request that changes something is retried only while it is certain that
+//! it had no effect.
 
 mod model;
 mod seek;
@@ -19,7 +20,7 @@ use crate::wire::{Required, WireEnum};
 pub use {model::*, seek::*};
 
 impl Admin {
-    /// Lists the stream groups that are in one of these states, or all groups if `states` is empty.
+    /// Lists the consumer groups that are in one of these states, or all groups if `states` is empty.
     ///
     /// # Errors
     /// Fails if the request fails.
@@ -39,7 +40,7 @@ impl Admin {
         self.call(RetryPolicy::Idempotent, message, |answer| answer.groups).await
     }
 
-    /// Returns a stream group with its members, their partitions, the committed offsets and the lag.
+    /// Returns a consumer group with its members, their partitions, the committed offsets and the lag.
     ///
     /// # Errors
     /// Fails if the group does not exist, or if the request fails.
@@ -57,8 +58,9 @@ impl Admin {
         self.call(RetryPolicy::Idempotent, message, |answer| Required(answer.group, "the group")).await
     }
 
-    /// Sets the offsets from which a stream group continues, and returns the changes; with [`SeekGroup::validate_only`]
-    /// it only returns what would change. The group need not exist yet: its first members then begin there.
+    /// Sets the offsets from which a consumer group continues, and returns the changes; with
+    /// [`SeekGroup::validate_only`] it only returns what would change. The group need not exist yet: its first members
+    /// then begin there.
     ///
     /// # Errors
     /// Fails if the group has members and the seek is not forced, if a topic or partition does not exist, or if the
@@ -79,7 +81,7 @@ impl Admin {
         self.call(retry, seek.0, |answer| answer.changes).await
     }
 
-    /// Deletes a stream group without members, and its offsets. This cannot be undone.
+    /// Deletes a consumer group without members, and its offsets. This cannot be undone.
     ///
     /// # Errors
     /// Fails if the group does not exist, if it has members, or if the request fails.
@@ -88,7 +90,7 @@ impl Admin {
         self.call(RetryPolicy::OnlyIfNotDone, message, drop).await
     }
 
-    /// Deletes offsets of a stream group in topics that none of its members reads. Returns the refused deletions; all
+    /// Deletes offsets of a consumer group in topics that none of its members reads. Returns the refused deletions; all
     /// others are done.
     ///
     /// # Errors
@@ -114,7 +116,7 @@ impl Admin {
         self.call(RetryPolicy::OnlyIfNotDone, message, |answer| answer.refused).await
     }
 
-    /// Commits offsets for a stream group without members, and returns the refused ones; all others are committed. It
+    /// Commits offsets for a consumer group without members, and returns the refused ones; all others are committed. It
     /// is meant for readers that assign partitions themselves. The group is created if it does not exist.
     ///
     /// # Errors
@@ -141,7 +143,7 @@ impl Admin {
         self.call(RetryPolicy::OnlyIfNotDone, message, |answer| answer.refused).await
     }
 
-    /// Removes a member from its stream group. Its partitions go to the other members; it may join again as a new
+    /// Removes a member from its consumer group. Its partitions go to the other members; it may join again as a new
     /// member.
     ///
     /// # Errors

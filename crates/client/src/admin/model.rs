@@ -126,7 +126,7 @@ pub struct Partition {
     pub preferred_leader: Option<NodeId>,
     /// The nodes to which the replicas are moving; empty if no move is in progress.
     pub target: Vec<NodeId>,
-    /// The latest gaps that retention has not passed, oldest first.
+    /// The latest gaps that are still within retention, oldest first.
     pub gaps: Vec<Gap>,
 }
 
@@ -159,7 +159,7 @@ pub struct ReplicaStatus {
     pub lag_records: Option<u64>,
     /// The replica's size on disk, in bytes.
     pub size_bytes: Option<u64>,
-    /// True if the replica's log is being filled again after damage or a power loss.
+    /// True if the replica's log is being rebuilt after damage or a power loss.
     pub is_recovering: Option<bool>,
 }
 

@@ -14,7 +14,7 @@ use crate::wire::wire_values;
 pub struct Quota {
     /// The clients.
     pub entity: QuotaEntity,
-    /// The limits, each for a second.
+    /// The limits, each per second.
     pub limits: BTreeMap<QuotaKind, u64>,
 }
 
@@ -22,7 +22,7 @@ impl Admin {
     /// Sets limits for some clients; `None` removes one. Their other limits stay.
     ///
     /// # Errors
-    /// Fails if a limit does not fit these clients, or if the request fails; then none changes.
+    /// Fails if a limit does not apply to these clients, or if the request fails; then none changes.
     ///
     /// ```no_run
     /// # async fn example(admin: highwater_client::Admin) -> Result<(), highwater_client::RequestError> {

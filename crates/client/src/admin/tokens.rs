@@ -16,7 +16,7 @@ pub struct Token {
     pub name: String,
     /// The user who logs in with it.
     pub user: String,
-    /// The end of its validity; `None` if it has none.
+    /// The expiry time; `None` if it never expires.
     pub expires_at: Option<Timestamp>,
 }
 
@@ -25,8 +25,8 @@ wire_structs! {
 }
 
 impl Admin {
-    /// Creates a token for a user, and returns it. The cluster does not keep it. It logs in wherever the user's password
-    /// does, and without the name as HTTP's `Authorization: Bearer`.
+    /// Creates a token for a user, and returns it. The cluster does not keep it. It logs in wherever the user's
+    /// password does, and, without a user name, as HTTP's `Authorization: Bearer`.
     ///
     /// # Errors
     /// Fails if the user does not exist or the name is taken, or if the request fails.
@@ -50,7 +50,7 @@ impl Admin {
         self.call(RetryPolicy::OnlyIfNotDone, message, |answer| answer.secret).await
     }
 
-    /// Withdraws a token. What was opened with it ends within seconds.
+    /// Revokes a token. Connections that use it are closed within seconds.
     ///
     /// # Errors
     /// Fails if there is no such token, or if the request fails.

@@ -30,7 +30,7 @@ pub struct TransactionDescription {
 /// A partition whose readers wait for the end of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TransactionPartition {
-    /// The topic; `__groups` for the offsets of a stream group.
+    /// The topic; `__groups` for the offsets of a consumer group.
     pub topic: String,
     /// The partition.
     pub partition: PartitionId,

@@ -13,7 +13,7 @@ pub struct User {
     pub name: String,
     /// Whether the user may do everything, without any rule.
     pub is_admin: bool,
-    /// The roles, whose rules are also about the user.
+    /// The roles, whose rules also apply to the user.
     pub roles: Vec<String>,
 }
 
@@ -50,7 +50,7 @@ impl Admin {
         self.call(RetryPolicy::OnlyIfNotDone, message, |_| ()).await
     }
 
-    /// Replaces the password of a user. Connections with the earlier one end within seconds.
+    /// Replaces the password of a user. Connections that used the old one are closed within seconds.
     ///
     /// # Errors
     /// Fails if the user does not exist, or if the request fails.
@@ -59,7 +59,7 @@ impl Admin {
         self.call(RetryPolicy::Idempotent, message, |_| ()).await
     }
 
-    /// Gives a user these roles, and no others. The rules of the role `reader` are those of the user `role:reader`.
+    /// Replaces the roles of a user. The rules of the role `reader` are those of the user `role:reader`.
     ///
     /// # Errors
     /// Fails if the user does not exist or the name of a role is invalid, or if the request fails.

@@ -12,7 +12,7 @@ use super::rebalance::{NoListener, RebalanceListener};
 use crate::client::Client;
 use crate::wire::{WireEnum, millis_u32, wire_enums};
 
-/// The strategy by which a stream group assigns partitions to its members.
+/// The strategy by which a consumer group assigns partitions to its members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Assignor {

@@ -21,13 +21,13 @@ pub enum ConsumeError {
     /// The settings are invalid. Nothing was sent.
     #[error("group {group:?} cannot be joined: {reason}")]
     Settings {
-        /// The stream group.
+        /// The consumer group.
         group: String,
         /// The problem.
         reason: &'static str,
     },
     /// The name is not a valid topic name. Nothing was sent.
-    #[error("{name:?} is no topic name: {reason}")]
+    #[error("{name:?} is not a valid topic name: {reason}")]
     InvalidTopicName {
         /// The name as it was given.
         name: String,
@@ -37,7 +37,7 @@ pub enum ConsumeError {
     /// The consumer names a topic that does not exist.
     #[error("group {group:?} cannot read topic {topic}: {source}")]
     UnknownTopic {
-        /// The stream group.
+        /// The consumer group.
         group: String,
         /// The topic.
         topic: String,
@@ -47,7 +47,7 @@ pub enum ConsumeError {
     /// The group does not accept this member, or no longer does, and will not accept it again.
     #[error("group {group:?}: {source}")]
     Refused {
-        /// The stream group.
+        /// The consumer group.
         group: String,
         /// The server's error.
         source: ServerError,
@@ -55,7 +55,7 @@ pub enum ConsumeError {
     /// The remote side is not a Highwater server, or denies access.
     #[error("group {group:?}: {source}")]
     Rejected {
-        /// The stream group.
+        /// The consumer group.
         group: String,
         /// The error of the transport.
         source: ConnectionError,
@@ -63,7 +63,7 @@ pub enum ConsumeError {
     /// The group could not be reached for as long as the consumer's retry timeout.
     #[error("group {group:?} could not be reached for {after:?}; the last failure was: {last}")]
     Unavailable {
-        /// The stream group.
+        /// The consumer group.
         group: String,
         /// The time that the consumer has retried.
         after: Duration,
@@ -99,7 +99,7 @@ pub enum ConsumeError {
     /// The partition is not assigned to this consumer.
     #[error("{partition} is not assigned to this consumer of group {group:?}")]
     NotAssigned {
-        /// The stream group.
+        /// The consumer group.
         group: String,
         /// The partition.
         partition: TopicPartitionName,
@@ -107,7 +107,7 @@ pub enum ConsumeError {
     /// Some offsets were refused; the other offsets of the same commit are committed.
     #[error("group {group:?}: {} offsets were not committed{}", refused.len(), first_refusal(refused))]
     CommitRefused {
-        /// The stream group.
+        /// The consumer group.
         group: String,
         /// The refused partitions, and the reasons.
         refused: Vec<(TopicPartitionName, ServerError)>,
@@ -115,7 +115,7 @@ pub enum ConsumeError {
     /// The commit failed as a whole.
     #[error("group {group:?}: the commit failed: {source}")]
     CommitFailed {
-        /// The stream group.
+        /// The consumer group.
         group: String,
         /// The server's error; its outcome tells whether the commit may have taken effect.
         source: ServerError,
@@ -132,7 +132,7 @@ pub enum ConsumeError {
     /// this consumer has joined again as a new member.
     #[error("group {group:?} has reassigned this member's partitions; the operation was not carried out")]
     MembershipLost {
-        /// The stream group.
+        /// The consumer group.
         group: String,
     },
     /// The consumer could not leave the group in time. The group considers it dead after the session timeout.
@@ -141,7 +141,7 @@ pub enum ConsumeError {
         partitions go to other members only after the session timeout"
     )]
     NotLeft {
-        /// The stream group.
+        /// The consumer group.
         group: String,
         /// The time that the consumer waited.
         after: Duration,
@@ -149,7 +149,7 @@ pub enum ConsumeError {
     /// The consumer has ended; an error that it returned before contains the reason.
     #[error("the consumer of group {group:?} has ended")]
     Ended {
-        /// The stream group.
+        /// The consumer group.
         group: String,
     },
 }

@@ -191,7 +191,7 @@ impl Session {
             timers.heartbeat = now + self.heartbeat_interval();
             let (polls, has_waiting_records) = self.shared.with(|state| state.poll_status());
             if self.poll_monitor.check(polls, has_waiting_records, now) {
-                tracing::warn!(group = %self.settings.open.group, "the program let records wait for too long; heartbeats stop");
+                tracing::warn!(group = %self.settings.open.group, "the processing timeout expired; heartbeats stop");
             } else {
                 // If the connection is full, the waiting messages also prove that this member is alive.
                 let _ = stream.requests.try_send(request(Kind::Heartbeat(v1::SessionHeartbeat {})));

@@ -16,7 +16,7 @@ use crate::telemetry;
 /// See the module's documentation.
 #[derive(Debug)]
 pub(super) struct Shared {
-    /// The name of the stream group.
+    /// The name of the consumer group.
     pub(super) group: String,
     state: Mutex<State>,
     task: Notify,

@@ -34,7 +34,9 @@ pub enum SendError {
         count: u32,
     },
     /// The record is larger than the producer's whole memory.
-    #[error("the record has {bytes} bytes, the producer may hold {memory_bytes}; raise `memory_bytes`")]
+    #[error(
+        "record of {bytes} bytes exceeds the producer's memory limit of {memory_bytes} bytes; raise `memory_bytes`"
+    )]
     LargerThanMemory {
         /// The record's size in bytes.
         bytes: usize,

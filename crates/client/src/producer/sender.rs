@@ -105,7 +105,7 @@ impl Sender {
         let deadline = self.next_deadline().unwrap_or_else(|| clock::now() + self.options.answer_timeout);
         if self.window.needs_identity() {
             let server = self.locator.route().server;
-            let late = || Err(Failure::unsent(&server, "no producer id came in time"));
+            let late = || Err(Failure::unsent(&server, "timed out waiting for a producer id"));
             match timeout_at(deadline, self.identity()).await.unwrap_or_else(|_| late()) {
                 Ok(identity) => self.window.set_identity(identity),
                 Err(failure) => return Err((server, failure)),

@@ -56,7 +56,7 @@ impl MessageOutcome {
         Self::Fail { reason: reason_text(&reason), retry_after: None }
     }
 
-    /// Creates a failure after which the message rests for `rest`.
+    /// Creates a failure after which the message is retried after a back-off of `rest`.
     pub fn fail_for(reason: impl fmt::Display, rest: Duration) -> Self {
         Self::Fail { reason: reason_text(&reason), retry_after: Some(rest) }
     }

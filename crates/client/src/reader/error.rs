@@ -111,7 +111,7 @@ pub enum ReadError {
 }
 
 fn range_text(valid: Option<OffsetRange>) -> String {
-    valid.map_or_else(String::new, |valid| format!(", offsets {} up to {} can", valid.start, valid.end))
+    valid.map_or_else(String::new, |valid| format!("; the readable offsets are {} up to {}", valid.start, valid.end))
 }
 
 impl ReadError {

@@ -20,7 +20,7 @@ pub enum WorkError {
         reason: &'static str,
     },
     /// The name is not a valid topic name. Nothing was sent.
-    #[error("{name:?} is no topic name: {reason}")]
+    #[error("{name:?} is not a valid topic name: {reason}")]
     InvalidTopicName {
         /// The name as it was given.
         name: String,

@@ -188,7 +188,10 @@ impl InFlightMessages {
         if let Some(leased) = self.leased.remove(&serial) {
             let mut settle = Settle::new(leased.token.clone(), outcome);
             if settle.wire_bytes() > BATCH_BYTES_MAX {
-                let reason = format!("its results have {} bytes; an ack takes {BATCH_BYTES_MAX}", settle.wire_bytes());
+                let reason = format!(
+                    "its results of {} bytes exceed the limit of {BATCH_BYTES_MAX} bytes for one ack",
+                    settle.wire_bytes()
+                );
                 settle = Settle::new(leased.token, MessageOutcome::reject(reason));
             }
             self.queue(leased.received, settle);

@@ -1,4 +1,4 @@
-//! The parameters and results of the stream group calls, and their conversion from and to the wire format.
+//! The parameters and results of the consumer group calls, and their conversion from and to the wire format.
 //!
 //! Never: guesses. Values that the server did not report are `None`, and so are states that this version does not know.
 
@@ -12,11 +12,11 @@ use crate::topic_partition::TopicPartitionName;
 use crate::wire::{FromWire, Missing, wire_enums, wire_structs, wire_values};
 
 number! {
-    /// The number of a stream group's current assignment; it grows with every rebalance.
+    /// The number of a consumer group's current assignment; it grows with every rebalance.
     GroupGeneration(i32)
 }
 
-/// The state of a stream group.
+/// The state of a consumer group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum GroupState {
@@ -32,7 +32,7 @@ pub enum GroupState {
     Dead,
 }
 
-/// An entry in a list of stream groups.
+/// An entry in a list of consumer groups.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct GroupListing {
@@ -48,7 +48,7 @@ pub struct GroupListing {
     pub members: u32,
 }
 
-/// A stream group with its members and offsets.
+/// A consumer group with its members and offsets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct GroupDescription {
@@ -70,7 +70,7 @@ pub struct GroupDescription {
     pub offsets: Vec<GroupOffset>,
 }
 
-/// One member of a stream group.
+/// One member of a consumer group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct GroupMember {
@@ -86,7 +86,7 @@ pub struct GroupMember {
     pub partitions: Vec<TopicPartitionName>,
 }
 
-/// The progress of a stream group in one partition.
+/// The progress of a consumer group in one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct GroupOffset {

@@ -1,4 +1,4 @@
-//! Seeks of a stream group: the new positions, and the resulting changes.
+//! Seeks of a consumer group: the new positions, and the resulting changes.
 //!
 //! Never: computes an offset. The server converts positions, because it knows which records are stored.
 
@@ -8,7 +8,7 @@ use highwater_types::{Offset, PartitionId};
 use crate::position::Position;
 use crate::wire::wire_structs;
 
-/// The new positions of a stream group.
+/// The new positions of a consumer group.
 ///
 /// Name each partition only once, either by itself or through its topic.
 ///
@@ -55,7 +55,7 @@ pub struct SeekChange {
 }
 
 impl SeekGroup {
-    /// Creates a seek of this stream group without targets.
+    /// Creates a seek of this consumer group without targets.
     pub fn new(group: impl Into<String>) -> Self {
         Self(v1::SeekGroupRequest { group: group.into(), ..v1::SeekGroupRequest::default() })
     }

@@ -229,9 +229,8 @@ impl Admin {
         Ok(DeadPages { admin: self.clone(), topic, group, filter, start, messages_max, with_records, partitions })
     }
 
-    /// Redrives dead messages: gives them a new budget of attempts. Processes up to `messages_max` messages (`None`: as
-    /// many as one step allows) and returns their number; they keep their journal. With `validate_only` nothing is
-    /// changed.
+    /// Redrives dead messages: resets their attempt count. Processes up to `messages_max` messages (`None`: as many as
+    /// one step allows) and returns their number; they keep their journal. With `validate_only` nothing is changed.
     ///
     /// # Errors
     /// Fails if the topic or queue group does not exist, or if the request fails. Messages that were redriven before

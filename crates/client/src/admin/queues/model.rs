@@ -98,7 +98,7 @@ pub struct QueuePartition {
     pub trimmed: u64,
     /// Workers that hold messages.
     pub workers: u32,
-    /// True if the window is full: no more messages are read until some of it is done.
+    /// True if the window is full: no more messages are read until some are done.
     pub is_full: bool,
     /// The pause; `None` if the queue group is not paused.
     pub pause: Option<QueuePause>,

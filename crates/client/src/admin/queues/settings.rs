@@ -7,29 +7,29 @@ use highwater_types::queue::defaults;
 
 use crate::wire::{FromWire, Missing, WireEnum, millis, wire_enums, wire_structs, wire_values};
 
-/// The back-off: how long a message rests after a failed attempt.
+/// The back-off: how long a message waits after a failed attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum QueueBackoff {
-    /// No rest.
+    /// No back-off.
     None,
-    /// The same rest after every attempt.
+    /// The same back-off after every attempt.
     Fixed {
-        /// The length of the rest.
+        /// The length of the back-off.
         pause: Duration,
     },
-    /// A rest that grows by the same step after every attempt.
+    /// A back-off that grows by the same step after every attempt.
     Linear {
-        /// The first rest, and the increase after each further attempt.
+        /// The first back-off, and the increase after each further attempt.
         step: Duration,
-        /// The longest rest.
+        /// The maximum back-off.
         cap: Duration,
     },
-    /// A rest that doubles after every attempt.
+    /// A back-off that doubles after every attempt.
     Exponential {
-        /// The first rest.
+        /// The first back-off.
         first: Duration,
-        /// The longest rest.
+        /// The maximum back-off.
         cap: Duration,
     },
 }
@@ -46,7 +46,7 @@ pub enum QueueOrder {
     Partition,
 }
 
-/// The treatment of a message whose time to live is over.
+/// The treatment of a message whose time to live has expired.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum OnExpiry {
@@ -65,7 +65,7 @@ pub enum QueueBreaker {
     Off,
     /// The breaker pauses the queue group if nearly all attempts fail.
     On {
-        /// The share of failures at which the group pauses, in per cent.
+        /// The percentage of failures at which the group pauses.
         failures_percent: u32,
         /// The minimum number of outcomes for a decision.
         outcomes_min: u32,
@@ -98,19 +98,19 @@ pub struct QueueSettings {
     pub backoff: Option<QueueBackoff>,
     /// The messages that may be leased at the same time.
     pub order: Option<QueueOrder>,
-    /// The most messages of a partition that may be leased at the same time.
+    /// The maximum number of messages of a partition that may be leased at the same time.
     pub in_flight_max: Option<u32>,
-    /// The most messages that one worker may hold.
+    /// The maximum number of messages that one worker may hold.
     pub worker_in_flight_max: Option<u32>,
     /// Every Nth message delivered is the oldest, whatever its priority; 0 disables this.
     pub oldest_every: Option<u32>,
     /// The number of messages among which priorities and tenants are compared.
     pub look_ahead: Option<u32>,
-    /// The window of a partition: the most messages that are tracked and not done.
+    /// The window of a partition: the maximum number of messages that are tracked and not done.
     pub entries_max: Option<u32>,
     /// The number of dead messages at which a partition stops delivering.
     pub dead_max: Option<u32>,
-    /// The treatment of a message whose time to live is over.
+    /// The treatment of a message whose time to live has expired.
     pub on_expiry: Option<OnExpiry>,
     /// The breaker.
     pub breaker: Option<QueueBreaker>,
@@ -183,7 +183,7 @@ impl QueueSettings {
         Self { order: Some(order), ..self }
     }
 
-    /// Sets the treatment of a message whose time to live is over.
+    /// Sets the treatment of a message whose time to live has expired.
     #[must_use]
     pub fn on_expiry(self, on_expiry: OnExpiry) -> Self {
         Self { on_expiry: Some(on_expiry), ..self }

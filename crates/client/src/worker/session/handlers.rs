@@ -90,5 +90,5 @@ impl Handlers {
 /// Returns the text of a panic.
 fn panic_text(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().copied().or_else(|| panic.downcast_ref::<String>().map(String::as_str));
-    format!("the handler panicked: {}", text.unwrap_or("without a text"))
+    format!("the handler panicked: {}", text.unwrap_or("no panic message"))
 }
