@@ -71,7 +71,7 @@ const tasks = {
     await person.follow("Queues", GROUP);
     await person.sees(`with ${markup("worker")} for`);
     await person.act("Pause the queue", { reason: markup("pause") });
-    await person.sees("Paused by hand", markup("pause"));
+    await person.sees("Paused manually", markup("pause"));
     await person.checkAccessibility();
     await person.send("Resume");
     assert.equal((await api(QUEUE)).paused, null);

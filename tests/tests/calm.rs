@@ -120,7 +120,8 @@ async fn a_full_disk_is_one_message_for_all_partitions() {
     })
     .await;
     std::fs::remove_file(disk.path().join("ballast")).expect("it can be deleted");
-    until("the node reports that there is room", async || count(&cluster.log(1), "has room again") > 0).await;
+    until("the node reports that there is room", async || count(&cluster.log(1), "has enough free space again") > 0)
+        .await;
     run(&cluster, "produce orders", &numbers()).ok();
     cluster.stop(1).await;
     let log = cluster.log(1);
@@ -150,6 +151,6 @@ async fn a_lost_majority_is_one_message_for_all_partitions() {
     let (about, others): (Vec<&str>, Vec<&str>) =
         worries(&log).into_iter().partition(|line| line.contains("24 of the 24 partitions"));
     // On a slow machine, the two nodes are away for so long that each has a line of its own.
-    let are_expected = others.len() <= 2 && others.iter().all(|line| line.contains("out of reach"));
+    let are_expected = others.len() <= 2 && others.iter().all(|line| line.contains("has been unreachable"));
     assert!(about.len() == 1 && are_expected, "{about:#?}\n{others:#?}");
 }

@@ -42,7 +42,7 @@ fn one_command_starts_a_node_that_keeps_its_data() {
     }
     let container = Container::start();
     let warning = container.lines().first().expect("the node says something");
-    assert!(warning.starts_with("Whoever reaches the published ports of this container can"), "{warning}");
+    assert!(warning.starts_with("Anyone who can reach the published ports of this container can"), "{warning}");
     let commands = container.next_commands();
     assert_eq!(commands.len(), 3, "{:?}", container.lines());
     for command in commands {

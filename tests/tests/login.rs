@@ -82,7 +82,7 @@ async fn the_first_user_closes_a_running_cluster() {
     for (user, password) in [("admin", "wrong"), ("nobody", PASSWORD)] {
         let error =
             client(&cluster, Some((user, password))).await.admin().list_topics().await.expect_err("it is wrong");
-        assert_eq!(error.to_string(), "the user or the password is wrong (UNAUTHENTICATED)");
+        assert_eq!(error.to_string(), "invalid user name or password (UNAUTHENTICATED)");
     }
 
     let admin = client(&cluster, Some(("admin", PASSWORD))).await;

@@ -50,7 +50,7 @@ async fn a_running_cluster_is_moved_to_tls_without_a_stop() {
     let error = connect(&cluster, Some(stranger.tls())).await.expect_err("it is of another authority").to_string();
     assert!(error.contains("certificate"), "{error}");
     let log = cluster.log(1);
-    assert!(log.contains("the client does not use TLS, which this port needs"), "{log}");
+    assert!(log.contains("the client does not use TLS, which this port requires"), "{log}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

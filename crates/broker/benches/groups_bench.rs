@@ -142,7 +142,7 @@ async fn write(leaders: &[PartitionHandle], clock: &Clock, seconds: u64) -> Resu
     tokio::join!(all, end);
     let (took, count) = (began.elapsed().as_secs_f64(), acks.load(Ordering::Relaxed));
     println!(
-        "write: {:.0} acks/s over {} partitions, {:.2} cores, {:.0} us of processor time per ack",
+        "write: {:.0} acks/s over {} partitions, {:.2} cores, {:.0} us of CPU time per ack",
         count as f64 / took,
         leaders.len(),
         (cpu() - before) / took,

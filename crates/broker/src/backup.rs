@@ -36,7 +36,7 @@ pub enum BackupError {
     #[error(transparent)]
     File(#[from] FileError),
     /// No node of a cluster has used the directory.
-    #[error("{} is not the data directory of a cluster's node", path.display())]
+    #[error("{} is not the data directory of a node", path.display())]
     OfNobody {
         /// The directory.
         path: PathBuf,

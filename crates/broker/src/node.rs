@@ -221,15 +221,15 @@ impl Node {
     async fn stop(&self) {
         self.hand_over().await;
         if let Err(still_running) = self.tasks.finish(self.grace).await {
-            tracing::warn!(%still_running, "stopping without waiting longer for the tasks of the node");
+            tracing::warn!(%still_running, "shutdown timed out waiting for the node's tasks");
         }
         if tokio::time::timeout(self.grace, self.partitions.close_all()).await.is_err() {
-            tracing::warn!("stopping without waiting longer for the partitions; the next start recovers them");
+            tracing::warn!("shutdown timed out waiting for the partitions; the next start recovers them");
         }
         self.metadata.close(self.grace).await;
         self.listening.request();
         if tokio::time::timeout(self.grace, self.peers.shutdown()).await.is_err() {
-            tracing::warn!("stopping without waiting longer for the connections to other nodes");
+            tracing::warn!("shutdown timed out waiting for the connections to other nodes");
         }
         let flusher = Arc::clone(self.data.flusher());
         if let Err(error) = runtime::blocking(move || flusher.stop()).await {

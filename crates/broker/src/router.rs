@@ -89,7 +89,7 @@ pub enum RouteError {
         topic: TopicName,
     },
     /// The topic has fewer partitions.
-    #[error("topic '{topic}' has no partition {partition}; it has {count}, counted from 0")]
+    #[error("topic '{topic}' has no partition {partition}; it has {count}, numbered from 0")]
     UnknownPartition {
         /// The topic.
         topic: TopicName,

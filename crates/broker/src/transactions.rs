@@ -77,7 +77,7 @@ impl CallError {
     }
 
     fn no_leader() -> Self {
-        Self::new(ErrorCode::LeaderUnavailable, "a part of the transaction has no leader at the moment; try again")
+        Self::new(ErrorCode::LeaderUnavailable, "a partition of the transaction has no leader at the moment; try again")
     }
 
     fn unexpected(reply: &impl std::fmt::Debug) -> Self {

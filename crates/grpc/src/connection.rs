@@ -37,7 +37,10 @@ pub(crate) async fn serve(grpc: Arc<Grpc>, connection: Connection) {
     let Connection { stream, peer, guest, closing, .. } = connection;
     let Some(window) = peer.map_or(Some(Window::LOCAL), |_| grpc.windows.take()) else {
         let peer = peer.map(tracing::field::display);
-        return tracing::warn!(peer, "closed a connection: no memory left for its window, see limits.memory_bytes");
+        return tracing::warn!(
+            peer,
+            "closed a connection: no memory left for its HTTP/2 window, see limits.memory_bytes"
+        );
     };
     let mut http2 = Builder::new(TokioExecutor::new());
     http2
@@ -95,7 +98,10 @@ impl AsyncRead for Socket {
             return Pin::new(&mut this.stream).poll_read(context, buffer);
         };
         if opening.deadline.as_mut().poll(context).is_ready() {
-            return Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "the client did not open HTTP/2 in time")));
+            return Poll::Ready(Err(io::Error::new(
+                io::ErrorKind::TimedOut,
+                "the client did not complete the HTTP/2 handshake in time",
+            )));
         }
         ready!(Pin::new(&mut this.stream).poll_read(context, buffer))?;
         opening.bytes += buffer.filled().len() - before;

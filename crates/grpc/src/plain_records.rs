@@ -22,7 +22,7 @@ pub(super) fn check(message: &[u8]) -> Result<()> {
     })
     .map_err(|Malformed| ApiError::invalid("invalid produce request: a field is longer than its message"))?;
     if parts > PARTS_MAX {
-        let message = format!("{parts} records and headers in one request, the maximum is {PARTS_MAX}: split it");
+        let message = format!("request with {parts} records and headers exceeds the limit of {PARTS_MAX}: split it");
         return Err(ApiError::new(ErrorCode::BatchTooLarge, message));
     }
     Ok(())

@@ -85,7 +85,7 @@ async fn specification() -> Json<OpenApi> {
 }
 
 async fn no_such_method(method: Method, uri: Uri) -> Problem {
-    let text = format!("{} does not take {method}; the header Allow says what it takes", uri.path());
+    let text = format!("{} does not allow {method}; the Allow header lists the allowed methods", uri.path());
     Problem::new(StatusCode::METHOD_NOT_ALLOWED, "method-not-allowed", text)
 }
 

@@ -45,7 +45,7 @@ async fn read(mut body: Body, budget: &ByteBudget, bytes_max: usize, limit: Dura
         false => Err(Problem::new(
             StatusCode::PAYLOAD_TOO_LARGE,
             "body-too-large",
-            format!("this body has at most {bytes_max} bytes; send less at once"),
+            format!("request body exceeds the limit of {bytes_max} bytes"),
         )),
     };
     let announced = within_limit(size_of(&body))?;
@@ -53,7 +53,7 @@ async fn read(mut body: Body, budget: &ByteBudget, bytes_max: usize, limit: Dura
     let reading = async {
         let mut bytes = BytesMut::with_capacity(announced);
         while let Some(frame) = body.frame().await {
-            let frame = frame.map_err(|error| Problem::invalid(format!("the body is incomplete: {error}")))?;
+            let frame = frame.map_err(|error| Problem::invalid(format!("request body is incomplete: {error}")))?;
             let piece = frame.into_data().unwrap_or_default();
             let needed = within_limit(bytes.len() + piece.len())?;
             if needed > permit.bytes() {
@@ -69,7 +69,7 @@ async fn read(mut body: Body, budget: &ByteBudget, bytes_max: usize, limit: Dura
         let mut late = Problem::new(
             StatusCode::REQUEST_TIMEOUT,
             "body-too-slow",
-            format!("the body did not arrive within {limit:?}"),
+            format!("request body did not arrive within {limit:?}"),
         );
         late.retryable = true;
         Err(late)

@@ -42,7 +42,7 @@ impl<S: Sync> FromRequestParts<S> for Client {
 
 impl Client {
     pub(crate) fn of(head: &Parts) -> Result<Self, Problem> {
-        let missing = || ApiError::new(ErrorCode::Unauthenticated, "this path needs a login").into();
+        let missing = || ApiError::new(ErrorCode::Unauthenticated, "this path requires a login").into();
         head.extensions.get().cloned().ok_or_else(missing)
     }
 }

@@ -110,7 +110,7 @@ impl Gate {
             browsers::check_host(&head.headers, &self.context.options.hosts)?;
         }
         if area != Area::Health && visitor.needs_certificate && !visitor.has_certificate {
-            let text = "this page needs a client certificate; without one there are only /healthz and /readyz";
+            let text = "this page requires a client certificate; without one, only /healthz and /readyz are available";
             return Err(Problem::new(StatusCode::FORBIDDEN, "certificate-needed", text));
         }
         if matches!(area, Area::Health | Area::Metrics) {
@@ -141,7 +141,7 @@ impl Gate {
             head.extensions.insert(scrape);
         }
         if !body.is_end_stream() {
-            let text = format!("this path takes no body: {}", monitoring::PATHS);
+            let text = format!("this path does not accept a request body: {}", monitoring::PATHS);
             return Err(Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "body-too-large", text));
         }
         Ok(call(&self.monitoring, head, body).await)

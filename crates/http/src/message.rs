@@ -82,13 +82,13 @@ pub(crate) fn time(ms: i64) -> String {
 /// Returns a header for a record. Refuses a value that queues would pass over, such as a delay of "soon".
 pub(crate) fn new_header(name: &str, value: &str) -> Result<v1::Header> {
     let known = check_header(name, value)
-        .map_err(|forms| Problem::invalid(format!("{value:?} is no valid {name}: {forms}")))?;
+        .map_err(|forms| Problem::invalid(format!("{value:?} is not a valid {name}: {forms}")))?;
     Ok(v1::Header { name: known.unwrap_or(name).to_owned(), value: Some(Bytes::copy_from_slice(value.as_bytes())) })
 }
 
 /// Reads a header that is written as `NAME=VALUE`.
 pub(crate) fn parse_header(text: &str) -> Result<v1::Header> {
     let parts = text.split_once('=').filter(|(name, _)| !name.is_empty());
-    let (name, value) = parts.ok_or_else(|| Problem::invalid(format!("a header is NAME=VALUE, not {text:?}")))?;
+    let (name, value) = parts.ok_or_else(|| Problem::invalid(format!("header must be NAME=VALUE, not {text:?}")))?;
     new_header(name, value)
 }

@@ -75,7 +75,7 @@ async fn readyz(State(state): State<Arc<PageState>>) -> (StatusCode, &'static st
 }
 
 async fn no_such_method() -> (StatusCode, String) {
-    (StatusCode::METHOD_NOT_ALLOWED, format!("this path takes no such method: {PATHS}\n"))
+    (StatusCode::METHOD_NOT_ALLOWED, format!("method not allowed: {PATHS}\n"))
 }
 
 async fn no_such_page(uri: Uri) -> (StatusCode, String) {

@@ -50,7 +50,7 @@ impl Problem {
     }
 
     pub(crate) fn internal(error: impl std::fmt::Display) -> Self {
-        ApiError::new(ErrorCode::Internal, format!("the answer cannot be written: {error}")).into()
+        ApiError::new(ErrorCode::Internal, format!("cannot encode the response: {error}")).into()
     }
 
     pub(crate) fn status(&self) -> StatusCode {

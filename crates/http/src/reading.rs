@@ -13,7 +13,7 @@ impl Client {
     /// Reads a position as the command line does. A time that is not a number needs no `@`.
     pub(crate) fn position(&self, text: &str) -> Result<v1::Position> {
         let parsed = parse_at(&as_argument(text), self.clock().now());
-        let at = match parsed.map_err(|error| Problem::invalid(format!("{text:?} is no position: {error}")))? {
+        let at = match parsed.map_err(|error| Problem::invalid(format!("{text:?} is not a valid position: {error}")))? {
             Position::Start => position::At::Start(position::Start {}),
             Position::End => position::At::End(position::End {}),
             Position::Offset(offset) => position::At::Offset(offset.to_wire()),

@@ -64,7 +64,7 @@ pub(crate) fn from_fields(
 ) -> Result<Option<(Bytes, &'static str)>> {
     let json = match (json, base64) {
         (None, None) => return Ok(None),
-        (Some(_), Some(_)) => return Err(Problem::invalid("a value is given either as it is or in base64, not both")),
+        (Some(_), Some(_)) => return Err(Problem::invalid("specify either the value or its base64 form, not both")),
         (None, Some(base64)) => return Ok(Some((from_base64(base64)?, BINARY))),
         (Some(json), None) => json.get(),
     };

@@ -166,7 +166,7 @@ fn user_of(principal: &str) -> Result<String, Refusal> {
     match (principal.strip_prefix(USER), principal.strip_prefix(ROLE)) {
         (Some(user), _) => Ok(user.to_owned()),
         (_, Some(role)) => Ok(format!("{ROLE_PREFIX}{role}")),
-        _ => Err(invalid(format!("'{principal}' is no user; write User:NAME or User:{ANY}"))),
+        _ => Err(invalid(format!("'{principal}' is not a valid principal; use User:NAME or User:{ANY}"))),
     }
 }
 
@@ -178,7 +178,7 @@ fn principal_of(user: &str) -> String {
 }
 
 fn resource_of(number: i8) -> Result<ResourceKind, Refusal> {
-    let unknown = || invalid(format!("there are no rules about resources of type {number}"));
+    let unknown = || invalid(format!("unsupported resource type {number}"));
     ResourceKind::from_number(number.into()).ok_or_else(unknown)
 }
 
@@ -190,7 +190,7 @@ fn is_prefix(form: i8) -> Result<bool, Refusal> {
     match form {
         LITERAL => Ok(false),
         PREFIXED => Ok(true),
-        other => Err(invalid(format!("a rule has no pattern of type {other}"))),
+        other => Err(invalid(format!("unsupported pattern type {other}"))),
     }
 }
 
@@ -198,7 +198,7 @@ fn is_denied(permission: i8) -> Result<bool, Refusal> {
     match permission {
         DENY => Ok(true),
         ALLOW => Ok(false),
-        other => Err(invalid(format!("a rule either allows or denies, but has {other}"))),
+        other => Err(invalid(format!("permission type must be ALLOW or DENY, not {other}"))),
     }
 }
 

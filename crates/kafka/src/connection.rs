@@ -139,7 +139,7 @@ async fn accept(
 fn log_frame_error(error: &FrameError, peer: SocketAddr, front: &Kafka) {
     match error {
         FrameError::TooLarge { .. } if front.logged.addresses.is_first(peer.ip()) => {
-            tracing::warn!(%peer, %error, "closed a Kafka connection; more of this from its address is not logged");
+            tracing::warn!(%peer, %error, "closed a Kafka connection; repeats from this address are not logged");
         }
         _ => tracing::debug!(%peer, %error, "closed a Kafka connection"),
     }
@@ -183,7 +183,7 @@ async fn send(sending: &mut WriteHalf, mut pieces: VecDeque<Bytes>) -> io::Resul
     while !pieces.is_empty() {
         let slices: Vec<IoSlice<'_>> = pieces.iter().take(SLICES_MAX).map(|piece| IoSlice::new(piece)).collect();
         let Ok(written) = timeout(SEND_TIMEOUT, sending.write_vectored(&slices)).await else {
-            return Err(io::Error::new(io::ErrorKind::TimedOut, "the client does not read its answers"));
+            return Err(io::Error::new(io::ErrorKind::TimedOut, "the client is not reading its responses"));
         };
         let mut written = written?;
         if written == 0 {

@@ -63,7 +63,8 @@ async fn add_partitions(request: &NewPartitions, is_validate_only: bool, context
     let (has, wants) = (topic.partition_count(), u32::try_from(request.count).unwrap_or(0));
     if wants <= has {
         let (name, count) = (&topic.name, request.count);
-        let message = format!("topic '{name}' has {has} partitions; this can only grow, not change to {count}");
+        let message =
+            format!("topic '{name}' has {has} partitions; the number can only be increased, not changed to {count}");
         return Err(Refusal::new(KafkaCode::INVALID_PARTITIONS, message));
     }
     let change = AlterTopic { name: topic.name.clone(), set: Vec::new(), unset: Vec::new(), partitions: Some(wants) };

@@ -144,7 +144,8 @@ pub(super) fn check_node(name: &str, context: &Context) -> Result<(), Refusal> {
     match name.parse::<i32>() == Ok(own) {
         true => Ok(()),
         false => {
-            let message = format!("this is node {own}, which does not know the settings of '{name}'; call that node");
+            let message =
+                format!("node {own} cannot describe the settings of node '{name}'; send the request to that node");
             Err(Refusal::new(KafkaCode::INVALID_REQUEST, message))
         }
     }

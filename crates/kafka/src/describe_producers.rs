@@ -57,7 +57,7 @@ impl Answer {
         self.producers += producers.len();
         if self.producers > PRODUCERS_MAX {
             let message =
-                format!("the answer would have more than {PRODUCERS_MAX} producers; request fewer partitions");
+                format!("the response would exceed the limit of {PRODUCERS_MAX} producers; request fewer partitions");
             return Err(Refusal::new(KafkaCode::INVALID_REQUEST, message));
         }
         let open_since = |id| replica.open_transaction(id).map(|(_, first_offset)| first_offset);

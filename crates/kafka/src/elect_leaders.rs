@@ -84,8 +84,8 @@ fn check(kind: i8) -> Result<(), Refusal> {
     match kind {
         PREFERRED => Ok(()),
         _ => {
-            let message = "only preferred replicas can be elected: a replica that lacks records never leads, so \
-                           unclean elections are not supported";
+            let message = "only preferred replicas can be elected: an out-of-sync replica never becomes the leader, \
+                           so unclean elections are not supported";
             Err(Refusal::new(KafkaCode::INVALID_REQUEST, message))
         }
     }

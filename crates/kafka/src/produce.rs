@@ -157,7 +157,7 @@ fn too_large(bytes: usize, bytes_max: usize) -> ApiError {
     if bytes > bytes_max {
         return BatchError::TooLarge { bytes, bytes_max }.into();
     }
-    ApiError::new(ErrorCode::Overloaded, "the request is larger than this node can take at the moment; retry")
+    ApiError::new(ErrorCode::Overloaded, "the request is larger than this node can accept at the moment; retry")
 }
 
 /// Closes the connection after a failure if the client wants no answers: this makes it search for the leader again.

@@ -75,7 +75,7 @@ pub(super) fn describe(mut call: Call, context: &Context) -> Result<Writer, Malf
 fn check(components: &[Component], context: &Context) -> Result<(), Refusal> {
     context.check_cluster(Operation::DescribeConfigs)?;
     match components.iter().find(|component| !matches!(component.how, EXACT | DEFAULT | SPECIFIED)) {
-        Some(component) => Err(invalid(format!("a filter has no match of type {}", component.how))),
+        Some(component) => Err(invalid(format!("unsupported match type {}", component.how))),
         None => Ok(()),
     }
 }
@@ -134,14 +134,14 @@ fn checked(
             USER => &mut entity.user,
             CLIENT_ID => &mut entity.client_id,
             IP => &mut entity.ip,
-            _ => return Err(invalid(format!("there are no quotas of a '{kind}'"))),
+            _ => return Err(invalid(format!("unsupported quota entity type '{kind}'"))),
         };
         // No name stands for the default.
         *part = Some(name.clone().unwrap_or_default());
     }
     let change = |(name, limit, is_removed): (String, f64, bool)| {
         let names = || QuotaKind::ALL.map(QuotaKind::name).join(", ");
-        let unknown = || invalid(format!("this server has no quota '{name}', only {}", names()));
+        let unknown = || invalid(format!("unknown quota '{name}'; valid quotas are {}", names()));
         let kind = QuotaKind::from_name(&name).ok_or_else(unknown)?;
         let whole = || format!("{limit:.0}").parse().map_err(|_| invalid(format!("{name} cannot be {limit}")));
         Ok(QuotaChange { kind, limit: if is_removed { None } else { Some(whole()?) } })

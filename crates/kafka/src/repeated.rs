@@ -33,7 +33,7 @@ pub(super) fn take_repeated<T, K: Eq + Hash + Clone>(items: &mut Vec<T>, name: i
 
 /// Returns the refusal for such an item.
 pub(super) fn named_again<T>() -> Result<T, Refusal> {
-    Err(Refusal::new(KafkaCode::INVALID_REQUEST, "the request names it more than once"))
+    Err(Refusal::new(KafkaCode::INVALID_REQUEST, "the request lists it more than once"))
 }
 
 #[cfg(test)]

@@ -92,7 +92,7 @@ impl Sasl {
         let answered = self.answer(&message).await;
         if let Err(refusal) = &answered {
             (self.session, self.exchange) = (None, None);
-            tracing::debug!(peer = %call.peer, reason = refusal.message, "a login over Kafka's protocol failed");
+            tracing::debug!(peer = %call.peer, reason = refusal.message, "Kafka SASL authentication failed");
         }
         let mut body = call.writer();
         body.i16(code_of(&answered));
@@ -110,7 +110,7 @@ impl Sasl {
     async fn answer(&mut self, message: &[u8]) -> Result<Bytes, Refusal> {
         let failed = |error: ApiError| Refusal::new(KafkaCode::SASL_AUTHENTICATION_FAILED, error.message);
         let Some(exchange) = &mut self.exchange else {
-            return Err(Refusal::new(KafkaCode::ILLEGAL_SASL_STATE, "SaslHandshake comes first"));
+            return Err(Refusal::new(KafkaCode::ILLEGAL_SASL_STATE, "SaslHandshake must be sent first"));
         };
         let (answer, login) = match exchange {
             Exchange::Scram(exchange) => exchange.answer(message).await.map_err(failed)?,
@@ -123,7 +123,11 @@ impl Sasl {
                 }
             },
             Exchange::Plain => {
-                let invalid = || failed(ApiError::invalid("a PLAIN message is NUL, the user, NUL and the password"));
+                let invalid = || {
+                    failed(ApiError::invalid(
+                        "a PLAIN message must consist of NUL, the user name, NUL and the password",
+                    ))
+                };
                 let text = std::str::from_utf8(message).map_err(|_| invalid())?;
                 let mut parts = text.split('\0');
                 let (Some(acts_for), Some(name), Some(password), None) =
@@ -132,7 +136,7 @@ impl Sasl {
                     return Err(invalid());
                 };
                 if !acts_for.is_empty() && acts_for != name {
-                    return Err(failed(ApiError::invalid("a user can log in only as itself")));
+                    return Err(failed(ApiError::invalid("the authorization id must match the user name")));
                 }
                 let login = self.guest.login_with_password(name, password).await;
                 (Bytes::new(), Some(login.map_err(failed)?))
@@ -141,7 +145,9 @@ impl Sasl {
         if let Some(session) = login {
             let user = session.user().map(str::to_owned);
             if self.user.is_some() && self.user != user {
-                return Err(failed(ApiError::invalid("a connection stays with its user; open another one")));
+                return Err(failed(ApiError::invalid(
+                    "re-authentication cannot change the user; open a new connection",
+                )));
             }
             (self.end, self.user, self.exchange) = (Some(session.ended()), user, None);
             self.session = Some(session);
@@ -153,7 +159,7 @@ impl Sasl {
 /// Returns the token in the first message of `OAUTHBEARER`: a header, and fields that end with 0x01 each.
 fn token_of(message: &[u8]) -> Result<&str, Refusal> {
     let invalid =
-        || Refusal::new(KafkaCode::SASL_AUTHENTICATION_FAILED, "an OAUTHBEARER message has auth=Bearer TOKEN");
+        || Refusal::new(KafkaCode::SASL_AUTHENTICATION_FAILED, "an OAUTHBEARER message must contain auth=Bearer TOKEN");
     let text = std::str::from_utf8(message).map_err(|_| invalid())?;
     let field = text.split('\u{1}').find_map(|field| field.strip_prefix("auth=")).ok_or_else(invalid)?;
     let (scheme, token) = field.split_once(' ').ok_or_else(invalid)?;

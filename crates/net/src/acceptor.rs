@@ -61,7 +61,7 @@ impl Acceptor {
                 return None;
             }
             Err(_) => {
-                tracing::debug!(%from, "closed a new connection that stayed silent");
+                tracing::debug!(%from, "closed a new connection that sent no data");
                 return None;
             }
         }
@@ -82,7 +82,7 @@ impl Acceptor {
                     let (cause, reason) = refusal::of_client(&error);
                     self.refuse(from, cause, Some(reason))
                 }
-                Err(_) => self.refuse(from, Cause::Broken, Some("the handshake took too long".to_owned())),
+                Err(_) => self.refuse(from, Cause::Broken, Some("the TLS handshake timed out".to_owned())),
             },
         }
     }

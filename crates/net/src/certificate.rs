@@ -6,7 +6,7 @@ use x509_parser::parse_x509_certificate;
 
 /// A certificate cannot be interpreted.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("it is no valid certificate: {0}")]
+#[error("it is not a valid certificate: {0}")]
 pub struct CertificateError(String);
 
 /// Returns the end of a certificate's validity, in seconds since 1970.

@@ -25,7 +25,7 @@ pub enum ConnectError {
     #[error(transparent)]
     Tcp(#[from] io::Error),
     /// The connection cannot be encrypted.
-    #[error("no encrypted connection: {0}")]
+    #[error("cannot establish a TLS connection: {0}")]
     Tls(String),
 }
 
@@ -44,7 +44,7 @@ impl Connector {
         let Some(configs) = self.tls.configs() else { return Ok(Stream::plain(stream)) };
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
         let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned())
-            .map_err(|_| ConnectError::Tls(format!("{host:?} is no name that a certificate can have")))?;
+            .map_err(|_| ConnectError::Tls(format!("{host:?} is not a valid TLS server name")))?;
         match TlsConnector::from(configs.to_nodes.clone()).connect(name, stream).await {
             Ok(stream) => Ok(Stream::opened(stream)),
             Err(error) if self.tls.takes_plain(self.port) && refusal::is_plain(&error) => {

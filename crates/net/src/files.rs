@@ -66,7 +66,7 @@ pub enum TlsError {
         source: rustls::Error,
     },
     /// An authority cannot be used.
-    #[error("the authority {path} cannot be used: {reason}")]
+    #[error("the CA certificate {path} cannot be used: {reason}")]
     Authority {
         /// The file.
         path: String,

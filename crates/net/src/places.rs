@@ -70,7 +70,7 @@ impl Places {
     /// Creates a limit for a front that shares it with no other one.
     #[must_use]
     pub fn new(name: &'static str, places: usize) -> Self {
-        Self::with(name, Pool::new(places, "the most that one node allows"), None, 0)
+        Self::with(name, Pool::new(places, "the limit per node"), None, 0)
     }
 
     /// Creates a limit for a front that also takes each place from `together`, which it shares with other fronts.
@@ -95,8 +95,8 @@ impl Places {
     /// Logs that a connection could not be accepted, once until one is accepted again.
     pub fn not_accepted(&self, error: &io::Error) {
         if !self.0.is_failing.swap(true, Ordering::Relaxed) {
-            tracing::error!(%error, front = self.0.name, "connections cannot be accepted; trying again. If files run out, \
-                raise LimitNOFILE (ulimit -n)");
+            tracing::error!(%error, front = self.0.name, "connections cannot be accepted; trying again. If the \
+                process is out of file descriptors, raise LimitNOFILE (ulimit -n)");
         }
     }
 
@@ -125,8 +125,8 @@ impl Places {
                 front.closed.fetch_add(1, Ordering::Relaxed);
                 // Refused clients retry, and more may follow. One line is enough, because the metrics count them.
                 if !front.is_told.swap(true, Ordering::Relaxed) {
-                    tracing::warn!(%peer, front = front.name, "a connection was closed, and so is every further one: {} are \
-                        open, which is {}", full.places, full.reason);
+                    tracing::warn!(%peer, front = front.name, "new connections are refused: {} are open, \
+                        which is {}", full.places, full.reason);
                 }
                 None
             }

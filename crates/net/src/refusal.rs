@@ -27,7 +27,7 @@ impl Cause {
             Self::NoTlsHere => {
                 "the client uses TLS, and this port does not; set tls.certificate, or use a client without TLS"
             }
-            Self::NeedsTls => "the client does not use TLS, which this port needs",
+            Self::NeedsTls => "the client does not use TLS, which this port requires",
             Self::Certificate => "the client's certificate is not accepted",
             Self::NotTrusted => "the client does not accept this node's certificate",
             Self::Version => "the client offers neither TLS 1.2 nor TLS 1.3",
@@ -49,7 +49,7 @@ pub(crate) fn of_client(error: &io::Error) -> (Cause, String) {
     };
     let reason = match error {
         Error::NoCertificatesPresented => {
-            "the client has no certificate, and this port needs one; see tls.client_authority".to_owned()
+            "the client has no certificate, and this port requires one; see tls.client_authority".to_owned()
         }
         Error::InvalidCertificate(problem) => format!("the client's certificate {}", of_certificate(problem)),
         Error::AlertReceived(alert) => format!("{}: it answered {alert:?}", of_alert(*alert)),
@@ -85,7 +85,7 @@ fn of_certificate(problem: &CertificateError) -> String {
             "is not valid yet; is the clock right?".to_owned()
         }
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-            "was signed by an authority that this node does not know".to_owned()
+            "was signed by a CA that this node does not trust".to_owned()
         }
         CertificateError::NotValidForName => "is for another name".to_owned(),
         CertificateError::NotValidForNameContext { expected, presented } => {
@@ -97,7 +97,7 @@ fn of_certificate(problem: &CertificateError) -> String {
 
 fn of_alert(alert: AlertDescription) -> &'static str {
     match alert {
-        AlertDescription::UnknownCA => "the client does not know the authority that signed this node's certificate",
+        AlertDescription::UnknownCA => "the client does not trust the CA that signed this node's certificate",
         AlertDescription::CertificateExpired => "the client says that this node's certificate has expired",
         _ => "the client does not accept this node's certificate; is it for the name that the client uses?",
     }

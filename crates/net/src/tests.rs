@@ -113,7 +113,7 @@ async fn nodes_of_one_authority_reach_each_other_and_others_do_not() {
 
     let (_dir, _, stranger) = node("127.0.0.1", Vec::new());
     let error = connect(&stranger, &tls).await.0.unwrap_err().to_string();
-    assert!(error.contains("its certificate was signed by an authority that this node does not know"), "{error}");
+    assert!(error.contains("its certificate was signed by a CA that this node does not trust"), "{error}");
 
     let (_dir, _, elsewhere) = node("node-1.example", Vec::new());
     let error = connect(&elsewhere, &elsewhere).await.0.unwrap_err().to_string();

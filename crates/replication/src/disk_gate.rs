@@ -28,7 +28,7 @@ struct State {
 /// The disk has fewer free bytes than its floor. Nothing was stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the disk has {free_bytes} free bytes, fewer than the {floor_bytes} below which no records are taken \
+    "the disk has {free_bytes} bytes free, below the minimum of {floor_bytes} for accepting records \
      (data.free_bytes_min); free space, shorten a retention, or delete topics"
 )]
 pub struct BelowFloor {

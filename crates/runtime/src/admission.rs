@@ -32,7 +32,7 @@ pub struct BytePermit {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AdmissionError {
     /// The request exceeds the whole budget, so waiting would never end.
-    #[error("{bytes} bytes exceed the budget of this node ({total} bytes); send less, or raise the limit")]
+    #[error("{bytes} bytes exceed the memory limit of this node ({total} bytes); send less, or raise the limit")]
     LargerThanBudget {
         /// The requested bytes.
         bytes: usize,
@@ -40,7 +40,7 @@ pub enum AdmissionError {
         total: usize,
     },
     /// The node is stopping.
-    #[error("the node is stopping and takes no more work")]
+    #[error("the node is stopping and accepts no more requests")]
     Closed,
 }
 

@@ -40,7 +40,7 @@ pub(crate) async fn follow(tls: Tls, stop: impl Future<Output = ()>) {
             Ok(Err(error)) => {
                 let text = error.to_string();
                 if logged.as_ref() != Some(&text) {
-                    tracing::error!("the earlier certificates stay in use, because {text}");
+                    tracing::error!("the previous certificates stay in use, because {text}");
                 }
                 logged = Some(text);
             }

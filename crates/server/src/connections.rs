@@ -24,7 +24,7 @@ pub(crate) struct Connections {
 impl Connections {
     /// Creates the limits from the configuration, without fronts.
     pub(crate) fn new(limits: &LimitsConfig) -> Self {
-        let files = "all that the limit on open files leaves for clients (LimitNOFILE, ulimit -n)";
+        let files = "all that the open file limit leaves for clients (LimitNOFILE, ulimit -n)";
         Self {
             per_front: limits.connections,
             reserve: limits.http_connections,

@@ -59,9 +59,9 @@ impl Container {
         match self.login {
             Some(_) => None,
             None => Some(
-                "Whoever reaches the published ports of this container can read, write and delete everything, unless \
-                 the cluster has users.\nPublish them to this machine only, as in -p 127.0.0.1:7400:7400, or add -e \
-                 HIGHWATER_AUTH__FIRST_USER=admin.",
+                "Anyone who can reach the published ports of this container can read, write and delete everything, \
+                 unless the cluster has users.\nPublish them to this machine only, as in -p 127.0.0.1:7400:7400, or \
+                 add -e HIGHWATER_AUTH__FIRST_USER=admin.",
             ),
         }
     }
@@ -81,7 +81,7 @@ impl Container {
         }
         if self.is_volume_unnamed {
             text.push_str(
-                "\nThe data is in a volume without a name, so the next `docker run` starts without it. To keep it, add\n\
+                "\nThe data is in an anonymous volume, so the next `docker run` starts without it. To keep it, add\n\
                  -v highwater:/var/lib/highwater.\n",
             );
         }
@@ -126,7 +126,7 @@ mod tests {
         let container = found(&mounts("highwater")).unwrap();
         let text = container.next_commands();
         assert_eq!(text.matches("\n  docker exec 3938dc440955 highwater ").count(), 3, "{text}");
-        assert!(text.contains("topic create hello") && !text.contains("without a name"), "{text}");
+        assert!(text.contains("topic create hello") && !text.contains("anonymous volume"), "{text}");
         let login = Some(" --user admin --password-file p".to_owned());
         let closed = Container { login, ..container.clone() };
         assert!(closed.next_commands().contains("highwater topic create hello --user admin --password-file p\n"));

@@ -204,7 +204,7 @@ impl Service {
             let Ok(value) = serde_json::to_string(&event) else { continue };
             while let Err(error) = self.store(&topic, &event, &value).await {
                 if !std::mem::replace(&mut is_logged, true) {
-                    tracing::warn!(topic, %error, "the audit cannot be stored; its events wait, and are counted from 1,000 on");
+                    tracing::warn!(topic, %error, "cannot write the audit log; events beyond 1,000 are only counted");
                 }
                 tokio::select! {
                     () = self.shutdown.requested() => return,

@@ -67,7 +67,7 @@ pub(crate) fn position_of(position: Option<v1::Position>) -> Result<Position> {
         Some(v1::position::At::TimestampMs(ms)) => Ok(Position::Timestamp(Timestamp::from_ms(ms))),
         Some(v1::position::At::Start(_)) => Ok(Position::Start),
         Some(v1::position::At::End(_)) => Ok(Position::End),
-        None => Err(ApiError::invalid("the request names no position to read from")),
+        None => Err(ApiError::invalid("the request must specify a position to read from")),
     }
 }
 

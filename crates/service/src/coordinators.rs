@@ -56,8 +56,7 @@ pub(crate) async fn of_name(router: &Router, controller: &ControllerHandle, name
     {
         return Err(error);
     }
-    let not_yet =
-        || ApiError::new(ErrorCode::LeaderUnavailable, "the coordinators of groups are being created; try again");
+    let not_yet = || ApiError::new(ErrorCode::LeaderUnavailable, "the group coordinators are being created; try again");
     let found = coordinator::of_name(&router.image(), name).ok_or_else(not_yet)?;
     router.wait_until_open(found.topic, OPEN_TIMEOUT).await;
     Ok(found)

@@ -92,5 +92,5 @@ impl Service {
 
 /// Reports an answer of the wrong kind from the coordinator, which is a bug.
 fn mismatched(answer: &Answer) -> ApiError {
-    ApiError::new(ErrorCode::Internal, format!("unexpected answer of the coordinator: {answer:?}; this is a bug"))
+    ApiError::new(ErrorCode::Internal, format!("unexpected response from the coordinator: {answer:?}; this is a bug"))
 }

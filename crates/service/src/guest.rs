@@ -83,7 +83,8 @@ impl Guest {
     /// Logs in with the value of HTTP's header `Authorization`; `None` if the client sent none.
     pub fn login_by_header<'a>(&'a self, authorization: Option<&'a [u8]>) -> BoxFuture<'a, Result<Session>> {
         Box::pin(async move {
-            let missing = || ApiError::new(ErrorCode::Unauthenticated, "this cluster needs a user and a password");
+            let missing =
+                || ApiError::new(ErrorCode::Unauthenticated, "this cluster requires a user name and a password");
             let service = self.service()?;
             match authorization.filter(|_| self.0.identity.login != Login::Local) {
                 Some(authorization) => Ok(self.session(&service, service.login_by_header(authorization).await?)),

@@ -52,6 +52,8 @@ impl Intake {
             drop(place);
             opened
         });
-        Ok(opened.await.map_err(|_| ApiError::new(ErrorCode::Internal, "the check of a batch was interrupted"))??)
+        Ok(opened
+            .await
+            .map_err(|_| ApiError::new(ErrorCode::Internal, "the validation of a batch was interrupted"))??)
     }
 }

@@ -194,7 +194,7 @@ impl<'a> GroupCoordinator<'a> {
 
 /// Reports an answer of the wrong kind from the coordinator, which is a bug.
 fn mismatched(answer: &Answer) -> ApiError {
-    ApiError::new(ErrorCode::Internal, format!("unexpected answer of the coordinator: {answer:?}"))
+    ApiError::new(ErrorCode::Internal, format!("unexpected response from the coordinator: {answer:?}"))
 }
 
 /// Replaces an assignment that the server made by the bytes with which Kafka's consumers would describe it.

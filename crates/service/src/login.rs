@@ -153,7 +153,7 @@ pub fn new_password() -> String {
 
 /// Returns the error of every failed login.
 fn refused() -> ApiError {
-    ApiError::new(ErrorCode::Unauthenticated, "the user or the password is wrong")
+    ApiError::new(ErrorCode::Unauthenticated, "invalid user name or password")
 }
 
 /// Returns the error that ends what was begun with a login that is no longer valid.

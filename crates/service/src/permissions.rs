@@ -151,7 +151,7 @@ impl Service {
         let Access { operation, resource, name, is_prefix } = access;
         let thing = match (resource, is_prefix) {
             (ResourceKind::Cluster, _) => "the cluster".to_owned(),
-            (_, true) => format!("every {resource} that begins with '{name}'"),
+            (_, true) => format!("every {resource} whose name begins with '{name}'"),
             (_, false) => format!("{resource} '{name}'"),
         };
         let message = match operation {

@@ -180,7 +180,7 @@ impl Service {
         let topic = self.router.topic(&TopicName::new(topic)?)?;
         let (partition, bytes) = match payload {
             Some(v1::produce_request::Payload::Batch(bytes)) => {
-                let partition = partition.ok_or_else(|| ApiError::invalid("a batch needs a partition"))?;
+                let partition = partition.ok_or_else(|| ApiError::invalid("a batch must specify a partition"))?;
                 (PartitionId::new(partition), bytes)
             }
             Some(v1::produce_request::Payload::Records(plain)) => {

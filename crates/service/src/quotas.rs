@@ -132,7 +132,7 @@ impl Service {
         let set = set.into_iter().map(|(name, limit)| (name, Some(limit)));
         let changes = set.chain(unset.into_iter().map(|name| (name, None))).map(|(name, limit)| {
             let names = || QuotaKind::ALL.map(QuotaKind::name).join(", ");
-            let unknown = || ApiError::invalid(format!("there is no quota '{name}', only {}", names()));
+            let unknown = || ApiError::invalid(format!("unknown quota '{name}'; valid quotas are {}", names()));
             Ok(QuotaChange { kind: QuotaKind::from_name(&name).ok_or_else(unknown)?, limit })
         });
         self.change_quota(entity_of(entity), changes.collect::<Result<_>>()?).await?;

@@ -44,8 +44,8 @@ fn refusal(index: u32, time: Timestamp, now: Timestamp, is_ahead: bool) -> ApiEr
         false => ("behind", "message.timestamp.before.max.ms"),
     };
     let message = format!(
-        "record {index} of the batch is dated {time} ms since 1970, too far {direction} this node's clock ({now}); send \
-         milliseconds, set the clocks right, or change the topic's {setting}"
+        "record {index} of the batch has timestamp {time}, too far {direction} this node's clock ({now}); send \
+         milliseconds since 1970, correct the clocks, or change the topic's {setting}"
     );
     ApiError { record: Some(index), ..ApiError::new(ErrorCode::InvalidTimestamp, message) }
 }

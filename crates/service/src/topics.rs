@@ -71,7 +71,7 @@ pub fn find_by_id(service: &Service, operation: Operation, id: TopicId) -> Resul
     match service.may(&Access::topic(operation, topic.name.as_str())) {
         true => Ok(Arc::clone(topic)),
         false => {
-            let message = format!("there is no permission '{operation}' for the topic with id {id}");
+            let message = format!("permission '{operation}' denied for the topic with id {id}");
             Err(ApiError::new(ErrorCode::PermissionDenied, message))
         }
     }

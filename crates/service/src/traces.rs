@@ -177,14 +177,14 @@ fn start(clock: Clock) -> Option<Arc<Notes>> {
     let spans = match Spans::start() {
         Ok(spans) => Arc::new(spans),
         Err(error) => {
-            tracing::error!(%error, "traces are off: a setting of OpenTelemetry (OTEL_…) is wrong");
+            tracing::error!(%error, "tracing is disabled: an OpenTelemetry setting (OTEL_…) is invalid");
             return None;
         }
     };
     let (queue, entries) = mpsc::channel(NOTES_MAX);
     let notes = Arc::new(Notes { queue, memory: ByteBudget::new(NOTES_BYTES_MAX), lost: AtomicU64::new(0) });
     tokio::spawn(run(entries, spans, Arc::clone(&notes), clock));
-    tracing::info!("traces are on, and go to the collector that OTEL_EXPORTER_OTLP_ENDPOINT names");
+    tracing::info!("tracing is enabled; spans are sent to the collector at OTEL_EXPORTER_OTLP_ENDPOINT");
     Some(notes)
 }
 
@@ -218,7 +218,10 @@ async fn run(mut entries: mpsc::Receiver<Entry>, spans: Arc<Spans>, notes: Arc<N
         if notes.lost.load(Ordering::Relaxed) > 0 && reported.is_none_or(|at| now - at >= REPORT_INTERVAL) {
             reported = Some(now);
             let requests = notes.lost.swap(0, Ordering::Relaxed);
-            tracing::info!(requests, "requests got no span, because they came faster than spans can be made");
+            tracing::info!(
+                requests,
+                "some requests were not traced, because they arrived faster than spans can be created"
+            );
         }
     }
 }

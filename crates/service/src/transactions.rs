@@ -46,7 +46,7 @@ impl Service {
     pub async fn init_transactions(&self, id: &str, timeout_ms: u32, current: Option<Producer>) -> Result<Producer> {
         let id = self.transactional_id(Operation::Write, id)?;
         if !(1..=TIMEOUT_MS_MAX).contains(&timeout_ms) {
-            let message = format!("the timeout of transactions has to be from 1 to {TIMEOUT_MS_MAX} ms");
+            let message = format!("transaction timeout must be between 1 and {TIMEOUT_MS_MAX} ms");
             return Err(ApiError::new(ErrorCode::InvalidConfig, message));
         }
         Ok(self.coordinate(&id, Command::Init { timeout_ms, current, spare: None }).await?.producer)

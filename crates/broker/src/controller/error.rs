@@ -38,13 +38,13 @@ pub enum ControllerError {
     #[error("the node is stopping; nothing was changed")]
     Stopped,
     /// The disk has no room for the change. Nothing changed.
-    #[error("the disk has no room for a change of the cluster's metadata: {reason}; free space on it")]
+    #[error("the disk is too full to change the cluster's metadata: {reason}; free space on it")]
     DiskFull {
         /// The message about the disk.
         reason: String,
     },
     /// The leadership or the node was lost while the change was in progress.
-    #[error("the change was under way when the controller stopped or lost its leadership; check whether it was made")]
+    #[error("the change was in progress when the controller stopped or lost its leadership; check whether it was made")]
     OutcomeUnknown,
     /// The disk failed while the change was in progress.
     #[error("the disk of this node failed ({reason}); the change may or may not have been made")]
@@ -53,7 +53,7 @@ pub enum ControllerError {
         reason: String,
     },
     /// The answer belongs to another kind of command, which is a bug.
-    #[error("the controller sent the answer to another kind of command; this is a bug")]
+    #[error("the controller sent a response of the wrong type; this is a bug")]
     WrongReply,
 }
 

@@ -134,7 +134,7 @@ impl<'a> Checks<'a> {
 
     fn finish(mut self) -> Vec<Problem> {
         for ((severity, kind), (count, advice)) in self.unlisted {
-            let text = format!("and {count} more of the kind {kind}");
+            let text = format!("and {count} more of type {kind}");
             self.problems.push(Problem { severity, kind, text, advice });
         }
         self.problems.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
@@ -162,7 +162,7 @@ impl<'a> Checks<'a> {
     fn node(&mut self, member: &Member) {
         let (node, address) = (member.node(), member.registration.address_for(self.listener));
         if member.is_fenced {
-            let advice = "start it again; if its data is lost, replace it by a new node and decommission it";
+            let advice = "restart it; if its data is lost, replace it with a new node and decommission it";
             let text = format!("node {node} ({address}) does not answer the controller and is fenced");
             self.note(Critical, "node-fenced", text, advice);
         } else if !self.answers(node) {
@@ -203,15 +203,15 @@ impl<'a> Checks<'a> {
     fn clock(&mut self, node: NodeId, heartbeat: &NodeHeartbeat) {
         if heartbeat.clock_ahead_ms > 0 {
             let ahead = humantime::format_duration(Duration::from_secs(heartbeat.clock_ahead_ms.div_ceil(1_000)));
-            let text = format!("the clock of node {node} is {ahead} ahead; it does not use that time for retention");
+            let text = format!("the clock of node {node} is {ahead} ahead and is not used for retention");
             let advice =
-                "correct it; a jump to the right time counts after an hour, unless the other nodes' clocks disagree";
+                "correct it; after a forward jump, retention uses it again in an hour if the other nodes' clocks agree";
             self.note(Warning, "clock-ahead", text, advice);
         }
     }
 
     fn certificate(&mut self, node: NodeId, seconds_left: i64) {
-        let advice = "replace the files of tls.certificate and tls.key; the node reads them again by itself";
+        let advice = "replace the files of tls.certificate and tls.key; the node reloads them automatically";
         if seconds_left <= 0 {
             let text = format!("the certificate of node {node} has expired: nobody can connect to it");
             self.note(Critical, "certificate-expired", text, advice);
@@ -222,7 +222,7 @@ impl<'a> Checks<'a> {
     }
 
     fn disk(&mut self, node: NodeId, heartbeat: &NodeHeartbeat) {
-        let advice = "add disk, delete topics, or shorten their retention; at the floor the node refuses records";
+        let advice = "add disk space, delete topics, or shorten their retention; a full node refuses records";
         let gib = |bytes: u64| format!("{:.1} GiB", bytes as f64 / f64::from(1 << 30));
         let (free, total) = (gib(heartbeat.free_bytes), gib(heartbeat.total_bytes));
         let is_low = (heartbeat.free_bytes as f64) < heartbeat.total_bytes as f64 * DISK_LOW;
@@ -237,21 +237,20 @@ impl<'a> Checks<'a> {
 
     fn metadata_group(&mut self) {
         let Some((_, leader)) = self.leader(METADATA_LOG) else {
-            let text = "the cluster's metadata has no leader: nothing about topics and nodes can be changed".to_owned();
-            let advice = "bring back a majority of the nodes that vote on the metadata";
+            let text = "the cluster's metadata has no leader: topics and nodes cannot be changed".to_owned();
+            let advice = "bring back a majority of the metadata voters";
             return self.note(Critical, "controller-missing", text, advice);
         };
         let voters: BTreeSet<NodeId> = leader.voters.iter().copied().map(NodeId::new).collect();
         let (all, members) = (voters.len(), self.image.members().len());
         let up = voters.into_iter().filter(|node| !self.is_fenced(*node) && self.answers(*node)).count();
         if all > 1 && up <= all / 2 + 1 && up < all {
-            let text =
-                format!("{up} of the {all} nodes that vote on the metadata answer; one fewer and it stands still");
+            let text = format!("{up} of the {all} metadata voters are up; if one more fails, the quorum is lost");
             self.note(Warning, "controller-at-risk", text, "bring the others back, or replace them");
         }
         if all < 3 && members >= 3 {
-            let advice = "wait: the controller makes it three when enough nodes answer";
-            let text = format!("{all} of {members} nodes vote on the metadata");
+            let advice = "wait: the controller raises the number of voters to three when enough nodes are up";
+            let text = format!("{all} of {members} nodes are metadata voters");
             self.note(Warning, "controller-few-voters", text, advice);
         }
         self.recovering(METADATA_LOG, "the cluster's metadata");
@@ -270,7 +269,7 @@ impl<'a> Checks<'a> {
                 ),
                 false => (
                     format!("{name} has no leader: {silent} of its nodes [{assignment}] do not answer"),
-                    "bring back a majority of its nodes; until then it takes no records",
+                    "bring back a majority of its nodes; until then it accepts no records",
                 ),
             };
             self.note(Critical, "leader-missing", text, advice);
@@ -325,13 +324,13 @@ impl<'a> Checks<'a> {
 fn stall_reason(assignment: &Assignment, leader: &ReplicaDescription) -> Option<String> {
     for node in assignment.added() {
         match leader.peers.iter().find(|peer| peer.node == node.get()) {
-            None => return Some(format!("its leader has not begun to fill node {node}")),
+            None => return Some(format!("its leader has not started replicating to node {node}")),
             Some(peer) if is_silent(peer) => return Some(format!("node {node} does not answer its leader")),
             Some(peer) if lags(peer) => return None,
             Some(_) => {}
         }
     }
-    Some("the new replicas have everything, but the members are not changed".to_owned())
+    Some("the new replicas have caught up, but the membership has not changed yet".to_owned())
 }
 
 fn is_silent(peer: &PeerDescription) -> bool {

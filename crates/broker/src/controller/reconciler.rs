@@ -71,8 +71,8 @@ async fn keep_members(replica: &Replica, image: &MetadataImage) {
     match replica.set_members(&voters, &learners).await {
         Ok(()) => {
             let (voters, learners) = (node_list(&voters), node_list(&learners));
-            tracing::info!(voters, learners, "changed the members of the metadata group");
+            tracing::info!(voters, learners, "changed the membership of the metadata group");
         }
-        Err(error) => tracing::info!(%error, "the members of the metadata group are not changed yet; trying again"),
+        Err(error) => tracing::info!(%error, "the membership of the metadata group has not changed yet; trying again"),
     }
 }

@@ -23,7 +23,9 @@ pub enum CoordinatorError {
         reason: String,
     },
     /// The coordinator may have moved to another node. The request may or may not have been carried out.
-    #[error("the group's coordinator changed before the request was decided; it may or may not have been carried out")]
+    #[error(
+        "the group's coordinator changed before the request was committed; it may or may not have been carried out"
+    )]
     OutcomeUnknown,
 }
 

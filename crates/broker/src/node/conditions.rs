@@ -57,7 +57,7 @@ impl Upkeep {
                     true => text,
                     false => format!("{text}: {cause}"),
                 });
-                tracing::debug!(what = what.to_string(), error, "regular work failed; trying again soon");
+                tracing::debug!(what = what.to_string(), error, "periodic maintenance failed; trying again soon");
                 self.with(|failing| failing.insert(what.to_string(), error));
             }
         }
@@ -169,18 +169,18 @@ impl Conditions {
             (Some(Turn::Begins), Err(below)) => tracing::error!("the disk is full, so records are refused: {below}"),
             (Some(Turn::Begins), Ok(())) => tracing::error!(
                 free_bytes = gate.free_bytes(),
-                "the disk refuses writes as if it were full; does a quota apply to the data directory?"
+                "the disk refuses writes as if it were full; check for a disk quota on the data directory"
             ),
             (Some(Turn::Ends { lasted, .. }), _) => {
-                tracing::info!(free_bytes = gate.free_bytes(), ?lasted, "the disk has room again for records");
+                tracing::info!(free_bytes = gate.free_bytes(), ?lasted, "the disk has enough free space again");
             }
             (None, _) => {}
         }
         let waits = self.signs.probe.waits_since().map(|since| now.saturating_duration_since(since));
         match self.slow.observe(now, usize::from(waits.is_some_and(|waits| waits >= SLOW_WRITE))) {
             Some(Turn::Begins) => tracing::warn!(
-                "the disk is slow: a small write has taken {} s so far. What this node stores is confirmed when it is on \
-                 the disk, so clients and other nodes wait; check the disk, and what else writes to it",
+                "the disk is slow: a small write has taken {} s so far. Writes are acknowledged only once they are \
+                 on disk, so clients and other nodes wait; check the disk, and what else writes to it",
                 waits.unwrap_or_default().as_secs()
             ),
             Some(Turn::Ends { lasted, .. }) => tracing::info!(?lasted, "the disk is fast again"),
@@ -198,11 +198,11 @@ impl Conditions {
             Some(Turn::Begins) => tracing::error!(
                 failing,
                 example,
-                "regular work on partitions has failed for {} s, and is tried again every few seconds",
+                "periodic partition maintenance has been failing for {} s, and is retried every few seconds",
                 PATIENCE.as_secs()
             ),
             Some(Turn::Ends { lasted, most }) => {
-                tracing::info!(partitions = most, ?lasted, "regular work on partitions succeeds again");
+                tracing::info!(partitions = most, ?lasted, "periodic partition maintenance succeeds again");
             }
             None => {}
         }

@@ -35,7 +35,7 @@ pub(super) async fn open_log(
     on_disk(move || match raft::open_log(&data, key, &options, &of.to_string(), has_peers) {
         Ok((log, report)) => {
             for name in &report.foreign {
-                tracing::warn!(name = %name.display(), "not made by highwater; left alone");
+                tracing::warn!(name = %name.display(), "ignoring a file that highwater did not create");
             }
             tracing::debug!(log = %key, ?report, "opened the log of {of}");
             Ok(log)

@@ -29,7 +29,7 @@ pub enum StartError {
     #[error("the node failed while it started: {0}")]
     Failed(NodeFailure),
     /// The process is ending.
-    #[error("the start was interrupted: the process is ending")]
+    #[error("the start was interrupted: the process is shutting down")]
     Interrupted,
     /// The log of the metadata or of a partition cannot be opened, most often because it is damaged.
     #[error("the log of {of} cannot be opened: {cause}")]
@@ -61,7 +61,8 @@ pub enum StartError {
     },
     /// The metadata is empty, although logs of partitions exist.
     #[error(
-        "the cluster's metadata is empty, although there are {logs} logs of partitions beside it: {} is empty; {REPLACE_THE_NODE}",
+        "the cluster's metadata is empty, although there are {logs} partition logs beside it: {} is empty; \
+         {REPLACE_THE_NODE}",
         folder.display()
     )]
     MetadataLost {

@@ -175,7 +175,7 @@ impl Freshness {
             self.0.probe.set(None);
             if let Err(error) = written {
                 // A failed disk ends the node; a full one only leaves the mark as it was.
-                tracing::debug!(%error, "the mark of this start was not raised");
+                tracing::debug!(%error, "cannot update the start history");
             }
             let others = self.others(options, &image).into_iter().filter(|node| self.0.peers.is_connected(*node));
             let _late = tokio::time::timeout(ANSWER_TIMEOUT, join_all(others.map(|node| self.ask(node)))).await;
@@ -192,7 +192,7 @@ impl Freshness {
             && let Err(error) = self.0.check(node, &answer)
         {
             // If the other nodes refuse this one for good, `membership` ends it.
-            tracing::debug!(%node, %error, "comparing the starts with a node failed");
+            tracing::debug!(%node, %error, "cannot compare start histories with a node");
         }
     }
 

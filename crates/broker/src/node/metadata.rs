@@ -302,7 +302,7 @@ impl Metadata {
         loop {
             match tokio::time::timeout(log.until_next(), &mut wait).await {
                 Ok(done) => return done,
-                Err(_) => log.log(what, "start the nodes that are down: most nodes of the cluster have to run"),
+                Err(_) => log.log(what, "start the nodes that are down: a majority of the nodes must be running"),
             }
         }
     }
@@ -310,10 +310,10 @@ impl Metadata {
     /// Stops the controller, then the group.
     pub(super) async fn close(&self, grace: Duration) {
         if let Err(still_running) = self.task.finish(grace).await {
-            tracing::warn!(%still_running, "stopping without waiting longer for the controller");
+            tracing::warn!(%still_running, "shutdown timed out waiting for the controller");
         }
         if tokio::time::timeout(grace, self.replica.shutdown()).await.is_err() {
-            tracing::warn!("stopping without waiting longer for the metadata group; the next start recovers it");
+            tracing::warn!("shutdown timed out waiting for the metadata group; the next start recovers it");
         }
     }
 }

@@ -113,7 +113,7 @@ impl PeerRequestHandler {
             }
             Some(Ask::NodeHeartbeat(beat)) => Ok(self.running(STARTING)?.controller.answer_heartbeat(beat)),
             None => {
-                let message = "this version does not know that request; start the newer one on all nodes";
+                let message = "this version does not support that request; upgrade all nodes";
                 Err(error(Reason::Invalid, message))
             }
         }
@@ -156,7 +156,7 @@ impl PeerRequestHandler {
                 Ok(Answer::Founded(wire::founded(identity, &self.status(), local.options(), local.address())))
             }
             Err(StartError::Formation(refused)) => {
-                tracing::warn!(%refused, "refused the offer of a place in a cluster");
+                tracing::warn!(%refused, "refused the offer of a node id in a cluster");
                 Err(error(Reason::Refused, refused))
             }
             Err(failed) => Err(error(Reason::Unavailable, failed)),
@@ -169,7 +169,7 @@ impl PeerRequestHandler {
         let identity = self.local.identity().ok_or_else(|| error(Reason::Unavailable, NO_CLUSTER))?;
         let running = self.running(NO_CLUSTER)?;
         let uuid = <[u8; 16]>::try_from(&join.uuid[..])
-            .map_err(|_| error(Reason::Invalid, "the UUID of the data directory does not have 16 bytes"))?;
+            .map_err(|_| error(Reason::Invalid, "the UUID of the data directory must be 16 bytes long"))?;
         let Join { peer_address, grpc_address: address, rack, feature_level, .. } = join;
         let feature_level = FeatureLevel::new(feature_level);
         let join = JoinNode { uuid: NodeUuid::from_bytes(uuid), address, peer_address, rack, feature_level };

@@ -142,7 +142,7 @@ impl ReassignmentExecutor {
             stream::iter(left)
                 .for_each_concurrent(HAND_OVERS_MAX, |(replica, to)| async move {
                     if let Err(error) = replica.transfer_leader(to).await {
-                        tracing::debug!(group = replica.group(), %to, %error, "not handed over");
+                        tracing::debug!(group = replica.group(), %to, %error, "leadership was not transferred");
                     }
                 })
                 .await;
@@ -201,15 +201,18 @@ impl ReassignmentExecutor {
         let group = replica.group().to_owned();
         match action {
             Action::TransferLeadership { to } if !self.disk_space.is_available_at(to).await => {
-                tracing::debug!(group, %to, "the leadership is not handed to a node without room for records");
+                tracing::debug!(group, %to, "leadership is not transferred to a node whose disk is full");
             }
             Action::TransferLeadership { to } => match replica.transfer_leader(to).await {
-                Ok(()) => tracing::info!(group, %to, "handed over the leadership"),
-                Err(error) => tracing::debug!(group, %to, %error, "the leadership was not handed over; trying again"),
+                Ok(()) => tracing::info!(group, %to, "transferred leadership"),
+                Err(error) => tracing::debug!(group, %to, %error, "leadership transfer failed; trying again"),
             },
             Action::ChangeMembers { voters, is_move } => {
                 if !self.controller.has_newest_image(CONFIRM_TIMEOUT).await {
-                    tracing::debug!(group, "the controller does not confirm the image; trying again");
+                    tracing::debug!(
+                        group,
+                        "the controller has not confirmed that this node's metadata is current; trying again"
+                    );
                     return partition;
                 }
                 let mut images = self.controller.image();
@@ -224,9 +227,9 @@ impl ReassignmentExecutor {
                 };
                 match changed {
                     Ok(()) if is_move => self.report_moved(partition, generation, &group).await,
-                    Ok(()) => tracing::info!(group, voters = node_list(&voters), "changed the members"),
+                    Ok(()) => tracing::info!(group, voters = node_list(&voters), "changed the membership"),
                     Err(error) => {
-                        tracing::info!(group, voters = node_list(&voters), %error, "the members are not changed yet");
+                        tracing::info!(group, voters = node_list(&voters), %error, "the membership is not changed yet");
                     }
                 }
             }

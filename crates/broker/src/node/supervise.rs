@@ -28,16 +28,16 @@ pub enum NodeFailure {
         reason: String,
     },
     /// The cluster did not accept the node.
-    #[error("this node cannot take its place in the cluster: {reason}")]
+    #[error("this node cannot join or form the cluster: {reason}")]
     Refused {
         /// The reason.
         reason: String,
     },
     /// Another node remembers a newer start than this data directory.
     #[error(
-        "the data directory is an older copy of the one that node {node} had: it ends with {found}, and node {witness} \
-         remembers {remembered}. What the node promised and stored in between is not there, so it must not go on: let a \
-         new node with an empty directory take its place (operations.md, \"A node lost its data\")"
+        "the data directory is an older copy of the one that node {node} had: it ends with {found}, and node \
+         {witness} remembers {remembered}. The votes and records since then are missing, so this node must not run: \
+         replace it with a new node that has an empty data directory (operations.md, \"A node lost its data\")"
     )]
     OlderCopy {
         /// This node.
@@ -50,7 +50,9 @@ pub enum NodeFailure {
         remembered: StartMark,
     },
     /// The node was removed from the cluster while it ran.
-    #[error("node {node} was removed from the cluster; it joins again with an empty data directory, under a new id")]
+    #[error(
+        "node {node} was removed from the cluster; to rejoin under a new id, start it with an empty data directory"
+    )]
     Removed {
         /// The node.
         node: NodeId,

@@ -346,7 +346,7 @@ fn what_cannot_be_routed_is_refused_by_name() {
         assert_eq!(unknown, RouteError::UnknownTopic { topic: name("orders") });
         create(node, topic("orders", 2)).await;
         let unknown = node.router().partition(&name("orders"), PartitionId::new(2)).unwrap_err();
-        assert_eq!(unknown.to_string(), "topic 'orders' has no partition 2; it has 2, counted from 0");
+        assert_eq!(unknown.to_string(), "topic 'orders' has no partition 2; it has 2, numbered from 0");
     });
 }
 

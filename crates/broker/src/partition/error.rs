@@ -16,16 +16,18 @@ pub enum AppendError {
         leader: Option<NodeId>,
     },
     /// An earlier batch was refused or is undecided and has to come first. Nothing was stored.
-    #[error("an earlier batch was refused or is still undecided: send both again, in order")]
+    #[error("an earlier batch was refused or its outcome is still unknown: send both again, in order")]
     OutOfTurn,
     /// An idempotent batch is a duplicate, out of order or fenced. This attempt stored nothing.
     #[error(transparent)]
     Sequence(#[from] SequenceError),
     /// The idempotency key belongs to other records. Nothing was stored.
-    #[error("this idempotency key was used for other content: give each request a key of its own")]
+    #[error("this idempotency key was used for different content: use a unique key for each request")]
     KeyReused,
     /// The table of idempotency keys is full of recent ones. Nothing was stored.
-    #[error("the partition has {KEYS_MAX} recent idempotency keys, which is its limit: retry later, or add partitions")]
+    #[error(
+        "the partition has reached the limit of {KEYS_MAX} recent idempotency keys: retry later, or add partitions"
+    )]
     TooManyKeys,
     /// The transaction of the batch is not open here. Nothing was stored. Its coordinator tells a retry why.
     #[error("the transaction of this batch is not open in the partition: send the batch again")]
@@ -37,7 +39,7 @@ pub enum AppendError {
     #[error(transparent)]
     BelowFloor(#[from] BelowFloor),
     /// The disk has no room for the batch. Nothing was stored.
-    #[error("no room to append {bytes} bytes: {reason}; free space or shorten the retention")]
+    #[error("not enough disk space to append {bytes} bytes: {reason}; free space or shorten the retention")]
     DiskFull {
         /// The size of the refused batches.
         bytes: u64,
@@ -105,7 +107,7 @@ pub enum DeleteError {
         valid: OffsetRange,
     },
     /// The disk has no room for the entry that records the deletion. Nothing was deleted.
-    #[error("no room for the log entry of the deletion: {reason}; free space or shorten the retention")]
+    #[error("not enough disk space to record the deletion: {reason}; free space or shorten the retention")]
     DiskFull {
         /// The error of the disk.
         reason: String,

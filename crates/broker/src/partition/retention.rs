@@ -35,8 +35,8 @@ impl Partition {
         else {
             return;
         };
-        tracing::warn!(partition = self.replica.group(), %below, "records arrived older than the topic's retention.ms; \
-            they are deleted within an hour unless it is raised");
+        tracing::warn!(partition = self.replica.group(), %below, "records arrived with timestamps older than the \
+            topic's retention.ms; they are deleted within an hour unless it is raised");
     }
 
     /// Removes whole segments of committed records that the retention policy no longer keeps, that queues are done
@@ -79,7 +79,7 @@ impl Partition {
         if let Some(end) = policy_end.max(queues_end)
             && let Err(error) = queues.retain_dead(&self.handle.reader, end).await
         {
-            self.log_retry(&error, "could not yet keep the dead messages that retention removes; retrying");
+            self.log_retry(&error, "could not yet save the dead messages that retention removes; retrying");
             return;
         }
         if let Some(end) = policy_end

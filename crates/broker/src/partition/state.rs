@@ -204,7 +204,7 @@ impl GroupState for PartitionState {
                         "acknowledged records may be missing: too many replicas lost power before their sync");
                     self.gaps.lock().add(gap);
                 } else if header.is_control {
-                    let unknown = || fails("unknown format of a marker; start a newer highwater".to_owned());
+                    let unknown = || fails("unknown format of a marker; upgrade highwater".to_owned());
                     self.transactions.lock().end(Marker::read(&entry.payload).ok_or_else(unknown)?, entry.base_offset);
                 }
             }
@@ -214,7 +214,7 @@ impl GroupState for PartitionState {
                 self.transactions.lock().begin(begun, entry.base_offset);
             }
             EntryKind::IdempotencyKey => {
-                let unknown = || fails("unknown format of an idempotency key; start a newer highwater".to_owned());
+                let unknown = || fails("unknown format of an idempotency key; upgrade highwater".to_owned());
                 let key = KeyEntry::decode(&mut entry.payload.as_ref()).ok_or_else(unknown)?;
                 self.keys.lock().apply_key(entry.id.term, key);
             }
@@ -223,7 +223,7 @@ impl GroupState for PartitionState {
                 self.queues.lock().replay_entry(entry.id.index, &records);
             }
             EntryKind::RecordsDeleted => {
-                let unknown = || fails("unknown format of a deletion entry; start a newer highwater".to_owned());
+                let unknown = || fails("unknown format of a deletion entry; upgrade highwater".to_owned());
                 self.deleted_below.advance(deletions::decode(&entry.payload).ok_or_else(unknown)?);
             }
             other => return Err(fails(format!("a partition has no {other:?} entries"))),
@@ -260,7 +260,7 @@ impl GroupState for PartitionState {
 
     fn restore(&mut self, bytes: &[u8]) -> Result<(), RestoreError> {
         let fails = |reason: String| RestoreError { reason };
-        let ends_early = || fails("the state of the partition ends early".to_owned());
+        let ends_early = || fails("the state of the partition is truncated".to_owned());
         let (gaps, bytes) = Self::split_gaps(bytes).ok_or_else(ends_early)?;
         let (transactions, bytes) = Self::split_transactions(bytes).ok_or_else(ends_early)?;
         let (keys, bytes) = Self::split_keys(bytes).ok_or_else(ends_early)?;

@@ -37,9 +37,9 @@ pub(super) fn message_of(record: &Record) -> Message {
 /// When queues cannot read the value; the error describes the accepted forms. In a stored record such a value counts as
 /// absent.
 pub fn check_header(name: &str, value: &str) -> Result<Option<&'static str>, &'static str> {
-    const SPAN: &str = "it is a time span such as 90s or 5m, or a number of milliseconds";
-    const DATE: &str = "it is a time such as 2026-01-31T08:00:00Z, or milliseconds since 1970";
-    const LEVEL: &str = "it is a number from 0 to 9; 9 goes first";
+    const SPAN: &str = "it must be a duration such as 90s or 5m, or a number of milliseconds";
+    const DATE: &str = "it must be a time such as 2026-01-31T08:00:00Z, or milliseconds since 1970";
+    const LEVEL: &str = "it must be between 0 and 9; 9 is delivered first";
     let names = [DELIVER_AT, DELAY, TTL, PRIORITY, TENANT, MESSAGE_ID];
     let Some(known) = names.into_iter().find(|known| known.eq_ignore_ascii_case(name)) else { return Ok(None) };
     let text = value.trim();

@@ -88,7 +88,7 @@ impl QueueHandle {
                 Ok(record) => record,
                 // Retention removes this message. It must hold up neither retention nor the other messages.
                 Err(error) => {
-                    tracing::warn!(%group, %offset, %error, "cannot keep a dead message that retention removes");
+                    tracing::warn!(%group, %offset, %error, "cannot save a dead message that retention removes");
                     continue;
                 }
             };

@@ -31,7 +31,7 @@ fn idle_connections_leave_the_log_its_files() {
     let shown = std::process::Command::new(few_files).arg("config").output().unwrap();
     let shown = String::from_utf8(shown.stdout).unwrap();
     let line = shown.lines().find(|line| line.starts_with("limits.connections")).unwrap();
-    assert!(line.contains("by the limit of open files"), "{line}");
+    assert!(line.contains("because of the open file limit"), "{line}");
 
     let node = Node::start(few_files, &data.path().join("node"));
     let fixture = Fixture { node, data };
@@ -54,5 +54,5 @@ fn idle_connections_leave_the_log_its_files() {
     fixture.run(&["topic", "create", "many", "--partitions", "20"]).ok();
     fixture.produce("many", b"kept\n");
     let (_data, said) = fixture.stop();
-    assert!(said.matches("a connection was closed, and so is every further one").count() <= 2, "{said}");
+    assert!(said.matches("new connections are refused").count() <= 2, "{said}");
 }

@@ -99,7 +99,7 @@ impl Reader {
         let bytes_max = self.limits.bytes_max;
         let length = usize::try_from(length).unwrap_or(usize::MAX);
         if length > bytes_max {
-            let message = format!("the message has {length} bytes; the maximum is {bytes_max}");
+            let message = format!("message of {length} bytes exceeds the limit of {bytes_max} bytes");
             return Err(ApiError::new(ErrorCode::BatchTooLarge, message));
         }
         let permit = self.limits.budget.acquire(length + MESSAGE_OVERHEAD_BYTES).await?;

@@ -62,7 +62,7 @@ fn broken() -> ApiError {
 }
 
 fn stood_still() -> ApiError {
-    let message = "the client did not read its answers while others waited for the memory; continue from here";
+    let message = "the client did not read its responses while others waited for memory; resume from the last response";
     ApiError::new(ErrorCode::LeaderUnavailable, message)
 }
 

@@ -19,19 +19,19 @@ const PACED_SECONDS_MAX: u32 = 25;
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 pub(super) struct DeadOptions {
-    /// A text that the reason of the last attempt contains.
+    /// Only messages whose last failure reason contains this text.
     reason: Option<String>,
     key: Option<String>,
     partition: Option<u32>,
-    /// The first offset. With `partition`, this continues a list that has more.
+    /// The first offset. With `partition`, use it to fetch the next page.
     from: Option<i64>,
-    /// The most messages: 100 by default, up to 500.
+    /// The maximum number of messages: 100 by default, up to 500.
     max: Option<u32>,
 }
 
 #[derive(Serialize, ToSchema)]
 struct DeadLetters<'a> {
-    /// By partition and offset.
+    /// Ordered by partition and offset.
     dead: Vec<DeadLetter<'a>>,
     has_more: bool,
 }
@@ -46,7 +46,7 @@ struct DeadLetter<'a> {
     message: Option<Message<'a>>,
 }
 
-/// What has gone wrong with a message.
+/// The failure history of a message.
 #[derive(Serialize, ToSchema)]
 pub(super) struct History<'a> {
     /// Why it is dead: `attempts`, `rejected` or `expired`.
@@ -90,7 +90,7 @@ const fn cause_name(cause: v1::DeathCause) -> &'static str {
 /// Lists dead letters with their attempts.
 #[utoipa::path(
     get, path = "/v1/queues/{topic}/{group}/dead", tag = "dead letters", params(QueuePath, DeadOptions),
-    responses((status = 200, description = "Those that match.", body = DeadLetters)),
+    responses((status = 200, description = "The matching dead letters.", body = DeadLetters)),
 )]
 pub(super) async fn list_dead(
     client: Client,
@@ -121,14 +121,14 @@ fn filter(reason: Option<String>, key: Option<String>, partition: Option<u32>) -
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Selection {
-    /// A text that the reason of the last attempt contains.
+    /// Only messages whose last failure reason contains this text.
     reason: Option<String>,
     key: Option<String>,
     partition: Option<u32>,
     offset: Option<i64>,
     /// The most messages.
     max: Option<u32>,
-    /// The most messages a second. The request then takes up to 25 seconds.
+    /// The maximum number of messages per second. The request then takes up to 25 seconds.
     rate: Option<u32>,
     /// Only counts them.
     #[serde(default)]
@@ -143,10 +143,10 @@ pub(super) struct Moved {
     dry_run: bool,
 }
 
-/// Has dead letters delivered again.
+/// Redrives dead letters: they are delivered again.
 #[utoipa::path(
     post, path = "/v1/queues/{topic}/{group}/dead/redrive", tag = "dead letters", params(QueuePath),
-    request_body = Selection, responses((status = 200, description = "Their number.", body = Moved)),
+    request_body = Selection, responses((status = 200, description = "The number affected.", body = Moved)),
 )]
 pub(super) async fn redrive(
     client: Client,
@@ -156,10 +156,10 @@ pub(super) async fn redrive(
     move_dead(&client, highwater_service::Client::redrive, queue, selection).await
 }
 
-/// Gives dead letters up.
+/// Drops dead letters.
 #[utoipa::path(
     post, path = "/v1/queues/{topic}/{group}/dead/drop", tag = "dead letters", params(QueuePath),
-    request_body = Selection, responses((status = 200, description = "Their number.", body = Moved)),
+    request_body = Selection, responses((status = 200, description = "The number affected.", body = Moved)),
 )]
 pub(super) async fn drop_dead(
     client: Client,
@@ -172,7 +172,7 @@ pub(super) async fn drop_dead(
 async fn move_dead(client: &Client, call: MoveDead, queue: QueuePath, selection: Selection) -> Result<Json<Moved>> {
     let Selection { reason, key, partition, offset, max, rate, dry_run } = selection;
     if rate == Some(0) {
-        return Err(Problem::invalid("rate is at least 1"));
+        return Err(Problem::invalid("rate must be at least 1"));
     }
     let (mut left, rate) = (count(max, u32::MAX, u32::MAX)?, rate.filter(|_| !dry_run));
     let mut filter = v1::DeadFilter {

@@ -40,7 +40,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 pub(super) struct FollowOptions {
-    /// `end` (the default), `start`, an offset, or a time. `Last-Event-ID` goes before it.
+    /// `end` (the default), `start`, an offset, or a time. `Last-Event-ID` takes precedence.
     from: Option<String>,
     /// A partition to follow; may be repeated. By default all, including those that are added.
     #[serde(default)]
@@ -68,7 +68,7 @@ struct Follower {
     reads: mpsc::Receiver<Read>,
 }
 
-/// Follows a topic by server-sent events.
+/// Follows a topic with server-sent events.
 #[utoipa::path(
     get, path = "/v1/topics/{topic}/events", tag = "messages",
     params(("topic" = String, Path), FollowOptions, ("Last-Event-ID" = Option<String>, Header)),
@@ -128,7 +128,7 @@ impl Follower {
     async fn add(&mut self, positions: Vec<(u32, v1::Position)>) -> Result<()> {
         if self.offsets.len() + positions.len() > PARTITIONS_MAX {
             return Err(Problem::invalid(format!(
-                "a stream follows at most {PARTITIONS_MAX} partitions; name them with 'partition'"
+                "a stream can follow at most {PARTITIONS_MAX} partitions; select them with 'partition'"
             )));
         }
         for v1::PartitionOffset { partition, offset, .. } in self.client.offsets(&self.topic, positions).await? {
@@ -214,5 +214,5 @@ fn event(kind: &str, data: &impl Serialize) -> String {
 }
 
 fn parse_id(id: &str) -> Result<BTreeMap<u32, i64>> {
-    parse_offsets(id).ok_or_else(|| Problem::invalid("Last-Event-ID is the id of an event, such as 0:17,1:4"))
+    parse_offsets(id).ok_or_else(|| Problem::invalid("Last-Event-ID must be the id of an event, such as 0:17,1:4"))
 }

@@ -69,10 +69,10 @@ pub(crate) fn parse_form<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
 pub(super) fn parse_json<'a, T: Deserialize<'a>>(head: &Parts, bytes: &'a [u8]) -> Result<T> {
     // Otherwise `?dry_run=true` would be passed over, and the change made.
     if head.uri.query().is_some_and(|query| !query.is_empty()) {
-        return Err(Problem::invalid("this request takes its options in its JSON body, not in its address"));
+        return Err(Problem::invalid("this request takes its options in its JSON body, not in the query string"));
     }
     if !bytes.is_empty() && !value::is_json(header_text(&head.headers, value::CONTENT_TYPE)?.unwrap_or_default()) {
-        let text = "this body is JSON: send it with 'Content-Type: application/json', as 'curl --json' does";
+        let text = "request body must be JSON: send it with 'Content-Type: application/json', as 'curl --json' does";
         return Err(Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "not-json", text));
     }
     let json = if bytes.is_empty() { b"{}" } else { without_byte_order_mark(bytes) };
@@ -102,8 +102,8 @@ impl Period {
 
 impl<'de> Deserialize<'de> for Period {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let text =
-            String::deserialize(deserializer).map_err(|_| D::Error::custom("a duration is a text such as \"20s\""))?;
+        let text = String::deserialize(deserializer)
+            .map_err(|_| D::Error::custom("duration must be a string such as \"20s\""))?;
         text::parse_duration(&text).map(Self).map_err(D::Error::custom)
     }
 }
@@ -111,11 +111,11 @@ impl<'de> Deserialize<'de> for Period {
 /// Returns how long a request may wait.
 pub(super) fn wait_ms(wait: Option<Period>) -> Result<u32> {
     let ms = u32::try_from(wait.map_or(0, Period::ms)).ok().filter(|ms| u64::from(*ms) <= RECEIVE_WAIT_MS_MAX);
-    ms.ok_or_else(|| Problem::invalid("a request waits for at most 30s; repeat it to wait longer"))
+    ms.ok_or_else(|| Problem::invalid("wait must be at most 30s; repeat the request to wait longer"))
 }
 
 /// Returns how many messages a request asks for.
 pub(super) fn count(max: Option<u32>, default: u32, limit: u32) -> Result<u32> {
     let max = Some(max.unwrap_or(default)).filter(|max| (1..=limit).contains(max));
-    max.ok_or_else(|| Problem::invalid(format!("max is a number from 1 to {limit}")))
+    max.ok_or_else(|| Problem::invalid(format!("max must be between 1 and {limit}")))
 }

@@ -21,11 +21,11 @@ pub(super) struct Groups {
 struct ListedGroup {
     name: String,
     members: u32,
-    /// The records behind its committed offsets, by topic.
+    /// The lag in messages, by topic.
     lag_records: BTreeMap<String, u64>,
 }
 
-/// Lists the stream groups with their lag.
+/// Lists the consumer groups with their lag.
 #[utoipa::path(get, path = "/v1/groups", tag = "groups", responses((status = 200, description = "Sorted.", body = Groups)))]
 pub(super) async fn list_groups(client: Client) -> Json<Groups> {
     let groups = client.summary(true).await.groups.into_iter();
@@ -46,10 +46,10 @@ pub(super) struct Group {
 struct GroupPartition {
     topic: String,
     partition: u32,
-    /// The next record that the group reads.
+    /// The offset of the next message that the group reads.
     offset: Option<i64>,
     lag_records: Option<u64>,
-    /// The age of the first unread record.
+    /// The age of the first unread message.
     lag_ms: Option<u64>,
     /// The member that reads it.
     member: Option<String>,
@@ -63,10 +63,10 @@ pub(crate) const fn state_name(state: v1::GroupState) -> &'static str {
     }
 }
 
-/// Describes a stream group.
+/// Describes a consumer group.
 #[utoipa::path(
     get, path = "/v1/groups/{group}", tag = "groups", params(("group" = String, Path)),
-    responses((status = 200, description = "Its offsets and its lag.", body = Group)),
+    responses((status = 200, description = "The group's offsets and lag.", body = Group)),
 )]
 pub(super) async fn describe_group(client: Client, Path(group): Path<String>) -> Result<Json<Group>> {
     let group = client.describe_group(v1::DescribeGroupRequest { group }).await?.group.unwrap_or_default();
@@ -83,11 +83,11 @@ pub(super) async fn describe_group(client: Client, Path(group): Path<String>) ->
 pub(super) struct Commit {
     topic: String,
     partition: u32,
-    /// The next record to read.
+    /// The offset of the next message to read.
     offset: i64,
 }
 
-/// Stores how far a group without members has read a partition.
+/// Commits an offset for a consumer group without members.
 #[utoipa::path(
     post, path = "/v1/groups/{group}/commit", tag = "groups", params(("group" = String, Path)), request_body = Commit,
     responses((status = 204, description = "Stored.")),
@@ -114,7 +114,7 @@ pub(super) struct Seek {
     partition: Option<u32>,
     /// `start`, `end`, an offset, or a time such as `2026-01-31T08:00:00Z` or `-15m`.
     to: String,
-    /// Also while the group has members.
+    /// Seeks even if the group has members.
     #[serde(default)]
     force: bool,
     /// Only shows the changes.
@@ -135,10 +135,10 @@ struct SeekChange {
     to: i64,
 }
 
-/// Sets where a stream group continues, to replay or to skip messages.
+/// Sets where a consumer group continues, to replay or to skip messages.
 #[utoipa::path(
     post, path = "/v1/groups/{group}/seek", tag = "groups", params(("group" = String, Path)), request_body = Seek,
-    responses((status = 200, description = "The changes.", body = SeekChanges)),
+    responses((status = 200, description = "The changed offsets.", body = SeekChanges)),
 )]
 pub(super) async fn seek_group(
     client: Client,

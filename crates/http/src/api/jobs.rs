@@ -32,7 +32,7 @@ struct Accepted {
     post, path = "/v1/queues/{topic}/{group}/jobs", tag = "jobs",
     params(QueuePath, MessageOptions, ("Idempotency-Key" = Option<String>, Header)),
     request_body(content((serde_json::Value = "application/json"), (String = "text/plain"), ("*/*"))),
-    responses((status = 202, description = "It is stored.", body = Accepted, headers(("Location" = String)))),
+    responses((status = 202, description = "The job is stored.", body = Accepted, headers(("Location" = String)))),
 )]
 pub(super) async fn submit_job(
     client: Client,
@@ -73,10 +73,10 @@ struct Job<'a> {
     /// The worker that has it.
     #[serde(skip_serializing_if = "str::is_empty")]
     worker: &'a str,
-    /// The end of its delay, or of its pause after a failure.
+    /// The end of its delay, or of its back-off after a failure.
     #[serde(skip_serializing_if = "Option::is_none")]
     not_before: Option<String>,
-    /// What its worker left, as JSON or text.
+    /// The result from its worker, as JSON or text.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<serde_json::Value>)]
     result: Option<Readable<'a>>,
@@ -86,10 +86,10 @@ struct Job<'a> {
     history: History<'a>,
 }
 
-/// Says what became of a job, or of any other message.
+/// Returns the state of a job, or of any other message.
 #[utoipa::path(
     get, path = "/v1/jobs/{topic}/{group}/{partition}/{offset}", tag = "jobs", params(JobPath, JobOptions),
-    responses((status = 200, description = "Its state.", body = Job)),
+    responses((status = 200, description = "The state of the job.", body = Job)),
 )]
 pub(super) async fn describe_job(
     client: Client,

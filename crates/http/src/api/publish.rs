@@ -31,7 +31,7 @@ const FORM: &str = "application/x-www-form-urlencoded";
 pub(super) struct MessageOptions {
     /// Messages with the same key go to the same partition, and keep their order.
     key: Option<String>,
-    /// The partition, instead of the one that the key leads to.
+    /// The partition, instead of the one that the key maps to.
     partition: Option<u32>,
     /// A header of the message, as `NAME=VALUE`; may be repeated.
     #[serde(default)]
@@ -46,7 +46,7 @@ pub(super) struct MessageOptions {
     priority: Option<String>,
 }
 
-/// The place of a message.
+/// The position of a message in its topic.
 #[derive(Serialize, ToSchema)]
 pub(super) struct Stored {
     partition: u32,
@@ -67,7 +67,7 @@ impl From<Published> for Stored {
     post, path = "/v1/topics/{topic}/messages", tag = "messages",
     params(("topic" = String, Path), MessageOptions, ("Idempotency-Key" = Option<String>, Header)),
     request_body(content((serde_json::Value = "application/json"), (String = "text/plain"), ("*/*"))),
-    responses((status = 201, description = "A majority of the replicas has it on disk.", body = Stored)),
+    responses((status = 201, description = "A majority of the replicas has the message on disk.", body = Stored)),
 )]
 pub(super) async fn publish(
     client: Client,
@@ -92,7 +92,9 @@ pub(super) async fn one_message(
     if content_type.is_some_and(value::is_json) {
         value = value.slice_ref(without_byte_order_mark(&value));
         let checked = serde_json::from_slice::<IgnoredAny>(&value);
-        checked.map_err(|error| Problem::invalid(format!("the body is declared as JSON, but is none: {error}")))?;
+        checked.map_err(|error| {
+            Problem::invalid(format!("request body is declared as JSON, but is not valid JSON: {error}"))
+        })?;
     }
     let MessageOptions { key, partition, header, delay, deliver_at, ttl, priority } = options;
     let mut headers = trace_headers(&head.headers)?;
@@ -165,7 +167,7 @@ fn bounded<'de: 'a, 'a, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<New
                 parts += 1 + message.headers.len();
                 if parts > BATCH_PARTS_MAX {
                     return Err(A::Error::custom(format!(
-                        "a batch has at most {BATCH_PARTS_MAX} messages and headers"
+                        "batch exceeds the limit of {BATCH_PARTS_MAX} messages and headers"
                     )));
                 }
                 messages.push(message);
@@ -209,8 +211,8 @@ enum BatchResult {
     post, path = "/v1/topics/{topic}/batch", tag = "messages", request_body = Batch,
     params(("topic" = String, Path), ("Idempotency-Key" = Option<String>, Header)),
     responses(
-        (status = 201, description = "All are stored.", body = BatchResults),
-        (status = 207, description = "Some have failed.", body = BatchResults),
+        (status = 201, description = "All messages are stored.", body = BatchResults),
+        (status = 207, description = "Some messages failed.", body = BatchResults),
     ),
 )]
 pub(super) async fn publish_batch(

@@ -49,7 +49,7 @@ pub(super) async fn list_queues(client: Client) -> Json<Queues> {
 /// The messages of a queue group by their state, over all partitions.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct QueueCounts {
-    /// Not done, not dead, and not with a worker; includes `delayed` and `resting`.
+    /// Not done, not dead, and not leased; includes `delayed` and `resting`.
     pub(crate) waiting: u64,
     pub(crate) delayed: u64,
     /// Failed, and waiting for the retry.
@@ -83,14 +83,14 @@ impl QueueCounts {
 /// Counts the messages of a queue group.
 #[utoipa::path(
     get, path = "/v1/queues/{topic}/{group}", tag = "queues", params(QueuePath),
-    responses((status = 200, description = "The counts.", body = QueueCounts)),
+    responses((status = 200, description = "The number of messages in each state.", body = QueueCounts)),
 )]
 pub(super) async fn describe_queue(client: Client, Path(queue): Path<QueuePath>) -> Result<Json<QueueCounts>> {
     let request = v1::DescribeQueueRequest { topic: queue.topic, group: queue.group, partition: None };
     Ok(Json(QueueCounts::of(&client.describe_queue(request).await?.partitions)))
 }
 
-/// What is missing here stays as it is.
+/// Omitted settings are unchanged.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct QueueSettings {
@@ -100,12 +100,12 @@ pub(super) struct QueueSettings {
     max_attempts: Option<u32>,
     backoff: Option<Backoff>,
     order: Option<Order>,
-    /// A new group passes over the messages that the topic has already.
+    /// A new group skips the messages that are already in the topic.
     #[serde(default)]
     from_end: bool,
 }
 
-/// The pause after a failed attempt, which doubles from `first` up to `max`.
+/// The back-off after a failed attempt, which doubles from `first` up to `max`.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct Backoff {
@@ -113,7 +113,7 @@ struct Backoff {
     max: Period,
 }
 
-/// Workers have one message of each key, or of each partition, at a time.
+/// Limits delivery to one message at a time per key, or per partition.
 #[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 enum Order {

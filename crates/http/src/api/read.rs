@@ -19,7 +19,7 @@ const BYTES_MAX: u32 = 1 << 20;
 pub(super) struct ReadOptions {
     /// `start` (the default), `end`, an offset, or a time such as `2026-01-31T08:00:00Z` or `-15m`.
     from: Option<String>,
-    /// The most messages: 100 by default, up to 10,000.
+    /// The maximum number of messages: 100 by default, up to 10,000.
     max: Option<u32>,
     /// How long to wait for the first message, up to `30s`.
     wait: Option<Period>,

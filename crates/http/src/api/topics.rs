@@ -87,11 +87,11 @@ impl Topic {
 /// Creates a topic.
 #[utoipa::path(
     post, path = "/v1/topics", tag = "topics", request_body = NewTopic,
-    responses((status = 201, description = "It takes messages.", body = Topic)),
+    responses((status = 201, description = "The topic is ready for messages.", body = Topic)),
 )]
 pub(super) async fn create_topic(client: Client, Json(new): Json<NewTopic>) -> Result<(StatusCode, Json<Topic>)> {
     if new.partitions == Some(0) || new.replicas == Some(0) {
-        return Err(Problem::invalid("a topic has at least one partition and one replica"));
+        return Err(Problem::invalid("a topic must have at least one partition and one replica"));
     }
     let (partitions, replicas) = (new.partitions.unwrap_or(0), new.replicas.unwrap_or(0));
     let request =
@@ -102,7 +102,7 @@ pub(super) async fn create_topic(client: Client, Json(new): Json<NewTopic>) -> R
 /// Describes a topic.
 #[utoipa::path(
     get, path = "/v1/topics/{topic}", tag = "topics", params(("topic" = String, Path)),
-    responses((status = 200, description = "Its partitions and settings.", body = Topic)),
+    responses((status = 200, description = "The topic's partitions and settings.", body = Topic)),
 )]
 pub(super) async fn describe_topic(client: Client, Path(topic): Path<String>) -> Result<Json<Topic>> {
     let answer = client.describe_topic(v1::DescribeTopicRequest { name: topic }).await?;

@@ -15,17 +15,17 @@ use crate::webhooks::signature;
 #[serde(deny_unknown_fields)]
 pub(super) struct NewWebhook {
     topic: String,
-    /// The address that gets each message by `POST`.
+    /// The URL that receives each message by `POST`.
     url: String,
     /// Its queue group; by default the name of the webhook.
     group: Option<String>,
-    /// `whsec_` and 24 to 64 bytes in base64. By default the one that it has, or a new one.
+    /// `whsec_` and 24 to 64 bytes in base64. By default the current secret, or a new one.
     secret: Option<String>,
-    /// The most calls at the same time: 8 by default, up to 256.
+    /// The maximum number of concurrent calls: 8 by default, up to 256.
     parallel: Option<u32>,
-    /// The time limit for a call: `15s` by default, and always less than the group's lease.
+    /// The timeout of a call: `15s` by default, and always less than the group's lease.
     timeout: Option<Period>,
-    /// A new group passes over the messages that the topic has already.
+    /// A new group skips the messages that are already in the topic.
     #[serde(default)]
     from_end: bool,
 }
@@ -38,7 +38,7 @@ pub(super) struct Webhook {
     url: String,
     parallel: u32,
     timeout_ms: u64,
-    /// Only in the answer that made it.
+    /// Only in the response to the request that generated it.
     #[serde(skip_serializing_if = "Option::is_none")]
     secret: Option<String>,
 }
@@ -74,7 +74,7 @@ fn existing(client: &Client, name: &str) -> Result<Stored> {
 /// Describes a webhook.
 #[utoipa::path(
     get, path = "/v1/webhooks/{name}", tag = "webhooks", params(("name" = String, Path)),
-    responses((status = 200, description = "Without its secret.", body = Webhook)),
+    responses((status = 200, description = "The webhook, without its secret.", body = Webhook)),
 )]
 pub(super) async fn describe_webhook(client: Client, Path(name): Path<String>) -> Result<Json<Webhook>> {
     Ok(Json(existing(&client, &name)?.into()))

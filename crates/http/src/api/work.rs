@@ -24,11 +24,11 @@ use crate::{body, value};
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Receive {
-    /// The most messages: 1 by default, up to 1,000.
+    /// The maximum number of messages: 1 by default, up to 1,000.
     max: Option<u32>,
     /// How long to wait for the first message, up to `30s`.
     wait: Option<Period>,
-    /// The name that operators see. By default the user and the address.
+    /// The name that operators see. By default the user name and the client's address.
     worker: Option<String>,
 }
 
@@ -39,7 +39,7 @@ struct Received<'a> {
 
 #[derive(Serialize, ToSchema)]
 struct LeasedMessage<'a> {
-    /// Settles the message, at any node.
+    /// The token that settles the message, on any node.
     lease: String,
     /// The time after which the message goes to another worker.
     lease_ms: u64,
@@ -133,7 +133,7 @@ enum LeaseOrDetails<'a> {
 #[serde(deny_unknown_fields)]
 struct Details<'a> {
     lease: String,
-    /// What the job's address shows; at most 64 KiB.
+    /// The result, which the job's status URL returns; at most 64 KiB.
     #[serde(borrow)]
     #[schema(value_type = Option<serde_json::Value>)]
     result: Option<&'a RawValue>,
@@ -141,7 +141,7 @@ struct Details<'a> {
     /// How long the result is kept: `1h` by default, up to `7d`.
     keep_for: Option<Period>,
     reason: Option<String>,
-    /// The pause before the next attempt, instead of the group's back-off.
+    /// The delay before the next attempt, instead of the group's back-off.
     retry_after: Option<Period>,
     /// The new length of the lease, from now.
     #[serde(rename = "for")]
@@ -201,7 +201,7 @@ pub(super) struct SettleResults {
 #[derive(Serialize, ToSchema)]
 struct Settled {
     lease: String,
-    /// `done`, `released`, `resting` until its retry, `dead` or `extended`. Missing with an error.
+    /// `done`, `released`, `resting` until its retry, `dead` or `extended`. Absent if there is an error.
     #[serde(skip_serializing_if = "Option::is_none")]
     outcome: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -222,12 +222,12 @@ impl Settled {
     }
 }
 
-/// Reports what became of leased messages.
+/// Settles leased messages.
 #[utoipa::path(
     post, path = "/v1/queues/{topic}/{group}/settle", tag = "queues", params(QueuePath), request_body = Settle,
     responses(
-        (status = 200, description = "All are settled.", body = SettleResults),
-        (status = 207, description = "Some have failed.", body = SettleResults),
+        (status = 200, description = "All messages are settled.", body = SettleResults),
+        (status = 207, description = "Some messages failed.", body = SettleResults),
     ),
 )]
 pub(super) async fn settle(
@@ -245,7 +245,8 @@ pub(super) async fn settle(
             let details =
                 Details::parse(entry).map_err(|error| Problem::invalid(format!("invalid '{name}': {error}")))?;
             let (lease, kind) = details.into_outcome(name, &body)?;
-            let unknown = || Problem::invalid(format!("{lease:?} is no lease: use the one that came with the message"));
+            let unknown =
+                || Problem::invalid(format!("{lease:?} is not a valid lease: use the one that came with the message"));
             let (token, worker) = parse_lease(&lease).ok_or_else(unknown)?;
             by_worker.entry(worker).or_default().extend([(lease, v1::Outcome { token, kind: Some(kind) })]);
         }

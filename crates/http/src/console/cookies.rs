@@ -65,8 +65,7 @@ impl FormToken {
         if parse_form(form).is_ok_and(|Sent { token }| token == self.0) {
             return Ok(());
         }
-        let text =
-            "this form does not come from a page that this browser has open: load the page again, with cookies on";
+        let text = "this form has expired or comes from another site: enable cookies and reload the page";
         Err(Problem::new(StatusCode::FORBIDDEN, "form-refused", text))
     }
 }

@@ -82,7 +82,7 @@ fn document(view: &View, header: &Markup, notice: Option<&Notice>) -> Html<Strin
                     (header)
                 }
                 main #content {
-                    p #stale.notice.bad role="alert" hidden { "This page cannot be refreshed. What it shows may be old." }
+                    p #stale.notice.bad role="alert" hidden { "This page cannot be refreshed. Its content may be out of date." }
                     h1 { (view.title) }
                     @if let Some(notice) = notice { (notice) }
                     (view.body)

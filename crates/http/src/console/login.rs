@@ -84,8 +84,8 @@ impl Browser {
             @if let Some(problem) = &problem { p.notice.bad role="alert" { (sentence(&problem.detail)) } }
             @if !self.guest.has_admin() && !self.guest.needs_login() {
                 p.notice {
-                    "This cluster has no administrator yet. " code { "highwater user create admin" } " makes one; then all \
-                    clients need a login. The setting " code { "http.allow_insecure_api" } " opens the console without one."
+                    "This cluster has no administrator yet. " code { "highwater user create admin" } " creates one, \
+                    after which all clients must log in. The setting " code { "http.allow_insecure_api" } " opens the console without one."
                 }
             }
             form.login method="post" action=(PATH) {

@@ -40,9 +40,9 @@ impl View {
             .notice.bad role="alert" {
                 p { (sentence(&problem.detail)) }
                 @if problem.outcome == Outcome::Unknown {
-                    p { "It may have been done all the same. Look before you try again." }
+                    p { "The operation may have succeeded anyway. Check before you try again." }
                 } @else if problem.retryable {
-                    p { "This usually passes within seconds." }
+                    p { "This is usually resolved within seconds." }
                 }
             }
             p { a href="/console" data-back { "Back" } }

@@ -195,5 +195,5 @@ fn contains(record: &v1::Record, finder: &Finder<'_>) -> bool {
 }
 
 fn too_many_partitions() -> Problem {
-    Problem::invalid("the partitions of this topic are too many to show together: choose one")
+    Problem::invalid("this topic has too many partitions to show together: choose one")
 }

@@ -57,7 +57,7 @@ pub(super) fn hidden(fields: &[(impl AsRef<str>, impl AsRef<str>)]) -> Markup {
 }
 
 pub(super) fn command_line(command: &str) -> Markup {
-    html! { .command { span.muted { "The same on the command line" } pre { code { (command) } } } }
+    html! { .command { span.muted { "Command-line equivalent" } pre { code { (command) } } } }
 }
 
 /// Shows the main numbers of a page.

@@ -25,7 +25,7 @@ pub(super) fn check_host(headers: &HeaderMap, hosts: &[String]) -> Result<()> {
     if Authority::try_from(host.as_bytes()).is_ok_and(is_own) {
         return Ok(());
     }
-    let text = "this port does not serve that name; use an IP address or localhost, or add the name to http.hosts";
+    let text = "this host name is not allowed; use an IP address or localhost, or add the name to http.hosts";
     Err(Problem::new(StatusCode::MISDIRECTED_REQUEST, "unknown-host", text))
 }
 
@@ -40,7 +40,7 @@ pub(super) fn check_origin(head: &Parts) -> Result<()> {
     if is_own || head.method.is_safe() {
         return Ok(());
     }
-    Err(Problem::new(StatusCode::FORBIDDEN, "other-origin", "pages of other sites may not change anything here"))
+    Err(Problem::new(StatusCode::FORBIDDEN, "other-origin", "cross-site requests are not allowed to change anything"))
 }
 
 #[cfg(test)]

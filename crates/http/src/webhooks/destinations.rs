@@ -28,9 +28,13 @@ impl Destinations {
     pub(crate) fn parse(&self, url: &str) -> Result<Uri, String> {
         let uri = url.parse::<Uri>().ok().filter(|uri| matches!(uri.scheme_str(), Some("http" | "https")));
         let uri = uri.filter(|uri| uri.host().is_some_and(|host| !host.is_empty()));
-        let uri = uri.ok_or("the url of a webhook begins with https:// or http:// and a host")?;
+        let uri = uri.ok_or("webhook url must begin with https:// or http:// and a host")?;
         if uri.authority().is_some_and(|authority| authority.as_str().contains('@')) {
-            return Err("the url of a webhook has no user and password; its receiver checks the signature".to_owned());
+            return Err(
+                "webhook url must not contain a user name or password; the receiver should verify the signature \
+                 instead"
+                    .to_owned(),
+            );
         }
         if let Ok(address) = uri.host().unwrap_or_default().trim_matches(['[', ']']).parse() {
             self.check(address)?;

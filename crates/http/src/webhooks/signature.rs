@@ -20,7 +20,7 @@ pub(crate) fn secret_text(secret: &[u8]) -> String {
 
 pub(crate) fn parse_secret(text: &str) -> Result<Bytes> {
     let secret = text.strip_prefix(PREFIX).and_then(|base64| BASE64_STANDARD.decode(base64).ok());
-    secret.map(Bytes::from).ok_or_else(|| Problem::invalid(format!("a secret is {PREFIX} followed by base64")))
+    secret.map(Bytes::from).ok_or_else(|| Problem::invalid(format!("secret must be {PREFIX} followed by base64")))
 }
 
 pub(super) fn sign(secret: &[u8], id: &str, seconds: i64, body: &[u8]) -> String {

@@ -73,7 +73,7 @@ fn instance_id(text: Option<&str>) -> Result<Option<InstanceId>, Refusal> {
 
 /// Returns the identity of the member that sent a request. The member id must not be empty.
 fn identity(member: &str, instance: Option<&str>, generation: i32) -> Result<MemberIdentity, Refusal> {
-    let nobody = || Refusal::new(KafkaCode::UNKNOWN_MEMBER_ID, "the request names no member");
+    let nobody = || Refusal::new(KafkaCode::UNKNOWN_MEMBER_ID, "the request must specify a member");
     Ok(MemberIdentity {
         member: member_id(member)?.ok_or_else(nobody)?,
         instance: instance_id(instance)?,

@@ -103,9 +103,11 @@ pub(crate) async fn write_markers(mut call: Call, context: &Context) -> Result<W
 async fn abort(context: &Context, producer: Producer, is_commit: bool, topic: &str, index: i32) -> Result<(), Refusal> {
     context.check_cluster(Operation::Alter)?;
     match context.leader(Operation::Describe, topic, index)?.open_transaction(producer.id) {
-        _ if is_commit => Err(Refusal::new(KafkaCode::INVALID_REQUEST, "only its producer commits a transaction")),
+        _ if is_commit => Err(Refusal::new(KafkaCode::INVALID_REQUEST, "only its producer can commit a transaction")),
         Some((open, _)) if open.producer == producer => Ok(context.service.force_abort(open.id.as_str()).await?),
-        Some(_) => Err(Refusal::new(KafkaCode::INVALID_PRODUCER_EPOCH, "the open transaction has another epoch")),
+        Some(_) => {
+            Err(Refusal::new(KafkaCode::INVALID_PRODUCER_EPOCH, "the open transaction has a different producer epoch"))
+        }
         None => Ok(()),
     }
 }

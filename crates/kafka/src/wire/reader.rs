@@ -28,13 +28,13 @@ pub(crate) enum Malformed {
     #[error("an integer has too many bytes")]
     Varint,
     /// A text that is not UTF-8.
-    #[error("a text is not UTF-8")]
+    #[error("a string is not valid UTF-8")]
     Text,
     /// A field that must not be null is null.
     #[error("a required field is null")]
     Null,
     /// The request has too many array elements.
-    #[error("the request has more than {ELEMENTS_MAX} elements")]
+    #[error("the request exceeds the limit of {ELEMENTS_MAX} elements")]
     TooMany,
 }
 

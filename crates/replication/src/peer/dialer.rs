@@ -109,7 +109,7 @@ impl Outage {
     fn end(&self, now: Instant, node: NodeId) {
         if self.is_reported {
             let seconds = now.saturating_duration_since(self.since).as_secs();
-            tracing::info!("node {node} is in reach again, after {seconds} s");
+            tracing::info!("node {node} is reachable again, after {seconds} s");
         }
     }
 }
@@ -150,7 +150,8 @@ async fn keep(
         if address == own && outage.becomes_long(shared.clock.instant()) {
             let seconds = PATIENCE.as_secs();
             tracing::warn!(
-                "node {node} has been out of reach for {seconds} s: {error}; start it again, or replace it if its data is lost"
+                "node {node} has been unreachable for {seconds} s: {error}; restart it, or replace it if its data is \
+                 lost"
             );
         }
         states.send_replace(State::Down(error));

@@ -61,7 +61,7 @@ pub enum PeerError {
         malformed: Malformed,
     },
     /// The message is larger than a link carries.
-    #[error("a message of {bytes} bytes exceeds the limit of a link ({bytes_max})")]
+    #[error("a message of {bytes} bytes exceeds the limit of {bytes_max} bytes between nodes")]
     TooLarge {
         /// Its size.
         bytes: usize,

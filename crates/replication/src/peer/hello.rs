@@ -62,7 +62,8 @@ pub enum Refusal {
     },
     /// Another data directory has this node ID.
     #[error(
-        "node {node} has another data directory ({known}, not {theirs}); a node that lost its data joins under a new id"
+        "node {node} is registered with a different data directory ({known}, not {theirs}); a node that lost its \
+         data must join under a new id"
     )]
     OtherDirectory {
         /// The ID that both directories claim.
@@ -73,7 +74,9 @@ pub enum Refusal {
         theirs: NodeUuid,
     },
     /// The node was removed from the cluster.
-    #[error("node {node} was removed from the cluster; it joins again with an empty data directory, under a new id")]
+    #[error(
+        "node {node} was removed from the cluster; to rejoin under a new id, start it with an empty data directory"
+    )]
     Removed {
         /// The node.
         node: NodeId,
@@ -92,7 +95,7 @@ pub enum Refusal {
         remembered: StartMark,
     },
     /// Another node answers at this address.
-    #[error("node {theirs} answers there, not node {expected}")]
+    #[error("that address belongs to node {theirs}, not node {expected}")]
     OtherNode {
         /// The expected node.
         expected: NodeId,
@@ -107,7 +110,7 @@ pub enum Refusal {
     },
     /// The two nodes have no feature level in common.
     #[error(
-        "it works with the feature levels {} to {}, this node with {} to {}; upgrade one version after the other",
+        "it supports feature levels {} to {}, this node {} to {}; upgrade one version at a time",
         theirs.start(), theirs.end(), ours.start(), ours.end()
     )]
     NoCommonLevel {
@@ -117,9 +120,7 @@ pub enum Refusal {
         theirs: RangeInclusive<FeatureLevel>,
     },
     /// The node does not support the cluster's feature level.
-    #[error(
-        "the cluster is at feature level {level}, and node {node} knows levels up to {known}; start the newer version on it"
-    )]
+    #[error("the cluster is at feature level {level}, and node {node} supports levels up to {known}; upgrade it")]
     TooOld {
         /// The node.
         node: NodeId,
@@ -275,8 +276,8 @@ mod tests {
         };
         assert_eq!(check(level(0)..=level(0), level(0)), Ok(()), "the first release, while nothing new is written");
         assert_eq!(check(level(0)..=level(9), level(1)), Ok(()), "a newer one that still writes what this one reads");
-        assert!(check(level(0)..=level(0), level(1)).unwrap_err().contains("node 2 knows levels up to 0"));
-        let known = format!("levels 8 to 9, this node with 0 to {}", FeatureLevel::NEWEST);
+        assert!(check(level(0)..=level(0), level(1)).unwrap_err().contains("node 2 supports levels up to 0"));
+        let known = format!("levels 8 to 9, this node 0 to {}", FeatureLevel::NEWEST);
         assert!(check(level(8)..=level(9), level(1)).unwrap_err().contains(&known));
     }
 
@@ -290,7 +291,7 @@ mod tests {
         assert_eq!(check(hello(None, None, 9)), Ok(()), "it may ask to join");
         assert_eq!(check(hello(Some(1), Some(4), 9)), Ok(()), "not known yet");
         assert!(check(hello(Some(2), Some(2), 2)).unwrap_err().contains("belongs to cluster 02020202"));
-        assert!(check(hello(Some(1), Some(2), 9)).unwrap_err().contains("another data directory"));
+        assert!(check(hello(Some(1), Some(2), 9)).unwrap_err().contains("a different data directory"));
         assert!(check(hello(Some(1), Some(3), 3)).unwrap_err().contains("was removed"));
     }
 }

@@ -180,7 +180,7 @@ async fn read(
 ) -> String {
     loop {
         let frame = match timeout(SILENCE_MAX, pipe.recv()).await {
-            Err(_) => return format!("nothing was heard for {} ms", SILENCE_MAX.as_millis()),
+            Err(_) => return format!("nothing was received for {} ms", SILENCE_MAX.as_millis()),
             Ok(None) => return "it was closed".to_owned(),
             Ok(Some(Err(reason))) => return reason,
             Ok(Some(Ok(frame))) => frame,

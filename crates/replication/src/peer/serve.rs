@@ -120,7 +120,7 @@ async fn next(
         None => pipe.recv().await,
         Some(within) => match timeout(within, pipe.recv()).await {
             Ok(came) => came,
-            Err(_) => return Err(format!("nothing was heard for {} ms", within.as_millis())),
+            Err(_) => return Err(format!("nothing was received for {} ms", within.as_millis())),
         },
     };
     came.unwrap_or_else(|| Err("it was closed".to_owned()))

@@ -35,7 +35,7 @@ pub enum CheckpointError {
     },
     /// The checkpoint covers an entry that the log does not hold.
     #[error(
-        "{} stands for entry {applied}, which the log beside it does not hold (it ends at {}): the log lost entries; \
+        "{} covers entry {applied}, which the log beside it does not hold (it ends at {}): the log lost entries; \
          {REPLACE_THE_NODE}",
         file.display(),
         last.map_or_else(|| "nothing".to_owned(), |id| id.to_string())
@@ -49,7 +49,7 @@ pub enum CheckpointError {
         last: Option<EntryId>,
     },
     /// The log was purged beyond the boundary that the checkpoint records.
-    #[error("{} lets the log begin after {}, but the log begins after {purged}", file.display(),
+    #[error("{} expects the log to begin after {}, but the log begins after {purged}", file.display(),
         boundary.map_or_else(|| "nothing".to_owned(), |id| id.to_string()))]
     PurgedTooFar {
         /// The file.

@@ -48,7 +48,7 @@ const RESET: u8 = 1;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// The data was written by a newer version of Highwater.
-    #[error("{what} of version {version}; this version reads only {VERSION}: start a newer highwater")]
+    #[error("{what} of version {version}; this version reads only {VERSION}: upgrade highwater")]
     UnknownVersion {
         /// The kind of data.
         what: &'static str,

@@ -27,7 +27,7 @@ impl IncomingSnapshot {
         let mut parts = lock(&self.0);
         let SnapshotPart { position, total_bytes, .. } = *part;
         if total_bytes > SNAPSHOT_BYTES_MAX {
-            return Err(format!("a snapshot of {total_bytes} bytes; at most {SNAPSHOT_BYTES_MAX} are taken"));
+            return Err(format!("a snapshot of {total_bytes} bytes exceeds the limit of {SNAPSHOT_BYTES_MAX} bytes"));
         }
         if position == 0 {
             *parts = Some(Parts { from, total_bytes, bytes: BytesMut::new() });
@@ -44,7 +44,7 @@ impl IncomingSnapshot {
             bytes if bytes == total_bytes => Ok(parts.take().map(|whole| whole.bytes.freeze())),
             _ => {
                 *parts = None;
-                Err("a snapshot longer than it said".to_owned())
+                Err("a snapshot is longer than its declared size".to_owned())
             }
         }
     }

@@ -37,7 +37,7 @@ pub enum TransferError {
         to: NodeId,
     },
     /// Another transfer is in progress.
-    #[error("the leadership is already being handed over")]
+    #[error("a leadership transfer is already in progress")]
     InProgress,
     /// The target lacks too many entries.
     #[error("node {to} lags behind (it has {}); it has to catch up first", at(*matched))]

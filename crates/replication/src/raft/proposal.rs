@@ -52,7 +52,7 @@ pub enum ProposeError {
     #[error("the replica has stopped")]
     Stopped,
     /// The entry was appended here, but then the leader changed or the replica stopped. It may be committed or not.
-    #[error("the leader changed or the replica stopped before the entry was committed; it may be committed or not")]
+    #[error("the leader changed or the replica stopped before the entry was committed; it may or may not be committed")]
     OutcomeUnknown,
 }
 

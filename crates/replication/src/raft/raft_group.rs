@@ -144,7 +144,7 @@ impl RaftGroup {
         }
         let reason = format!("node {from} leads, and does not have what was committed here");
         self.damage.abandon_log(&reason).await;
-        Err("its log is of another history".to_owned())
+        Err("its log has diverged".to_owned())
     }
 
     /// Returns the last entry that is known here to be committed.

@@ -98,7 +98,7 @@ pub fn open_log(
 fn set_aside(data: &DataDir, key: LogKey, group: &str, reason: &str) -> Result<(), OpenLogError> {
     let moved = data.quarantine_log(key, reason)?;
     let folder = moved.map_or_else(|| "nowhere (missing)".to_owned(), |folder| folder.display().to_string());
-    tracing::error!(group, log = %key, reason, folder, "the log is set aside; the other replicas have to fill a new one");
+    tracing::error!(group, log = %key, reason, folder, "the log is quarantined, and is rebuilt from other replicas");
     Ok(())
 }
 
@@ -168,7 +168,7 @@ impl Recovery {
             return Some("its replica is being rebuilt after damage or a power loss and takes no part in elections");
         }
         let may_vote = self.0.voting.is_allowed();
-        (!may_vote).then_some("it does not vote before it knows that its data directory is its newest")
+        (!may_vote).then_some("it does not vote until its data directory is confirmed to be current")
     }
 
     /// Returns whether the replica is being rebuilt.

@@ -96,9 +96,9 @@ impl Supervisor {
             self.leadership.send_if_modified(|leadership| std::mem::replace(leadership, seen) != seen);
             let waits_for_applied = seen.is_leader && !seen.serves_writes;
             let lives = tokio::select! {
-                changed = metrics.changed() => changed.map_err(|_| "its core has gone".to_owned()),
+                changed = metrics.changed() => changed.map_err(|_| "its core has stopped".to_owned()),
                 changed = self.applied.changed(), if waits_for_applied => {
-                    changed.map_err(|_| "its state machine has gone".to_owned())
+                    changed.map_err(|_| "its state machine has stopped".to_owned())
                 }
                 _ = probe.tick() => {
                     self.raft.with_raft_state(|_| ()).await.map_err(|fatal| fatal.to_string())

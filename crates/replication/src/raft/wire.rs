@@ -74,7 +74,7 @@ pub(crate) enum WireError {
     UnknownVersion(u8),
     #[error("a Raft message was damaged in transit")]
     Checksum,
-    #[error("entry {id} is of kind {kind}, which this node does not know; start the newer version on it")]
+    #[error("entry {id} is of kind {kind}, which this node does not support; upgrade it")]
     UnknownKind { id: EntryId, kind: u8 },
     #[error("entry {0} was damaged in transit or in the leader's log: its checksum does not match")]
     DamagedBatch(EntryId),

@@ -62,13 +62,13 @@ impl TrustedClock {
                 let ahead = humantime::format_duration(Duration::from_secs(ahead_ms / 1_000)).to_string();
                 tracing::warn!(
                     ahead,
-                    "the clock of this machine is ahead of the time that has passed, or of the other nodes' \
-                    clocks; retention does not use its time for an hour, or while the other nodes disagree"
+                    "the system clock has jumped forward, or is ahead of the other nodes' clocks; retention ignores \
+                    it for an hour, or for as long as the other nodes disagree"
                 );
             }
             (Some(_), 0) => {
                 self.distrusted_since = None;
-                tracing::info!("retention uses the clock of this machine again");
+                tracing::info!("retention uses the system clock again");
             }
             _ => {}
         }

@@ -21,7 +21,7 @@ pub enum ConfigError {
         source: io::Error,
     },
     /// The text is not valid TOML.
-    #[error("{source_name} is not TOML: {message}")]
+    #[error("{source_name} is not valid TOML: {message}")]
     NotToml {
         /// The source of the text.
         source_name: String,
@@ -72,9 +72,10 @@ pub enum ConfigError {
     },
     /// A listener that other machines can reach, and that no certificates protect.
     #[error(
-        "{key} = {listen} from {source_name} can be reached from other machines, and nothing protects it. Make \
-         certificates with `highwater cert create`, which prints the settings that use them; or need a login \
-         with auth.first_user; or listen on 127.0.0.1; or set {section}.allow_insecure_network = true to give everyone who reaches the port full access"
+        "{key} = {listen} from {source_name} can be reached from other machines, and nothing protects it. Create \
+         certificates with `highwater cert create`, which prints the settings that use them; or require a login with \
+         auth.first_user; or listen on 127.0.0.1; or set {section}.allow_insecure_network = true to give full access \
+         to everyone who can reach the port"
     )]
     InsecureNetwork {
         /// The section of the listener.
@@ -87,7 +88,7 @@ pub enum ConfigError {
         source_name: String,
     },
     /// The listener is bound to every address of the machine, so it does not determine an address to advertise.
-    #[error("{section}.listen = {listen} is not an address to connect to; set {advertised} to HOST:PORT")]
+    #[error("{section}.listen = {listen} is not an address that clients can connect to; set {advertised} to HOST:PORT")]
     NothingToAdvertise {
         /// The section of the listener.
         section: &'static str,
@@ -98,8 +99,8 @@ pub enum ConfigError {
     },
     /// A node that is configured both to form a cluster and to join one.
     #[error(
-        "cluster.first_voters and cluster.join are both set: a new node forms a cluster with the first, or joins one \
-         through the second; unset one of them"
+        "cluster.first_voters and cluster.join are both set: a new node either forms a cluster or joins one; unset \
+         one of them"
     )]
     FormOrJoin,
 }

@@ -278,7 +278,10 @@ impl Check {
         let key = "limits.connections";
         let connections = u64::from(self.number(key, connections, 1..=65_536)?);
         if clients < connections * 2 {
-            self.chose(key, format_args!("at most {clients} together with Kafka's, by the limit of open files"));
+            self.chose(
+                key,
+                format_args!("at most {clients} together with the Kafka connections, because of the open file limit"),
+            );
         }
         Ok(as_usize(connections.min(clients)))
     }
@@ -330,7 +333,7 @@ impl Check {
         if range.contains(&value) {
             return Ok(value);
         }
-        Err(self.not_allowed(key, format!("from {} to {}", range.start(), range.end())))
+        Err(self.not_allowed(key, format!("between {} and {}", range.start(), range.end())))
     }
 
     fn not_allowed(&self, key: &'static str, allowed: String) -> ConfigError {

@@ -90,14 +90,14 @@ fn a_variable_that_lacks_an_underscore_is_refused() {
 fn a_refusal_names_key_value_source_and_what_is_allowed() {
     let text = message(from_file("[data]\nfree_bytes_min = '1KiB'"));
     assert!(text.starts_with("data.free_bytes_min = \"1KiB\" from file "), "{text}");
-    assert!(text.ends_with("must be from 16MiB to 1024TiB"), "{text}");
+    assert!(text.ends_with("must be between 16MiB and 1024TiB"), "{text}");
     let text = message(from_file("[node]\nshutdown_grace = 5"));
     assert!(text.starts_with("node.shutdown_grace = 5 from file ") && text.contains("such as 500ms, 5s"), "{text}");
     let text = message(from_file("[logging]\nformat = 'xml'"));
     assert!(text.contains("logging.format = \"xml\"") && text.contains("human") && text.contains("json"), "{text}");
     let text = message(from_file("[limits]\nproduce_in_flight_bytes = '1MiB'"));
-    assert!(text.contains("must be from 32MiB"), "{text}");
-    assert!(message(from_file("[grpc\nlisten")).contains("is not TOML"));
+    assert!(text.contains("must be between 32MiB"), "{text}");
+    assert!(message(from_file("[grpc\nlisten")).contains("is not valid TOML"));
     let missing = Sources { file: Some("/nowhere/h.toml".into()), ..Sources::default() };
     assert!(message(Config::load(&missing)).contains("/nowhere/h.toml"));
 }
@@ -119,7 +119,7 @@ fn certificates_open_the_ports_that_they_protect() {
         assert!(message(of(&tls, section)).contains("nothing protects it"), "{tls}");
     }
     let text = message(from_file("[tls]\ncertificate = 'a'"));
-    assert!(text.starts_with("tls.key = ") && text.contains("or none of them"), "{text}");
+    assert!(text.starts_with("tls.key = ") && text.contains("only valid together"), "{text}");
     assert!(message(from_file("[tls]\nalso_plain = ['grpcs']")).contains("\"cluster\", \"grpc\""));
 }
 

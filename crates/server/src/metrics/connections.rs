@@ -18,7 +18,7 @@ impl ConnectionSource {
     }
 
     fn families(&self) -> Vec<Family> {
-        let mut open = Family::gauge("connections", "Open connections, by front");
+        let mut open = Family::gauge("connections", "Open connections, by protocol");
         let help = "Connections closed at once because a connection limit was reached";
         let mut refused = Family::counter("connections_refused", help);
         for places in self.connections.fronts() {

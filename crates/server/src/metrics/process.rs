@@ -29,7 +29,7 @@ impl ProcessSource {
         ];
         match Usage::read() {
             Ok(usage) => families.extend([
-                Family::counter("process_cpu_seconds", "Processor time that the process has used, user and system")
+                Family::counter("process_cpu_seconds", "CPU time that the process has used, user and system")
                     .of(usage.cpu_seconds),
                 Family::gauge(
                     "process_resident_memory_bytes",

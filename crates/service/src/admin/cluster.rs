@@ -110,7 +110,7 @@ impl Service {
     /// Sets the state of a node: active, draining or decommissioning.
     pub(crate) async fn set_node_state(&self, request: v1::SetNodeStateRequest) -> Result<v1::SetNodeStateResponse> {
         let state = match request.state() {
-            v1::NodeState::Unspecified => return Err(ApiError::invalid("the request names no state")),
+            v1::NodeState::Unspecified => return Err(ApiError::invalid("the request must specify a state")),
             v1::NodeState::Active => NodeState::Active,
             v1::NodeState::Draining => NodeState::Draining,
             v1::NodeState::Decommissioning => NodeState::Decommissioning,

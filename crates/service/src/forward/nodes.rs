@@ -200,7 +200,7 @@ impl Nodes {
     /// Reserves a slot for one call.
     fn slot(&self) -> Result<OwnedSemaphorePermit> {
         Arc::clone(&self.calls).try_acquire_owned().map_err(|_| {
-            let message = format!("{CALLS_MAX} forwarded calls are in flight already; call the leader directly");
+            let message = format!("{CALLS_MAX} forwarded calls are already in flight; call the leader directly");
             ApiError::new(ErrorCode::Overloaded, message)
         })
     }

@@ -69,7 +69,7 @@ fn state_of(state: i32) -> Result<GroupState> {
         Ok(v1::GroupState::Stable) => Ok(GroupState::Stable),
         Ok(v1::GroupState::Dead) => Ok(GroupState::Dead),
         Ok(v1::GroupState::Unspecified) | Err(_) => {
-            Err(ApiError::invalid(format!("{state} is not a state of a group")))
+            Err(ApiError::invalid(format!("{state} is not a valid group state")))
         }
     }
 }

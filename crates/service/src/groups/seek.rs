@@ -37,7 +37,7 @@ impl Service {
         request: &v1::SeekGroupRequest,
     ) -> Result<v1::SeekGroupResponse> {
         if request.targets.is_empty() {
-            let message = "the request names no topic; name each topic and the position to read it from";
+            let message = "the request must specify at least one topic, each with a position";
             return Err(ApiError::invalid(message));
         }
         handle.confirm().await?;
@@ -104,7 +104,7 @@ impl Service {
         let position = match &target.to {
             Some(To::Position(position)) => *position,
             Some(To::Shift(_)) => return Ok(BTreeMap::new()),
-            None => return Err(ApiError::invalid("the request names no position for the group")),
+            None => return Err(ApiError::invalid("the request must specify a position for the group")),
         };
         if let Some(v1::position::At::Offset(offset)) = position.at {
             let offset = Offset::from_wire(offset).ok_or_else(|| {
@@ -119,8 +119,8 @@ impl Service {
 
 fn no_offset(target: &v1::SeekTarget, partition: u32) -> ApiError {
     ApiError::invalid(format!(
-        "the group has committed no offset for partition {partition} of topic '{}', so it cannot be shifted; \
-         name a position instead",
+        "the group has committed no offset for partition {partition} of topic '{}', so it cannot be shifted; specify \
+         a position instead",
         target.topic
     ))
 }

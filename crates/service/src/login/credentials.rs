@@ -46,10 +46,12 @@ impl Service {
         let ScramCredential { mechanism, iterations, salt, salted_password } = credential;
         if !ITERATIONS.contains(&iterations) {
             let (from, to) = (ITERATIONS.start(), ITERATIONS.end());
-            return Err(ApiError::invalid(format!("a hash has {from} to {to} iterations, not {iterations}")));
+            return Err(ApiError::invalid(format!(
+                "the number of iterations must be between {from} and {to}, not {iterations}"
+            )));
         }
         if salted_password.len() != mechanism.hash(b"").len() || salt.is_empty() {
-            return Err(ApiError::invalid("the salted password is not one of this mechanism"));
+            return Err(ApiError::invalid("the salted password does not match this mechanism"));
         }
         self.change_user(name, mechanism, hash::from_salted(mechanism, &salted_password, &salt, iterations)).await
     }

@@ -75,18 +75,18 @@ impl ScramExchange {
     }
 
     fn begin(&mut self, message: &str) -> Result<String> {
-        let invalid = || ApiError::invalid("invalid first message of SCRAM");
+        let invalid = || ApiError::invalid("invalid SCRAM client-first message");
         // The header says whether the client binds the login to its TLS connection, and for whom it acts.
         let mut parts = message.splitn(3, ',');
         let (binding, acts_for) = (parts.next().ok_or_else(invalid)?, parts.next().ok_or_else(invalid)?);
         let bare = parts.next().ok_or_else(invalid)?;
         if !matches!(binding, "n" | "y") {
-            return Err(ApiError::invalid("SCRAM without channel binding is needed"));
+            return Err(ApiError::invalid("SCRAM channel binding is not supported"));
         }
         let name = field(bare, 'n').ok_or_else(invalid)?.replace("=2C", ",").replace("=3D", "=");
         let theirs = field(bare, 'r').filter(|nonce| !nonce.is_empty()).ok_or_else(invalid)?;
         if !acts_for.is_empty() && acts_for.strip_prefix("a=") != Some(&name) {
-            return Err(ApiError::invalid("a user can log in only as itself"));
+            return Err(ApiError::invalid("the authorization id must match the user name"));
         }
         let user = self.image.user(&name).filter(|user| verifier_of(user, self.mechanism).iterations > 0);
         let verifier = user.map(|user| verifier_of(user, self.mechanism).clone());

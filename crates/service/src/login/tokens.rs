@@ -66,7 +66,7 @@ impl Service {
         let v1::CreateTokenRequest { name, user, lifetime_ms } = request;
         let lifetime = match lifetime_ms.map(u64::try_from) {
             Some(Ok(lifetime)) if lifetime > 0 => Some(lifetime),
-            Some(_) => return Err(ApiError::invalid("a token is valid for at least a millisecond")),
+            Some(_) => return Err(ApiError::invalid("token lifetime must be at least 1 ms")),
             None => None,
         };
         let secret = format!("{PREFIX}{}", BASE64_URL_SAFE_NO_PAD.encode(random::<SECRET_BYTES>()));

@@ -55,7 +55,7 @@ impl Service {
     /// Returns the number of the new password. A known user stays an administrator, or none.
     async fn set_user(&self, name: String, password: String, is_admin: bool, mode: SetUserMode) -> Result<u64> {
         if password.is_empty() || password.len() > PASSWORD_BYTES_MAX {
-            return Err(ApiError::invalid(format!("a password has 1 to {PASSWORD_BYTES_MAX} bytes")));
+            return Err(ApiError::invalid(format!("password must be between 1 and {PASSWORD_BYTES_MAX} bytes long")));
         }
         let turn = self.logins.hashes.acquire().await;
         let made = runtime::blocking(move || {

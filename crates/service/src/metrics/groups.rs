@@ -31,14 +31,15 @@ impl Source for GroupSource {
         Box::pin(async {
             let coordinated = self.0.coordinated_groups();
             let (committed, lags) = self.0.group_lags(PARTITIONS_MAX).await;
-            let mut members = Family::gauge("group_members", "Members of each stream group that this node coordinates");
+            let mut members =
+                Family::gauge("group_members", "Members of each consumer group that this node coordinates");
             for (group, count) in &coordinated {
                 members.push(Labels::new([("group", group.to_string())]), *count);
             }
-            let groups = Family::gauge("groups", "Stream groups that this node coordinates").of(coordinated.len());
+            let groups = Family::gauge("groups", "Consumer groups that this node coordinates").of(coordinated.len());
             let left_out = committed.saturating_sub(PARTITIONS_MAX);
-            let left_out =
-                Family::gauge("group_partitions_omitted", "Stream group partitions whose lag is omitted").of(left_out);
+            let left_out = Family::gauge("group_partitions_omitted", "Consumer group partitions whose lag is omitted")
+                .of(left_out);
             let mut families = lag_families(&lags);
             families.extend([groups, members, left_out]);
             families
@@ -47,7 +48,7 @@ impl Source for GroupSource {
 }
 
 fn lag_families(lags: &[GroupLag]) -> Vec<Family> {
-    let mut records = Family::gauge("group_lag_records", "Records that the stream group has not read yet");
+    let mut records = Family::gauge("group_lag_records", "Records that the consumer group has not read yet");
     let mut seconds = Family::gauge("group_lag_seconds", "Time since the first unread record was stored");
     let mut offsets = Family::gauge("group_committed_offset", "The offset of the next record that the group reads");
     for lag in lags {

@@ -156,16 +156,14 @@ impl Reading {
                 .of(self.disk_floor_bytes),
             Family::gauge("data_disk_full", "1 while the node refuses records because its disk is too full")
                 .of(self.is_disk_full),
-            Family::gauge(
-                "produce_in_flight_bytes",
-                "Bytes of produce requests between their first byte and their answer",
-            )
-            .of(self.produce_in_flight_bytes),
-            Family::gauge("produce_in_flight_limit_bytes", "How many of those there may be")
+            Family::gauge("produce_in_flight_bytes", "Bytes of produce requests in flight")
+                .of(self.produce_in_flight_bytes),
+            Family::gauge("produce_in_flight_limit_bytes", "Limit on the bytes of produce requests in flight")
                 .of(self.produce_budget_bytes),
-            Family::gauge("readers_held_bytes", "Memory of answers that clients have not taken")
+            Family::gauge("readers_held_bytes", "Memory used by responses that clients have not read yet")
                 .of(self.readers_held_bytes),
-            Family::gauge("readers_held_limit_bytes", "How much of that there may be").of(self.readers_budget_bytes),
+            Family::gauge("readers_held_limit_bytes", "Limit on the memory used by unread responses")
+                .of(self.readers_budget_bytes),
             Family::gauge("metadata_is_leader", "1 on the node that leads the metadata, the controller")
                 .of(self.leads_metadata),
             Family::gauge("partitions_held", "Partitions of which this node has a replica").of(self.partitions.len()),
@@ -180,24 +178,26 @@ impl Reading {
 fn of_partitions(partitions: &[PartitionReading]) -> Vec<Family> {
     type Read = fn(&PartitionReading) -> Value;
     let families: [(&'static str, &'static str, Read); 8] = [
-        ("partition_log_start_offset", "The first offset that is still kept", |at| {
+        ("partition_log_start_offset", "Log start offset: the first offset that is retained", |at| {
             at.watermarks.log_start.get().into()
         }),
-        ("partition_high_watermark", "The first offset that is not committed, as this node knows", |at| {
-            at.watermarks.committed.get().into()
-        }),
-        ("partition_last_stable_offset", "The first offset whose transaction is undecided", |at| {
+        (
+            "partition_high_watermark",
+            "High watermark: the first offset that is not committed, as known to this node",
+            |at| at.watermarks.committed.get().into(),
+        ),
+        ("partition_last_stable_offset", "Last stable offset: the first offset of the oldest open transaction", |at| {
             at.last_stable.get().into()
         }),
-        ("partition_compacted_offset", "The offset below which the replica here is compacted", |at| {
+        ("partition_compacted_offset", "The offset below which this replica is compacted", |at| {
             at.compacted_below.get().into()
         }),
-        ("partition_log_end_offset", "The next offset that will be written here", |at| {
+        ("partition_log_end_offset", "Log end offset: the next offset that this replica writes", |at| {
             at.watermarks.log_end.get().into()
         }),
-        ("partition_size_bytes", "What the replica here takes on disk", |at| at.size_bytes.into()),
-        ("partition_is_leader", "1 where this node leads the partition", |at| at.is_leader.into()),
-        ("partition_leader_epoch", "The epoch of the partition's leader, which grows with every election", |at| {
+        ("partition_size_bytes", "Size of this replica on disk", |at| at.size_bytes.into()),
+        ("partition_is_leader", "1 if this node leads the partition", |at| at.is_leader.into()),
+        ("partition_leader_epoch", "Leader epoch of the partition, which increases with every election", |at| {
             // An epoch is never negative.
             u64::try_from(at.epoch.get()).unwrap_or(0).into()
         }),
@@ -206,7 +206,7 @@ fn of_partitions(partitions: &[PartitionReading]) -> Vec<Family> {
         Labels::new([("topic", partition.topic.to_string()), ("partition", partition.partition.to_string())])
     };
     let labels: Vec<Labels> = partitions.iter().map(named).collect();
-    let help = "The offset from which acknowledged records may be missing after a power loss; absent without one";
+    let help = "The offset from which acknowledged records may be missing after a power loss; absent if there was none";
     let mut missing = Family::gauge("partition_missing_from_offset", help);
     for (labels, partition) in labels.iter().zip(partitions) {
         if let Some(from) = partition.missing_from {

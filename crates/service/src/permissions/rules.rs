@@ -87,7 +87,8 @@ impl Service {
 
 fn from_wire(rules: Vec<v1::AccessRule>) -> Result<Vec<AccessRule>> {
     let rule = |rule: v1::AccessRule| {
-        let unknown = || ApiError::invalid("a rule has a resource or an operation that this version does not know");
+        let unknown =
+            || ApiError::invalid("a rule has a resource type or an operation that this version does not support");
         let resource = ResourceKind::from_number(rule.resource).ok_or_else(unknown)?;
         let operation = Operation::from_number(rule.operation).ok_or_else(unknown)?;
         let is_whole = resource == ResourceKind::Cluster && rule.name.is_empty();

@@ -25,7 +25,7 @@ pub(super) fn bytes_at_most(record: &v1::Record) -> usize {
 /// Encodes records as a batch; records without a timestamp get `now`.
 pub(super) fn batch_of(records: &[v1::Record], now: Timestamp) -> Result<Bytes> {
     if records.is_empty() {
-        return Err(ApiError::invalid("the request holds no records"));
+        return Err(ApiError::invalid("the request contains no records"));
     }
     let size = records.iter().map(bytes_at_most).sum();
     let mut builder = BatchBuilder::with_capacity(Compression::None, size);
@@ -46,7 +46,8 @@ impl PartitionChooser {
     pub(super) fn choose(&self, records: &[v1::Record], idempotency_key: &str, partitions: u32) -> Result<PartitionId> {
         let key = records.first().and_then(|record| record.key.as_ref());
         if records.iter().any(|record| record.key.as_ref() != key) {
-            let message = "the records have different keys, so they have no common partition; name one, or split them";
+            let message =
+                "the records have different keys, so they have no common partition; specify one, or split them";
             return Err(ApiError::invalid(message));
         }
         Ok(match key {

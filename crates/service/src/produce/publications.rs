@@ -20,7 +20,9 @@ impl Publications {
     pub(crate) async fn check(service: &Service, publications: &[v1::Publication]) -> Result<Self> {
         let mut by_partition = BTreeMap::<_, Vec<v1::Record>>::new();
         for v1::Publication { topic, partition, record } in publications {
-            let record = record.clone().ok_or_else(|| ApiError::invalid("a publication has no record"))?;
+            let record = record
+                .clone()
+                .ok_or_else(|| ApiError::invalid("a publish request must contain at least one record"))?;
             let name = TopicName::new(topic)?;
             let count = service.router.topic(&name)?.partition_count();
             let partition =

@@ -271,6 +271,6 @@ fn places(outcomes: &[TokenOutcome]) -> Vec<Place> {
 
 /// Returns the result of an outcome that the leader did not answer.
 fn unknown() -> v1::Settled {
-    let message = "the partition's leader was lost before it answered; whether it was done is not known";
+    let message = "the partition's leader was lost before it answered; the outcome is unknown";
     refused(&ApiError::new(ErrorCode::OutcomeUnknown, message))
 }

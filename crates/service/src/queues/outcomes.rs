@@ -37,7 +37,7 @@ fn with_token(service: &Service, index: usize, outcome: v1::Outcome) -> Result<T
     }
     match token::from_wire(&outcome.token) {
         Ok(_) if outcome.kind.is_none() => {
-            let error = ApiError::invalid("the outcome says nothing that this version knows; start the newer one");
+            let error = ApiError::invalid("this version does not support the outcome; upgrade all nodes");
             Err(Box::new(refused(&error)))
         }
         Ok((partition, token)) => Ok(TokenOutcome { index, partition, token, outcome }),
@@ -48,11 +48,13 @@ fn with_token(service: &Service, index: usize, outcome: v1::Outcome) -> Result<T
 fn check_result(service: &Service, result: &v1::MessageResult) -> Result<(), ApiError> {
     let bytes = result.value.len() + result.content_type.len();
     if bytes > RESULT_BYTES_MAX {
-        let advice = "store it elsewhere, and ack with its address";
-        return Err(ApiError::invalid(format!("a result has at most {RESULT_BYTES_MAX} bytes, not {bytes}: {advice}")));
+        let advice = "store it elsewhere, and ack with its URL";
+        return Err(ApiError::invalid(format!(
+            "result of {bytes} bytes exceeds the limit of {RESULT_BYTES_MAX} bytes: {advice}"
+        )));
     }
     if result.keep_ms > RESULT_KEEP_MS_MAX {
-        return Err(ApiError::invalid("a result is kept for at most 7 days"));
+        return Err(ApiError::invalid("a result can be kept for at most 7 days"));
     }
     service.require(FeatureLevel::FOUR, "the result of a message")
 }
@@ -172,7 +174,7 @@ pub(super) async fn settle(
 fn error_for_worker(error: QueueError) -> ApiError {
     match error {
         QueueError::NotLeader { .. } => {
-            let message = "the partition has another leader, and leases of the one before are over";
+            let message = "the partition has a new leader, and leases from the previous leader have ended";
             ApiError::new(ErrorCode::LeaseLost, message)
         }
         error => error.into(),
@@ -212,5 +214,5 @@ pub(super) fn has_ended_lease(settled: &v1::Settled) -> bool {
 
 /// Reports an answer of the wrong kind from the queue, which is a bug.
 pub(super) fn mismatched(answer: &Answer) -> ApiError {
-    ApiError::new(ErrorCode::Internal, format!("the queue answered something else: {answer:?}; this is a bug"))
+    ApiError::new(ErrorCode::Internal, format!("unexpected response from the queue: {answer:?}; this is a bug"))
 }

@@ -45,7 +45,7 @@ fn backoff_of(backoff: &v1::QueueBackoff) -> Result<Backoff> {
         Some(Kind::Exponential(v1::BackoffExponential { first_ms, cap_ms })) => {
             Ok(Backoff::Exponential { first_ms, cap_ms })
         }
-        None => Err(ApiError::invalid("unknown kind of back-off")),
+        None => Err(ApiError::invalid("unknown back-off type")),
     }
 }
 
@@ -54,7 +54,7 @@ fn breaker_of(breaker: &v1::QueueBreaker) -> Result<Option<BreakerConfig>> {
         return Ok(None);
     }
     let failures_percent = u8::try_from(breaker.failures_percent)
-        .map_err(|_| ApiError::invalid("the breaker's failures_percent must be from 1 to 100"))?;
+        .map_err(|_| ApiError::invalid("the breaker's failures_percent must be between 1 and 100"))?;
     Ok(Some(BreakerConfig {
         failures_percent,
         outcomes_min: breaker.outcomes_min,
@@ -124,6 +124,6 @@ mod tests {
         assert_eq!(changed(QueueConfig::default(), &to_wire(&config)), Ok(config));
         assert_eq!(changed(config, &v1::QueueSettings::default()), Ok(config));
         let refused = changed(config, &v1::QueueSettings { attempts_max: Some(0), ..Default::default() });
-        assert_eq!(refused.unwrap_err().message, "the attempt limit is from 1 to 1000, not 0");
+        assert_eq!(refused.unwrap_err().message, "the attempt limit must be between 1 and 1000, not 0");
     }
 }

@@ -267,9 +267,9 @@ impl Session<'_> {
         match remote.requests.try_send(v1::ReadStreamRequest { kind: Some(Kind::Credit(credit)) }) {
             // When the stream has broken, its answers carry the reason.
             Ok(()) | Err(TrySendError::Closed(_)) => Ok(()),
-            Err(TrySendError::Full(_)) => {
-                Err(ApiError::invalid(format!("more than {CREDITS_WAITING_MAX} credit messages wait; send fewer")))
-            }
+            Err(TrySendError::Full(_)) => Err(ApiError::invalid(format!(
+                "more than {CREDITS_WAITING_MAX} credit messages are pending; send fewer"
+            ))),
         }
     }
 }

@@ -22,7 +22,7 @@ pub enum ElectionError {
     #[error("the partition was deleted")]
     UnknownPartition,
     /// The preferred replica leads already.
-    #[error("the preferred replica leads the partition")]
+    #[error("the preferred replica is already the leader")]
     NotNeeded,
     /// The preferred replica cannot lead.
     #[error("node {node}, the preferred replica, is unavailable or being drained")]

@@ -41,15 +41,14 @@ impl Export for Exporter {
             None => {
                 let lost = self.lost.swap(0, Ordering::Relaxed);
                 if lost > 0 {
-                    tracing::info!(lost, "the collector of traces is in reach again");
+                    tracing::info!(lost, "the trace collector is reachable again");
                 }
             }
             Some(error) => {
                 if self.lost.fetch_add(spans, Ordering::Relaxed) == 0 {
                     tracing::warn!(
                         error,
-                        "the collector of traces cannot be reached, and spans are lost until it can; is \
-                         OTEL_EXPORTER_OTLP_ENDPOINT right?"
+                        "the trace collector is unreachable, so spans are dropped; check OTEL_EXPORTER_OTLP_ENDPOINT"
                     );
                 }
             }

@@ -10,7 +10,7 @@ pub(super) fn is_on(get: impl Fn(&str) -> Option<String>) -> bool {
         Some("otlp") => true,
         Some("none") => false,
         Some(other) => {
-            tracing::warn!("traces are off: OTEL_TRACES_EXPORTER is {other:?}, and only \"otlp\" is supported");
+            tracing::warn!("tracing is disabled: OTEL_TRACES_EXPORTER is {other:?}, and only \"otlp\" is supported");
             false
         }
         None => ["OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "OTEL_EXPORTER_OTLP_ENDPOINT"]

@@ -159,7 +159,7 @@ fn a_move_that_takes_long_is_stuck_unless_something_is_copied() {
     assert_eq!(told(&reports, 59).0, "moving");
     let (kind, text) = told(&reports, 60);
     assert_eq!(kind, "move-stuck");
-    assert!(text.contains("for 60 s") && text.contains("has not begun to fill node 4"), "{text}");
+    assert!(text.contains("for 60 s") && text.contains("has not started replicating to node 4"), "{text}");
     let mut with_new = |lag, heard_ms| {
         let led = &mut reports.get_mut(&node(1)).unwrap().replicas.as_mut().unwrap()[1];
         led.peers.retain(|peer| peer.node != 4);
@@ -168,7 +168,7 @@ fn a_move_that_takes_long_is_stuck_unless_something_is_copied() {
     };
     assert_eq!(with_new(Some(1_000_000), Some(100)).0, "moving", "it is being filled");
     assert!(with_new(Some(1_000_000), Some(60_000)).1.contains("node 4 does not answer its leader"));
-    assert!(with_new(Some(0), Some(100)).1.contains("the members are not changed"));
+    assert!(with_new(Some(0), Some(100)).1.contains("the membership has not changed"));
 }
 
 #[test]
@@ -208,7 +208,7 @@ fn many_of_a_kind_are_counted() {
     image.replay(&MetadataRecord::TopicCreated(wide));
     let found = problems(&image, &reports, &MoveAges::new(), None);
     assert_eq!(found.len(), LISTED_MAX + 1);
-    assert_eq!(found.last().unwrap().text, "and 80 more of the kind leader-missing");
+    assert_eq!(found.last().unwrap().text, "and 80 more of type leader-missing");
 }
 
 /// Returns what would stand still if node 2 stopped.

@@ -107,8 +107,8 @@ pub(in crate::node) fn accept_offer(
             theirs: first_voters.clone(),
             ours: options.first_voters.clone(),
         }),
-        Role::Alone => Err(FormationError::NotExpected { instead: "make a cluster of its own" }),
-        Role::Founder { .. } => Err(FormationError::NotExpected { instead: "make the cluster itself" }),
+        Role::Alone => Err(FormationError::NotExpected { instead: "form a single-node cluster" }),
+        Role::Founder { .. } => Err(FormationError::NotExpected { instead: "form the cluster itself" }),
         Role::Joiner => Err(FormationError::NotExpected { instead: "join a cluster" }),
     }
 }

@@ -10,7 +10,7 @@ pub enum FormationError {
     /// The list does not name this node.
     #[error(
         "cluster.first_voters is [{}], and this node is reached at {own}; name each node by its cluster.advertised, \
-         this one too, or set cluster.join instead",
+         including this one, or set cluster.join instead",
         voters.join(", ")
     )]
     NotNamed {
@@ -35,8 +35,8 @@ pub enum FormationError {
     },
     /// The cluster exists, and another data directory has this node's place.
     #[error(
-        "node {place} of cluster {cluster} has another data directory; a node that lost its data joins under a new \
-         id: set cluster.join instead of cluster.first_voters, and see operations.md"
+        "node {place} of cluster {cluster} is registered with a different data directory; a node that lost its data \
+         must join under a new id: set cluster.join instead of cluster.first_voters, and see operations.md"
     )]
     PlaceTaken {
         /// The cluster.
@@ -57,8 +57,8 @@ pub enum FormationError {
     },
     /// Another first voter belongs to a cluster that was never finished, and whose founder had another data directory.
     #[error(
-        "the node at {address} took place {node} in cluster {cluster}, whose founder was lost before the cluster was \
-         formed; it holds no records: empty its data directory, and start the first voters again"
+        "the node at {address} became node {node} of cluster {cluster}, whose founding node was lost before the \
+         cluster was formed; it holds no records: empty its data directory, and start the first voters again"
     )]
     Abandoned {
         /// The address of that first voter.
@@ -93,7 +93,7 @@ pub enum FormationError {
         reason: String,
     },
     /// Another node sent an invalid answer.
-    #[error("the node at {address} gave an answer without {what}; is it of another version?")]
+    #[error("the node at {address} sent a response without {what}; check that it runs the same version")]
     BadAnswer {
         /// Its address.
         address: String,

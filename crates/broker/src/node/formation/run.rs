@@ -53,7 +53,7 @@ pub(in crate::node) async fn establish_identity(
             local.set_identity(identity).await?
         }
     };
-    tracing::info!(cluster = %identity.cluster, node = %identity.node, "first start: this node has its place");
+    tracing::info!(cluster = %identity.cluster, node = %identity.node, "first start: this node has received its id");
     Ok(identity)
 }
 
@@ -67,7 +67,7 @@ pub(in crate::node) async fn offer_places(
     clock: &Clock,
 ) -> Result<Option<(Vec<NodeRegistration>, FeatureLevel)>, FormationError> {
     let (mut taken, mut level) = (Vec::new(), FeatureLevel::NEWEST);
-    let mut wait = Wait::new(clock, "until the other first voters have taken their places", START_VOTERS);
+    let mut wait = Wait::new(clock, "until the other first voters have accepted their node ids", START_VOTERS);
     for (place, address) in others {
         let offer = Offer { cluster, place: *place, first_voters: options.first_voters.clone() };
         let node = loop {
@@ -77,7 +77,7 @@ pub(in crate::node) async fn offer_places(
                     level = level.min(FeatureLevel::new(founded.feature_level));
                     break wire::registration(*place, address, founded)?;
                 }
-                Some(_) => return Err(wire::bad_answer(address, "a decision on the offered place")),
+                Some(_) => return Err(wire::bad_answer(address, "a decision on the offered node id")),
                 None => wait.pause(address).await,
             }
         };
@@ -115,7 +115,7 @@ async fn wait_for_offer(
 ) -> Result<Identity, FormationError> {
     let options = local.options();
     let look = async {
-        let mut wait = Wait::new(clock, "for the offer of a place by the first of cluster.first_voters", START_VOTERS);
+        let mut wait = Wait::new(clock, "for the first node of cluster.first_voters to assign a node id", START_VOTERS);
         let others: Vec<&String> = options.first_voters.iter().filter(|own| **own != options.peer_address).collect();
         loop {
             for address in &others {

@@ -67,9 +67,9 @@ fn a_cluster_is_made_only_where_there_is_none() {
     let (founder, other) = (node(A, &[A, B, C]), node(B, &[A, B, C]));
     assert!(check_may_form(&founder, B, &status(&other, None)).is_ok());
     let text = words(check_may_form(&founder, B, &status(&other, Some(identity(7, 2, 2)))));
-    assert!(text.contains("b:7401 took place 2") && text.contains("founder was lost"), "{text}");
+    assert!(text.contains("b:7401 became node 2") && text.contains("founding node was lost"), "{text}");
     let text = words(check_may_form(&founder, B, &formed(&other, identity(7, 2, 2), &[(1, 1), (2, 2), (3, 3)])));
-    assert!(text.starts_with("node 1 of cluster") && text.contains("another data directory"), "{text}");
+    assert!(text.starts_with("node 1 of cluster") && text.contains("a different data directory"), "{text}");
     assert!(text.contains("set cluster.join"), "{text}");
     let text = words(check_may_form(&founder, B, &status(&node(B, &[B, A, C]), None)));
     assert!(text.contains("[b:7401, a:7401, c:7401]") && text.contains("the same list"), "{text}");
@@ -113,9 +113,9 @@ fn a_place_is_taken_once() {
 fn a_place_is_not_taken_by_who_expects_none() {
     let uuid = NodeUuid::from_bytes([9; 16]);
     let refused = |own: &ClusterOptions, offer: &Offer| words(accept_offer(own, None, offer, uuid));
-    assert!(refused(&node(B, &[]), &offer(7, 2, &[A, B, C])).contains("make a cluster of its own"));
+    assert!(refused(&node(B, &[]), &offer(7, 2, &[A, B, C])).contains("form a single-node cluster"));
     assert!(refused(&joiner(), &offer(7, 2, &[A, B, C])).contains("join a cluster"));
-    assert!(refused(&node(A, &[A, B, C]), &offer(7, 1, &[A, B, C])).contains("make the cluster itself"));
+    assert!(refused(&node(A, &[A, B, C]), &offer(7, 1, &[A, B, C])).contains("form the cluster itself"));
     assert!(refused(&node(B, &[A, B, C]), &offer(7, 2, &[A, B])).contains("the same list"));
     assert!(refused(&node(B, &[A, B, C]), &offer(7, 3, &[A, B, C])).contains("the same list"));
 }
@@ -134,5 +134,5 @@ fn what_a_node_says_of_itself_survives_the_wire() {
     assert_eq!(wire::offer(wire::found(&made)), Some(made));
     let mut cut = wire::identified(&status(&options, Some(identity(7, 2, 2))));
     cut.uuid = bytes::Bytes::from_static(b"short");
-    assert!(words(wire::status(B, cut)).contains("b:7401 gave an answer without a whole identity"));
+    assert!(words(wire::status(B, cut)).contains("b:7401 sent a response without a complete identity"));
 }

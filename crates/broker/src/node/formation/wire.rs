@@ -85,7 +85,7 @@ pub(super) fn status(address: &str, identified: Identified) -> Result<FormationS
             uuid: NodeUuid::from_bytes(uuid),
         }),
         _ if cluster.is_empty() => None,
-        _ => return Err(bad_answer(address, "a whole identity")),
+        _ => return Err(bad_answer(address, "a complete identity")),
     };
     let known = |known: NodeAddress| {
         let uuid = id(&known.uuid).ok_or_else(|| bad_answer(address, "the UUID of a node"))?;

@@ -31,7 +31,7 @@ const BATCH_BYTES: usize = 4 + 4 + 8;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// A newer version of the product wrote the table.
-    #[error("producer table of version {version}; this version reads only {VERSION}: start a newer highwater")]
+    #[error("producer table of version {version}; this version reads only {VERSION}: upgrade highwater")]
     UnknownVersion {
         /// The version in the table.
         version: u8,
@@ -43,7 +43,7 @@ pub enum DecodeError {
         missing_bytes: usize,
     },
     /// A field has a value that it never takes.
-    #[error("producer table holds an impossible {field}")]
+    #[error("producer table is corrupt: invalid {field}")]
     Impossible {
         /// The name of the field.
         field: &'static str,
@@ -99,11 +99,11 @@ pub fn decode(mut bytes: &[u8], limits: ProducerLimits) -> Result<Producers, Dec
         }
         table.by_age.insert(newest, id);
         if table.by_id.insert(id, producer).is_some() {
-            return Err(DecodeError::Impossible { field: "producer twice" });
+            return Err(DecodeError::Impossible { field: "duplicate producer" });
         }
     }
     if input.has_remaining() {
-        return Err(DecodeError::Impossible { field: "rest after its end" });
+        return Err(DecodeError::Impossible { field: "trailing data" });
     }
     Ok(table)
 }

@@ -24,7 +24,7 @@ pub enum Verdict {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SequenceError {
     /// A newer epoch of the same producer has written to the partition.
-    #[error("producer {producer} has epoch {current} here; epoch {epoch} is fenced: request a new epoch")]
+    #[error("producer {producer} has epoch {current}; epoch {epoch} is fenced: request a new epoch")]
     Fenced {
         /// The producer.
         producer: ProducerId,
@@ -35,8 +35,8 @@ pub enum SequenceError {
     },
     /// The producer is unknown, and the batch does not begin at sequence 0.
     #[error(
-        "producer {producer} is unknown here and sent sequence {first}: send earlier batches first, or restart at 0 \
-         with a new epoch"
+        "producer {producer} is unknown to this partition and sent sequence {first}: send earlier batches first, or \
+         restart at 0 with a new epoch"
     )]
     Unknown {
         /// The producer.

@@ -57,7 +57,7 @@ impl Action for SetPassword {
         client
             .set_password(v1::SetPasswordRequest { name: self.user.clone(), password: self.password.clone() })
             .await?;
-        Ok(format!("{} has a new password. Connections with the old one end.", self.user))
+        Ok(format!("{} has a new password. Connections that used the old one are closed.", self.user))
     }
 }
 
@@ -150,13 +150,13 @@ impl Action for ChangeRule {
         let effect = if self.denied {
             "Other rules may then allow what it denies."
         } else {
-            "What needs it ends within seconds."
+            "Calls that depend on it end within seconds."
         };
         Ok(self.remove.then(|| Preview { order: "Remove the rule".to_owned(), body: html! { p { (effect) } } }))
     }
 
     async fn run(&self, client: &Client) -> Result<String> {
-        let rule = self.rule().ok_or_else(|| Problem::invalid("there is no such operation, or no such kind"))?;
+        let rule = self.rule().ok_or_else(|| Problem::invalid("unknown operation or resource type"))?;
         let rules = vec![v1::AccessRule {
             user: rule.user,
             resource: rule.resource.number(),

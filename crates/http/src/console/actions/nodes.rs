@@ -28,7 +28,7 @@ impl Action for Drain {
     }
 
     async fn preview(&self, _: &Client) -> Result<Option<Preview>> {
-        let body = html! { p { "Other nodes take over what it leads, so that it can stop without a pause. It keeps its replicas." } };
+        let body = html! { p { "Other nodes take over as leaders, so that it can stop without an interruption. It keeps its replicas." } };
         Ok((!self.undo).then(|| Preview { order: format!("Drain node {}", self.node), body }))
     }
 
@@ -36,7 +36,7 @@ impl Action for Drain {
         let (state, effect) = if self.undo {
             (v1::NodeState::Active, "may lead again")
         } else {
-            (v1::NodeState::Draining, "hands over what it leads")
+            (v1::NodeState::Draining, "hands over its leaderships")
         };
         client.set_node_state(v1::SetNodeStateRequest { node: self.node, state: state.into() }).await?;
         Ok(format!("Node {} {effect}.", self.node))
@@ -53,7 +53,7 @@ pub(crate) struct MovePartition {
 impl MovePartition {
     fn nodes(&self) -> Result<Vec<u64>> {
         let nodes = self.to.split([',', ' ']).filter(|node| !node.is_empty()).map(str::parse).collect::<Result<_, _>>();
-        nodes.map_err(|_| Problem::invalid(format!("{:?} is no list of nodes, such as 2,3,1", self.to)))
+        nodes.map_err(|_| Problem::invalid(format!("{:?} is not a list of node ids, such as 2,3,1", self.to)))
     }
 }
 

@@ -49,7 +49,7 @@ impl Action for Pause {
         client
             .pause_queue(v1::PauseQueueRequest { topic, group, reason: self.reason.clone(), partition: None })
             .await?;
-        Ok("Paused the queue. Workers can still finish what they have.".to_owned())
+        Ok("Paused the queue. Workers can still finish their current messages.".to_owned())
     }
 }
 
@@ -144,8 +144,8 @@ impl Action for MoveDeadLetters {
             );
         }
         let body = html! {
-            @if self.drop { p.notice.bad { "The queue gives them up for good. They stay in the topic." } }
-            @else { p { "Workers get them again, with a new budget of attempts." } }
+            @if self.drop { p.notice.bad { "They are dropped from the queue permanently. They stay in the topic." } }
+            @else { p { "Workers get them again, with their attempt count reset." } }
             (table("Examples", &["Partition / offset", "Reason", "Value"], html! {
                 @for dead in &examples {
                     tr.stacked {
@@ -156,7 +156,7 @@ impl Action for MoveDeadLetters {
                 }
             }))
             @if count > examples.len() as u64 { p.muted { "And " (count - examples.len() as u64) " more." } }
-            @if has_more { p { "More match than one step takes. Repeat it for the rest." } }
+            @if has_more { p { "More dead letters match than one step can process. Repeat it for the rest." } }
         };
         Ok(Some(Preview {
             order: format!("{} {}", if self.drop { "Drop" } else { "Redrive" }, counted(count, "message")),

@@ -77,7 +77,8 @@ impl Action for ChangeSetting {
     }
 
     async fn preview(&self, _: &Client) -> Result<Option<Preview>> {
-        let body = html! { p { "Messages beyond the new retention are deleted for good. A number without a unit counts milliseconds or bytes." } };
+        let body = html! { p { "Messages beyond the new retention are deleted permanently. A number without a unit means milliseconds \
+        or bytes." } };
         Ok(self.setting.starts_with("retention.").then(|| Preview { order: "Change the retention".to_owned(), body }))
     }
 
@@ -111,8 +112,7 @@ impl Action for AddPartitions {
     }
 
     async fn preview(&self, _: &Client) -> Result<Option<Preview>> {
-        let body =
-            html! { p { "Partitions cannot be removed again, and a key may lead to another partition than before." } };
+        let body = html! { p { "Partitions cannot be removed later, and a key may map to a different partition than before." } };
         Ok(Some(Preview { order: format!("Grow to {} partitions", self.partitions), body }))
     }
 
@@ -150,7 +150,7 @@ impl Action for DeleteTopic {
         let count =
             topic.partitions.iter().map(|it| Some(it.high_watermark?.abs_diff(it.log_start?))).sum::<Option<u64>>();
         let messages = count.map_or_else(|| "messages".to_owned(), |count| counted(count, "message"));
-        let body = html! { p.notice.bad { b { (self.topic) } " is deleted for good, with its " (messages) ", queues and webhooks." } };
+        let body = html! { p.notice.bad { b { (self.topic) } " is deleted permanently, with its " (messages) ", queues and webhooks." } };
         Ok(Some(Preview { order: "Delete the topic".to_owned(), body }))
     }
 

@@ -25,7 +25,7 @@ impl Page for Users {
         let may_change = visit.offers(Operation::Alter, ResourceKind::Cluster, CLUSTER_NAME);
         let list = List::<v1::User> {
             name: "Users",
-            columns: &[("User", None), ("May do", None), ("Roles", None), ("Action", None)],
+            columns: &[("User", None), ("Privileges", None), ("Roles", None), ("Action", None)],
             text: |user| user.name.clone(),
             when_empty: html! { "There are no users yet." },
         };
@@ -46,7 +46,7 @@ impl Page for Users {
                 @if !users.is_empty() {
                     (folded_form::<SetPassword>(visit, "Set a password", &[], html! { (name) (password) }))
                     (folded_form::<SetRoles>(visit, "Set roles", &[], html! {
-                        (name) label { "Roles, with spaces between" input name="roles" autocapitalize="none"; }
+                        (name) label { "Roles, separated by spaces" input name="roles" autocapitalize="none"; }
                     }))
                 }
             }

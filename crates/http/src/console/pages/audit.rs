@@ -33,7 +33,7 @@ impl Page for Audit {
 
     async fn view(self, visit: &Visit) -> Result<View> {
         let Some(topic) = visit.client.context.options.audit_topic.clone() else {
-            let text = html! { "The audit is off. To record changes and refusals, set " code { "auth.audit_topic" } " on every node." };
+            let text = html! { "Audit logging is off. To record changes and denied requests, set " code { "auth.audit_topic" } " on every node." };
             return Ok(View::new("Audit", empty(text)));
         };
         let search = Search { topic, ..self.0 };

@@ -36,7 +36,7 @@ impl Page for DeadQueues {
             name: "Queues with dead letters",
             columns: &[("Queue", None), ("Topic", None), ("Dead letters", Some(|(_, counts)| counts.dead))],
             text: |((topic, group), _)| format!("{group} {topic}"),
-            when_empty: html! { "There are no dead letters. A message ends here when it fails too often, is rejected or expires." },
+            when_empty: html! { "There are no dead letters. A message ends up here when it fails too often, is rejected or expires." },
         };
         let mut queues: Vec<_> = visit.summary.queues.iter().filter(|(_, counts)| counts.dead > 0).collect();
         queues.sort_by_key(|(_, counts)| Reverse(counts.dead));
@@ -55,7 +55,7 @@ impl Page for DeadQueues {
 pub(crate) struct DeadLetters {
     topic: String,
     group: String,
-    /// A text that the reason of the last attempt contains.
+    /// Only messages whose last failure reason contains this text.
     #[serde(default)]
     reason: String,
 }

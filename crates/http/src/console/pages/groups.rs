@@ -126,7 +126,7 @@ fn partitions(visit: &Visit, group: &v1::GroupDescription) -> Markup {
             }
         }
     };
-    html! { (table("Partitions", &["Partition", "#Lag", "#In time", "#Offset", "Committed", "Held by"], rows)) (links) }
+    html! { (table("Partitions", &["Partition", "#Lag", "#In time", "#Offset", "Committed", "Assigned to"], rows)) (links) }
 }
 
 fn members(visit: &Visit, members: &[v1::GroupMember]) -> Markup {

@@ -56,7 +56,7 @@ impl Page for Messages {
                 (folded_form::<SendMessage>(visit, "Send a message", &fixed, html! {
                     label.full { "Value" textarea name="value" rows="4" placeholder=r#"{"order": 17}"# {} }
                     label { "Key" input name="key" autocapitalize="none"; }
-                    label { "Headers, one on each line" textarea name="headers" rows="1" placeholder="delay=5m" {} }
+                    label { "Headers, one per line" textarea name="headers" rows="1" placeholder="delay=5m" {} }
                 }))
             }
             form role="search" {
@@ -101,14 +101,14 @@ pub(super) fn results(visit: &Visit, search: &Search, found: &Found, table: Mark
             @if !is_plain {
                 p role="status" {
                     "Found " (found.messages.len()) " in " (counted(found.scanned, "message")) ". "
-                    @if found.cursor.is_empty() { "That was all." } @else { "There are more to search." }
+                    @if found.cursor.is_empty() { "The search is complete." } @else { "There are more to search." }
                 }
             }
             @if !found.messages.is_empty() { (table) } @else if is_plain { (empty("There are no messages here.")) }
             p.row {
                 @if !found.cursor.is_empty() {
                     a.button.primary href=(visit.with(&[("cursor", &found.cursor)])) {
-                        @if !is_plain { "Search on" } @else if is_newest { "Older" } @else { "Newer" }
+                        @if !is_plain { "Continue searching" } @else if is_newest { "Older" } @else { "Newer" }
                     }
                 }
                 @if !found.messages.is_empty() { (export::links(search)) }

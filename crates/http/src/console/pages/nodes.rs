@@ -98,7 +98,7 @@ fn state(node: &v1::Node) -> Markup {
 fn drain(visit: &Visit, node: &v1::Node) -> Markup {
     let button = match node.state() {
         v1::NodeState::Active => html! { button { "Drain…" } },
-        v1::NodeState::Draining => html! { button name="undo" value="true" { "Let it lead" } },
+        v1::NodeState::Draining => html! { button name="undo" value="true" { "Undo drain" } },
         v1::NodeState::Decommissioning | v1::NodeState::Unspecified => return html! {},
     };
     form::<Drain>(visit, &[("node", &node.id.to_string())], button)

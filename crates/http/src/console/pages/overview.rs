@@ -38,7 +38,7 @@ impl Page for Overview {
         let body = html! {
             #overview data-live {
                 @if needs.iter().all(|(_, entries)| entries.is_empty()) {
-                    p.notice.good { @if health.is_some() { "All is well." } @else { "Nothing that you may see needs attention." } }
+                    p.notice.good { @if health.is_some() { "All is well." } @else { "Nothing that you have access to needs attention." } }
                 } @else {
                     h2 { "Needs attention" }
                     ul.entries {
@@ -55,7 +55,7 @@ impl Page for Overview {
                     ("Messages", &number(topics.values().map(|topic| topic.records).sum())),
                     ("Size", &size(topics.values().map(|topic| topic.size_bytes).sum())),
                     ("Open in queues", &number(queues.values().map(|queue| queue.open).sum())),
-                    ("Lag of groups", &number(groups.values().map(|group| group.lag()).sum())),
+                    ("Consumer group lag", &number(groups.values().map(|group| group.lag()).sum())),
                 ]))
                 @if topics.is_empty() {
                     (empty(html! { "There are no topics yet. " a href=(Topics::PATH) { "Create the first one" } "." }))

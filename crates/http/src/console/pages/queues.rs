@@ -94,7 +94,8 @@ impl Page for Queue {
             #pause data-live { (self.pause(visit, partitions.iter().find_map(|partition| partition.pause.as_ref()))) }
             #state data-live {
                 @if partitions.iter().any(|partition| partition.dead >= settings.dead_max().into()) {
-                    p.notice.bad { "A partition delivers nothing, because it has its limit of dead letters. Redrive or drop them." }
+                    p.notice.bad { "A partition delivers nothing, because it has reached its limit of dead letters. Redrive or \
+                         drop them." }
                 }
                 (figures(&[
                     ("Waiting", &number(counts.waiting)),
@@ -147,7 +148,7 @@ impl Queue {
             @if let Some(pause) = pause {
                 .notice.warn {
                     p {
-                        "Paused " @if pause.by() == v1::PausedBy::Breaker { "by the breaker" } @else { "by hand" }
+                        "Paused " @if pause.by() == v1::PausedBy::Breaker { "by the breaker" } @else { "manually" }
                         " since " (time(pause.at_ms)) @if !pause.reason.is_empty() { ": " (pause.reason) }
                     }
                     @if may_change { (form::<Pause>(visit, &fixed, html! { button name="resume" value="true" { "Resume" } })) }
@@ -187,7 +188,7 @@ fn message_table(messages: &[v1::PeekedMessage]) -> Markup {
 fn partition_table(visit: &Visit, partitions: &[v1::QueuePartition]) -> Markup {
     let (shown, links) = paged(visit, "page", partitions);
     let headings =
-        ["Partition", "#Ready", "#Behind a key", "#Delayed", "#Before a retry", "#With workers", "#Dead", "#Oldest"];
+        ["Partition", "#Ready", "#Blocked by key", "#Delayed", "#In back-off", "#With workers", "#Dead", "#Oldest"];
     let rows = html! {
         @for it in shown {
             tr {

@@ -96,7 +96,7 @@ impl Page for Topic {
             }
             @if may(Operation::Alter) {
                 (folded_form::<AddPartitions>(visit, "Add partitions", &fixed, html! {
-                    label { "Partitions in all" input name="partitions" type="number" min=(partitions.len() + 1) required; }
+                    label { "Total partitions" input name="partitions" type="number" min=(partitions.len() + 1) required; }
                 }))
             }
             @if !described.config.is_empty() { h2 { "Settings" } }
@@ -105,7 +105,7 @@ impl Page for Topic {
                     label { "Setting" select name="setting" {
                         @for setting in &described.config { option selected[setting.name == "retention.ms"] { (setting.name) } }
                     } }
-                    label { "Value, or nothing for the default" input name="value" placeholder="3d, 10GiB"; }
+                    label { "Value, or empty for the default" input name="value" placeholder="3d, 10GiB"; }
                 }))
             }
             @if !described.config.is_empty() { (settings(&described.config)) }

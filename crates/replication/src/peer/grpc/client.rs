@@ -73,7 +73,7 @@ async fn dial(connector: Connector, address: String, ours: Hello) -> Result<Link
     let introduction = introduction::read(response.headers());
     let (mut incoming, to_peer) = (Incoming::new(response.into_body()), urgent);
     let first = incoming.next().await.map_err(&unreachable)?;
-    let first = first.ok_or_else(|| unreachable("it closed the connection without a greeting".to_owned()))?;
+    let first = first.ok_or_else(|| unreachable("it closed the connection before the handshake".to_owned()))?;
     let theirs = hello::decode(first, introduction.as_deref());
     let theirs = theirs.map_err(|refusal| PeerError::refused(&address, refusal))?;
     let (frames, from_peer) = mpsc::channel(FRAMES_WAITING);

@@ -177,7 +177,7 @@ async fn connection(
     tokio::select! {
         biased;
         () = stop.cancelled() => {}
-        () = greeting => tracing::debug!(%from, "closed a connection that sent no greeting in time"),
+        () = greeting => tracing::debug!(%from, "closed a connection that did not complete the handshake in time"),
         ended = serving => if let Err(error) = ended {
             tracing::debug!(%from, error = with_causes(&error), "a connection from a node ended");
         },
@@ -225,7 +225,8 @@ impl Calls {
 
     fn complete(&self, request: Request<HyperBody>) -> Result<Response<Body>, Status> {
         let opened = lock(&self.opened).take();
-        let (theirs, urgent) = opened.ok_or_else(|| Status::failed_precondition("the urgent lane comes first"))?;
+        let (theirs, urgent) =
+            opened.ok_or_else(|| Status::failed_precondition("the urgent lane must be opened first"))?;
         let (to_peer, response) = respond();
         let from_peer = receive(Incoming::new(request.into_body()), self.stop.clone().drop_guard());
         self.greeted.send_replace(true);

@@ -160,7 +160,7 @@ async fn strangers_are_told_why(net: Net) {
     node.peers.set_known([(NodeId::new(2), NodeUuid::from_bytes([2; 16]))].into(), BTreeSet::from([NodeId::new(3)]));
     let cases = [
         (hello(9, 2, 2), "belongs to cluster 09090909"),
-        (hello(1, 2, 8), "another data directory"),
+        (hello(1, 2, 8), "a different data directory"),
         (hello(1, 3, 3), "was removed"),
     ];
     for ((me, expected), place) in cases.into_iter().zip(10..) {
@@ -173,7 +173,7 @@ async fn strangers_are_told_why(net: Net) {
     let other = Node::start(&net, hello(1, 4, 4), 20).await;
     other.peers.set_addresses([(NodeId::new(5), node.address.clone())].into());
     let wrong = other.raft(NodeId::new(5), Lane::Urgent, "?").await.unwrap_err();
-    assert!(wrong.to_string().contains("node 1 answers there, not node 5"), "{wrong}");
+    assert!(wrong.to_string().contains("that address belongs to node 1, not node 5"), "{wrong}");
     other.shutdown().await;
     node.shutdown().await;
 }

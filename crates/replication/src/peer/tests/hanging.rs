@@ -24,7 +24,7 @@ async fn fails_soon(one: &Node, two: &Node, hang: impl FnOnce()) {
     hang();
     let since = clock.instant();
     let lost = timeout(TIMEOUT, answer.get()).await.expect("not for ever").unwrap_err();
-    assert!(matches!(&lost, PeerError::Lost { reason, .. } if reason.contains("nothing was heard")), "{lost}");
+    assert!(matches!(&lost, PeerError::Lost { reason, .. } if reason.contains("nothing was received")), "{lost}");
     let took = since.elapsed();
     assert!(took > SILENCE_MAX / 2 && took < NOTICED, "{took:?}");
 }

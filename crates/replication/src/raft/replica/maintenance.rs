@@ -80,7 +80,7 @@ impl Replica {
             // Nothing is lost: the next start reads more of the log.
             tracing::debug!(
                 error = &error as &dyn std::error::Error,
-                "no last checkpoint; the next start takes longer"
+                "the final checkpoint was not written; the next start takes longer"
             );
         }
         self.stop_abruptly().await;

@@ -21,7 +21,7 @@ impl Check {
             return Ok(None);
         }
         if let Some((key, _)) = files.iter().find(|(_, path)| path.is_empty()) {
-            let allowed = "set, like all of tls.certificate, tls.key and tls.authority; or none of them".to_owned();
+            let allowed = "set: tls.certificate, tls.key and tls.authority are only valid together".to_owned();
             return Err(self.not_allowed(key, allowed));
         }
         let files = TlsFiles {
@@ -37,7 +37,7 @@ impl Check {
         if !raw.first_user.is_empty()
             && let Some(reason) = User::invalid_name(&raw.first_user)
         {
-            return Err(self.not_allowed("auth.first_user", format!("another name: {reason}")));
+            return Err(self.not_allowed("auth.first_user", format!("a valid user name: {reason}")));
         }
         let rules = raw.certificate_users.0.iter().map(|rule| rule.parse());
         let certificate_users = rules.collect::<Result<Vec<CertificateRule>, String>>();
@@ -69,7 +69,7 @@ impl Check {
         }
         if audience.is_empty() || user_claim.is_empty() {
             let key = if audience.is_empty() { "auth.oidc_audience" } else { "auth.oidc_user_claim" };
-            return Err(self.not_allowed(key, "set, as auth.oidc_issuer is".to_owned()));
+            return Err(self.not_allowed(key, "set when auth.oidc_issuer is set".to_owned()));
         }
         Ok(Some(ProviderOptions {
             issuer: issuer.clone(),

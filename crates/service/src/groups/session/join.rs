@@ -77,8 +77,8 @@ fn check_fence(group: &GroupId, known: Option<GenerationId>, now: GenerationId) 
     match known {
         Some(before) if now != before && now != before.next() => {
             let message = format!(
-                "group '{group}' is in generation {now}, not in {before} or the next: an operator moved its offsets; \
-                 join again"
+                "group '{group}' is in generation {now}, but this member was in generation {before}: an operator \
+                 changed its offsets; join again"
             );
             Err(ApiError::new(ErrorCode::IllegalGeneration, message))
         }

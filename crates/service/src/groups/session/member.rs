@@ -298,7 +298,8 @@ impl Member {
 
     fn silent(&self) -> ApiError {
         let ms = self.opening.session_timeout_ms;
-        let message = format!("no heartbeat for the session timeout of {ms} ms; the member was removed from its group");
+        let message =
+            format!("no heartbeat within the session timeout of {ms} ms; the member was removed from its group");
         ApiError::new(ErrorCode::UnknownMember, message)
     }
 }

@@ -54,8 +54,9 @@ impl Opening {
             reset => reset,
         };
         let previous = open.held.iter().map(|held| {
-            let position = Offset::from_wire(held.position)
-                .ok_or_else(|| ApiError::invalid(format!("invalid position {} of a held partition", held.position)))?;
+            let position = Offset::from_wire(held.position).ok_or_else(|| {
+                ApiError::invalid(format!("invalid position {} of an assigned partition", held.position))
+            })?;
             Ok((v1::PartitionName { topic: held.topic.clone(), partition: held.partition }, position))
         });
         let member = some(&open.member_id).map(MemberId::new).transpose()?;

@@ -152,7 +152,7 @@ impl Starts {
 }
 
 fn not_now(topic: &TopicName, at: TopicPartition) -> ApiError {
-    let message = format!("the group's start in partition {} of topic '{topic}' is not known yet", at.partition);
+    let message = format!("the group's start offset in partition {} of topic '{topic}' is not known yet", at.partition);
     ApiError::new(ErrorCode::LeaderUnavailable, message)
 }
 

@@ -26,7 +26,7 @@ impl Subscription {
             return Err(ApiError::invalid("the session must name a topic or a pattern to read"));
         }
         if topics.len() + patterns.len() > NAMES_MAX {
-            return Err(ApiError::invalid(format!("more than {NAMES_MAX} topics and patterns in one session")));
+            return Err(ApiError::invalid(format!("the session exceeds the limit of {NAMES_MAX} topics and patterns")));
         }
         let topics = topics.iter().map(|topic| Ok(TopicName::new(topic)?)).collect::<Result<BTreeSet<_>>>()?;
         if let Some(internal) = topics.iter().find(|topic| is_internal(topic)) {

@@ -180,7 +180,7 @@ impl Delivery {
         let mut rejected = Vec::new();
         for message in messages.extract_if(.., |message| bytes_of(message) > MESSAGE_BYTES_MAX) {
             let bytes = bytes_of(&message);
-            let reason = format!("the message has {bytes} bytes; the maximum for a worker is {MESSAGE_BYTES_MAX}");
+            let reason = format!("message of {bytes} bytes exceeds the limit of {MESSAGE_BYTES_MAX} bytes for workers");
             let token = tokens.extract_if(.., |token| offset_of(&message) == Some(token.offset));
             rejected.extend(token.map(|token| (token, Outcome::Reject { reason: Reason::new(&reason) })));
         }

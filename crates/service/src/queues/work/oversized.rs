@@ -46,7 +46,7 @@ impl OversizedMessages {
         let Oversized { partition, token, bytes } = self.0.front()?;
         let reason = format!(
             "the worker cancelled its stream after this message of {bytes} bytes; gRPC clients accept 4 MiB unless \
-             they are set to accept more"
+             they are configured to accept more"
         );
         Some((*partition, RejectedMessage { token: *token, reason: Reason::new(&reason) }))
     }

@@ -161,7 +161,10 @@ impl Member {
 }
 
 fn not_assigned(topic: &str, partition: u32) -> ApiError {
-    ApiError::new(ErrorCode::NotAssigned, format!("the member does not hold partition {partition} of topic '{topic}'"))
+    ApiError::new(
+        ErrorCode::NotAssigned,
+        format!("partition {partition} of topic '{topic}' is not assigned to this member"),
+    )
 }
 
 impl Service {
@@ -173,7 +176,7 @@ impl Service {
 
     /// Returns the offset of the position that a member seeks to.
     async fn offset_to_seek(&self, topic: &str, partition: u32, to: Option<v1::Position>) -> Result<Offset> {
-        let to = to.ok_or_else(|| ApiError::invalid("the seek names no position"))?;
+        let to = to.ok_or_else(|| ApiError::invalid("the seek must specify a position"))?;
         if let Some(v1::position::At::Offset(offset)) = to.at {
             // An offset that is out of range is reported or skipped when it is read.
             return Offset::from_wire(offset).ok_or_else(|| ApiError::invalid(format!("offset {offset} is negative")));
