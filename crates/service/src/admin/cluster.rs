@@ -181,7 +181,7 @@ impl Service {
         let topic = self.router.topic(&TopicName::new(topic)?)?;
         if topic.partition(partition).is_none() {
             let (name, count) = (&topic.name, topic.partition_count());
-            let message = format!("topic '{name}' has no partition partition; it has {count}, counted from 0");
+            let message = format!("topic '{name}' has no partition {partition}; it has {count}, numbered from 0");
             return Err(ApiError::new(ErrorCode::UnknownPartition, message));
         }
         Ok(TopicPartition { topic: topic.id, partition })
