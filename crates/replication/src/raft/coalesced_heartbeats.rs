@@ -60,7 +60,12 @@ struct Answered {
 impl PeerNetwork {
     /// Drives the timers of all replicas of this node until `stop` resolves. Without it, no leader is elected.
     pub fn run_timers(self, clock: Clock, stop: impl Future<Output = ()> + Send + 'static) -> BoxFuture<'static, ()> {
-        Box::pin(self.run_timers_until(clock, Box::pin(stop)))
+        self.boxed_timers(clock, Box::pin(stop))
+    }
+
+    /// Not generic, because a future that a generic function boxes is compiled into the crate of its caller.
+    fn boxed_timers(self, clock: Clock, stop: BoxFuture<'static, ()>) -> BoxFuture<'static, ()> {
+        Box::pin(self.run_timers_until(clock, stop))
     }
 
     async fn run_timers_until(self, clock: Clock, mut stop: BoxFuture<'static, ()>) {

@@ -5,6 +5,7 @@
 //! happens only after a whole cluster was restored from backups of different times, or went on without this replica
 //! after a power loss.
 
+use futures_util::future::BoxFuture;
 use highwater_storage::Log;
 use highwater_types::EntryId;
 use tokio::sync::watch;
@@ -48,10 +49,12 @@ pub(super) fn contradicts(leader_log: impl IntoIterator<Item = EntryId>, committ
 impl Replica {
     /// Reports damage that a reader found in the log. If other members have the same entries, the replica stops. The
     /// only replica of a Raft group continues with what is readable.
-    pub async fn report_damage(&self, damage: &str) {
-        if self.status().members.all().len() >= 2 {
-            self.raft_group().damage.abandon_log(damage).await;
-        }
+    pub fn report_damage<'a>(&'a self, damage: &'a str) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            if self.status().members.all().len() >= 2 {
+                self.raft_group().damage.abandon_log(damage).await;
+            }
+        })
     }
 }
 

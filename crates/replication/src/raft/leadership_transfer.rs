@@ -7,6 +7,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use highwater_types::{LogIndex, NodeId};
 use openraft::async_runtime::watch::WatchReceiver;
 
@@ -67,34 +68,36 @@ impl Replica {
     ///
     /// # Errors
     /// [`TransferError`]. If the transfer was refused or the target did not catch up, this replica continues to lead.
-    pub async fn transfer_leader(&self, to: NodeId) -> Result<(), TransferError> {
-        let led = *self.leadership().borrow();
-        if !led.is_leader {
-            return Err(TransferError::NotLeader { leader: led.leader });
-        }
-        if to == self.node() {
-            return Ok(());
-        }
-        let status = self.status();
-        if !status.members.voters.contains(&to) {
-            return Err(TransferError::NotAVoter { to });
-        }
-        let progress = status.peers.iter().find(|peer| peer.node == to);
-        let lag = progress.and_then(|peer| status.lag_of(peer));
-        if lag.is_none_or(|lag| lag > LAG_MAX) {
-            return Err(TransferError::Lagging { to, matched: progress.and_then(|peer| peer.matched) });
-        }
-        let _pause = self.pause_writes().ok_or(TransferError::InProgress)?;
-        self.renew_lease().await;
-        self.wait_until_complete(to).await?;
-        self.raft().trigger().transfer_leader(to.get()).await.map_err(|_| TransferError::Stopped)?;
-        let mut leadership = self.leadership();
-        let gone = leadership.wait_for(|now| now.term > led.term && now.leader.is_some());
-        match tokio::time::timeout(ELECTION_TIMEOUT, gone).await {
-            Ok(Ok(_)) => Ok(()),
-            Ok(Err(_)) => Err(TransferError::Stopped),
-            Err(_) => Err(TransferError::TimedOut { to }),
-        }
+    pub fn transfer_leader(&self, to: NodeId) -> BoxFuture<'_, Result<(), TransferError>> {
+        Box::pin(async move {
+            let led = *self.leadership().borrow();
+            if !led.is_leader {
+                return Err(TransferError::NotLeader { leader: led.leader });
+            }
+            if to == self.node() {
+                return Ok(());
+            }
+            let status = self.status();
+            if !status.members.voters.contains(&to) {
+                return Err(TransferError::NotAVoter { to });
+            }
+            let progress = status.peers.iter().find(|peer| peer.node == to);
+            let lag = progress.and_then(|peer| status.lag_of(peer));
+            if lag.is_none_or(|lag| lag > LAG_MAX) {
+                return Err(TransferError::Lagging { to, matched: progress.and_then(|peer| peer.matched) });
+            }
+            let _pause = self.pause_writes().ok_or(TransferError::InProgress)?;
+            self.renew_lease().await;
+            self.wait_until_complete(to).await?;
+            self.raft().trigger().transfer_leader(to.get()).await.map_err(|_| TransferError::Stopped)?;
+            let mut leadership = self.leadership();
+            let gone = leadership.wait_for(|now| now.term > led.term && now.leader.is_some());
+            match tokio::time::timeout(ELECTION_TIMEOUT, gone).await {
+                Ok(Ok(_)) => Ok(()),
+                Ok(Err(_)) => Err(TransferError::Stopped),
+                Err(_) => Err(TransferError::TimedOut { to }),
+            }
+        })
     }
 
     /// Waits until `to` has every entry of this log. Only entries that were already on their way are still added

@@ -14,6 +14,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use highwater_types::{LogIndex, NodeId};
 use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver;
@@ -101,39 +102,41 @@ impl Replica {
     ///
     /// # Errors
     /// [`MembershipError`].
-    pub async fn set_members(
-        &self,
-        voters: &BTreeSet<NodeId>,
-        learners: &BTreeSet<NodeId>,
-    ) -> Result<(), MembershipError> {
-        if voters.is_empty() {
-            return Err(MembershipError::NoVoters);
-        }
-        let wanted: BTreeSet<NodeId> = voters.union(learners).copied().collect();
-        let _change = self.begin_membership_change().ok_or(MembershipError::InProgress)?;
-        if self.members_as_leader()?.incoming.is_some() {
-            // An empty addition ends a joint configuration.
-            self.commit(ChangeMembers::AddVoterIds(BTreeSet::new()), true).await?;
-        }
-        let present = self.members_as_leader()?.all();
-        for newcomer in wanted.difference(&present) {
-            self.commit(ChangeMembers::AddNodes([(raft_node(*newcomer), ())].into()), true).await?;
-        }
-        let members = self.members_as_leader()?;
-        if members.voters != *voters {
-            for newcomer in voters.difference(&members.voters) {
-                self.wait_until_caught_up(*newcomer).await?;
+    pub fn set_members<'a>(
+        &'a self,
+        voters: &'a BTreeSet<NodeId>,
+        learners: &'a BTreeSet<NodeId>,
+    ) -> BoxFuture<'a, Result<(), MembershipError>> {
+        Box::pin(async move {
+            if voters.is_empty() {
+                return Err(MembershipError::NoVoters);
             }
-            // Removed voters stay learners for now, so that they still receive the entry of the change.
-            let ids = voters.iter().copied().map(raft_node).collect();
-            self.commit(ChangeMembers::ReplaceAllVoters(ids), true).await?;
-        }
-        let superfluous: BTreeSet<u64> =
-            self.members_as_leader()?.learners.difference(learners).copied().map(raft_node).collect();
-        if !superfluous.is_empty() {
-            self.commit(ChangeMembers::RemoveNodes(superfluous), false).await?;
-        }
-        Ok(())
+            let wanted: BTreeSet<NodeId> = voters.union(learners).copied().collect();
+            let _change = self.begin_membership_change().ok_or(MembershipError::InProgress)?;
+            if self.members_as_leader()?.incoming.is_some() {
+                // An empty addition ends a joint configuration.
+                self.commit(ChangeMembers::AddVoterIds(BTreeSet::new()), true).await?;
+            }
+            let present = self.members_as_leader()?.all();
+            for newcomer in wanted.difference(&present) {
+                self.commit(ChangeMembers::AddNodes([(raft_node(*newcomer), ())].into()), true).await?;
+            }
+            let members = self.members_as_leader()?;
+            if members.voters != *voters {
+                for newcomer in voters.difference(&members.voters) {
+                    self.wait_until_caught_up(*newcomer).await?;
+                }
+                // Removed voters stay learners for now, so that they still receive the entry of the change.
+                let ids = voters.iter().copied().map(raft_node).collect();
+                self.commit(ChangeMembers::ReplaceAllVoters(ids), true).await?;
+            }
+            let superfluous: BTreeSet<u64> =
+                self.members_as_leader()?.learners.difference(learners).copied().map(raft_node).collect();
+            if !superfluous.is_empty() {
+                self.commit(ChangeMembers::RemoveNodes(superfluous), false).await?;
+            }
+            Ok(())
+        })
     }
 
     /// Returns the current members, if this replica leads.

@@ -1,6 +1,8 @@
 //! The table of this node's Raft groups by their keys: it leads the requests of other nodes to a replica.
 
+use std::borrow::Borrow;
 use std::collections::BTreeMap;
+use std::ops::Deref;
 use std::sync::{Arc, RwLock, Weak};
 
 use futures_util::future::BoxFuture;
@@ -13,7 +15,20 @@ use super::wire::{self, Received};
 use crate::peer::{Frame, RaftRequests};
 use crate::sync::{read, write};
 
-type Table = RwLock<BTreeMap<LogKey, Arc<RaftGroup>>>;
+type Table = RwLock<BTreeMap<LogKey, SharedGroup>>;
+
+/// A shared Raft group. It is a trait object so that the code that drops openraft's types is compiled into this crate
+/// alone, and not into every crate that drops a replica or the network.
+#[derive(Clone)]
+pub(super) struct SharedGroup(Arc<dyn Borrow<RaftGroup> + Send + Sync>);
+
+impl Deref for SharedGroup {
+    type Target = RaftGroup;
+
+    fn deref(&self) -> &RaftGroup {
+        (*self.0).borrow()
+    }
+}
 
 /// The Raft groups of a node. Cheap to clone; clones share state.
 #[derive(Clone, Default)]
@@ -33,14 +48,14 @@ impl WeakRaftGroups {
 pub(crate) struct Registration {
     table: RaftGroups,
     key: LogKey,
-    pub(super) group: Arc<RaftGroup>,
+    pub(super) group: SharedGroup,
 }
 
 impl Drop for Registration {
     fn drop(&mut self) {
         let mut groups = write(&self.table.0);
         // Another replica of the Raft group may have been opened since.
-        if groups.get(&self.key).is_some_and(|group| Arc::ptr_eq(group, &self.group)) {
+        if groups.get(&self.key).is_some_and(|group| Arc::ptr_eq(&group.0, &self.group.0)) {
             groups.remove(&self.key);
         }
     }
@@ -49,8 +64,8 @@ impl Drop for Registration {
 impl RaftGroups {
     /// Leads requests for `key` to `group` until the result is dropped.
     pub(super) fn register(&self, key: LogKey, group: RaftGroup) -> Registration {
-        let group = Arc::new(group);
-        write(&self.0).insert(key, Arc::clone(&group));
+        let group = SharedGroup(Arc::new(group));
+        write(&self.0).insert(key, group.clone());
         Registration { table: self.clone(), key, group }
     }
 
@@ -63,7 +78,7 @@ impl RaftGroups {
         WeakRaftGroups(Arc::downgrade(&self.0))
     }
 
-    pub(super) fn get(&self, key: LogKey) -> Option<Arc<RaftGroup>> {
+    pub(super) fn get(&self, key: LogKey) -> Option<SharedGroup> {
         read(&self.0).get(&key).cloned()
     }
 

@@ -4,6 +4,7 @@
 //! Never: trusts a lease. A process that was paused wakes up with a lease that still looks valid. Only heartbeats sent
 //! after the read request prove the leadership.
 
+use futures_util::future::BoxFuture;
 use highwater_types::{NodeId, Offset};
 use openraft::ReadPolicy;
 use openraft::errors::{LinearizableReadError, RaftError};
@@ -34,16 +35,18 @@ impl Replica {
     ///
     /// # Errors
     /// [`ReadBarrierError`], at the latest after the length of a leader's lease.
-    pub async fn read_barrier(&self) -> Result<Offset, ReadBarrierError> {
-        match self.raft().ensure_linearizable(ReadPolicy::ReadIndex).await {
-            // Everything that was committed is applied here by now, and the high watermark has moved with it.
-            Ok(_) => Ok(*self.committed().borrow()),
-            Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
-                let leader = forward.leader_id.map(NodeId::new).filter(|leader| *leader != self.node());
-                Err(ReadBarrierError::NotLeader { leader })
+    pub fn read_barrier(&self) -> BoxFuture<'_, Result<Offset, ReadBarrierError>> {
+        Box::pin(async move {
+            match self.raft().ensure_linearizable(ReadPolicy::ReadIndex).await {
+                // Everything that was committed is applied here by now, and the high watermark has moved with it.
+                Ok(_) => Ok(*self.committed().borrow()),
+                Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
+                    let leader = forward.leader_id.map(NodeId::new).filter(|leader| *leader != self.node());
+                    Err(ReadBarrierError::NotLeader { leader })
+                }
+                Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_))) => Err(ReadBarrierError::NoQuorum),
+                Err(RaftError::Fatal(_)) => Err(ReadBarrierError::Stopped),
             }
-            Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_))) => Err(ReadBarrierError::NoQuorum),
-            Err(RaftError::Fatal(_)) => Err(ReadBarrierError::Stopped),
-        }
+        })
     }
 }

@@ -3,6 +3,9 @@
 //! - `open`: from the log on disk to a running replica, and the first members of a Raft group.
 //! - `maintenance`: checkpoints, purging the log, and the end.
 //! - `guards`: what must not happen at the same time.
+//!
+//! A public method that calls openraft returns a boxed future, so that openraft is compiled into this crate alone. The
+//! code of a future that is not boxed is compiled into every crate that awaits it.
 
 mod error;
 mod guards;
@@ -12,9 +15,10 @@ mod open;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use highwater_storage::{EntryKind, LogKey, LogOptions, ReserveError};
 use highwater_types::{FeatureLevel, NodeId, Offset};
-use openraft::ReadPolicy;
+use openraft::errors::Fatal;
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -22,12 +26,12 @@ use tokio_util::task::TaskTracker;
 pub use self::error::ReplicaError;
 pub use self::open::ReplicaSpec;
 use super::network::PeerNetwork;
-use super::proposal::{Committed, Proposal, ProposeError, ProposeTicket};
+use super::proposal::{AnswerReceiver, Committed, Proposal, ProposeError, ProposeTicket};
 use super::proposal_guard::GuardedResponder;
 use super::raft_group::RaftGroup;
 use super::raft_groups::Registration;
 use super::supervisor::{Leadership, ReplicaFailure};
-use super::types::{Command, Proposed, Raft};
+use super::types::{Command, Proposed, Raft, TypeConfig};
 use crate::clock::Clock;
 
 /// A handle to a replica, which runs until [`Replica::shutdown`]. Cheap to clone; clones share state.
@@ -67,18 +71,25 @@ impl Replica {
     /// Submits a proposal. Proposals of one task are appended in the order of the calls, and those that arrive together
     /// are appended with one write. Waits only while the queue of the Raft group's core is full.
     pub async fn submit(&self, proposal: Proposal) -> ProposeTicket {
+        self.renew_lease().await;
+        let (sent, answer) = self.write(proposal);
+        match sent.await {
+            Ok(()) => ProposeTicket::waiting(answer),
+            Err(_) => ProposeTicket::refused(ProposeError::Stopped),
+        }
+    }
+
+    /// Returns the future that queues a proposal for the core, and the receiver of its outcome. openraft has boxed that
+    /// future already, so [`Replica::submit`], which runs for every batch, needs no box of its own.
+    fn write(&self, proposal: Proposal) -> (BoxFuture<'_, Result<(), Fatal<TypeConfig>>>, AnswerReceiver) {
         let Proposal { kind, payload, term, on_append, guard } = proposal;
         let (responder, answer) = GuardedResponder::new_pair(guard.clone());
         let command = Command::Proposed(Proposed { kind, payload, on_append, guard });
-        self.renew_lease().await;
         let mut request = self.raft().write(command).responder(responder);
         if let Some(term) = term {
             request = request.with_leader(term.get());
         }
-        match request.await {
-            Ok(()) => ProposeTicket::waiting(answer),
-            Err(_) => ProposeTicket::refused(ProposeError::Stopped),
-        }
+        (request.into_future(), answer)
     }
 
     /// Prepares a write: renews the lease of a leader that was quiet, because the core would refuse the write
@@ -87,7 +98,7 @@ impl Replica {
         let timer = &self.raft_group().timer;
         if timer.lock().begin_write(timer.now()) {
             // Without a majority, the core refuses the write and reports it.
-            let _ = self.raft().ensure_linearizable(ReadPolicy::ReadIndex).await;
+            let _ = self.read_barrier().await;
             timer.lock().lease_renewed();
         }
     }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use highwater_storage::{Boundary, LogError};
 
 use super::{Replica, ReplicaError};
@@ -20,90 +21,100 @@ impl Replica {
     ///
     /// # Errors
     /// When the boundary did not become durable, or the log was not purged in time.
-    pub async fn trim(&self, boundary: Boundary) -> Result<(), ReplicaError> {
-        let id = boundary.id;
-        let set = self.raft().with_state_machine(move |machine| {
-            let written = machine.set_boundary(boundary);
-            Box::pin(async move {
-                match written {
-                    Some(written) => written.await.map(|()| true),
-                    None => Ok(false),
-                }
-            })
-        });
-        let is_set =
-            set.await.map_err(|fatal| self.raft_error(&fatal))?.map_err(|reason| self.checkpoint_error(reason))?;
-        if !is_set {
-            return Ok(());
-        }
-        self.raft().trigger().snapshot().await.map_err(|fatal| self.raft_error(&fatal))?;
-        let is_trimmed = self
-            .raft()
-            .wait(Some(TRIM_TIMEOUT))
-            .metrics(|metrics| metrics.purged >= Some(log_id(id)), "the log is cut at the retention boundary")
-            .await;
-        is_trimmed.map_err(|_| ReplicaError::NotTrimmed { group: self.0.group.clone(), boundary: id })?;
-        let log = self.raft_group().log.clone();
-        if log.state().purged >= Some(id) {
-            return Ok(());
-        }
-        // The disk was full when openraft purged the log, and openraft does not retry.
-        self.on_log(move || log.purge_through(id)).await
+    pub fn trim(&self, boundary: Boundary) -> BoxFuture<'_, Result<(), ReplicaError>> {
+        Box::pin(async move {
+            let id = boundary.id;
+            let set = self.raft().with_state_machine(move |machine| {
+                let written = machine.set_boundary(boundary);
+                Box::pin(async move {
+                    match written {
+                        Some(written) => written.await.map(|()| true),
+                        None => Ok(false),
+                    }
+                })
+            });
+            let is_set =
+                set.await.map_err(|fatal| self.raft_error(&fatal))?.map_err(|reason| self.checkpoint_error(reason))?;
+            if !is_set {
+                return Ok(());
+            }
+            self.raft().trigger().snapshot().await.map_err(|fatal| self.raft_error(&fatal))?;
+            let is_trimmed = self
+                .raft()
+                .wait(Some(TRIM_TIMEOUT))
+                .metrics(|metrics| metrics.purged >= Some(log_id(id)), "the log is cut at the retention boundary")
+                .await;
+            is_trimmed.map_err(|_| ReplicaError::NotTrimmed { group: self.0.group.clone(), boundary: id })?;
+            let log = self.raft_group().log.clone();
+            if log.state().purged >= Some(id) {
+                return Ok(());
+            }
+            // The disk was full when openraft purged the log, and openraft does not retry.
+            self.on_log(move || log.purge_through(id)).await
+        })
     }
 
     /// Does the periodic work: seals old segments, prepares the next one, and writes a checkpoint if it has news.
     ///
     /// # Errors
     /// When the log or the checkpoint could not be written.
-    pub async fn maintain(&self) -> Result<(), ReplicaError> {
-        self.maintain_log().await?;
-        self.checkpoint().await
+    pub fn maintain(&self) -> BoxFuture<'_, Result<(), ReplicaError>> {
+        Box::pin(async move {
+            self.maintain_log().await?;
+            self.checkpoint().await
+        })
     }
 
     /// Does the periodic work on the log, without a checkpoint.
     ///
     /// # Errors
     /// When the log could not be written.
-    pub async fn maintain_log(&self) -> Result<(), ReplicaError> {
-        let (log, now) = (self.raft_group().log.clone(), self.0.clock.now());
-        self.on_log(move || log.maintain(now)).await
+    pub fn maintain_log(&self) -> BoxFuture<'_, Result<(), ReplicaError>> {
+        Box::pin(async move {
+            let (log, now) = (self.raft_group().log.clone(), self.0.clock.now());
+            self.on_log(move || log.maintain(now)).await
+        })
     }
 
     /// Stops the replica: refuses proposals, writes a last checkpoint, and closes the log. Other handles find it
     /// stopped.
-    pub async fn shutdown(&self) {
-        let log = self.raft_group().log.clone();
-        self.0.stop.cancel();
-        if log.poisoned().is_none()
-            && let Err(error) = self.checkpoint().await
-        {
-            // Nothing is lost: the next start reads more of the log.
-            tracing::debug!(
-                error = &error as &dyn std::error::Error,
-                "the final checkpoint was not written; the next start takes longer"
-            );
-        }
-        self.stop_abruptly().await;
-        let is_poisoned = log.poisoned().is_some();
-        if let Err(error) = self.on_log(move || log.close()).await
-            && !is_poisoned
-        {
-            tracing::error!(error = &error as &dyn std::error::Error, "the log was not closed");
-        }
+    pub fn shutdown(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let log = self.raft_group().log.clone();
+            self.0.stop.cancel();
+            if log.poisoned().is_none()
+                && let Err(error) = self.checkpoint().await
+            {
+                // Nothing is lost: the next start reads more of the log.
+                tracing::debug!(
+                    error = &error as &dyn std::error::Error,
+                    "the final checkpoint was not written; the next start takes longer"
+                );
+            }
+            self.stop_abruptly().await;
+            let is_poisoned = log.poisoned().is_some();
+            if let Err(error) = self.on_log(move || log.close()).await
+                && !is_poisoned
+            {
+                tracing::error!(error = &error as &dyn std::error::Error, "the log was not closed");
+            }
+        })
     }
 
     /// Ends the replica's tasks, without a last checkpoint, and leaves the log open: like a crash.
-    pub async fn stop_abruptly(&self) {
-        self.0.stop.cancel();
-        self.0.network.groups().remove(self.0.key);
-        if let Err(error) = self.raft().shutdown().await {
-            tracing::error!(group = self.0.group, %error, "the replica's core failed to shut down");
-        }
-        // openraft itself waits for its core, but not for the state machine's task.
-        self.0.tasks.close();
-        if tokio::time::timeout(TASKS_TIMEOUT, self.0.tasks.wait()).await.is_err() {
-            tracing::error!(group = self.0.group, "a task of the replica did not end in time");
-        }
+    pub fn stop_abruptly(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.0.stop.cancel();
+            self.0.network.groups().remove(self.0.key);
+            if let Err(error) = self.raft().shutdown().await {
+                tracing::error!(group = self.0.group, %error, "the replica's core failed to shut down");
+            }
+            // openraft itself waits for its core, but not for the state machine's task.
+            self.0.tasks.close();
+            if tokio::time::timeout(TASKS_TIMEOUT, self.0.tasks.wait()).await.is_err() {
+                tracing::error!(group = self.0.group, "a task of the replica did not end in time");
+            }
+        })
     }
 
     async fn checkpoint(&self) -> Result<(), ReplicaError> {

@@ -53,8 +53,6 @@ impl Replica {
     /// When the checkpoint does not fit the log (the error names the file), or openraft refuses the stored state.
     #[must_use]
     pub fn open(spec: ReplicaSpec) -> BoxFuture<'static, Result<Self, ReplicaError>> {
-        // Boxed here, so that openraft is compiled into this crate alone. The code of a future that is not boxed is
-        // compiled into every crate that waits for it.
         Box::pin(Self::start(spec))
     }
 
@@ -126,20 +124,22 @@ impl Replica {
     ///
     /// # Errors
     /// When the replica has stopped.
-    pub async fn elect_if_alone(&self) -> Result<(), ReplicaError> {
-        // Reads the state of the core, because its metrics are empty before its first round.
-        let voters = self.raft().with_raft_state(|state| state.membership_state.effective().voter_ids().collect());
-        let voters: BTreeSet<u64> = voters.await.map_err(|fatal| self.raft_error(&fatal))?;
-        if voters.into_iter().ne([raft_node(self.0.node)]) {
-            return Ok(());
-        }
-        let RaftGroup { recovery, log, .. } = self.raft_group();
-        recovery.allow_early_vote(log, log.state().last);
-        // On a full disk, the timer repeats the election until it succeeds.
-        if recovery.may_campaign() && self.make_room_for_own().is_ok() {
-            self.raft().trigger().elect(false).await.map_err(|fatal| self.raft_error(&fatal))?;
-        }
-        Ok(())
+    pub fn elect_if_alone(&self) -> BoxFuture<'_, Result<(), ReplicaError>> {
+        Box::pin(async move {
+            // Reads the state of the core, because its metrics are empty before its first round.
+            let voters = self.raft().with_raft_state(|state| state.membership_state.effective().voter_ids().collect());
+            let voters: BTreeSet<u64> = voters.await.map_err(|fatal| self.raft_error(&fatal))?;
+            if voters.into_iter().ne([raft_node(self.0.node)]) {
+                return Ok(());
+            }
+            let RaftGroup { recovery, log, .. } = self.raft_group();
+            recovery.allow_early_vote(log, log.state().last);
+            // On a full disk, the timer repeats the election until it succeeds.
+            if recovery.may_campaign() && self.make_room_for_own().is_ok() {
+                self.raft().trigger().elect(false).await.map_err(|fatal| self.raft_error(&fatal))?;
+            }
+            Ok(())
+        })
     }
 
     /// Gives a Raft group its first members, which have to include this node. Possible once in the life of a Raft
@@ -147,25 +147,27 @@ impl Replica {
     ///
     /// # Errors
     /// When the Raft group has members or entries already, or the disk has no space for the first ones.
-    pub async fn initialize(&self, voters: &[NodeId]) -> Result<(), ReplicaError> {
-        if self.is_recovering() {
-            let reason = "this replica is being rebuilt: the group already has members, which fill its log";
-            return Err(self.initialize_error(&reason));
-        }
-        self.0.network.voting().until_allowed().await;
-        self.make_room_for_own().map_err(|no_space| self.initialize_error(&no_space))?;
-        let voters: BTreeSet<u64> = voters.iter().copied().map(raft_node).collect();
-        // openraft campaigns by itself now. An explicit election would begin a second term in the middle of the first
-        // one.
-        self.raft().initialize(voters).await.map_err(|error| self.initialize_error(&error))
+    pub fn initialize<'a>(&'a self, voters: &'a [NodeId]) -> BoxFuture<'a, Result<(), ReplicaError>> {
+        Box::pin(async move {
+            if self.is_recovering() {
+                let reason = "this replica is being rebuilt: the group already has members, which fill its log";
+                return Err(self.initialize_error(&reason));
+            }
+            self.0.network.voting().until_allowed().await;
+            self.make_room_for_own().map_err(|no_space| self.initialize_error(&no_space))?;
+            let voters: BTreeSet<u64> = voters.iter().copied().map(raft_node).collect();
+            // openraft campaigns by itself now. An explicit election would begin a second term in the middle of the
+            // first one.
+            self.raft().initialize(voters).await.map_err(|error| self.initialize_error(&error))
+        })
     }
 
     /// Returns whether the Raft group has members: it was initialized, or a leader has made contact.
     ///
     /// # Errors
     /// When the replica has stopped.
-    pub async fn is_initialized(&self) -> Result<bool, ReplicaError> {
-        self.raft().is_initialized().await.map_err(|fatal| self.raft_error(&fatal))
+    pub fn is_initialized(&self) -> BoxFuture<'_, Result<bool, ReplicaError>> {
+        Box::pin(async move { self.raft().is_initialized().await.map_err(|fatal| self.raft_error(&fatal)) })
     }
 
     /// Gives the Raft group its first members after opening, if `first_voters` has any and the group has none. If that
@@ -173,27 +175,31 @@ impl Replica {
     ///
     /// # Errors
     /// When the replica has stopped, or the disk has no space for the first entries.
-    pub async fn initialize_at_open(&self, first_voters: &[NodeId]) -> Result<(), ReplicaError> {
-        let begins = !first_voters.is_empty() && !self.is_recovering() && !self.is_initialized().await?;
-        if begins && let Err(error) = self.initialize(first_voters).await {
-            self.shutdown().await;
-            return Err(error);
-        }
-        Ok(())
+    pub fn initialize_at_open<'a>(&'a self, first_voters: &'a [NodeId]) -> BoxFuture<'a, Result<(), ReplicaError>> {
+        Box::pin(async move {
+            let begins = !first_voters.is_empty() && !self.is_recovering() && !self.is_initialized().await?;
+            if begins && let Err(error) = self.initialize(first_voters).await {
+                self.shutdown().await;
+                return Err(error);
+            }
+            Ok(())
+        })
     }
 
     /// Gives the Raft group its first members, unless it has some.
     ///
     /// # Errors
     /// When the replica has stopped, or the disk has no space for the first entries.
-    pub async fn initialize_if_new(&self, voters: &[NodeId]) -> Result<(), ReplicaError> {
-        if self.is_recovering() || self.is_initialized().await? {
-            return Ok(());
-        }
-        match self.initialize(voters).await {
-            // A leader made contact in the meantime, so the group has members.
-            Err(_) if self.is_initialized().await? => Ok(()),
-            begun => begun,
-        }
+    pub fn initialize_if_new<'a>(&'a self, voters: &'a [NodeId]) -> BoxFuture<'a, Result<(), ReplicaError>> {
+        Box::pin(async move {
+            if self.is_recovering() || self.is_initialized().await? {
+                return Ok(());
+            }
+            match self.initialize(voters).await {
+                // A leader made contact in the meantime, so the group has members.
+                Err(_) if self.is_initialized().await? => Ok(()),
+                begun => begun,
+            }
+        })
     }
 }
