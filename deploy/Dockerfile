@@ -32,8 +32,8 @@ FROM rust:1.95-slim-bookworm AS build
 WORKDIR /src
 COPY . .
 RUN triple="$(rustc -vV | sed -n 's/^host: //p')" \
-    && cargo build --locked --release --bin highwater --target "$triple" --config deploy/static.toml \
-    && strip -o /highwater "target/$triple/release/highwater"
+    && cargo build --locked --profile dist --bin highwater --target "$triple" --config deploy/static.toml \
+    && strip -o /highwater "target/$triple/dist/highwater"
 
 FROM base AS release
 COPY --from=build /highwater /usr/bin/highwater

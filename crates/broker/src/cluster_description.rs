@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use futures_util::stream::{self, StreamExt};
 use highwater_metadata::{Assignment, MetadataImage};
 use highwater_proto::internal::v1::control_request::Kind as Ask;
@@ -172,46 +173,52 @@ impl ClusterDescription {
     }
 
     /// Returns the reports of all nodes about themselves, except those that do not answer.
-    pub async fn nodes(&self) -> Result<BTreeMap<NodeId, NodeReport>, UsageError> {
-        let own = self.own()?;
-        let mut reports = BTreeMap::from([(own.node, own)]);
-        let request = DescribeReplicas { only_node: true, ..Default::default() };
-        for (node, answer) in self.ask(self.others(), &request).await {
-            if let Some(described) = answer.node {
-                reports.insert(node, wire::node_report(node, described, self.heard_ms(node)));
+    pub fn nodes(&self) -> BoxFuture<'_, Result<BTreeMap<NodeId, NodeReport>, UsageError>> {
+        Box::pin(async move {
+            let own = self.own()?;
+            let mut reports = BTreeMap::from([(own.node, own)]);
+            let request = DescribeReplicas { only_node: true, ..Default::default() };
+            for (node, answer) in self.ask(self.others(), &request).await {
+                if let Some(described) = answer.node {
+                    reports.insert(node, wire::node_report(node, described, self.heard_ms(node)));
+                }
             }
-        }
-        Ok(reports)
+            Ok(reports)
+        })
     }
 
     /// Returns the reports about these partitions, or about all, from the nodes that hold them.
-    pub async fn replicas(&self, keys: Option<Vec<TopicPartition>>) -> Replicas {
-        let mut replicas = Replicas::default();
-        if keys.as_ref().is_some_and(Vec::is_empty) {
-            return replicas;
-        }
-        for (node, described) in self.described(keys).await {
-            replicas.add(node, described.replicas.into_iter().filter_map(wire::replica_report));
-        }
-        replicas
+    pub fn replicas(&self, keys: Option<Vec<TopicPartition>>) -> BoxFuture<'_, Replicas> {
+        Box::pin(async move {
+            let mut replicas = Replicas::default();
+            if keys.as_ref().is_some_and(Vec::is_empty) {
+                return replicas;
+            }
+            for (node, described) in self.described(keys).await {
+                replicas.add(node, described.replicas.into_iter().filter_map(wire::replica_report));
+            }
+            replicas
+        })
     }
 
     /// Returns the same reports as the nodes sent them, except those of nodes that do not answer.
-    pub async fn described(&self, keys: Option<Vec<TopicPartition>>) -> Vec<(NodeId, ReplicasDescribed)> {
-        let others = match &keys {
-            None => self.others(),
-            Some(keys) => {
-                let image = self.router.image();
-                let held = keys.iter().filter_map(|key| image.assignment(*key));
-                let holders: BTreeSet<NodeId> = held.flat_map(Assignment::holders).collect();
-                self.others().intersection(&holders).copied().collect()
-            }
-        };
-        let keys = keys.map(|keys| keys.into_iter().map(wire::key).collect());
-        let request = DescribeReplicas { keys: keys.unwrap_or_default(), ..Default::default() };
-        let mut answers = self.ask(others, &request).await;
-        answers.push((self.router.node(), self.answer(&request)));
-        answers
+    pub fn described(&self, keys: Option<Vec<TopicPartition>>) -> BoxFuture<'_, Vec<(NodeId, ReplicasDescribed)>> {
+        Box::pin(async move {
+            let others = match &keys {
+                None => self.others(),
+                Some(keys) => {
+                    let image = self.router.image();
+                    let held = keys.iter().filter_map(|key| image.assignment(*key));
+                    let holders: BTreeSet<NodeId> = held.flat_map(Assignment::holders).collect();
+                    self.others().intersection(&holders).copied().collect()
+                }
+            };
+            let keys = keys.map(|keys| keys.into_iter().map(wire::key).collect());
+            let request = DescribeReplicas { keys: keys.unwrap_or_default(), ..Default::default() };
+            let mut answers = self.ask(others, &request).await;
+            answers.push((self.router.node(), self.answer(&request)));
+            answers
+        })
     }
 
     /// Returns the report of a node about its replica of the metadata.

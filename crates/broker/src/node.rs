@@ -46,6 +46,7 @@ mod tests;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use highwater_storage::{DataDir, DataDirReport, Identity};
 use tokio::sync::watch;
 
@@ -113,14 +114,16 @@ impl Node {
     ///
     /// # Errors
     /// The [`NodeFailure`] that happened instead.
-    pub async fn until_ready(&self) -> Result<(), NodeFailure> {
-        let mut is_ready = self.is_ready.subscribe();
-        tokio::select! {
-            biased;
-            failure = self.failures.first() => Err(failure),
-            // `self` holds the sender, so the channel cannot close.
-            _ready = is_ready.wait_for(|is_ready| *is_ready) => Ok(()),
-        }
+    pub fn until_ready(&self) -> BoxFuture<'_, Result<(), NodeFailure>> {
+        Box::pin(async move {
+            let mut is_ready = self.is_ready.subscribe();
+            tokio::select! {
+                biased;
+                failure = self.failures.first() => Err(failure),
+                // `self` holds the sender, so the channel cannot close.
+                _ready = is_ready.wait_for(|is_ready| *is_ready) => Ok(()),
+            }
+        })
     }
 
     /// Returns the identity of this node.
@@ -194,16 +197,18 @@ impl Node {
     }
 
     /// Hands over every leadership that another node can take, and accepts none afterwards: the first step of stopping.
-    pub async fn hand_over(&self) {
-        self.cluster_description.note_stop();
-        // A node with a failed disk leads nothing that it could hand over in order.
-        if self.failures.noted().is_some() {
-            return;
-        }
-        let left = self.reassignment.hand_over_all(HAND_OVER_TIMEOUT.min(self.grace)).await;
-        if left > 0 {
-            tracing::warn!(left, "some Raft groups were not handed over; the other nodes will elect leaders");
-        }
+    pub fn hand_over(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.cluster_description.note_stop();
+            // A node with a failed disk leads nothing that it could hand over in order.
+            if self.failures.noted().is_some() {
+                return;
+            }
+            let left = self.reassignment.hand_over_all(HAND_OVER_TIMEOUT.min(self.grace)).await;
+            if left > 0 {
+                tracing::warn!(left, "some Raft groups were not handed over; the other nodes will elect leaders");
+            }
+        })
     }
 
     /// Stops the node in order: finishes accepted work, closes the logs, and releases the lock. The front ends have to
@@ -212,9 +217,11 @@ impl Node {
     /// # Errors
     /// The [`NodeFailure`] that happened before or during the shutdown. A node that ends because it was removed from its
     /// cluster has not failed.
-    pub async fn shutdown(self) -> Result<(), NodeFailure> {
-        self.stop().await;
-        self.failures.noted().filter(|failure| !failure.is_planned()).map_or(Ok(()), Err)
+    pub fn shutdown(self) -> BoxFuture<'static, Result<(), NodeFailure>> {
+        Box::pin(async move {
+            self.stop().await;
+            self.failures.noted().filter(|failure| !failure.is_planned()).map_or(Ok(()), Err)
+        })
     }
 
     /// Stops all parts, in an order in which no part needs another one that has stopped.

@@ -16,6 +16,7 @@ mod local;
 mod orphans;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use highwater_groups::transaction::{Answer, Command, QueueAck, Status, Transaction, TransactionalId};
 use highwater_proto::internal::v1::{ControlRequest, Error, control_request, control_response};
 use highwater_types::{ErrorCode, NodeId, TopicPartition, oneof, wire};
@@ -94,12 +95,14 @@ impl Transactions {
     ///
     /// # Errors
     /// When the coordinator refuses it or does not answer.
-    pub async fn decide(&self, id: &TransactionalId, command: Command) -> Result<Answer, CallError> {
-        let at = coordinator::of_name(&self.router.image(), id.as_str()).ok_or_else(CallError::no_leader)?;
-        match self.call(at, Call::Decide { id: id.clone(), command }).await? {
-            Reply::Decided(answer) => Ok(answer),
-            other => Err(CallError::unexpected(&other)),
-        }
+    pub fn decide<'a>(&'a self, id: &'a TransactionalId, command: Command) -> BoxFuture<'a, Result<Answer, CallError>> {
+        Box::pin(async move {
+            let at = coordinator::of_name(&self.router.image(), id.as_str()).ok_or_else(CallError::no_leader)?;
+            match self.call(at, Call::Decide { id: id.clone(), command }).await? {
+                Reply::Decided(answer) => Ok(answer),
+                other => Err(CallError::unexpected(&other)),
+            }
+        })
     }
 
     /// Returns the transactions of a coordinator that have not ended.

@@ -127,8 +127,8 @@ pub(crate) fn run(OnCluster { connect, verb }: OnCluster<ClusterVerb>) -> Result
     match verb {
         // `join` becomes a server, with its own runtime.
         ClusterVerb::Join(args) => join::run(args, connect),
-        ClusterVerb::CanStop(args) => crate::on_runtime(async move { can_stop::run(args, &connect).await }),
-        verb => crate::on_runtime(administer(connect, verb)),
+        ClusterVerb::CanStop(args) => crate::on_runtime(Box::pin(async move { can_stop::run(args, &connect).await })),
+        verb => crate::on_runtime(Box::pin(administer(connect, verb))),
     }
 }
 

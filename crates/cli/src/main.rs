@@ -57,11 +57,16 @@ use std::process::ExitCode;
 
 use highwater_notation::text;
 
+use futures_util::future::BoxFuture;
+
 use crate::args::{ConnectArgs, Verb};
 use crate::command::Defaults;
 use crate::console::remark;
 use crate::error::{CliError, with_hint};
 use crate::output::{Page, Tone};
+
+/// A subcommand that talks to a server. Boxed, so that what runs it is compiled once.
+type Running = BoxFuture<'static, Result<(), CliError>>;
 
 fn main() -> ExitCode {
     match answer(std::env::args_os().collect()) {
@@ -95,21 +100,21 @@ fn run(verb: Verb) -> Result<(), CliError> {
         Verb::Dev(args) => dev::run(args),
         Verb::Server(args) => server::run(args),
         Verb::Cert(verb) => cert::run(verb),
-        Verb::Health(args) => on_runtime(health::run(args)),
+        Verb::Health(args) => on_runtime(Box::pin(health::run(args))),
         Verb::Cluster(args) => cluster::run(args),
-        Verb::Topic(args) => on_cluster(args.connect.clone(), topic::run(args)),
-        Verb::Group(args) => on_cluster(args.connect.clone(), group::run(args)),
-        Verb::Acl(args) => on_cluster(args.connect.clone(), acl::run(args)),
-        Verb::Quota(args) => on_cluster(args.connect.clone(), quota::run(args)),
-        Verb::Transaction(args) => on_cluster(args.connect.clone(), transaction::run(args)),
-        Verb::Token(args) => on_cluster(args.connect.clone(), token::run(args)),
-        Verb::User(args) => on_cluster(args.connect.clone(), user::run(args)),
-        Verb::Queue(args) => on_cluster(args.connect.clone(), queue::run(args)),
-        Verb::Dlq(args) => on_cluster(args.connect.clone(), dlq::run(args)),
-        Verb::Message(args) => on_cluster(args.connect.clone(), message::run(args)),
-        Verb::Produce(args) => on_cluster(args.connect.clone(), produce::run(args)),
-        Verb::Consume(args) => on_cluster(args.connect.clone(), consume::run(args)),
-        Verb::Bench(verb) => on_runtime(bench::run(verb)),
+        Verb::Topic(args) => on_cluster(args.connect.clone(), Box::pin(topic::run(args))),
+        Verb::Group(args) => on_cluster(args.connect.clone(), Box::pin(group::run(args))),
+        Verb::Acl(args) => on_cluster(args.connect.clone(), Box::pin(acl::run(args))),
+        Verb::Quota(args) => on_cluster(args.connect.clone(), Box::pin(quota::run(args))),
+        Verb::Transaction(args) => on_cluster(args.connect.clone(), Box::pin(transaction::run(args))),
+        Verb::Token(args) => on_cluster(args.connect.clone(), Box::pin(token::run(args))),
+        Verb::User(args) => on_cluster(args.connect.clone(), Box::pin(user::run(args))),
+        Verb::Queue(args) => on_cluster(args.connect.clone(), Box::pin(queue::run(args))),
+        Verb::Dlq(args) => on_cluster(args.connect.clone(), Box::pin(dlq::run(args))),
+        Verb::Message(args) => on_cluster(args.connect.clone(), Box::pin(message::run(args))),
+        Verb::Produce(args) => on_cluster(args.connect.clone(), Box::pin(produce::run(args))),
+        Verb::Consume(args) => on_cluster(args.connect.clone(), Box::pin(consume::run(args))),
+        Verb::Bench(verb) => on_runtime(Box::pin(bench::run(verb))),
         Verb::Profile(verb) => profile::run(verb),
         Verb::Completions(args) => completions::run(args),
         Verb::Man(args) => man::run(args),
@@ -117,20 +122,17 @@ fn run(verb: Verb) -> Result<(), CliError> {
 }
 
 /// Runs a subcommand about the things of a cluster. An error about one that does not exist names the nearest that does.
-fn on_cluster(
-    connect: ConnectArgs,
-    verb: impl Future<Output = Result<(), CliError>> + Send + 'static,
-) -> Result<(), CliError> {
-    on_runtime(async move {
+fn on_cluster(connect: ConnectArgs, verb: Running) -> Result<(), CliError> {
+    on_runtime(Box::pin(async move {
         match verb.await {
             Err(error) => Err(with_hint(error, &connect).await),
             Ok(()) => Ok(()),
         }
-    })
+    }))
 }
 
 /// Runs a subcommand that talks to a server, on one thread fewer than the machine has cores: see docs/adr/032.
-fn on_runtime(verb: impl Future<Output = Result<(), CliError>> + Send + 'static) -> Result<(), CliError> {
+fn on_runtime(verb: Running) -> Result<(), CliError> {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let threads = cores.saturating_sub(1).max(1);
     on_runtime_of(tokio::runtime::Builder::new_multi_thread().worker_threads(threads), verb)

@@ -7,8 +7,15 @@ mod methods;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_types::{ErrorCode, TopicName, TopicNameError};
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use highwater_proto::untyped::{self, AnyRequest, UntypedCodec};
+use highwater_types::{ErrorCode, TopicName, TopicNameError, limits};
+use tonic::client::Grpc;
+use tonic::codegen::http::uri::PathAndQuery;
+use tonic::{Request, Status};
 
+use crate::channel::Channel;
 use crate::client::{ConnectError, Shared};
 use crate::clock;
 use crate::error::{ConnectionError, Failure, Outcome, ServerError};
@@ -49,6 +56,31 @@ pub(crate) async fn request_within<R: UnaryRequest>(
     retry: RetryPolicy,
     message: R,
 ) -> Result<R::Answer, RequestError> {
+    let (server, answer) = exchange(shared, [timeout, wait], retry, R::PATH, message.erased()).await?;
+    untyped::decode(answer).map_err(|status| Failure::from_status(&server, &status).into())
+}
+
+/// The server that answered, and the bytes of its answer.
+type Answer = (Arc<str>, Bytes);
+
+/// Not generic, and boxed, so that it is compiled once and not for each method in each program.
+fn exchange<'a>(
+    shared: &'a Shared,
+    [timeout, wait]: [Duration; 2],
+    retry: RetryPolicy,
+    path: &'static str,
+    message: AnyRequest,
+) -> BoxFuture<'a, Result<Answer, RequestError>> {
+    Box::pin(with_retries(shared, [timeout, wait], retry, path, message))
+}
+
+async fn with_retries(
+    shared: &Shared,
+    [timeout, wait]: [Duration; 2],
+    retry: RetryPolicy,
+    path: &'static str,
+    message: AnyRequest,
+) -> Result<Answer, RequestError> {
     let deadline = clock::now() + timeout;
     let mut locator = LeaderLocator::new(&shared.connections, Subject::whole("the cluster"));
     locator.is_silent = !shared.reports_delays;
@@ -57,13 +89,12 @@ pub(crate) async fn request_within<R: UnaryRequest>(
         let server = locator.route().server;
         let reporter = locator.start_attempt(&server).later_by(wait);
         let channel = shared.connections.channel(&server)?;
-        // Boxed, because a call of the transport takes ten kilobytes and more, in every future that waits for it.
-        let sending = Box::pin(async {
+        let sending = async {
             shared.connections.ensure_reachable(&server).await.map_err(Failure::Unsent)?;
-            message.clone().send(channel).await.map_err(|status| Failure::from_status(&server, &status))
-        });
+            send(channel, path, Arc::clone(&message)).await.map_err(|status| Failure::from_status(&server, &status))
+        };
         let failure = match reporter.observe(tokio::time::timeout_at(deadline, sending)).await {
-            Ok(Ok(answer)) => return Ok(answer.into_inner()),
+            Ok(Ok(answer)) => return Ok((server, answer)),
             Ok(Err(failure)) => failure,
             Err(_) => return Err(RequestError::TimedOut { after: timeout, server, outcome: Outcome::Unknown }),
         };
@@ -81,6 +112,14 @@ pub(crate) async fn request_within<R: UnaryRequest>(
         }
         tokio::time::sleep(pause).await;
     }
+}
+
+async fn send(channel: Channel, path: &'static str, message: AnyRequest) -> Result<Bytes, Status> {
+    let mut client = Grpc::new(channel)
+        .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
+        .max_encoding_message_size(limits::MESSAGE_BYTES_MAX);
+    client.ready().await.map_err(|error| Status::unknown(format!("Service was not ready: {error}")))?;
+    Ok(client.unary(Request::new(message), PathAndQuery::from_static(path), UntypedCodec).await?.into_inner())
 }
 
 /// Checks a topic name without sending a request.

@@ -4,6 +4,9 @@
 //!
 //! Never: contains logic. The broker and the client convert the messages themselves.
 
+#[doc(hidden)]
+pub mod untyped;
+
 use std::marker::PhantomData;
 
 use tonic_prost::ProstCodec;

@@ -29,6 +29,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use highwater_broker::node::{Node, NodeFailure, NodeOptions};
 use highwater_broker::peer::grpc::PeerListener;
 use highwater_net::TlsError;
@@ -45,6 +46,9 @@ pub use crate::listener::{BindError, BoundAddresses};
 use crate::metrics::{CertificateSource, ConnectionSource, ProcessSource};
 use crate::node_options::node_options;
 use crate::ports::Ports;
+
+/// Changes the options of a node before it starts.
+pub type Adjust = Box<dyn FnOnce(NodeOptions) -> NodeOptions + Send>;
 
 /// A running server.
 #[derive(Debug)]
@@ -91,18 +95,20 @@ impl Server {
     ///
     /// # Errors
     /// [`StartError`]; it names the address, or the problem with the data. Nothing keeps running then.
-    pub async fn start(config: Config) -> Result<Self, StartError> {
-        Self::start_with(config, |options| options).await
+    pub fn start(config: Config) -> BoxFuture<'static, Result<Self, StartError>> {
+        Self::start_with(config, Box::new(|options| options))
     }
 
     /// Does the same, but lets the caller adjust the options of the node, such as its disk or its clock.
     ///
     /// # Errors
     /// As [`Server::start`].
-    pub async fn start_with(
-        config: Config,
-        adjust: impl FnOnce(NodeOptions) -> NodeOptions,
-    ) -> Result<Self, StartError> {
+    pub fn start_with(config: Config, adjust: Adjust) -> BoxFuture<'static, Result<Self, StartError>> {
+        // Boxed, so that the start is compiled here and not again in each program that awaits it.
+        Box::pin(Self::bind_and_start(config, adjust))
+    }
+
+    async fn bind_and_start(config: Config, adjust: Adjust) -> Result<Self, StartError> {
         let (host, resources, mut connections) =
             (Host::default(), resources(&config), Connections::new(&config.limits));
         let tls = certificates::load(&config)?;
@@ -187,12 +193,14 @@ impl Server {
     ///
     /// # Errors
     /// The [`NodeFailure`] that happened before or during the shutdown.
-    pub async fn shutdown(self) -> Result<(), NodeFailure> {
-        self.ports.enter(Stage::Stopping).await;
-        self.node.hand_over().await;
-        self.ports.close(self.grace).await;
-        self.host.close().await;
-        self.node.shutdown().await
+    pub fn shutdown(self) -> BoxFuture<'static, Result<(), NodeFailure>> {
+        Box::pin(async move {
+            self.ports.enter(Stage::Stopping).await;
+            self.node.hand_over().await;
+            self.ports.close(self.grace).await;
+            self.host.close().await;
+            self.node.shutdown().await
+        })
     }
 }
 

@@ -8,6 +8,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use highwater_metadata::{Command, MetadataImage, Reply};
 use highwater_proto::internal::v1::control_request::Kind as Ask;
 use highwater_proto::internal::v1::control_response::Kind as Answer;
@@ -63,36 +64,40 @@ impl ControllerHandle {
     ///
     /// # Errors
     /// [`ControllerError`].
-    pub async fn submit(&self, command: Command) -> Result<Reply, ControllerError> {
-        let deadline = self.clock.instant() + SUBMIT_TIMEOUT;
-        let mut leadership = self.replica.leadership();
-        let mut may_be_done = false;
-        loop {
-            let seen = *leadership.borrow_and_update();
-            let tried = match seen.leader {
-                _ if seen.is_leader => self.submit_here(command.clone()).await,
-                Some(leader) => self.send(leader, &command).await,
-                None => Err(ControllerError::NotController { leader: None }),
-            };
-            let error = match tried {
-                Ok(reply) => return Ok(reply),
-                Err(error) => error,
-            };
-            let is_unknown = error.code() == ErrorCode::OutcomeUnknown;
-            may_be_done |= is_unknown;
-            let may_repeat = match is_unknown {
-                true => command.is_idempotent(),
-                false => matches!(error, ControllerError::NotController { .. } | ControllerError::Unreachable { .. }),
-            };
-            if !may_repeat || self.clock.instant() >= deadline {
-                return Err(if may_be_done { ControllerError::OutcomeUnknown } else { error });
+    pub fn submit(&self, command: Command) -> BoxFuture<'_, Result<Reply, ControllerError>> {
+        Box::pin(async move {
+            let deadline = self.clock.instant() + SUBMIT_TIMEOUT;
+            let mut leadership = self.replica.leadership();
+            let mut may_be_done = false;
+            loop {
+                let seen = *leadership.borrow_and_update();
+                let tried = match seen.leader {
+                    _ if seen.is_leader => self.submit_here(command.clone()).await,
+                    Some(leader) => self.send(leader, &command).await,
+                    None => Err(ControllerError::NotController { leader: None }),
+                };
+                let error = match tried {
+                    Ok(reply) => return Ok(reply),
+                    Err(error) => error,
+                };
+                let is_unknown = error.code() == ErrorCode::OutcomeUnknown;
+                may_be_done |= is_unknown;
+                let may_repeat = match is_unknown {
+                    true => command.is_idempotent(),
+                    false => {
+                        matches!(error, ControllerError::NotController { .. } | ControllerError::Unreachable { .. })
+                    }
+                };
+                if !may_repeat || self.clock.instant() >= deadline {
+                    return Err(if may_be_done { ControllerError::OutcomeUnknown } else { error });
+                }
+                let changed = tokio::time::timeout(RETRY_PAUSE, leadership.changed()).await;
+                if matches!(changed, Ok(Err(_))) {
+                    // The replica has stopped, so this node will never see another leader.
+                    return Err(if may_be_done { ControllerError::OutcomeUnknown } else { ControllerError::Stopped });
+                }
             }
-            let changed = tokio::time::timeout(RETRY_PAUSE, leadership.changed()).await;
-            if matches!(changed, Ok(Err(_))) {
-                // The replica has stopped, so this node will never see another leader.
-                return Err(if may_be_done { ControllerError::OutcomeUnknown } else { ControllerError::Stopped });
-            }
-        }
+        })
     }
 
     async fn send(&self, leader: NodeId, command: &Command) -> Result<Reply, ControllerError> {

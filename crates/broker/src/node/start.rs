@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use highwater_storage::{DataDir, Identity, LogKey};
 use highwater_types::NodeUuid;
 use tokio::sync::watch;
@@ -62,14 +63,16 @@ impl Node {
     ///
     /// # Errors
     /// [`StartError`]; it names the problem. Nothing keeps running then.
-    pub async fn start(options: NodeOptions) -> Result<Self, StartError> {
-        let base = Base::open(&options).await?;
-        let started = Self::start_on(&base, options).await;
-        if started.is_err() {
-            base.listening.request();
-            base.peers.shutdown().await;
-        }
-        started
+    pub fn start(options: NodeOptions) -> BoxFuture<'static, Result<Self, StartError>> {
+        Box::pin(async move {
+            let base = Base::open(&options).await?;
+            let started = Self::start_on(&base, options).await;
+            if started.is_err() {
+                base.listening.request();
+                base.peers.shutdown().await;
+            }
+            started
+        })
     }
 
     async fn start_on(base: &Base, options: NodeOptions) -> Result<Self, StartError> {

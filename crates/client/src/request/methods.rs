@@ -1,101 +1,91 @@
 //! The requests with one answer, and the method of the API that each of them calls.
 
-use highwater_proto::v1;
-use highwater_proto::v1::admin_service_client::AdminServiceClient;
-use highwater_proto::v1::group_service_client::GroupServiceClient;
-use highwater_proto::v1::produce_service_client::ProduceServiceClient;
-use highwater_proto::v1::read_service_client::ReadServiceClient;
-use tonic::{Response, Status};
+use std::sync::Arc;
 
-use crate::channel::Channel;
-use crate::queue::queue_service;
+use highwater_proto::untyped::AnyRequest;
+use highwater_proto::{Method, methods, v1};
+use prost::Message;
 
 /// A request with one answer.
-pub(crate) trait UnaryRequest: Clone + Send + Sync {
-    type Answer: Send;
+pub(crate) trait UnaryRequest {
+    type Answer: Message + Default;
     /// The method's name, for error texts.
     const METHOD: &'static str;
+    /// The method's path in HTTP/2.
+    const PATH: &'static str;
 
-    fn send(self, channel: Channel) -> impl Future<Output = Result<Response<Self::Answer>, Status>> + Send;
+    fn erased(self) -> AnyRequest;
 }
 
 macro_rules! methods {
-    ($($client:expr => { $($method:ident($Request:ident) -> $Answer:ident;)* })*) => {$($(
+    ($($method:ident, $CONSTANT:ident($Request:ident) -> $Answer:ident;)*) => {$(
         impl UnaryRequest for v1::$Request {
             type Answer = v1::$Answer;
             const METHOD: &'static str = stringify!($method);
+            // The annotation makes a row with the wrong messages a compile error.
+            const PATH: &'static str = Method::<Self, v1::$Answer>::path(methods::$CONSTANT);
 
-            async fn send(self, channel: Channel) -> Result<Response<v1::$Answer>, Status> {
-                $client(channel).$method(self).await
+            fn erased(self) -> AnyRequest {
+                Arc::new(self)
             }
         }
-    )*)*};
+    )*};
 }
 
 methods! {
-    AdminServiceClient::new => {
-        create_topic(CreateTopicRequest) -> CreateTopicResponse;
-        delete_topic(DeleteTopicRequest) -> DeleteTopicResponse;
-        alter_topic(AlterTopicRequest) -> AlterTopicResponse;
-        list_topics(ListTopicsRequest) -> ListTopicsResponse;
-        describe_topic(DescribeTopicRequest) -> DescribeTopicResponse;
-        describe_cluster(DescribeClusterRequest) -> DescribeClusterResponse;
-        node_usage(NodeUsageRequest) -> NodeUsageResponse;
-        cluster_health(ClusterHealthRequest) -> ClusterHealthResponse;
-        set_node_state(SetNodeStateRequest) -> SetNodeStateResponse;
-        replace_node(ReplaceNodeRequest) -> ReplaceNodeResponse;
-        remove_node(RemoveNodeRequest) -> RemoveNodeResponse;
-        balance(BalanceRequest) -> BalanceResponse;
-        transfer_leader(TransferLeaderRequest) -> TransferLeaderResponse;
-        move_replicas(MoveReplicasRequest) -> MoveReplicasResponse;
-        create_user(CreateUserRequest) -> CreateUserResponse;
-        set_password(SetPasswordRequest) -> SetPasswordResponse;
-        set_roles(SetRolesRequest) -> SetRolesResponse;
-        delete_user(DeleteUserRequest) -> DeleteUserResponse;
-        list_users(ListUsersRequest) -> ListUsersResponse;
-        add_rules(AddRulesRequest) -> AddRulesResponse;
-        remove_rules(RemoveRulesRequest) -> RemoveRulesResponse;
-        list_rules(ListRulesRequest) -> ListRulesResponse;
-        create_token(CreateTokenRequest) -> CreateTokenResponse;
-        delete_token(DeleteTokenRequest) -> DeleteTokenResponse;
-        list_tokens(ListTokensRequest) -> ListTokensResponse;
-        list_transactions(ListTransactionsRequest) -> ListTransactionsResponse;
-        describe_transaction(DescribeTransactionRequest) -> DescribeTransactionResponse;
-        abort_transaction(AbortTransactionRequest) -> AbortTransactionResponse;
-        alter_quota(AlterQuotaRequest) -> AlterQuotaResponse;
-        list_quotas(ListQuotasRequest) -> ListQuotasResponse;
-    }
-    GroupServiceClient::new => {
-        commit_offsets(CommitOffsetsRequest) -> CommitOffsetsResponse;
-        list_groups(ListGroupsRequest) -> ListGroupsResponse;
-        describe_group(DescribeGroupRequest) -> DescribeGroupResponse;
-        seek_group(SeekGroupRequest) -> SeekGroupResponse;
-        delete_group(DeleteGroupRequest) -> DeleteGroupResponse;
-        delete_offsets(DeleteOffsetsRequest) -> DeleteOffsetsResponse;
-        fence_member(FenceMemberRequest) -> FenceMemberResponse;
-    }
-    ProduceServiceClient::new => {
-        init_producer(InitProducerRequest) -> InitProducerResponse;
-    }
-    queue_service => {
-        receive(ReceiveRequest) -> ReceiveResponse;
-        settle(SettleRequest) -> SettleResponse;
-        set_queue(SetQueueRequest) -> SetQueueResponse;
-        delete_queue(DeleteQueueRequest) -> DeleteQueueResponse;
-        list_queues(ListQueuesRequest) -> ListQueuesResponse;
-        describe_queue(DescribeQueueRequest) -> DescribeQueueResponse;
-        peek_queue(PeekQueueRequest) -> PeekQueueResponse;
-        pause_queue(PauseQueueRequest) -> PauseQueueResponse;
-        resume_queue(ResumeQueueRequest) -> ResumeQueueResponse;
-        reschedule(RescheduleRequest) -> RescheduleResponse;
-        cancel(CancelRequest) -> CancelResponse;
-        list_dead(ListDeadRequest) -> ListDeadResponse;
-        redrive(MoveDeadRequest) -> MoveDeadResponse;
-        locate(LocateRequest) -> LocateResponse;
-    }
-    ReadServiceClient::new => {
-        lookup_offsets(LookupOffsetsRequest) -> LookupOffsetsResponse;
-    }
+    create_topic, CREATE_TOPIC(CreateTopicRequest) -> CreateTopicResponse;
+    delete_topic, DELETE_TOPIC(DeleteTopicRequest) -> DeleteTopicResponse;
+    alter_topic, ALTER_TOPIC(AlterTopicRequest) -> AlterTopicResponse;
+    list_topics, LIST_TOPICS(ListTopicsRequest) -> ListTopicsResponse;
+    describe_topic, DESCRIBE_TOPIC(DescribeTopicRequest) -> DescribeTopicResponse;
+    describe_cluster, DESCRIBE_CLUSTER(DescribeClusterRequest) -> DescribeClusterResponse;
+    node_usage, NODE_USAGE(NodeUsageRequest) -> NodeUsageResponse;
+    cluster_health, CLUSTER_HEALTH(ClusterHealthRequest) -> ClusterHealthResponse;
+    set_node_state, SET_NODE_STATE(SetNodeStateRequest) -> SetNodeStateResponse;
+    replace_node, REPLACE_NODE(ReplaceNodeRequest) -> ReplaceNodeResponse;
+    remove_node, REMOVE_NODE(RemoveNodeRequest) -> RemoveNodeResponse;
+    balance, BALANCE(BalanceRequest) -> BalanceResponse;
+    transfer_leader, TRANSFER_LEADER(TransferLeaderRequest) -> TransferLeaderResponse;
+    move_replicas, MOVE_REPLICAS(MoveReplicasRequest) -> MoveReplicasResponse;
+    create_user, CREATE_USER(CreateUserRequest) -> CreateUserResponse;
+    set_password, SET_PASSWORD(SetPasswordRequest) -> SetPasswordResponse;
+    set_roles, SET_ROLES(SetRolesRequest) -> SetRolesResponse;
+    delete_user, DELETE_USER(DeleteUserRequest) -> DeleteUserResponse;
+    list_users, LIST_USERS(ListUsersRequest) -> ListUsersResponse;
+    add_rules, ADD_RULES(AddRulesRequest) -> AddRulesResponse;
+    remove_rules, REMOVE_RULES(RemoveRulesRequest) -> RemoveRulesResponse;
+    list_rules, LIST_RULES(ListRulesRequest) -> ListRulesResponse;
+    create_token, CREATE_TOKEN(CreateTokenRequest) -> CreateTokenResponse;
+    delete_token, DELETE_TOKEN(DeleteTokenRequest) -> DeleteTokenResponse;
+    list_tokens, LIST_TOKENS(ListTokensRequest) -> ListTokensResponse;
+    list_transactions, LIST_TRANSACTIONS(ListTransactionsRequest) -> ListTransactionsResponse;
+    describe_transaction, DESCRIBE_TRANSACTION(DescribeTransactionRequest) -> DescribeTransactionResponse;
+    abort_transaction, ABORT_TRANSACTION(AbortTransactionRequest) -> AbortTransactionResponse;
+    alter_quota, ALTER_QUOTA(AlterQuotaRequest) -> AlterQuotaResponse;
+    list_quotas, LIST_QUOTAS(ListQuotasRequest) -> ListQuotasResponse;
+    commit_offsets, COMMIT_OFFSETS(CommitOffsetsRequest) -> CommitOffsetsResponse;
+    list_groups, LIST_GROUPS(ListGroupsRequest) -> ListGroupsResponse;
+    describe_group, DESCRIBE_GROUP(DescribeGroupRequest) -> DescribeGroupResponse;
+    seek_group, SEEK_GROUP(SeekGroupRequest) -> SeekGroupResponse;
+    delete_group, DELETE_GROUP(DeleteGroupRequest) -> DeleteGroupResponse;
+    delete_offsets, DELETE_OFFSETS(DeleteOffsetsRequest) -> DeleteOffsetsResponse;
+    fence_member, FENCE_MEMBER(FenceMemberRequest) -> FenceMemberResponse;
+    init_producer, INIT_PRODUCER(InitProducerRequest) -> InitProducerResponse;
+    receive, RECEIVE(ReceiveRequest) -> ReceiveResponse;
+    settle, SETTLE(SettleRequest) -> SettleResponse;
+    set_queue, SET_QUEUE(SetQueueRequest) -> SetQueueResponse;
+    delete_queue, DELETE_QUEUE(DeleteQueueRequest) -> DeleteQueueResponse;
+    list_queues, LIST_QUEUES(ListQueuesRequest) -> ListQueuesResponse;
+    describe_queue, DESCRIBE_QUEUE(DescribeQueueRequest) -> DescribeQueueResponse;
+    peek_queue, PEEK_QUEUE(PeekQueueRequest) -> PeekQueueResponse;
+    pause_queue, PAUSE_QUEUE(PauseQueueRequest) -> PauseQueueResponse;
+    resume_queue, RESUME_QUEUE(ResumeQueueRequest) -> ResumeQueueResponse;
+    reschedule, RESCHEDULE(RescheduleRequest) -> RescheduleResponse;
+    cancel, CANCEL(CancelRequest) -> CancelResponse;
+    list_dead, LIST_DEAD(ListDeadRequest) -> ListDeadResponse;
+    redrive, REDRIVE(MoveDeadRequest) -> MoveDeadResponse;
+    locate, LOCATE(LocateRequest) -> LocateResponse;
+    lookup_offsets, LOOKUP_OFFSETS(LookupOffsetsRequest) -> LookupOffsetsResponse;
 }
 
 /// Drops dead messages. It has its own type, because the request to redrive them has the same message.
@@ -105,8 +95,9 @@ pub(crate) struct DropDead(pub(crate) v1::MoveDeadRequest);
 impl UnaryRequest for DropDead {
     type Answer = v1::MoveDeadResponse;
     const METHOD: &'static str = "drop_dead";
+    const PATH: &'static str = methods::DROP_DEAD.path();
 
-    async fn send(self, channel: Channel) -> Result<Response<v1::MoveDeadResponse>, Status> {
-        queue_service(channel).drop_dead(self.0).await
+    fn erased(self) -> AnyRequest {
+        Arc::new(self.0)
     }
 }

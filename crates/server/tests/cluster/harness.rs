@@ -157,7 +157,7 @@ impl Cluster {
                 options.maintenance_pause = Duration::from_millis(200);
                 options
             };
-            Server::start_with(config, adjust).await
+            Server::start_with(config, Box::new(adjust)).await
         });
         Starting { runtime, started }
     }

@@ -130,7 +130,7 @@ async fn after_a_full_disk_the_same_producer_goes_on() {
     let disk = SimDisk::new(1);
     let data = tempfile::tempdir().unwrap();
     let on_disk = |options| NodeOptions { disk: Arc::new(disk.clone()), ..options };
-    let server = Server::start_with(config(&data, &[]), on_disk).await.unwrap();
+    let server = Server::start_with(config(&data, &[]), Box::new(on_disk)).await.unwrap();
     let fixture = Fixture::of(server, data).await;
     create(&fixture).await;
     let client = Client::connect(&fixture.server.address().to_string()).await.unwrap();

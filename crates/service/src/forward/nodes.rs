@@ -9,9 +9,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use highwater_broker::router::Router;
 use highwater_net::{ConnectError, Connector, Stream};
+use highwater_proto::untyped::{self, AnyRequest, UntypedCodec};
 use highwater_proto::{ERROR_METADATA_KEY, Method, PROXIED_METADATA_KEY, v1};
 use highwater_types::{ErrorCode, NodeId, limits};
 use hyper_util::rt::TokioIo;
@@ -129,14 +131,30 @@ impl Nodes {
         Q: Message + 'static,
         A: Message + Default + 'static,
     {
-        let _slot = self.slot()?;
-        let mut client = self.client(leader, traffic)?;
-        // Boxed, so that requests that are answered on this node have no room for a client.
-        let call: BoxFuture<'_, Result<Response<A>, Status>> = Box::pin(async {
-            ready(&mut client).await?;
-            client.unary(self.forwarded(request), PathAndQuery::from_static(method.path()), method.codec()).await
-        });
-        leader.answer(timeout(limit, call).await, traffic)
+        let answer = self.call_untyped(leader, traffic, method.path(), Arc::new(request), limit).await?;
+        leader.answer(Ok(untyped::decode(answer)), traffic)
+    }
+
+    /// Not generic, and boxed, so that it is compiled once, and requests that are answered on this node have no room for a
+    /// client.
+    fn call_untyped<'a>(
+        &'a self,
+        leader: &'a Leader,
+        traffic: Traffic,
+        path: &'static str,
+        request: AnyRequest,
+        limit: Duration,
+    ) -> BoxFuture<'a, Result<Bytes>> {
+        Box::pin(async move {
+            let _slot = self.slot()?;
+            let mut client = self.client(leader, traffic)?;
+            let call: BoxFuture<'_, Result<Bytes, Status>> = Box::pin(async {
+                ready(&mut client).await?;
+                let answer = client.unary(self.forwarded(request), PathAndQuery::from_static(path), UntypedCodec);
+                answer.await.map(Response::into_inner)
+            });
+            leader.answer(timeout(limit, call).await, traffic)
+        })
     }
 
     /// Opens a stream at a node, with its first request. Up to `waiting_max` further requests may wait for the node.
@@ -174,9 +192,12 @@ impl Nodes {
     {
         let mut client = self.client(leader, traffic)?;
         let requests = self.forwarded(ReceiverStream::new(requests));
-        let call: BoxFuture<'_, Result<Response<Streaming<A>>, Status>> = Box::pin(async {
+        let call: BoxFuture<'_, Result<Streaming<A>, Status>> = Box::pin(async {
             ready(&mut client).await?;
-            client.streaming(requests, PathAndQuery::from_static(method.path()), method.codec()).await
+            client
+                .streaming(requests, PathAndQuery::from_static(method.path()), method.codec())
+                .await
+                .map(Response::into_inner)
         });
         match timeout(limit, call).await {
             Err(_) => Err(leader.unavailable("did not answer")),
@@ -246,13 +267,9 @@ impl<A> RemoteAnswers<A> {
 
 impl Leader {
     /// Converts the result of a call.
-    fn answer<T>(
-        &self,
-        result: Result<Result<Response<T>, Status>, tokio::time::error::Elapsed>,
-        traffic: Traffic,
-    ) -> Result<T> {
+    fn answer<T>(&self, result: Result<Result<T, Status>, tokio::time::error::Elapsed>, traffic: Traffic) -> Result<T> {
         let error = match result {
-            Ok(Ok(answer)) => return Ok(answer.into_inner()),
+            Ok(Ok(answer)) => return Ok(answer),
             Ok(Err(status)) => self.error_of(&status),
             Err(_) => {
                 let Self { node, address } = self;
