@@ -107,7 +107,15 @@ compose-test:
 kubernetes-test:
     cargo test --locked --workspace --test system -- --include-ignored --nocapture deploy::pods deploy::the_chart_encrypts
 
-# measure the figures of docs/performance.md on a running server
+# measure beside Kafka, NATS and RabbitMQ for up to ten minutes, and write docs/performance.md; see bench/README.md
+performance *OPTIONS:
+    bench/performance {{ OPTIONS }}
+
+# compare binaries of Highwater on produce, consume and queues, in three minutes: just compare OLD NEW [THIRD]
+compare OLD NEW *MORE:
+    bench/compare {{ OLD }} {{ NEW }} {{ MORE }}
+
+# measure a running server
 bench SERVER="127.0.0.1:7400":
     cargo run --locked --release -- bench produce --server {{ SERVER }} --size 1024 --count 2000000 --in-flight 1000
     cargo run --locked --release -- bench consume --server {{ SERVER }} --size 1024 --count 2000000

@@ -1,0 +1,1 @@
+"""Starts servers, measures them, and writes the tables of docs/performance.md."""

@@ -1,0 +1,50 @@
+"""Formats figures and tables in Markdown."""
+
+import math
+from collections.abc import Iterable, Sequence
+
+from .results import Series
+
+NOT_MEASURED = "-"
+
+
+def number(value: float) -> str:
+    """Round to three significant digits, or to two below 10. Further digits are noise."""
+    if value == 0:
+        return "0"
+    digits = 3 if value >= 10 else 2  # noqa: PLR2004
+    rounded = float(f"{value:.{digits}g}")
+    decimals = max(0, digits - 1 - math.floor(math.log10(rounded)))
+    return f"{rounded:,.{decimals}f}"
+
+
+def cell(series: Series, figure: str, *, with_spread: bool = True) -> str:
+    """Format the median of a figure. Failed rounds are always shown."""
+    median = series.median(figure)
+    if median is None:
+        return "failed" if series.failures else NOT_MEASURED
+    text = number(median)
+    if with_spread and len(series.rounds) > 1:
+        text += f" ±{series.spread(figure):.0%}"
+    return f"{text} ({len(series.failures)} failed)" if series.failures else text
+
+
+def ratio(ours: Series, theirs: Series, figure: str) -> str:
+    """Format the ratio of two medians."""
+    dividend, divisor = ours.median(figure), theirs.median(figure)
+    return f"{dividend / divisor:.2f}" if dividend is not None and divisor else NOT_MEASURED
+
+
+def rounds(measured: Iterable[Series]) -> str:
+    """Format the number of rounds that were run, or their range if the time limit dropped some."""
+    counts = {len(series.rounds) + len(series.failures) for series in measured} - {0} or {0}
+    if len(counts) > 1:
+        return f"{min(counts)} to {max(counts)} rounds"
+    return "1 round" if counts == {1} else f"{max(counts)} rounds"
+
+
+def table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+    """Format a table whose first column has labels, and whose other columns have figures."""
+    lines = ["| " + " | ".join(row) + " |" for row in (header, *rows)]
+    lines.insert(1, "|---|" + "--:|" * (len(header) - 1))
+    return "\n".join(lines)

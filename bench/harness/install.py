@@ -1,0 +1,105 @@
+"""Installs the load generator and the other servers into a cache directory, without root, and reuses them."""
+
+import os
+import re
+import shutil
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+from .commands import BENCH, RunError, log, run
+
+KAFKA_POM = BENCH / "kafka.pom.xml"
+NATS_VERSION = "2.15.3"
+RABBITMQ_VERSION = "4.2.5"
+TIMEOUT_SECONDS = 900
+
+
+@dataclass(frozen=True)
+class Installed:
+    """A server that can be started: its program or its directory, and its version."""
+
+    path: Path
+    version: str
+
+
+class SkippedError(Exception):
+    """A server cannot be installed. The reason goes on the page, so it names no path or host."""
+
+
+def load_generator(cache: Path) -> Path:
+    """Build bench/load. Go's own cache makes this fast when nothing has changed."""
+    program = cache / "load"
+    run(["go", "build", "-buildvcs=false", "-o", program, "."], TIMEOUT_SECONDS, cwd=BENCH / "load")
+    return program
+
+
+def client_version() -> str:
+    """Return the version of the Kafka client in the load generator."""
+    return str(re.findall(r"/franz-go v(\S+)", (BENCH / "load" / "go.mod").read_text())[0])
+
+
+def peers(cache: Path) -> tuple[dict[str, Installed], dict[str, str]]:
+    """Return the servers that are installed, and the reason for each one that is not."""
+    installers: dict[str, Callable[[Path], Installed]] = {"Kafka": _kafka, "NATS": _nats, "RabbitMQ": _rabbitmq}
+    installed, skipped = {}, {}
+    for name, install in installers.items():
+        try:
+            installed[name] = install(cache)
+        except SkippedError as reason:
+            skipped[name] = str(reason)
+        except RunError as error:
+            log(str(error))
+            skipped[name] = "its installation failed"
+    for name, why in skipped.items():
+        log(f"SKIPPED: {name}: {why}")
+    return installed, skipped
+
+
+def _require(program: str) -> None:
+    if shutil.which(program) is None:
+        raise SkippedError(f"`{program}` is not installed")
+
+
+def _once(directory: Path, install: Callable[[], object]) -> None:
+    """Install into `directory`, unless an earlier installation was completed there."""
+    completed = directory / "installed"
+    if not completed.exists():
+        log(f"installing {directory.name}")
+        shutil.rmtree(directory, ignore_errors=True)
+        install()
+        completed.touch()
+
+
+def _kafka(cache: Path) -> Installed:
+    version = re.findall(r"kafka_2\.13</artifactId>\s*<version>([^<]+)", KAFKA_POM.read_text())[0]
+    jars = cache / f"kafka-{version}"
+
+    def install() -> None:
+        _require("mvn")
+        copy = ["dependency:copy-dependencies", f"-DoutputDirectory={jars}"]
+        run(["mvn", "--quiet", "--batch-mode", "--file", str(KAFKA_POM), *copy], TIMEOUT_SECONDS)
+
+    _require("java")
+    _once(jars, install)
+    java = run(["java", "--version"], TIMEOUT_SECONDS).split()[1]
+    return Installed(jars, f"{version} on Java {java}")
+
+
+def _nats(cache: Path) -> Installed:
+    directory = cache / f"nats-{NATS_VERSION}"
+    command = ["go", "install", f"github.com/nats-io/nats-server/v2@v{NATS_VERSION}"]
+    _once(directory, lambda: run(command, TIMEOUT_SECONDS, env={**os.environ, "GOBIN": str(directory)}))
+    return Installed(directory / "nats-server", NATS_VERSION)
+
+
+def _rabbitmq(cache: Path) -> Installed:
+    prefix = cache / f"rabbitmq-{RABBITMQ_VERSION}"
+
+    def install() -> None:
+        _require("micromamba")
+        package = ["--channel", "conda-forge", f"rabbitmq-server={RABBITMQ_VERSION}"]
+        run(["micromamba", "create", "--quiet", "--yes", "--prefix", str(prefix), *package], TIMEOUT_SECONDS)
+
+    _once(prefix, install)
+    return Installed(prefix / "bin", RABBITMQ_VERSION)

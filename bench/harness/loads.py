@@ -1,0 +1,48 @@
+"""Runs the two load generators: bench/load, and `highwater bench` for Highwater's own protocol."""
+
+import json
+from dataclasses import dataclass
+from pathlib import Path
+
+from .commands import run
+from .results import Figures
+from .server import Server
+
+TIMEOUT_SECONDS = 60
+"""The time that a load may take beyond what it was asked to."""
+
+
+@dataclass(frozen=True)
+class Generator:
+    """The program in bench/load, and the size of each of its runs."""
+
+    program: Path
+    warm_up_seconds: float
+    seconds: float
+    count: int
+
+    def run(self, server: Server, verb: str, options: str = "") -> Figures:
+        """Put a load on a server, over the first of its protocols."""
+        server.check_running()
+        protocol, addresses = next(iter(server.addresses.items()))
+        pids = ",".join(map(str, server.pids()))
+        target = f"-protocol {protocol} -servers {','.join(addresses)} -pids {pids}"
+        size = f"-warm-up {self.warm_up_seconds}s -for {self.seconds}s -count {self.count}"
+        command = [str(self.program), *f"{target} {size} {options} {verb}".split()]
+        return _figures(run(command, self.warm_up_seconds + self.seconds + TIMEOUT_SECONDS))
+
+
+def highwater_command(binary: Path, server: Server, arguments: str) -> str:
+    """Run a command of `highwater` against a server, and return its JSON."""
+    server.check_running()
+    target = ["--server", ",".join(server.addresses["grpc"]), "--output", "json"]
+    return run([binary, *arguments.split(), *target], TIMEOUT_SECONDS)
+
+
+def highwater_bench(binary: Path, server: Server, arguments: str) -> Figures:
+    """Run `highwater bench` with these arguments."""
+    return _figures(highwater_command(binary, server, f"bench {arguments}"))
+
+
+def _figures(printed: str) -> Figures:
+    return {name: float(value) for name, value in json.loads(printed).items() if value is not None}

@@ -1,0 +1,25 @@
+"""Writes the results of a run into the pages of a repository."""
+
+from pathlib import Path
+
+from . import markers, tables
+from .commands import log
+from .results import Results
+
+PAGE = Path("docs/performance.md")
+README = Path("README.md")
+
+
+def write_pages(repository: Path, results: Results) -> None:
+    """Write the tables of the performance page, and the README's headline figures if it has their markers."""
+    _write(repository / PAGE, tables.page_blocks(results))
+    headline = tables.readme_blocks(results)
+    if any(markers.begin(name) in (repository / README).read_text(encoding="utf-8") for name in headline):
+        _write(repository / README, headline)
+    else:
+        log(f"SKIPPED: {README} has no markers for the headline figures")
+
+
+def _write(page: Path, blocks: dict[str, str]) -> None:
+    page.write_text(markers.replace_blocks(page.read_text(encoding="utf-8"), blocks), encoding="utf-8")
+    log(f"wrote {page}")

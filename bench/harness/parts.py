@@ -1,0 +1,137 @@
+"""Measures the parts of the plan. Each part starts the servers that it needs, and ends them."""
+
+import contextlib
+import time
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path
+
+from . import plan, systems
+from .commands import RunError, log
+from .install import Installed
+from .loads import Generator, highwater_bench, highwater_command
+from .results import Figures, Results
+from .rounds import Measure, interleave
+from .server import Server
+
+Start = Callable[[Server], None]
+IDLE_AFTER_SECONDS = 1.0
+MANY_PARTITIONS_SHARE = 0.13
+
+
+@dataclass(frozen=True)
+class Parts:
+    """What all parts need. Each method takes the time of `time.monotonic` by which its part should end."""
+
+    binary: Path
+    peers: Mapping[str, Installed]
+    generator: Generator
+    data: Path
+    rounds: int
+    jvm_warm_up_seconds: float
+    results: Results
+
+    def start(self, deadline: float) -> None:
+        """Measure the time from starting a server to its first acknowledgement, and its memory after that."""
+        starts = {name: start for name, start in self._starts(1).items() if name != plan.NATS_SYNCED}
+        cases = {name: partial(self._first_message, start) for name, start in starts.items()}
+        interleave({plan.START: cases}, self.results, self.rounds, deadline)
+
+    def queues(self, deadline: float) -> None:
+        """Measure publishing to one queue, and workers that empty it."""
+        options = f"-clients {plan.QUEUE_WORKERS} -in-flight {plan.QUEUE_IN_FLIGHT}"
+        with self._running(1, plan.HIGHWATER, plan.NATS, plan.NATS_SYNCED, plan.RABBITMQ) as servers:
+            cases = {name: self._load(server, "queue", options) for name, server in servers.items()}
+            if isinstance(server := servers[plan.HIGHWATER], Server):
+                cases[plan.HIGHWATER] = partial(self._highwater_queue, server)
+            interleave({plan.QUEUE: cases}, self.results, self.rounds, deadline)
+
+    def one_node(self, deadline: float) -> None:
+        """Measure the loads over Kafka's protocol on one node."""
+        reserved = MANY_PARTITIONS_SHARE * (deadline - time.monotonic())
+        with self._running(1, plan.HIGHWATER, plan.KAFKA) as servers:
+            self._warm_up(servers.get(plan.KAFKA), plan.ONE_NODE_WARM_UP)
+            self._measure_logs(servers, plan.ONE_NODE, deadline - reserved)
+            self._measure_logs(servers, plan.MANY_PARTITIONS, deadline)
+
+    def three_nodes(self, deadline: float) -> None:
+        """Measure the loads over Kafka's protocol on three nodes."""
+        with self._running(3, plan.HIGHWATER, plan.KAFKA) as servers:
+            self._warm_up(servers.get(plan.KAFKA), plan.THREE_NODES_WARM_UP)
+            self._measure_logs(servers, plan.THREE_NODES, deadline)
+
+    def _measure_logs(self, servers: Mapping[str, Server | RunError], loads: plan.LogLoads, deadline: float) -> None:
+        cases: dict[str, dict[str, Measure]] = {load: {} for load in loads}
+        for load, (verb, options, names) in loads.items():
+            for name in names:
+                server, setting = plan.LOG_SYSTEMS[name]
+                if server in servers:
+                    cases[load][name] = self._load(servers[server], verb, f"{options} {setting}")
+        interleave(cases, self.results, self.rounds, deadline)
+
+    def _warm_up(self, kafka: Server | RunError | None, loads: list[tuple[str, str]]) -> None:
+        if not isinstance(kafka, Server):
+            return
+        generator = replace(self.generator, warm_up_seconds=0, seconds=self.jvm_warm_up_seconds / len(loads))
+        log(f"warming up Kafka for {self.jvm_warm_up_seconds:.0f} s")
+        for verb, options in loads:
+            try:
+                generator.run(kafka, verb, options)
+            except RunError as error:
+                self.results.series("warm-up", plan.KAFKA).failures.append(str(error))
+                log(f"warm-up, Kafka: FAILED: {error}")
+
+    def _starts(self, nodes: int) -> dict[str, Start]:
+        """Return how to start each server that is installed."""
+        starts: dict[str, Start] = {plan.HIGHWATER: partial(systems.highwater, binary=self.binary, nodes=nodes)}
+        if kafka := self.peers.get(plan.KAFKA):
+            starts[plan.KAFKA] = partial(systems.kafka, jars=kafka.path, nodes=nodes)
+        if nats := self.peers.get(plan.NATS):
+            starts[plan.NATS] = partial(systems.nats, program=nats.path)
+            starts[plan.NATS_SYNCED] = partial(systems.nats, program=nats.path, syncs=True)
+        if rabbitmq := self.peers.get(plan.RABBITMQ):
+            starts[plan.RABBITMQ] = partial(systems.rabbitmq, programs=rabbitmq.path)
+        return starts
+
+    @contextlib.contextmanager
+    def _running(self, nodes: int, *names: str) -> Iterator[dict[str, Server | RunError]]:
+        """Start those of the named servers that are installed. One that does not start is replaced by its error."""
+        with contextlib.ExitStack() as stack:
+            servers: dict[str, Server | RunError] = {}
+            for name, start in self._starts(nodes).items():
+                if name in names:
+                    servers[name] = server = stack.enter_context(contextlib.closing(Server(self.data)))
+                    try:
+                        start(server)
+                        self.generator.run(server, "first", f"-replicas {nodes}")
+                    except RunError as error:
+                        server.close()
+                        servers[name] = error
+            yield servers
+
+    def _load(self, server: Server | RunError, verb: str, options: str) -> Measure:
+        def measure() -> Figures:
+            if isinstance(server, RunError):
+                raise RunError(f"the server did not start: {server}")
+            return self.generator.run(server, verb, options)
+
+        return measure
+
+    def _first_message(self, start: Start) -> Figures:
+        with contextlib.closing(Server(self.data)) as server:
+            began = time.time()
+            start(server)
+            acknowledged_at = self.generator.run(server, "first")["acknowledged_at"]
+            time.sleep(IDLE_AFTER_SECONDS)
+            return {"first_message_s": acknowledged_at - began, "resident_mib": server.resident_mib()}
+
+    def _highwater_queue(self, server: Server) -> Figures:
+        topic = f"queue-{time.time_ns()}"
+        messages = f"--topic {topic} --count {self.generator.count}"
+        workers = f"--workers {plan.QUEUE_WORKERS} --parallel {plan.QUEUE_IN_FLIGHT}"
+        highwater_command(self.binary, server, f"topic create {topic}")
+        published = highwater_bench(self.binary, server, f"produce {messages} --in-flight {plan.QUEUE_IN_FLIGHT}")
+        worked = highwater_bench(self.binary, server, f"queue {messages} {workers}")
+        highwater_command(self.binary, server, f"topic delete {topic} --yes")
+        return {**worked, "published_per_s": published["records_per_s"]}

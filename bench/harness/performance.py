@@ -1,0 +1,100 @@
+"""Measure Highwater beside Kafka, NATS and RabbitMQ, and write the tables of docs/performance.md and the README."""
+
+import argparse
+import subprocess
+import time
+from pathlib import Path
+
+from . import install, machine, options, tables
+from .commands import REPOSITORY, RunError, log, run
+from .loads import Generator
+from .pages import write_pages
+from .parts import Parts
+from .results import Results, read_results
+
+# Each part in the order in which they run, with the share of the time limit by which it has to end.
+PARTS = {
+    "start": (Parts.start, 0.12),
+    "queues": (Parts.queues, 0.25),
+    "three-nodes": (Parts.three_nodes, 0.48),
+    "one-node": (Parts.one_node, 0.98),
+}
+
+
+def parse_arguments() -> argparse.Namespace:
+    """Parse the command line."""
+    parser = options.new_parser("performance", __doc__, rounds=3)
+    add = parser.add_argument
+    add("--binary", type=options.executable, help="Highwater's binary (default: that of `cargo build --release`)")
+    add("--seconds", type=options.positive, default=2, help="measured time of each run (default: %(default)s)")
+    add("--minutes", type=options.positive, default=10, help="time limit, which drops rounds (default: %(default)s)")
+    add("--only", choices=PARTS, help="measure one part, and print its tables instead of writing the pages")
+    instead = parser.add_mutually_exclusive_group().add_argument
+    instead("--install", action="store_true", help="install the load generator and the other servers, and exit")
+    instead("--results", type=Path, metavar="FILE", help="write the pages from the results.json of an earlier run")
+    return parser.parse_args()
+
+
+def build_release() -> Path:
+    """Build the binary as the README does."""
+    if subprocess.run(["cargo", "build", "--locked", "--release"], cwd=REPOSITORY, check=False).returncode != 0:
+        raise RunError("the release build failed")
+    return options.TARGET / "release" / "highwater"
+
+
+def prepare(arguments: argparse.Namespace) -> Parts:
+    """Install and build what is missing, and choose the size of the runs."""
+    data = options.data_directory(arguments.cache)
+    program = install.load_generator(arguments.cache)
+    peers, skipped = install.peers(arguments.cache)
+    binary = arguments.binary or build_release()
+    results = Results(skipped=skipped)
+    if arguments.smoke:
+        return Parts(binary, peers, Generator(program, 0.5, 1, 2000), data, 1, 3, results)
+    generator = Generator(program, warm_up_seconds=1, seconds=arguments.seconds, count=150_000 * arguments.seconds)
+    return Parts(binary, peers, generator, data, arguments.rounds, jvm_warm_up_seconds=24, results=results)
+
+
+def describe(parts: Parts) -> dict[str, str]:
+    """Describe the machine, the versions and the method of a run."""
+    highwater = f"Highwater {run([parts.binary, '--version'], 10).split()[1]}"
+    peers = [f"{name} {installed.version}" for name, installed in parts.peers.items()]
+    generator = parts.generator
+    return {
+        "machine": machine.describe(parts.data),
+        "versions": ", ".join([highwater, *peers, f"franz-go {install.client_version()}"]),
+        "method": f"producers are measured for {generator.seconds:g} s, after {generator.warm_up_seconds:g} s of "
+        f"warm-up. Consumers and queues get up to {generator.count:,} messages. Each Kafka cluster first runs under "
+        f"load for {parts.jvm_warm_up_seconds:g} s to warm up its JVMs",
+    }
+
+
+def main() -> int:
+    """Return 1 if a run failed, after all other runs were measured and written."""
+    arguments = parse_arguments()
+    if arguments.results:
+        write_pages(REPOSITORY, read_results(arguments.results))
+        return 0
+    if arguments.install:
+        options.data_directory(arguments.cache)
+        install.load_generator(arguments.cache)
+        install.peers(arguments.cache)
+        return 0
+    parts = prepare(arguments)
+    results, began = parts.results, time.monotonic()
+    results.about = describe(parts)
+    is_trial = arguments.smoke or arguments.only
+    file = arguments.cache / ("trial.json" if is_trial else "results.json")
+    for name, (measure, share) in PARTS.items():
+        if arguments.only in (None, name):
+            measure(parts, began + 60 * arguments.minutes * (1 if arguments.only else share))
+            results.save(file)
+            log(f"{name} ended after {time.monotonic() - began:.0f} s; all rounds are in {file}")
+    print("\n\n".join(tables.page_blocks(results).values()))
+    if not is_trial:
+        write_pages(REPOSITORY, results)
+    return int(results.has_failures())
+
+
+if __name__ == "__main__":
+    options.run_main(main)

@@ -1,0 +1,55 @@
+"""The systems and loads of docs/performance.md, by the names under which their results are kept."""
+
+HIGHWATER = "Highwater"
+HIGHWATER_UNSYNCED = "Highwater, `flush.ms=1000`"
+KAFKA = "Kafka"
+KAFKA_SYNCED = "Kafka, `flush.messages=1`"
+NATS = "NATS"
+NATS_SYNCED = "NATS, `sync_interval: always`"
+RABBITMQ = "RabbitMQ"
+
+# For each system that speaks Kafka's protocol: its server, and the options that give its topics their setting.
+LOG_SYSTEMS = {
+    HIGHWATER: (HIGHWATER, ""),
+    KAFKA: (KAFKA, ""),
+    HIGHWATER_UNSYNCED: (HIGHWATER, "-setting flush.ms=1000"),
+    KAFKA_SYNCED: (KAFKA, "-setting flush.messages=1"),
+}
+DEFAULTS = (HIGHWATER, KAFKA)
+_THREE = (*DEFAULTS, HIGHWATER_UNSYNCED)
+_ALL = (*_THREE, KAFKA_SYNCED)
+
+# For each load: the verb and the options of bench/load, and the systems that get it.
+LogLoads = dict[str, tuple[str, str, tuple[str, ...]]]
+
+ONE_NODE: LogLoads = {
+    "produce-1": ("produce", "-partitions 1", _ALL),
+    "produce-16": ("produce", "-partitions 16", _THREE),
+    "produce-100": ("produce", "-partitions 100", _THREE),
+    "waiting": ("produce", "-partitions 12 -clients 200 -in-flight 1 -linger 0", _ALL),
+    "latency": ("produce", "-partitions 100 -clients 4 -rate 5000", _THREE),
+    "consume": ("consume", "-partitions 16", DEFAULTS),
+}
+# These topics take longer to create than to measure, so they are kept for all rounds. They come after the other loads,
+# which then do not run beside thousands of idle partitions.
+MANY_PARTITIONS: LogLoads = {"produce-1000": ("produce", "-partitions 1000 -keep", _THREE)}
+THREE_NODES: LogLoads = {
+    "replicated-16": ("produce", "-replicas 3 -partitions 16", DEFAULTS),
+    "replicated-100": ("produce", "-replicas 3 -partitions 100", DEFAULTS),
+}
+
+# Kafka gets these loads unmeasured first. Small requests make the JVM compile the paths that run once per request.
+ONE_NODE_WARM_UP = [
+    ("produce", "-partitions 12 -clients 200 -in-flight 1 -linger 0"),
+    ("produce", "-partitions 100 -clients 4 -rate 5000"),
+    ("produce", "-partitions 100"),
+]
+THREE_NODES_WARM_UP = [
+    ("produce", "-replicas 3 -partitions 16 -clients 50 -in-flight 1 -linger 0"),
+    ("produce", "-replicas 3 -partitions 100"),
+]
+
+QUEUE = "queue"
+QUEUE_WORKERS = 8
+QUEUE_IN_FLIGHT = 1000
+START = "start"

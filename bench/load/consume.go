@@ -1,0 +1,45 @@
+package main
+
+import (
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// consume writes -count records, and then reads them from the start again and again for a fixed time.
+func consume(ctx context.Context) figures {
+	created := newTopic(ctx)
+	fill(ctx, created)
+	started, cpuBefore := time.Now(), serverCPUSeconds()
+	var read int64
+	for time.Since(started) < *length {
+		read += readAll(ctx, created)
+	}
+	result := throughput(read, time.Since(started), serverCPUSeconds()-cpuBefore)
+	created.finish(ctx, int64(*count))
+	return result
+}
+
+func fill(ctx context.Context, to topic) {
+	producer := newProducer(to)
+	defer producer.Close()
+	value := randomValue()
+	for n := range int64(*count) {
+		producer.Produce(ctx, keyedRecord(n, value), func(_ *kgo.Record, err error) { check(err) })
+	}
+	check(producer.Flush(ctx))
+}
+
+// readAll reads the whole topic with a new consumer, and returns the number of its records.
+func readAll(ctx context.Context, source topic) (read int64) {
+	consumer := newClient(kgo.ConsumeTopics(source.name))
+	// Closing waits for a fetch at the end of the topic, which is no part of reading it.
+	defer func() { go consumer.Close() }()
+	for read < source.before+int64(*count) {
+		fetches := consumer.PollFetches(ctx)
+		check(fetches.Err())
+		read += int64(fetches.NumRecords())
+	}
+	return read
+}
