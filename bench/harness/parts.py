@@ -30,6 +30,7 @@ class Parts:
     data: Path
     rounds: int
     jvm_warm_up_seconds: float
+    """The length of each of the loads that warm up Kafka."""
     results: Results
 
     def start(self, deadline: float) -> None:
@@ -73,8 +74,8 @@ class Parts:
     def _warm_up(self, kafka: Server | RunError | None, loads: list[tuple[str, str]]) -> None:
         if not isinstance(kafka, Server):
             return
-        generator = replace(self.generator, warm_up_seconds=0, seconds=self.jvm_warm_up_seconds / len(loads))
-        log(f"warming up Kafka for {self.jvm_warm_up_seconds:.0f} s")
+        generator = replace(self.generator, warm_up_seconds=0, seconds=self.jvm_warm_up_seconds)
+        log(f"warming up Kafka for {self.jvm_warm_up_seconds * len(loads):g} s")
         for verb, options in loads:
             try:
                 generator.run(kafka, verb, options)

@@ -5,7 +5,7 @@ import subprocess
 import time
 from pathlib import Path
 
-from . import install, machine, options, tables
+from . import install, machine, options, plan, tables
 from .commands import REPOSITORY, RunError, log, run
 from .loads import Generator
 from .pages import write_pages
@@ -52,7 +52,7 @@ def prepare(arguments: argparse.Namespace) -> Parts:
     if arguments.smoke:
         return Parts(binary, peers, Generator(program, 0.5, 1, 2000), data, 1, 3, results)
     generator = Generator(program, warm_up_seconds=1, seconds=arguments.seconds, count=150_000 * arguments.seconds)
-    return Parts(binary, peers, generator, data, arguments.rounds, jvm_warm_up_seconds=24, results=results)
+    return Parts(binary, peers, generator, data, arguments.rounds, jvm_warm_up_seconds=9, results=results)
 
 
 def describe(parts: Parts) -> dict[str, str]:
@@ -60,12 +60,13 @@ def describe(parts: Parts) -> dict[str, str]:
     highwater = f"Highwater {run([parts.binary, '--version'], 10).split()[1]}"
     peers = [f"{name} {installed.version}" for name, installed in parts.peers.items()]
     generator = parts.generator
+    one, three = (parts.jvm_warm_up_seconds * len(loads) for loads in (plan.ONE_NODE_WARM_UP, plan.THREE_NODES_WARM_UP))
     return {
         "machine": machine.describe(parts.data),
         "versions": ", ".join([highwater, *peers, f"franz-go {install.client_version()}"]),
         "method": f"producers are measured for {generator.seconds:g} s, after {generator.warm_up_seconds:g} s of "
-        f"warm-up. Consumers and queues get up to {generator.count:,} messages. Each Kafka cluster first runs under "
-        f"load for {parts.jvm_warm_up_seconds:g} s to warm up its JVMs",
+        f"warm-up. Consumers and queues get up to {generator.count:,} messages. To warm up its JVM, Kafka first runs "
+        f"under load for {one:g} s, and for {three:g} s on three nodes",
     }
 
 

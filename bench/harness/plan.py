@@ -45,7 +45,9 @@ ONE_NODE_WARM_UP = [
     ("produce", "-partitions 100"),
 ]
 THREE_NODES_WARM_UP = [
+    ("produce", "-replicas 3 -partitions 16"),
     ("produce", "-replicas 3 -partitions 16 -clients 50 -in-flight 1 -linger 0"),
+    ("produce", "-replicas 3 -partitions 100 -clients 4 -rate 1000"),
     ("produce", "-replicas 3 -partitions 100"),
 ]
 

@@ -25,12 +25,14 @@ type topic struct {
 }
 
 // newClient returns a client with franz-go's defaults (idempotent, acks=all), but without compression.
+// A fetch waits as long as one of Kafka's Java client, so that none is left when the next run begins.
 func newClient(options ...kgo.Opt) *kgo.Client {
 	common := []kgo.Opt{
 		kgo.SeedBrokers(strings.Split(*servers, ",")...),
 		kgo.MetadataMinAge(retryPause),
 		kgo.RetryBackoffFn(func(int) time.Duration { return retryPause }),
 		kgo.ProducerBatchCompression(kgo.NoCompression()),
+		kgo.FetchMaxWait(500 * time.Millisecond),
 	}
 	return must(kgo.NewClient(append(common, options...)...))
 }
