@@ -52,7 +52,7 @@ crash POINTS="1000000":
 
 # run real processes under load, inject faults from the seed, and check the history: just chaos 3600 42
 chaos SECONDS="300" SEED="7":
-    HIGHWATER_CHAOS_SECONDS={{ SECONDS }} HIGHWATER_CHAOS_SEED={{ SEED }} cargo test --locked -p highwater-tests --test system -- --ignored --exact chaos::three_nodes_at_length --nocapture
+    HIGHWATER_CHAOS_SECONDS={{ SECONDS }} HIGHWATER_CHAOS_SEED={{ SEED }} cargo test --locked --workspace --test system -- --ignored --exact chaos::three_nodes_at_length --nocapture
 
 # upgrade three nodes one by one under load, from 0.2.0 and from 0.1.0; each OLD is a commit or the path of a binary
 upgrade *OLD="430fca7 8e21f5c":
@@ -76,11 +76,11 @@ upgrade *OLD="430fca7 8e21f5c":
 
 # run the simulation with many seeds: just simulate 1000, or just simulate 1000 5000 to start at seed 5000
 simulate SEEDS FIRST="1":
-    HIGHWATER_SEEDS={{ SEEDS }} HIGHWATER_FIRST_SEED={{ FIRST }} cargo test --locked -p highwater-broker --test simulation three_nodes -- --nocapture
+    HIGHWATER_SEEDS={{ SEEDS }} HIGHWATER_FIRST_SEED={{ FIRST }} cargo test --locked --workspace --test simulation three_nodes -- --nocapture
 
 # repeat one seed of the simulation, and print its trace
 resimulate SEED:
-    HIGHWATER_SEED={{ SEED }} cargo test --locked -p highwater-broker --test simulation three_nodes -- --nocapture
+    HIGHWATER_SEED={{ SEED }} cargo test --locked --workspace --test simulation three_nodes -- --nocapture
 
 # run a dev server with its data in ./highwater-data
 dev:
@@ -101,7 +101,7 @@ release-test:
 
 # test three containers under faults, and the commands of deploy/README.md; needs Docker and docker-compose
 compose-test:
-    cargo test --locked -p highwater-tests --test system -- --nocapture compose
+    cargo test --locked --workspace --test system -- --nocapture compose
 
 # stop and start the pods of the Helm chart, and close it, in a Kubernetes of this machine's own; needs Docker and root
 kubernetes-test:

@@ -158,7 +158,9 @@ impl Node {
         }
     }
 
-    fn pid(&self) -> Pid {
+    /// Returns the id of the process.
+    #[must_use]
+    pub fn pid(&self) -> Pid {
         Pid::from_child(&self.child)
     }
 

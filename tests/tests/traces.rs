@@ -12,6 +12,7 @@ use std::process::Command;
 use highwater_tests::Node;
 use highwater_tests::binary::highwater_binary;
 use highwater_tests::collector::{Collector, text};
+use highwater_tests::http::Http;
 use highwater_tests::kafka_clients::{Tool, installed};
 use highwater_tests::run::highwater;
 use highwater_tests::wait::until;
@@ -19,6 +20,7 @@ use opentelemetry_proto::tonic::trace::v1::Span;
 
 const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
 const OTHER_TRACE: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
+const HTTP_TRACE: &str = "5c0d1e2f3a4b5c6d7e8f90a1b2c3d4e5";
 const PARENT: &str = "b7ad6b7169203331";
 
 fn header(trace: &str) -> String {
@@ -85,6 +87,7 @@ async fn follows_a_record(protocol: &str) {
         assert_eq!(about(span, "messaging.destination.name"), "orders");
         assert_eq!(about(span, "messaging.kafka.offset"), "0");
         assert_eq!(about(span, "messaging.batch.message_count"), "1");
+        assert_eq!(about(span, "network.protocol.name"), "grpc");
         assert!(span.start_time_unix_nano <= span.end_time_unix_nano);
     }
     for group in ["invoice", "pack"] {
@@ -93,9 +96,25 @@ async fn follows_a_record(protocol: &str) {
     }
     assert!(collector.spans().iter().all(|(service, _)| service == "shop-queue"));
 
+    by_http(&node, &collector).await;
     by_kafka(&node, &collector).await;
     let (status, log) = tokio::task::block_in_place(|| node.stop());
     assert!(status.success() && highwater_tests::calm::worries(&log).is_empty(), "{log}");
+}
+
+/// Returns the address of a front, which the node's banner names.
+fn address_of<'a>(node: &'a Node, front: &str) -> &'a str {
+    let said = node.banner().iter().find_map(|line| line.trim().strip_prefix(front)).expect("the banner names it");
+    said.split_whitespace().next().expect("an address")
+}
+
+/// Publishes a message over HTTP.
+async fn by_http(node: &Node, collector: &Collector) {
+    let http = Http::new(address_of(node, "HTTP"));
+    http.post("/v1/topics", serde_json::json!({"name": "parcels"})).await.is(201);
+    let http = http.with("traceparent", &format!("00-{HTTP_TRACE}-{PARENT}-01"));
+    http.post("/v1/topics/parcels/messages", 1).await.is(201);
+    assert_eq!(about(&spans_of(collector, HTTP_TRACE, 1).await[0], "network.protocol.name"), "http");
 }
 
 /// Sends and reads a record with a client of Kafka.
@@ -107,8 +126,7 @@ async fn by_kafka(node: &Node, collector: &Collector) {
             return;
         }
     };
-    let said = node.banner().iter().find_map(|line| line.trim().strip_prefix("Kafka")).expect("the banner names it");
-    let server = said.split_whitespace().next().expect("an address");
+    let server = address_of(node, "Kafka");
     let file = tempfile::NamedTempFile::new().expect("a temporary file");
     std::io::Write::write_all(&mut file.as_file(), b"two").expect("it can be written");
     let runs = |arguments: &[&str]| {

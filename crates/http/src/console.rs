@@ -25,10 +25,10 @@ use axum::http::{StatusCode, Uri, header};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::{MethodRouter, get, post};
 
-use self::action::Action;
+use self::action::{Action, AnyAction};
 pub(crate) use self::cookies::session;
 pub(crate) use self::login::Browser;
-use self::page::Page;
+use self::page::{AnyPage, Page};
 pub(crate) use self::rates::{Rates, sample};
 use crate::problem::Problem;
 
@@ -92,12 +92,11 @@ pub(crate) fn routes() -> Router {
 }
 
 fn page<P: Page>() -> (&'static str, MethodRouter) {
-    (P::PATH, get(page::show::<P>))
+    (P::PATH, AnyPage::of::<P>().route())
 }
 
-/// The address of an action stays in the browser after a preview. Opened again, it leads to the action's section.
 fn action<A: Action>() -> (&'static str, MethodRouter) {
-    (A::PATH, post(action::perform::<A>).get(async || Redirect::to(A::SECTION.path())))
+    (A::PATH, AnyAction::of::<A>().route())
 }
 
 /// Returns whether a path is served without a login.

@@ -1,4 +1,4 @@
-// Loads with records of 1 KiB for the figures of docs/performance.md. Each warms up for as long as it then measures.
+// Loads with records of 1 KiB for the figures of docs/adr/110 and 111. Each warms up for as long as it then measures.
 //   Speed BOOTSTRAP TOPIC SECONDS flush|commit PRODUCERS    100 records to one partition, a flush, perhaps a commit
 //   Speed BOOTSTRAP TOPIC SECONDS update MB_PER_SECOND      random ones of a million keys
 

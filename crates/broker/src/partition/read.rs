@@ -1,4 +1,4 @@
-//! Reads committed batches of a partition, in order, without gaps and without copying them.
+//! Reads committed batches of a partition, in order, without leaving one out and without copying them.
 //!
 //! Never: reads at or above the high watermark, or blocks an async thread on the disk where that can be foreseen. A
 //! range that is not in memory is first loaded on a blocking thread, with a limit on how many such reads run at once.

@@ -3,8 +3,10 @@
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt as _;
+use std::time::Duration;
 
 use highwater_tests::Node;
+use rustix::process::{Resource, Rlimit, getrlimit, prlimit};
 
 use crate::{BINARY, Fixture};
 
@@ -55,4 +57,24 @@ fn idle_connections_leave_the_log_its_files() {
     fixture.produce("many", b"kept\n");
     let (_data, said) = fixture.stop();
     assert!(said.matches("new connections are refused").count() <= 2, "{said}");
+}
+
+#[test]
+fn running_out_of_files_is_logged_once() {
+    let fixture = Fixture::new();
+    let pid = fixture.node.pid();
+    let limit = getrlimit(Resource::Nofile);
+    let before = prlimit(Some(pid), Resource::Nofile, Rlimit { current: Some(3), ..limit }).unwrap();
+    let mut waiting = TcpStream::connect(fixture.address("gRPC ")).unwrap();
+    waiting.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").unwrap();
+    // Long enough for several attempts to accept it.
+    waiting.set_read_timeout(Some(Duration::from_millis(600))).unwrap();
+    assert!(waiting.read(&mut [0]).is_err(), "it cannot be accepted");
+
+    prlimit(Some(pid), Resource::Nofile, before).unwrap();
+    waiting.set_read_timeout(None).unwrap();
+    assert_eq!(waiting.read(&mut [0]).unwrap(), 1, "it is served once there are files again");
+    drop(waiting);
+    let (_data, said) = fixture.stop();
+    assert_eq!(said.matches("Too many open files").count(), 1, "{said}");
 }

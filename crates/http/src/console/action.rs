@@ -2,6 +2,8 @@
 
 use axum::extract::Request;
 use axum::response::{IntoResponse, Redirect, Response};
+use axum::routing::{MethodRouter, post};
+use futures_util::future::BoxFuture;
 use maud::{Markup, html};
 use serde::de::DeserializeOwned;
 
@@ -60,27 +62,67 @@ enum Step {
     Leave(Response),
 }
 
-pub(super) async fn perform<A: Action>(client: Client, request: Request) -> Response {
-    let (head, body) = request.into_parts();
-    let step = async {
-        let form = body::small(&client.context, body).await?;
-        FormToken::of(&head.headers).check(&form)?;
-        let (action, mut fields): (A, Vec<(String, String)>) = (parse_form(&form)?, parse_form(&form)?);
-        let (command, next) = (action.command(), action.next());
-        if fields.iter().all(|(name, _)| name != CONFIRMED)
-            && let Some(preview) = action.preview(&client).await?
-        {
-            fields.push((CONFIRMED.to_owned(), client.clock().now().as_ms().to_string()));
-            return Ok(Step::Show(question(A::PATH, preview, &fields, &command, &next)));
-        }
-        Ok(done(&Notice { text: action.run(&client).await?, command }, &next))
-    };
-    let view = match step.await {
-        Ok(Step::Leave(response)) => return response,
-        Ok(Step::Show(view)) => Ok(view),
-        Err(problem) => Err(problem),
-    };
-    Visit::new(client, head.uri, &head.headers, false).await.answer(A::SECTION, view)
+/// An [`Action`] without its type, so that the steps that all actions share are compiled once.
+#[derive(Clone, Copy)]
+pub(super) struct AnyAction {
+    path: &'static str,
+    section: Section,
+    parse: fn(&[u8]) -> Result<Box<dyn Parsed>>,
+}
+
+/// An action with the values of its form.
+trait Parsed: Send + Sync {
+    fn command_and_next(&self) -> (String, String);
+    fn boxed_preview<'a>(&'a self, client: &'a Client) -> BoxFuture<'a, Result<Option<Preview>>>;
+    fn boxed_run<'a>(&'a self, client: &'a Client) -> BoxFuture<'a, Result<String>>;
+}
+
+impl<A: Action> Parsed for A {
+    fn command_and_next(&self) -> (String, String) {
+        (self.command(), self.next())
+    }
+
+    fn boxed_preview<'a>(&'a self, client: &'a Client) -> BoxFuture<'a, Result<Option<Preview>>> {
+        Box::pin(self.preview(client))
+    }
+
+    fn boxed_run<'a>(&'a self, client: &'a Client) -> BoxFuture<'a, Result<String>> {
+        Box::pin(self.run(client))
+    }
+}
+
+impl AnyAction {
+    pub(super) fn of<A: Action>() -> Self {
+        Self { path: A::PATH, section: A::SECTION, parse: |form| Ok(Box::new(parse_form::<A>(form)?)) }
+    }
+
+    /// The address of an action stays in the browser after a preview. Opened again, it leads to the action's section.
+    pub(super) fn route(self) -> MethodRouter {
+        post(move |client, request| self.perform(client, request)).get(async move || Redirect::to(self.section.path()))
+    }
+
+    async fn perform(self, client: Client, request: Request) -> Response {
+        let (head, body) = request.into_parts();
+        let step = async {
+            let form = body::small(&client.context, body).await?;
+            FormToken::of(&head.headers).check(&form)?;
+            let (action, mut fields): (_, Vec<(String, String)>) = ((self.parse)(&form)?, parse_form(&form)?);
+            let (command, next) = action.command_and_next();
+            if fields.iter().all(|(name, _)| name != CONFIRMED)
+                && let Some(preview) = action.boxed_preview(&client).await?
+            {
+                fields.push((CONFIRMED.to_owned(), client.clock().now().as_ms().to_string()));
+                return Ok(Step::Show(question(self.path, preview, &fields, &command, &next)));
+            }
+            Ok(done(&Notice { text: action.boxed_run(&client).await?, command }, &next))
+        };
+        let view = match step.await {
+            Ok(Step::Leave(response)) => return response,
+            Ok(Step::Show(view)) => Ok(view),
+            Err(problem) => Err(problem),
+        };
+        Visit::new(client, head.uri, &head.headers, false).await.answer(self.section, view)
+    }
 }
 
 fn question(path: &str, preview: Preview, fields: &[(String, String)], command: &str, next: &str) -> View {

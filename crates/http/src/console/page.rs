@@ -2,6 +2,8 @@
 
 use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
+use axum::routing::{MethodRouter, get};
+use futures_util::future::BoxFuture;
 use highwater_service::summary::Summary;
 use highwater_types::{Operation, ResourceKind};
 use maud::{Markup, html};
@@ -105,8 +107,29 @@ impl Visit {
     }
 }
 
-pub(super) async fn show<P: Page>(client: Client, uri: Uri, headers: HeaderMap) -> Response {
-    let page = parse_form::<P>(uri.query().unwrap_or_default().as_bytes());
-    let visit = Visit::new(client, uri, &headers, P::HAS_GROUPS).await;
-    visit.answer(P::SECTION, async { page?.view(&visit).await }.await)
+/// A [`Page`] without its type, so that the steps that all pages share are compiled once.
+#[derive(Clone, Copy)]
+pub(super) struct AnyPage {
+    section: Section,
+    has_groups: bool,
+    view: fn(&Visit) -> BoxFuture<'_, Result<View>>,
+}
+
+impl AnyPage {
+    pub(super) fn of<P: Page>() -> Self {
+        Self {
+            section: P::SECTION,
+            has_groups: P::HAS_GROUPS,
+            view: |visit| {
+                Box::pin(async { parse_form::<P>(visit.uri.query().unwrap_or_default().as_bytes())?.view(visit).await })
+            },
+        }
+    }
+
+    pub(super) fn route(self) -> MethodRouter {
+        get(async move |client: Client, uri: Uri, headers: HeaderMap| {
+            let visit = Visit::new(client, uri, &headers, self.has_groups).await;
+            visit.answer(self.section, (self.view)(&visit).await)
+        })
+    }
 }

@@ -20,6 +20,8 @@ mod units;
 mod values;
 
 #[cfg(test)]
+mod reference;
+#[cfg(test)]
 mod tests;
 
 use std::net::SocketAddr;

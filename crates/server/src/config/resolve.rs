@@ -34,7 +34,7 @@ const MEMORY_BYTES_AUTO_MAX: u64 = 4 * GIB;
 const MEMORY_BYTES_MIN: u64 = 64 * MIB;
 const PRODUCE_BYTES_MIN: u64 = 2 * limits::MESSAGE_BYTES_MAX as u64;
 const PRODUCE_BYTES_MAX: u64 = 4 * GIB - 1;
-/// The memory that a replica needs, as measured: see docs/performance.md.
+/// The memory that a replica needs, as measured: see docs/adr/023.
 const REPLICA_BYTES: u64 = MIB;
 /// Above this number the processor is the limit, and that cannot be computed in advance.
 const REPLICAS_AUTO_MAX: u64 = 10_000;
@@ -265,7 +265,7 @@ impl Check {
             Auto::Auto => {
                 let cores = std::thread::available_parallelism().map_or(1, usize::from);
                 // Work moves between tasks for every batch. With few cores, a second thread turns most of these moves
-                // into a wake-up of another thread, which costs more than it gains: see docs/performance.md.
+                // into a wake-up of another thread, which costs more than it gains: see docs/adr/032.
                 let chosen = cores.saturating_sub(1).max(1);
                 Ok(self.chose(key, chosen))
             }

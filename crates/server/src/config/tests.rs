@@ -263,14 +263,27 @@ fn a_verb_may_have_another_default() {
     assert_eq!(Config::load(&Sources { environment, ..preset() }).unwrap().cluster.listen.port(), 7_411);
 }
 
+/// Returns a generated file of the source tree, after writing it if `HIGHWATER_UPDATE` is set.
+fn kept(path: &str, generated: &str) -> String {
+    let path = format!("{}/../../{path}", env!("CARGO_MANIFEST_DIR"));
+    if std::env::var_os("HIGHWATER_UPDATE").is_some() {
+        std::fs::write(&path, generated).unwrap();
+    }
+    std::fs::read_to_string(path).unwrap()
+}
+
+#[test]
+fn the_reference_page_is_the_table() {
+    let page = super::reference::page();
+    let advice = "update it with HIGHWATER_UPDATE=1 cargo test --workspace the_reference_page";
+    assert_eq!(kept("docs/settings.md", &page), page, "{advice}");
+    assert!(OPTIONS.iter().all(|option| page.contains(&format!("\n| `{}` | `", option.key))));
+}
+
 #[test]
 fn the_sample_file_is_the_table() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/highwater.toml");
-    if std::env::var_os("HIGHWATER_UPDATE").is_some() {
-        std::fs::write(path, sample()).unwrap();
-    }
-    let kept = std::fs::read_to_string(path).unwrap();
-    assert_eq!(kept, sample(), "update it with HIGHWATER_UPDATE=1 cargo test -p highwater-broker the_sample_file");
+    let kept = kept("deploy/highwater.toml", &sample());
+    assert_eq!(kept, sample(), "update it with HIGHWATER_UPDATE=1 cargo test --workspace the_sample_file");
     // With every setting uncommented, the file is valid and changes nothing.
     let is_setting = |line: &str| OPTIONS.iter().any(|option| line.starts_with(&format!("# {} = ", option.name)));
     let lines = kept.lines().map(|line| if is_setting(line) { line.trim_start_matches("# ") } else { line });

@@ -63,6 +63,7 @@ async fn changes_and_refusals_are_recorded_in_a_topic() {
     let billing = client(&fixture, Some(("billing", "pencil"))).await.admin();
     billing.delete_topic("orders").await.unwrap_err();
     client(&fixture, Some(("billing", "wrong"))).await.admin().list_topics().await.unwrap_err();
+    admin.admin().set_roles("nobody", ["reader"]).await.unwrap_err();
     admin.admin().delete_topic("orders").await.unwrap();
 
     until("the audit has its topic", async || admin.admin().describe_topic("audit").await.is_ok()).await;
@@ -73,16 +74,19 @@ async fn changes_and_refusals_are_recorded_in_a_topic() {
         let event: Value = serde_json::from_slice(record.value.as_deref().unwrap()).unwrap();
         assert_eq!(event["address"], "127.0.0.1");
         let [user, operation, resource] = ["user", "operation", "resource"].map(|key| event[key].as_str().unwrap());
+        let [action, outcome] = ["action", "outcome"].map(|key| event[key].as_str().unwrap());
         let about = event["about"].as_str().unwrap_or_default();
-        events.push(format!("'{user}' {operation} {resource} {about} {}", event["allowed"]));
+        events.push(format!("'{user}' {operation} {resource} {about} {} {action} {outcome}", event["allowed"]));
+        assert_eq!(event["error"].is_string(), outcome == "failed", "{event}");
     }
     let expected = [
-        "'' create topic:orders  true",
-        "'' alter cluster user:admin true",
-        "'admin' alter cluster user:billing true",
-        "'billing' delete topic:orders  false",
-        "'' login user:billing  false",
-        "'admin' delete topic:orders  true",
+        "'' create topic:orders  true create_topic ok",
+        "'' alter cluster user:admin true create_user ok",
+        "'admin' alter cluster user:billing true create_user ok",
+        "'billing' delete topic:orders  false delete_topic denied",
+        "'' login user:billing  false login denied",
+        "'admin' alter cluster user:nobody true set_roles failed",
+        "'admin' delete topic:orders  true delete_topic ok",
     ];
     // A client may try to log in more than once.
     events.dedup();
@@ -109,4 +113,21 @@ async fn the_oldest_connection_without_a_login_makes_room() {
     assert!(closed.is_ok(), "the oldest is closed");
     http.post("/v1/topics/orders/messages", 1).await.is(201);
     assert!(highwater_tests::http::Http::finish(events).await.text.contains("data: "), "users stay, and get in");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn silent_connections_of_all_fronts_share_one_count() {
+    use tokio::io::AsyncReadExt as _;
+
+    let fixture = Fixture::with(&[("limits.replicas", "16")]).await;
+    let admin = crate::users::create(fixture.server.address()).await;
+    let kafka = fixture.server.address_of("kafka").unwrap();
+    let mut strangers = Vec::new();
+    for _ in 0..=1_000 {
+        strangers.push(tokio::net::TcpStream::connect(kafka).await.unwrap());
+    }
+    // Sooner than the ten seconds that a connection has for its login.
+    let closed = tokio::time::timeout(std::time::Duration::from_secs(8), strangers[0].read(&mut [0])).await;
+    assert!(closed.is_ok(), "the oldest is closed, although it has not sent a byte");
+    admin.list_topics().await.unwrap();
 }

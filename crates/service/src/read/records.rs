@@ -146,13 +146,14 @@ fn taken(batches: Vec<Bytes>, wanted: OffsetRange, bytes_max: usize) -> Result<T
     for bytes in batches {
         let header = BatchHeader::read(&bytes)?;
         taken.next_offset = header.next_offset();
+        let before = taken.records.len();
         for (offset, record) in batch::each_record(bytes)?.skip_while(|(offset, _)| *offset < wanted.start) {
             let record = record.and_then(|record| fitting(&header, record));
             let bytes = record.as_ref().map_or(0, record_bytes);
             let is_full = !taken.records.is_empty() && taken.bytes + bytes > bytes_max;
             if is_full || taken.unreadable.len() >= UNREADABLE_MAX || offset >= wanted.end {
                 taken.stopped_before = Some(offset);
-                return Ok(taken);
+                break;
             }
             match record {
                 Ok(record) => {
@@ -162,8 +163,24 @@ fn taken(batches: Vec<Bytes>, wanted: OffsetRange, bytes_max: usize) -> Result<T
                 Err(reason) => taken.skip(offset, reason),
             }
         }
+        let of_batch = taken.records.get_mut(before..).unwrap_or_default();
+        if header.compression != Compression::None && of_batch.len() < header.record_count as usize {
+            of_batch.iter_mut().for_each(detach);
+        }
+        if taken.stopped_before.is_some() {
+            break;
+        }
     }
     Ok(taken)
+}
+
+/// Copies the bytes of a record. As slices, they would keep the whole decompressed batch in memory while the answer waits
+/// for its client, although the permit covers only the records of the answer.
+fn detach(record: &mut v1::Record) {
+    let headers = record.headers.iter_mut().map(|header| &mut header.value);
+    for bytes in [&mut record.key, &mut record.value].into_iter().chain(headers).flatten() {
+        *bytes = Bytes::copy_from_slice(bytes);
+    }
 }
 
 /// Returns the record, or an error if it is too large for a message.

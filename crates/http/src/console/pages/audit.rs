@@ -24,6 +24,9 @@ struct Event {
     resource: String,
     about: Option<String>,
     allowed: bool,
+    /// Missing in the records of earlier releases, like `error`.
+    outcome: Option<String>,
+    error: Option<String>,
     skipped: Option<u64>,
 }
 
@@ -53,7 +56,14 @@ impl Page for Audit {
                     td.whole { (event.address) }
                     td.whole { (event.operation) }
                     td { (event.about.unwrap_or(event.resource)) }
-                    td { @if event.allowed { "allowed" } @else { span.badge.bad { "refused" } } }
+                    td {
+                        @match event.outcome.as_deref() {
+                            _ if !event.allowed => span.badge.bad { "refused" },
+                            Some("ok") => "done",
+                            Some(outcome) => span.badge.bad title=[event.error] { (outcome) },
+                            None => "allowed",
+                        }
+                    }
                 }
                 @if let Some(skipped) = event.skipped {
                     tr { td.muted colspan="6" { (counted(skipped, "event")) " came too fast to be recorded." } }
