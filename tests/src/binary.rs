@@ -1,11 +1,11 @@
-//! Locates the binary under test, and rebuilds it from this source tree if it is out of date.
+//! Locates the binary under test, and has Cargo bring it up to date.
 //!
-//! `cargo test --workspace` builds it before any test runs. Building only its package enables other features in the
-//! dependencies, which recompiles most of them; so that happens only if a source file is newer than the binary.
+//! `cargo test --workspace` builds it before any test runs. Cargo is asked in the same terms, so it has nothing to do
+//! then. Building only the binary's package would enable other features in the dependencies, and compile most of them again.
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
+use std::sync::LazyLock;
 
 use crate::turn;
 
@@ -17,33 +17,29 @@ use crate::turn;
 #[must_use]
 pub fn highwater_binary() -> PathBuf {
     turn::wait();
-    if let Some(path) = std::env::var_os("HIGHWATER_BINARY") {
-        return PathBuf::from(path);
-    }
+    BINARY.clone()
+}
+
+/// The same path, for a caller that runs no process of it.
+pub(crate) static BINARY: LazyLock<PathBuf> =
+    LazyLock::new(|| std::env::var_os("HIGHWATER_BINARY").map_or_else(build, PathBuf::from));
+
+fn build() -> PathBuf {
     // The test binary is in `PROFILE/deps`.
     let test = std::env::current_exe().expect("a process knows its file");
     let profile = test.parent().and_then(|deps| deps.parent()).expect("a test lies in the folder of its profile");
-    let binary = profile.join("highwater");
-    if is_current(&binary) {
-        return binary;
-    }
     let mut build = Command::new(env!("CARGO"));
-    build.args(["build", "--quiet", "--locked", "-p", "highwater-cli", "--bin", "highwater"]);
-    if profile.file_name().is_some_and(|name| name == "release") {
-        build.arg("--release");
+    // The tests of the command line need the binary, so Cargo builds it with them.
+    build.args(["test", "--quiet", "--locked", "--workspace", "--test", "process", "--no-run"]);
+    if let Some(name) = profile.file_name().filter(|name| *name != "debug") {
+        build.arg("--profile").arg(name);
+    }
+    // Cargo has set these for this test. Build scripts that watch them would run again.
+    let of_test = |name: &String| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_");
+    for name in std::env::vars_os().filter_map(|(name, _)| name.into_string().ok()).filter(of_test) {
+        build.env_remove(name);
     }
     let built = build.current_dir(env!("CARGO_MANIFEST_DIR")).status().expect("cargo runs");
     assert!(built.success(), "the binary was not built: {built}");
-    binary
-}
-
-/// Returns whether no source file listed in cargo's dependency file (`highwater.d`, in make's format) has changed since
-/// the build.
-fn is_current(binary: &Path) -> bool {
-    let changed = |path: &Path| fs::metadata(path).and_then(|file| file.modified()).ok();
-    let Some(built) = changed(binary) else { return false };
-    let Ok(noted) = fs::read_to_string(binary.with_extension("d")) else { return false };
-    let Some((_, sources)) = noted.split_once(": ") else { return false };
-    // A path with a space is split into parts that do not exist, so the binary counts as out of date and is rebuilt.
-    sources.split_whitespace().all(|source| changed(Path::new(source)).is_some_and(|changed| changed <= built))
+    profile.join("highwater")
 }

@@ -73,8 +73,8 @@ fn build_image() -> String {
     }
     let image = "highwater-test".to_owned();
     let mut build = Command::new(root().join("deploy/image"));
-    // The dev profile behaves the same, but saves minutes of build time.
-    build.arg(&image).env("HIGHWATER_PROFILE", "dev").env("CARGO", env!("CARGO")).current_dir(root());
+    // The binary under test behaves like a static one, and saves another build.
+    build.arg(&image).env("HIGHWATER_BINARY", &*crate::binary::BINARY).current_dir(root());
     let built = build.output().expect("deploy/image runs");
     assert!(built.status.success(), "deploy/image: {}", String::from_utf8_lossy(&built.stderr));
     image

@@ -71,7 +71,7 @@ fn follow(heading: &str, proof: &str) {
         .current_dir(path.parent().unwrap_or(root()))
         .stdin(Stdio::null());
     // A unique project name and free ports; the commands themselves are unchanged.
-    shell.env("COMPOSE_PROJECT_NAME", &project.0).env("HIGHWATER_PROFILE", "dev");
+    shell.env("COMPOSE_PROJECT_NAME", &project.0).env("HIGHWATER_BINARY", highwater_tests::binary::highwater_binary());
     for name in PORT_VARIABLES {
         shell.env(name, ports::free().to_string());
     }
