@@ -1,12 +1,10 @@
 //! `highwater queue set`: creates a queue group, or changes its settings.
 
-use std::time::Duration;
-
 use clap::Args;
-use highwater_client::{Admin, OnExpiry, QueueBackoff, QueueBreaker, QueueOrder, QueueSettings, QueueStart};
+use highwater_client::{Admin, QueueSettings, QueueStart};
 
 use super::QueueName;
-use super::settings::{EXPIRY_ACTIONS, ORDERS, SettingsRow, parse_backoff, parse_breaker, with_default};
+use super::settings::{SettingsArgs, SettingsRow};
 use crate::console::remark;
 use crate::error::{About as _, CliError};
 use crate::names::Names;
@@ -21,49 +19,11 @@ static STARTS: Names<QueueStart> = Names(&[
 /// Arguments of `queue set`.
 #[derive(Debug, Args)]
 #[command(after_help = "Settings without an option keep their value, or get the default in a new group.")]
-#[command(mut_args = with_default)]
 pub(crate) struct SetArgs {
     #[command(flatten)]
     queue: QueueName,
-    /// Number of failed attempts after which a message is dead
-    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
-    max_attempts: Option<u32>,
-    /// Back-off before a message is retried after a failure: none, fixed:D, linear:D:CAP or exponential:D:CAP
-    #[arg(long, value_name = "BACKOFF", value_parser = parse_backoff)]
-    backoff: Option<QueueBackoff>,
-    /// How long a worker may keep a message without extending the lease
-    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
-    lease: Option<Duration>,
-    /// Maximum total duration of a lease, including extensions
-    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
-    max_lease: Option<Duration>,
-    /// Ordering guarantee: which messages may be leased at the same time
-    #[arg(long, value_name = "ORDER", value_parser = ORDERS.parser())]
-    order: Option<QueueOrder>,
-    /// Maximum number of leased messages, per partition
-    #[arg(long, value_name = "COUNT")]
-    in_flight: Option<u32>,
-    /// Maximum number of messages leased to one worker, per partition
-    #[arg(long, value_name = "COUNT")]
-    worker_in_flight: Option<u32>,
-    /// Every Nth message delivered is the oldest, whatever its priority; 0 disables this
-    #[arg(long, value_name = "COUNT")]
-    oldest_every: Option<u32>,
-    /// Number of messages among which priorities and tenants are compared
-    #[arg(long, value_name = "COUNT")]
-    look_ahead: Option<u32>,
-    /// Maximum number of messages per partition that are tracked and not done
-    #[arg(long, value_name = "COUNT")]
-    window: Option<u32>,
-    /// Stop delivery from a partition with this many dead messages
-    #[arg(long, value_name = "COUNT")]
-    max_dead: Option<u32>,
-    /// What happens to a message whose time to live has expired
-    #[arg(long, value_name = "FATE", value_parser = EXPIRY_ACTIONS.parser())]
-    on_expiry: Option<OnExpiry>,
-    /// When the group pauses automatically: off, PERCENT of failures, or PERCENT:OUTCOMES:WINDOW:PROBE
-    #[arg(long, value_name = "BREAKER", value_parser = parse_breaker)]
-    breaker: Option<QueueBreaker>,
+    #[command(flatten)]
+    settings: SettingsArgs,
     /// Where a new group starts [default: start]
     #[arg(long, value_name = "PLACE", value_parser = STARTS.parser())]
     from: Option<QueueStart>,
@@ -73,31 +33,13 @@ pub(crate) struct SetArgs {
 
 /// Creates or changes the queue group, and prints its settings.
 pub(super) async fn run(admin: &Admin, args: SetArgs) -> Result<(), CliError> {
-    let (settings, start) = (settings(&args), args.from.unwrap_or_default());
+    let (settings, start) = (args.settings.0, args.from.unwrap_or_default());
     let set = admin.set_queue(args.queue.topic.as_str(), &args.queue.group, settings, start).await;
     let (settings, is_new) = set.about(&args.queue)?;
     if !is_new && args.from.is_some() {
         remark("the group already existed and keeps its position; --from is only for new groups");
     }
     args.output.print(&Set::new(args.queue, is_new, settings))
-}
-
-fn settings(args: &SetArgs) -> QueueSettings {
-    let mut settings = QueueSettings::new();
-    settings.lease = args.lease;
-    settings.lease_total_max = args.max_lease;
-    settings.attempts_max = args.max_attempts;
-    settings.backoff = args.backoff;
-    settings.order = args.order;
-    settings.in_flight_max = args.in_flight;
-    settings.worker_in_flight_max = args.worker_in_flight;
-    settings.oldest_every = args.oldest_every;
-    settings.look_ahead = args.look_ahead;
-    settings.entries_max = args.window;
-    settings.dead_max = args.max_dead;
-    settings.on_expiry = args.on_expiry;
-    settings.breaker = args.breaker;
-    settings
 }
 
 row! {
@@ -118,7 +60,10 @@ impl Report for Set {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use clap::error::ErrorKind;
+    use highwater_client::{OnExpiry, QueueBackoff, QueueBreaker, QueueOrder};
 
     use super::*;
     use crate::args::parsed;
@@ -130,7 +75,7 @@ mod tests {
     #[test]
     fn what_is_not_given_is_not_told() {
         let args = parse(&["--group", "billing"]).unwrap();
-        assert_eq!((settings(&args), args.from), (QueueSettings::new(), None));
+        assert_eq!((args.settings.0, args.from), (QueueSettings::new(), None));
     }
 
     #[test]
@@ -139,7 +84,7 @@ mod tests {
                     --worker-in-flight 2 --oldest-every 0 --look-ahead 4 --window 5 --max-dead 6 --on-expiry drop \
                     --breaker off --from end";
         let args = parse(&line.split_whitespace().collect::<Vec<_>>()).unwrap();
-        let found = settings(&args);
+        let found = args.settings.0;
         let secs = Duration::from_secs;
         assert_eq!(
             (found.lease, found.lease_total_max, found.attempts_max),

@@ -1,12 +1,13 @@
-//! The text forms of a queue group's settings: parses `--backoff` and `--breaker`, and formats all settings.
+//! The text forms of a queue group's settings: their options and their output, both derived from the table of settings.
 //!
 //! Invariant: a setting is printed in the form that its option accepts.
 
 use std::time::Duration;
 
-use clap::Arg;
+use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 use highwater_client::{OnExpiry, QueueBackoff, QueueBreaker, QueueOrder, QueueSettings};
-use highwater_types::queue::defaults;
+use highwater_types::queue::settings::{self, Number};
+use highwater_types::queue_settings;
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 
@@ -18,20 +19,20 @@ use crate::text::{exact_duration, ms, parse_duration};
 const BACKOFF_CAP: Duration = Duration::from_secs(3_600);
 
 /// The restriction on the messages that workers may have at the same time.
-pub(super) static ORDERS: Names<QueueOrder> = Names(&[
+static ORDERS: Names<QueueOrder> = Names(&[
     (QueueOrder::None, "none", "No restriction"),
     (QueueOrder::Key, "key", "One message per key at a time; different keys in parallel"),
     (QueueOrder::Partition, "partition", "One message per partition at a time"),
 ]);
 
 /// The treatment of a message whose time to live has expired.
-pub(super) static EXPIRY_ACTIONS: Names<OnExpiry> = Names(&[
+static EXPIRY_ACTIONS: Names<OnExpiry> = Names(&[
     (OnExpiry::Dead, "dead", "It becomes a dead message, which 'highwater dlq' shows"),
     (OnExpiry::Drop, "drop", "It counts as done"),
 ]);
 
 /// Parses `none`, `fixed:D`, `linear:D[:CAP]` or `exponential:D[:CAP]`.
-pub(super) fn parse_backoff(text: &str) -> Result<QueueBackoff, String> {
+fn parse_backoff(text: &str) -> Result<QueueBackoff, String> {
     const FORMS: &str = "expected none, fixed:D, linear:D[:CAP] or exponential:D[:CAP], such as exponential:1s:1m";
     let mut parts = text.split(':');
     let kind = parts.next().unwrap_or_default();
@@ -59,7 +60,7 @@ pub(super) fn parse_backoff(text: &str) -> Result<QueueBackoff, String> {
 }
 
 /// Parses `off`, `PERCENT` or `PERCENT:OUTCOMES:WINDOW:PROBE`.
-pub(super) fn parse_breaker(text: &str) -> Result<QueueBreaker, String> {
+fn parse_breaker(text: &str) -> Result<QueueBreaker, String> {
     const FORMS: &str = "expected off, PERCENT, or PERCENT:OUTCOMES:WINDOW:PROBE, such as 90:100:30s:10s";
     if text == "off" {
         return Ok(QueueBreaker::Off);
@@ -68,9 +69,9 @@ pub(super) fn parse_breaker(text: &str) -> Result<QueueBreaker, String> {
     match *text.split(':').collect::<Vec<_>>().as_slice() {
         [percent] => Ok(QueueBreaker::On {
             failures_percent: number(percent)?,
-            outcomes_min: defaults::BREAKER_OUTCOMES_MIN,
-            window: Duration::from_millis(defaults::BREAKER_WINDOW_MS),
-            probe_after: Duration::from_millis(defaults::BREAKER_PROBE_AFTER_MS),
+            outcomes_min: settings::BREAKER_OUTCOMES_MIN.default_as(),
+            window: Duration::from_millis(settings::BREAKER_WINDOW_MS.default),
+            probe_after: Duration::from_millis(settings::BREAKER_PROBE_AFTER_MS.default),
         }),
         [percent, outcomes, window, probe] => Ok(QueueBreaker::On {
             failures_percent: number(percent)?,
@@ -103,59 +104,167 @@ fn breaker_text(breaker: QueueBreaker) -> String {
     }
 }
 
+/// The type of a setting, with the form of its option and of its output.
+trait Kind: Copy {
+    const VALUE_NAME: &'static str;
+    /// The end of the option's help text.
+    const FORMS: &'static str = "";
+
+    /// Adds the parser to the option of a setting; a numeric setting comes with its range.
+    fn with_parser(arg: Arg, number: Option<Number>) -> Arg;
+
+    fn json(self) -> Value;
+
+    /// Returns the value in the form that the option accepts.
+    fn text(self) -> Value {
+        self.json()
+    }
+}
+
+impl Kind for Duration {
+    const VALUE_NAME: &'static str = "DURATION";
+
+    fn with_parser(arg: Arg, _: Option<Number>) -> Arg {
+        arg.value_parser(humantime::parse_duration)
+    }
+
+    fn json(self) -> Value {
+        ms(self).into()
+    }
+
+    fn text(self) -> Value {
+        exact_duration(self).into()
+    }
+}
+
+impl Kind for u32 {
+    const VALUE_NAME: &'static str = "COUNT";
+
+    /// The maximum is left to the node, which may be newer and allow more.
+    fn with_parser(arg: Arg, number: Option<Number>) -> Arg {
+        let min = number.map_or(0, |number| number.min.cast_signed());
+        arg.value_parser(clap::value_parser!(u32).range(min..))
+    }
+
+    fn json(self) -> Value {
+        self.into()
+    }
+}
+
+impl Kind for QueueBackoff {
+    const VALUE_NAME: &'static str = "BACKOFF";
+    const FORMS: &'static str = ": none, fixed:D, linear:D:CAP or exponential:D:CAP";
+
+    fn with_parser(arg: Arg, _: Option<Number>) -> Arg {
+        arg.value_parser(parse_backoff)
+    }
+
+    fn json(self) -> Value {
+        backoff_text(self).into()
+    }
+}
+
+impl Kind for QueueOrder {
+    const VALUE_NAME: &'static str = "ORDER";
+
+    fn with_parser(arg: Arg, _: Option<Number>) -> Arg {
+        arg.value_parser(ORDERS.parser())
+    }
+
+    fn json(self) -> Value {
+        ORDERS.name(Some(self)).into()
+    }
+}
+
+impl Kind for OnExpiry {
+    const VALUE_NAME: &'static str = "FATE";
+
+    fn with_parser(arg: Arg, _: Option<Number>) -> Arg {
+        arg.value_parser(EXPIRY_ACTIONS.parser())
+    }
+
+    fn json(self) -> Value {
+        EXPIRY_ACTIONS.name(Some(self)).into()
+    }
+}
+
+impl Kind for QueueBreaker {
+    const VALUE_NAME: &'static str = "BREAKER";
+    const FORMS: &'static str = ": off, PERCENT of failures, or PERCENT:OUTCOMES:WINDOW:PROBE";
+
+    fn with_parser(arg: Arg, _: Option<Number>) -> Arg {
+        arg.value_parser(parse_breaker)
+    }
+
+    fn json(self) -> Value {
+        breaker_text(self).into()
+    }
+}
+
+/// Returns the option of a setting. The default is only shown: without the option, a setting keeps its value.
+fn option<T: Kind>(name: &'static str, description: &str, default: Option<T>, number: Option<Number>) -> Arg {
+    let default = default.map(T::text).unwrap_or_default();
+    let default = default.as_str().map_or_else(|| default.to_string(), str::to_owned);
+    let help = format!("{description}{} [default: {default}]", T::FORMS);
+    T::with_parser(Arg::new(name).long(name).value_name(T::VALUE_NAME).help(help), number)
+}
+
+/// The options that change the settings of a queue group.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct SettingsArgs(pub(super) QueueSettings);
+
 /// All settings of a queue group in the output. The names of the JSON keys are a contract.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct SettingsRow(pub(super) QueueSettings);
 
+/// Derives the options and the output from the table of settings.
+macro_rules! derive_forms {
+    ($($key:ident, $field:ident: $kind:ident, $option:literal, $description:literal $(, $number:expr)?;)*) => {
+        impl Args for SettingsArgs {
+            fn augment_args(command: Command) -> Command {
+                let defaults = QueueSettings::defaults();
+                command$(.arg(option($option, $description, defaults.$field, None$(.or(Some($number)))?)))*
+            }
+
+            fn augment_args_for_update(command: Command) -> Command {
+                Self::augment_args(command)
+            }
+        }
+
+        impl FromArgMatches for SettingsArgs {
+            fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+                let mut args = Self::default();
+                args.update_from_arg_matches(matches)?;
+                Ok(args)
+            }
+
+            fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+                $(self.0.$field = matches.get_one::<$kind>($option).copied().or(self.0.$field);)*
+                Ok(())
+            }
+        }
+
+        impl SettingsRow {
+            /// Returns the name of each option, and its value in the form that the option accepts.
+            fn options(&self) -> Vec<(&'static str, Value)> {
+                vec![$(($option, self.0.$field.map(Kind::text).into()),)*]
+            }
+        }
+
+        impl Serialize for SettingsRow {
+            fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+                serializer.collect_map([$((stringify!($key), self.0.$field.map(Kind::json)),)*])
+            }
+        }
+    };
+}
+
+queue_settings!(derive_forms);
+
 impl SettingsRow {
-    /// Returns each setting: the name of its option, the key of its JSON, and its value.
-    fn fields(&self) -> [(&'static str, &'static str, Value); 13] {
-        let Self(settings) = self;
-        [
-            ("lease", "lease_ms", settings.lease.map(ms).into()),
-            ("max-lease", "lease_total_ms_max", settings.lease_total_max.map(ms).into()),
-            ("max-attempts", "attempts_max", settings.attempts_max.into()),
-            ("backoff", "backoff", settings.backoff.map(backoff_text).into()),
-            ("order", "order", settings.order.map(|order| ORDERS.name(Some(order))).into()),
-            ("in-flight", "in_flight_max", settings.in_flight_max.into()),
-            ("worker-in-flight", "worker_in_flight_max", settings.worker_in_flight_max.into()),
-            ("oldest-every", "oldest_every", settings.oldest_every.into()),
-            ("look-ahead", "look_ahead", settings.look_ahead.into()),
-            ("window", "entries_max", settings.entries_max.into()),
-            ("max-dead", "dead_max", settings.dead_max.into()),
-            ("on-expiry", "on_expiry", settings.on_expiry.map(|action| EXPIRY_ACTIONS.name(Some(action))).into()),
-            ("breaker", "breaker", settings.breaker.map(breaker_text).into()),
-        ]
-    }
-
-    /// Returns the name of each option, and its value in the form that the option accepts.
-    fn options(&self) -> [(&'static str, Value); 13] {
-        self.fields().map(|(option, key, value)| match value.as_u64() {
-            Some(ms) if key.contains("_ms") => (option, exact_duration(Duration::from_millis(ms)).into()),
-            _ => (option, value),
-        })
-    }
-
     /// Formats the settings, one per line, with the names of their options.
     pub(super) fn table(&self, page: Page) -> String {
         Table::default().rows(self.options()).render(page)
-    }
-}
-
-/// Adds the default to the help text of an option that is a setting of queue groups.
-pub(super) fn with_default(arg: Arg) -> Arg {
-    let defaults = SettingsRow(QueueSettings::defaults()).options();
-    let Some((_, default)) = defaults.into_iter().find(|(option, _)| arg.get_long() == Some(*option)) else {
-        return arg;
-    };
-    let default = default.as_str().map_or_else(|| default.to_string(), str::to_owned);
-    let help = arg.get_help().map(ToString::to_string).unwrap_or_default();
-    arg.help(format!("{help} [default: {default}]"))
-}
-
-impl Serialize for SettingsRow {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_map(self.fields().into_iter().map(|(_, key, value)| (key, value)))
     }
 }
 

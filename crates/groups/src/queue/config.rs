@@ -1,11 +1,11 @@
 //! The settings of a queue group. They are durable: the image includes them.
 //!
-//! Owns: the settings, their bounds, and the calculation of back-offs. The defaults are in `highwater_types::queue`,
-//! because clients show them.
+//! Owns: their stored format, and the calculation of back-offs. Defaults and ranges are in
+//! [`highwater_types::queue::settings`].
 
-use highwater_types::queue::defaults;
+use highwater_types::queue::settings::{self, Number};
 use highwater_types::wire::{DecodeError, Field, Fields, Raw, Value, malformed};
-use highwater_types::{codes, message};
+use highwater_types::{codes, message, queue_settings};
 
 use super::limits;
 
@@ -154,7 +154,7 @@ pub struct QueueConfig {
     pub oldest_every: u32,
     /// The number of deliverable messages that are scanned ahead. Priorities and tenants are compared among these only.
     pub look_ahead: usize,
-    /// The most entries of the window: see [`limits::ENTRIES_MAX`].
+    /// The most entries of the window: see [`settings::ENTRIES_MAX`].
     pub entries_max: usize,
     /// The number of dead messages at which the queue group stops delivering until some are redriven or dropped.
     pub dead_max: usize,
@@ -173,28 +173,49 @@ message! {
     }.check()
 }
 
-impl Default for QueueConfig {
+/// Derives the defaults, and the list of numbers to check, from the table of settings.
+macro_rules! derive_numbers {
+    ($($key:ident, $field:ident: $kind:ident, $option:literal, $description:literal $(, $number:expr)?;)*) => {
+        impl Default for QueueConfig {
+            fn default() -> Self {
+                Self {
+                    $($($key: $number.default_as(),)?)*
+                    backoff: Backoff::default(),
+                    order: Order::None,
+                    on_expiry: OnExpiry::Dead,
+                    breaker: Some(BreakerConfig::default()),
+                }
+            }
+        }
+
+        impl QueueConfig {
+            /// Returns each duration and count with its range.
+            fn numbers(&self) -> impl Iterator<Item = (Number, u64)> {
+                [$($(($number, wide(self.$key)),)?)*].into_iter()
+            }
+        }
+    };
+}
+
+queue_settings!(derive_numbers);
+
+fn wide(value: impl TryInto<u64>) -> u64 {
+    value.try_into().unwrap_or(u64::MAX)
+}
+
+impl Default for Backoff {
     fn default() -> Self {
-        let size = |size: u32| usize::try_from(size).unwrap_or(usize::MAX);
+        Self::Exponential { first_ms: settings::BACKOFF_FIRST_MS.default, cap_ms: settings::BACKOFF_CAP_MS.default }
+    }
+}
+
+impl Default for BreakerConfig {
+    fn default() -> Self {
         Self {
-            lease_ms: defaults::LEASE_MS,
-            lease_total_ms_max: defaults::LEASE_TOTAL_MS_MAX,
-            attempts_max: defaults::ATTEMPTS_MAX,
-            backoff: Backoff::Exponential { first_ms: defaults::BACKOFF_FIRST_MS, cap_ms: defaults::BACKOFF_CAP_MS },
-            order: Order::None,
-            in_flight_max: size(defaults::IN_FLIGHT_MAX),
-            worker_in_flight_max: size(defaults::WORKER_IN_FLIGHT_MAX),
-            oldest_every: defaults::OLDEST_EVERY,
-            look_ahead: size(defaults::LOOK_AHEAD),
-            entries_max: size(defaults::ENTRIES_MAX),
-            dead_max: size(defaults::DEAD_MAX),
-            on_expiry: OnExpiry::Dead,
-            breaker: Some(BreakerConfig {
-                failures_percent: defaults::BREAKER_FAILURES_PERCENT,
-                outcomes_min: defaults::BREAKER_OUTCOMES_MIN,
-                window_ms: defaults::BREAKER_WINDOW_MS,
-                probe_after_ms: defaults::BREAKER_PROBE_AFTER_MS,
-            }),
+            failures_percent: settings::BREAKER_FAILURES_PERCENT.default_as(),
+            outcomes_min: settings::BREAKER_OUTCOMES_MIN.default_as(),
+            window_ms: settings::BREAKER_WINDOW_MS.default,
+            probe_after_ms: settings::BREAKER_PROBE_AFTER_MS.default,
         }
     }
 }
@@ -226,30 +247,18 @@ impl QueueConfig {
                 (first_ms, cap_ms)
             }
         };
-        let breaker = self.breaker.unwrap_or(BreakerConfig {
-            failures_percent: 1,
-            outcomes_min: 1,
-            window_ms: 1_000,
-            probe_after_ms: 0,
-        });
-        let wide = |value: usize| u64::try_from(value).unwrap_or(u64::MAX);
-        let day_ms = 24 * 60 * 60 * 1_000;
-        for (setting, value, min, max) in [
-            ("the lease in milliseconds", self.lease_ms, 1, limits::LEASE_MS_MAX),
-            ("the maximum lease in milliseconds", self.lease_total_ms_max, self.lease_ms, limits::LEASE_MS_MAX),
-            ("the attempt limit", self.attempts_max.into(), 1, limits::ATTEMPTS_MAX.into()),
-            ("the initial back-off in milliseconds", first_ms, 0, limits::BACKOFF_MS_MAX),
-            ("the maximum back-off in milliseconds", cap_ms, first_ms, limits::BACKOFF_MS_MAX),
-            ("the in-flight limit", wide(self.in_flight_max), 1, wide(limits::ENTRIES_MAX)),
-            ("the in-flight limit of a worker", wide(self.worker_in_flight_max), 1, wide(limits::ENTRIES_MAX)),
-            ("the look-ahead", wide(self.look_ahead), 1, wide(limits::ENTRIES_MAX)),
-            ("the limit of window entries", wide(self.entries_max), 1, wide(limits::ENTRIES_MAX)),
-            ("the limit of dead messages", wide(self.dead_max), 1, wide(limits::DEAD_MAX)),
-            ("the breaker's failure percentage", breaker.failures_percent.into(), 1, 100),
-            ("the breaker's minimum number of outcomes", breaker.outcomes_min.into(), 1, 1_000_000),
-            ("the breaker's window in milliseconds", breaker.window_ms, 1_000, day_ms),
-            ("the breaker's delay before a probe in milliseconds", breaker.probe_after_ms, 0, day_ms),
-        ] {
+        let breaker = self.breaker.unwrap_or_default();
+        let parts = [
+            (settings::BACKOFF_FIRST_MS, first_ms),
+            (Number { min: first_ms, ..settings::BACKOFF_CAP_MS }, cap_ms),
+            (settings::BREAKER_FAILURES_PERCENT, breaker.failures_percent.into()),
+            (settings::BREAKER_OUTCOMES_MIN, breaker.outcomes_min.into()),
+            (settings::BREAKER_WINDOW_MS, breaker.window_ms),
+            (settings::BREAKER_PROBE_AFTER_MS, breaker.probe_after_ms),
+        ];
+        for (number, value) in self.numbers().chain(parts) {
+            let Number { subject: setting, min, max, .. } = number;
+            let min = if number == settings::LEASE_TOTAL_MS { self.lease_ms } else { min };
             if value < min || value > max {
                 return Err(ConfigError { setting, value, min, max });
             }
@@ -285,5 +294,23 @@ mod tests {
         assert_eq!(QueueConfig::default().check(), Ok(()));
         let error = QueueConfig { attempts_max: 0, ..QueueConfig::default() }.check().unwrap_err();
         assert_eq!(error.to_string(), "the attempt limit must be between 1 and 1000, not 0");
+    }
+
+    #[test]
+    fn every_default_fits_its_field() {
+        QueueConfig::default().numbers().for_each(|(number, value)| assert_eq!(value, number.default, "{number:?}"));
+    }
+
+    #[test]
+    fn a_maximum_is_not_below_the_value_that_it_limits() {
+        let refusal = |config: QueueConfig| config.check().unwrap_err().to_string();
+        assert_eq!(
+            refusal(QueueConfig { lease_total_ms_max: 29_999, ..QueueConfig::default() }),
+            "the maximum lease in milliseconds must be between 30000 and 43200000, not 29999"
+        );
+        assert_eq!(
+            refusal(QueueConfig { backoff: Backoff::Linear { step_ms: 9, cap_ms: 8 }, ..QueueConfig::default() }),
+            "the maximum back-off in milliseconds must be between 9 and 604800000, not 8"
+        );
     }
 }

@@ -3,6 +3,7 @@
 //! They apply whatever the settings of a queue group say.
 
 pub use highwater_types::queue::REASON_BYTES_MAX;
+pub use highwater_types::queue::settings::BACKOFF_MS_MAX;
 
 /// The longest name of a worker, in bytes.
 pub const WORKER_ID_BYTES_MAX: usize = 249;
@@ -32,15 +33,9 @@ pub const SCAN_OFFSETS_MAX: u64 = 4_096;
 /// time.
 pub const SCAN_OFFSETS_MIN: usize = 256;
 
-/// The most entries of one window: scanned messages that are not done, and ranges of done messages between them.
-pub const ENTRIES_MAX: usize = 4_000_000;
-
 /// The number of messages that may always be scanned, regardless of the number of ranges: only acks of scanned messages
 /// merge ranges.
 pub const SLOTS_MIN: usize = 1_024;
-
-/// The most dead messages of one queue.
-pub const DEAD_MAX: usize = 1_000_000;
 
 /// The most bytes of records of dead messages that one queue keeps after retention deleted them from the log. They are
 /// in memory and in every snapshot.
@@ -51,15 +46,6 @@ pub const RESULTS_BYTES_MAX: usize = 32 << 20;
 
 /// The most bytes of records in one request to keep them.
 pub const REQUEST_RETAINED_BYTES_MAX: usize = 1 << 20;
-
-/// The most attempts before a message is dead.
-pub const ATTEMPTS_MAX: u32 = 1_000;
-
-/// The longest lease including its extensions, in milliseconds.
-pub const LEASE_MS_MAX: u64 = 12 * 60 * 60 * 1_000;
-
-/// The longest back-off, in milliseconds.
-pub const BACKOFF_MS_MAX: u64 = 7 * 24 * 60 * 60 * 1_000;
 
 /// The number of lanes between which a priority's messages are delivered fairly. The hash of a tenant selects its lane.
 pub const TENANT_LANES: u16 = 1_024;

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use highwater_proto::v1;
-use highwater_types::queue::defaults;
+use highwater_types::queue::settings::{self, Number};
+use highwater_types::queue_settings;
 
 use crate::wire::{FromWire, Missing, WireEnum, millis, wire_enums, wire_structs, wire_values};
 
@@ -76,45 +77,44 @@ pub enum QueueBreaker {
     },
 }
 
-/// The settings of a queue group. In a change, `None` keeps the current value, or the
-/// [default](QueueSettings::defaults) for a new group. The server returns all settings.
-///
-/// ```
-/// use std::time::Duration;
-/// use highwater_client::{QueueOrder, QueueSettings};
-/// let settings = QueueSettings::new().lease(Duration::from_secs(60)).order(QueueOrder::Key);
-/// assert_eq!(settings.attempts_max, None);
-/// ```
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-#[non_exhaustive]
-pub struct QueueSettings {
-    /// The lease: how long a worker may keep a message without extending it.
-    pub lease: Option<Duration>,
-    /// The longest total lease, including extensions.
-    pub lease_total_max: Option<Duration>,
-    /// The number of failed attempts after which a message is dead.
-    pub attempts_max: Option<u32>,
-    /// The back-off after a failed attempt.
-    pub backoff: Option<QueueBackoff>,
-    /// The messages that may be leased at the same time.
-    pub order: Option<QueueOrder>,
-    /// The maximum number of messages of a partition that may be leased at the same time.
-    pub in_flight_max: Option<u32>,
-    /// The maximum number of messages that one worker may hold.
-    pub worker_in_flight_max: Option<u32>,
-    /// Every Nth message delivered is the oldest, whatever its priority; 0 disables this.
-    pub oldest_every: Option<u32>,
-    /// The number of messages among which priorities and tenants are compared.
-    pub look_ahead: Option<u32>,
-    /// The window of a partition: the maximum number of messages that are tracked and not done.
-    pub entries_max: Option<u32>,
-    /// The number of dead messages at which a partition stops delivering.
-    pub dead_max: Option<u32>,
-    /// The treatment of a message whose time to live has expired.
-    pub on_expiry: Option<OnExpiry>,
-    /// The breaker.
-    pub breaker: Option<QueueBreaker>,
+/// Derives the struct, its defaults and its conversions from the table of settings.
+macro_rules! derive_settings {
+    ($($key:ident, $field:ident: $kind:ident, $option:literal, $description:literal $(, $number:expr)?;)*) => {
+        /// The settings of a queue group. In a change, `None` keeps the current value, or the
+        /// [default](QueueSettings::defaults) for a new group. The server returns all settings.
+        ///
+        /// ```
+        /// use std::time::Duration;
+        /// use highwater_client::{QueueOrder, QueueSettings};
+        /// let settings = QueueSettings::new().lease(Duration::from_secs(60)).order(QueueOrder::Key);
+        /// assert_eq!(settings.attempts_max, None);
+        /// ```
+        #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+        #[non_exhaustive]
+        pub struct QueueSettings {
+            $(
+                #[doc = concat!($description, ".")]
+                pub $field: Option<$kind>,
+            )*
+        }
+
+        impl QueueSettings {
+            fn default_numbers() -> Self {
+                Self { $($($field: Some(FromNumber::default_of($number)),)?)* ..Self::new() }
+            }
+
+            pub(super) fn into_wire(self) -> v1::QueueSettings {
+                v1::QueueSettings { $($key: Setting::field(self.$field),)* }
+            }
+        }
+
+        wire_structs! {
+            QueueSettings => QueueSettings { $($field = $key,)* }
+        }
+    };
 }
+
+queue_settings!(derive_settings);
 
 impl QueueSettings {
     /// Creates settings without any value.
@@ -133,30 +133,17 @@ impl QueueSettings {
     /// ```
     #[must_use]
     pub fn defaults() -> Self {
-        let ms = Duration::from_millis;
-        Self {
-            lease: Some(ms(defaults::LEASE_MS)),
-            lease_total_max: Some(ms(defaults::LEASE_TOTAL_MS_MAX)),
-            attempts_max: Some(defaults::ATTEMPTS_MAX),
-            backoff: Some(QueueBackoff::Exponential {
-                first: ms(defaults::BACKOFF_FIRST_MS),
-                cap: ms(defaults::BACKOFF_CAP_MS),
-            }),
-            order: Some(QueueOrder::None),
-            in_flight_max: Some(defaults::IN_FLIGHT_MAX),
-            worker_in_flight_max: Some(defaults::WORKER_IN_FLIGHT_MAX),
-            oldest_every: Some(defaults::OLDEST_EVERY),
-            look_ahead: Some(defaults::LOOK_AHEAD),
-            entries_max: Some(defaults::ENTRIES_MAX),
-            dead_max: Some(defaults::DEAD_MAX),
-            on_expiry: Some(OnExpiry::Dead),
-            breaker: Some(QueueBreaker::On {
-                failures_percent: defaults::BREAKER_FAILURES_PERCENT.into(),
-                outcomes_min: defaults::BREAKER_OUTCOMES_MIN,
-                window: ms(defaults::BREAKER_WINDOW_MS),
-                probe_after: ms(defaults::BREAKER_PROBE_AFTER_MS),
-            }),
-        }
+        let backoff = QueueBackoff::Exponential {
+            first: Duration::default_of(settings::BACKOFF_FIRST_MS),
+            cap: Duration::default_of(settings::BACKOFF_CAP_MS),
+        };
+        let breaker = QueueBreaker::On {
+            failures_percent: settings::BREAKER_FAILURES_PERCENT.default_as(),
+            outcomes_min: settings::BREAKER_OUTCOMES_MIN.default_as(),
+            window: Duration::default_of(settings::BREAKER_WINDOW_MS),
+            probe_after: Duration::default_of(settings::BREAKER_PROBE_AFTER_MS),
+        };
+        Self::default_numbers().backoff(backoff).order(QueueOrder::None).on_expiry(OnExpiry::Dead).breaker(breaker)
     }
 
     /// Sets how long a worker may keep a message without extending its lease.
@@ -194,30 +181,57 @@ impl QueueSettings {
     pub fn breaker(self, breaker: QueueBreaker) -> Self {
         Self { breaker: Some(breaker), ..self }
     }
+}
 
-    pub(super) fn into_wire(self) -> v1::QueueSettings {
-        v1::QueueSettings {
-            lease_ms: self.lease.map(millis),
-            lease_total_ms_max: self.lease_total_max.map(millis),
-            attempts_max: self.attempts_max,
-            backoff: self.backoff.map(QueueBackoff::to_wire),
-            order: self.order.map_or(0, WireEnum::to_number),
-            in_flight_max: self.in_flight_max,
-            worker_in_flight_max: self.worker_in_flight_max,
-            oldest_every: self.oldest_every,
-            look_ahead: self.look_ahead,
-            entries_max: self.entries_max,
-            dead_max: self.dead_max,
-            on_expiry: self.on_expiry.map_or(0, WireEnum::to_number),
-            breaker: self.breaker.map(QueueBreaker::to_wire),
-        }
+/// The type of a numeric setting.
+trait FromNumber {
+    fn default_of(number: Number) -> Self;
+}
+
+impl FromNumber for Duration {
+    fn default_of(number: Number) -> Self {
+        Self::from_millis(number.default)
     }
 }
 
-wire_structs! {
-    QueueSettings => QueueSettings {
-        lease = lease_ms, lease_total_max = lease_total_ms_max, attempts_max, backoff, order, in_flight_max,
-        worker_in_flight_max, oldest_every, look_ahead, entries_max, dead_max, on_expiry, breaker,
+impl FromNumber for u32 {
+    fn default_of(number: Number) -> Self {
+        number.default_as()
+    }
+}
+
+/// The type of a setting whose field on the wire has the type `Wire`.
+trait Setting<Wire>: Sized {
+    fn field(value: Option<Self>) -> Wire;
+}
+
+impl Setting<Option<u64>> for Duration {
+    fn field(value: Option<Self>) -> Option<u64> {
+        value.map(millis)
+    }
+}
+
+impl Setting<Option<Self>> for u32 {
+    fn field(value: Option<Self>) -> Option<Self> {
+        value
+    }
+}
+
+impl<T: WireEnum> Setting<i32> for T {
+    fn field(value: Option<Self>) -> i32 {
+        value.map_or(0, WireEnum::to_number)
+    }
+}
+
+impl Setting<Option<v1::QueueBackoff>> for QueueBackoff {
+    fn field(value: Option<Self>) -> Option<v1::QueueBackoff> {
+        value.map(Self::to_wire)
+    }
+}
+
+impl Setting<Option<v1::QueueBreaker>> for QueueBreaker {
+    fn field(value: Option<Self>) -> Option<v1::QueueBreaker> {
+        value.map(Self::to_wire)
     }
 }
 
