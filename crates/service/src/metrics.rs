@@ -18,7 +18,6 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 pub(crate) use groups::GroupSource;
 pub(crate) use node::NodeSource;
-pub use node::{PartitionReading, Reading};
 pub(crate) use queues::QueueSource;
 pub use scrape::Scrape;
 pub(crate) use scrape::Sources;

@@ -95,64 +95,9 @@ fn value(encoder: &mut MetricEncoder<'_>, kind: Kind, value: Value) -> fmt::Resu
 
 #[cfg(test)]
 mod tests {
-    use highwater_service::metrics::{Labels, PartitionReading, Reading};
-    use highwater_storage::Identity;
-    use highwater_types::{ClusterId, LeaderEpoch, NodeId, NodeUuid, Offset, PartitionId, TopicName, Watermarks};
-    use uuid::Uuid;
+    use highwater_service::metrics::Labels;
 
     use super::*;
-
-    fn partition(number: u32, is_leader: bool) -> PartitionReading {
-        let offset = |value| Offset::new(value).unwrap();
-        PartitionReading {
-            last_stable: Default::default(),
-            compacted_below: Default::default(),
-            missing_from: Some(Default::default()),
-            topic: TopicName::new("orders").unwrap(),
-            partition: PartitionId::new(number),
-            watermarks: Watermarks {
-                log_start: offset(5),
-                committed: offset(40),
-                flushed: offset(41),
-                log_end: offset(42),
-            },
-            size_bytes: 4_096,
-            is_leader,
-            epoch: LeaderEpoch::new(7),
-        }
-    }
-
-    fn reading() -> Reading {
-        Reading {
-            identity: Identity {
-                cluster: ClusterId::new(Uuid::from_u128(0xC1)),
-                node: NodeId::new(2),
-                uuid: NodeUuid::new(Uuid::from_u128(0xA2)),
-            },
-            disk_free_bytes: 900,
-            disk_size_bytes: 1_000,
-            disk_floor_bytes: 50,
-            is_disk_full: false,
-            produce_in_flight_bytes: 12,
-            produce_budget_bytes: 64,
-            readers_held_bytes: 7,
-            readers_budget_bytes: 32,
-            leads_metadata: true,
-            partitions: vec![partition(0, true), partition(1, false)],
-        }
-    }
-
-    /// Users have these names in their alerts and dashboards: a change here breaks them.
-    #[test]
-    fn the_page_of_a_node() {
-        let shown = text(reading().families(), Format::OpenMetrics).unwrap();
-        if std::env::var_os("HIGHWATER_UPDATE").is_some() {
-            let path = concat!(env!("CARGO_MANIFEST_DIR"), "/src/monitoring/page.txt");
-            #[allow(clippy::disallowed_methods, reason = "the text is kept in the tree")]
-            std::fs::write(path, &shown).unwrap();
-        }
-        assert_eq!(shown, include_str!("page.txt"), "to update it: HIGHWATER_UPDATE=1 cargo test the_page_of_a_node");
-    }
 
     #[test]
     fn labels_are_escaped_and_families_without_values_left_out() {

@@ -28,52 +28,52 @@ pub(crate) struct NodeSource {
 
 /// All values that are shown, read together.
 #[derive(Clone, Debug)]
-pub struct Reading {
+struct Reading {
     /// The node and its cluster.
-    pub identity: Identity,
+    identity: Identity,
     /// The free space of the disk.
-    pub disk_free_bytes: u64,
+    disk_free_bytes: u64,
     /// The size of the disk.
-    pub disk_size_bytes: u64,
+    disk_size_bytes: u64,
     /// The free space below which records are refused.
-    pub disk_floor_bytes: u64,
+    disk_floor_bytes: u64,
     /// True if records are refused for lack of space.
-    pub is_disk_full: bool,
+    is_disk_full: bool,
     /// The bytes of produce requests in progress.
-    pub produce_in_flight_bytes: usize,
+    produce_in_flight_bytes: usize,
     /// The limit for these bytes.
-    pub produce_budget_bytes: usize,
+    produce_budget_bytes: usize,
     /// The bytes of answers that clients have not received yet.
-    pub readers_held_bytes: usize,
+    readers_held_bytes: usize,
     /// The limit for these bytes.
-    pub readers_budget_bytes: usize,
+    readers_budget_bytes: usize,
     /// True if this node is the controller.
-    pub leads_metadata: bool,
+    leads_metadata: bool,
     /// The partitions that this node holds.
-    pub partitions: Vec<PartitionReading>,
+    partitions: Vec<PartitionReading>,
 }
 
 /// The values of a partition that this node holds.
 #[derive(Clone, Debug)]
-pub struct PartitionReading {
+struct PartitionReading {
     /// The name of its topic.
-    pub topic: TopicName,
+    topic: TopicName,
     /// Its number.
-    pub partition: PartitionId,
+    partition: PartitionId,
     /// The start and the ends of its log.
-    pub watermarks: Watermarks,
+    watermarks: Watermarks,
     /// The first offset whose transaction is undecided.
-    pub last_stable: Offset,
+    last_stable: Offset,
     /// The offset below which it is compacted.
-    pub compacted_below: Offset,
+    compacted_below: Offset,
     /// The start of its latest gap.
-    pub missing_from: Option<Offset>,
+    missing_from: Option<Offset>,
     /// The size of its log.
-    pub size_bytes: u64,
+    size_bytes: u64,
     /// True if this node leads it.
-    pub is_leader: bool,
+    is_leader: bool,
     /// The epoch of its leader.
-    pub epoch: LeaderEpoch,
+    epoch: LeaderEpoch,
 }
 
 impl NodeSource {
@@ -142,7 +142,7 @@ impl Source for NodeSource {
 
 impl Reading {
     /// Returns the values as families, those of partitions last.
-    pub fn families(&self) -> Vec<Family> {
+    fn families(&self) -> Vec<Family> {
         let identity =
             Labels::new([("cluster", self.identity.cluster.to_string()), ("node", self.identity.node.to_string())]);
         let led = self.partitions.iter().filter(|partition| partition.is_leader).count();
@@ -221,4 +221,82 @@ fn of_partitions(partitions: &[PartitionReading]) -> Vec<Family> {
         family
     });
     families.into_iter().chain([missing]).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use highwater_types::{ClusterId, NodeId, NodeUuid};
+    use uuid::Uuid;
+
+    use super::*;
+    use crate::metrics::Kind;
+
+    fn partition(number: u32, is_leader: bool) -> PartitionReading {
+        let offset = |value| Offset::new(value).unwrap();
+        PartitionReading {
+            last_stable: Default::default(),
+            compacted_below: Default::default(),
+            missing_from: Some(Default::default()),
+            topic: TopicName::new("orders").unwrap(),
+            partition: PartitionId::new(number),
+            watermarks: Watermarks {
+                log_start: offset(5),
+                committed: offset(40),
+                flushed: offset(41),
+                log_end: offset(42),
+            },
+            size_bytes: 4_096,
+            is_leader,
+            epoch: LeaderEpoch::new(7),
+        }
+    }
+
+    fn reading() -> Reading {
+        Reading {
+            identity: Identity {
+                cluster: ClusterId::new(Uuid::from_u128(0xC1)),
+                node: NodeId::new(2),
+                uuid: NodeUuid::new(Uuid::from_u128(0xA2)),
+            },
+            disk_free_bytes: 900,
+            disk_size_bytes: 1_000,
+            disk_floor_bytes: 50,
+            is_disk_full: false,
+            produce_in_flight_bytes: 12,
+            produce_budget_bytes: 64,
+            readers_held_bytes: 7,
+            readers_budget_bytes: 32,
+            leads_metadata: true,
+            partitions: vec![partition(0, true), partition(1, false)],
+        }
+    }
+
+    /// Writes gauges as the metrics page does.
+    fn page(families: &[Family]) -> String {
+        let mut lines = Vec::new();
+        for Family { name, help, kind, samples } in families {
+            assert_eq!(*kind, Kind::Gauge, "{name}");
+            lines.push(format!("# HELP highwater_{name} {help}\n# TYPE highwater_{name} gauge\n"));
+            for sample in samples {
+                let Value::Whole(value) = sample.value else { panic!("{name} is not a whole number") };
+                let labels: Vec<_> =
+                    sample.labels.pairs().iter().map(|(name, value)| format!("{name}={value:?}")).collect();
+                let labels = if labels.is_empty() { String::new() } else { format!("{{{}}}", labels.join(",")) };
+                lines.push(format!("highwater_{name}{labels} {value}\n"));
+            }
+        }
+        lines.concat() + "# EOF\n"
+    }
+
+    /// Users have these names in their alerts and dashboards: a change here breaks them.
+    #[test]
+    fn the_page_of_a_node() {
+        let shown = page(&reading().families());
+        if std::env::var_os("HIGHWATER_UPDATE").is_some() {
+            let path = concat!(env!("CARGO_MANIFEST_DIR"), "/src/metrics/page.txt");
+            #[allow(clippy::disallowed_methods, reason = "the text is kept in the tree")]
+            std::fs::write(path, &shown).unwrap();
+        }
+        assert_eq!(shown, include_str!("page.txt"), "to update it: HIGHWATER_UPDATE=1 cargo test the_page_of_a_node");
+    }
 }
