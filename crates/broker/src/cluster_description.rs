@@ -7,9 +7,9 @@
 //! Never: makes up a missing answer: it stays missing. Never waits long for a node: that it does not answer is a
 //! result, too.
 
+mod counts;
 mod departure;
 mod replicas;
-mod summary;
 mod wire;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,8 +37,8 @@ use crate::router::Router;
 use crate::usage::{self, Usage, UsageError};
 use highwater_net::Tls;
 
+pub use counts::PartitionCounts;
 pub use replicas::{ReplicaHealth, ReplicaReport, Replicas, Role};
-pub use summary::{GroupSummary, QueueSummary, Summary, TopicSummary};
 
 /// The time in which a node has to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -204,15 +204,7 @@ impl ClusterDescription {
     /// Returns the same reports as the nodes sent them, except those of nodes that do not answer.
     pub fn described(&self, keys: Option<Vec<TopicPartition>>) -> BoxFuture<'_, Vec<(NodeId, ReplicasDescribed)>> {
         Box::pin(async move {
-            let others = match &keys {
-                None => self.others(),
-                Some(keys) => {
-                    let image = self.router.image();
-                    let held = keys.iter().filter_map(|key| image.assignment(*key));
-                    let holders: BTreeSet<NodeId> = held.flat_map(Assignment::holders).collect();
-                    self.others().intersection(&holders).copied().collect()
-                }
-            };
+            let others = keys.as_deref().map_or_else(|| self.others(), |keys| self.other_holders(keys));
             let keys = keys.map(|keys| keys.into_iter().map(wire::key).collect());
             let request = DescribeReplicas { keys: keys.unwrap_or_default(), ..Default::default() };
             let mut answers = self.ask(others, &request).await;
@@ -237,6 +229,14 @@ impl ClusterDescription {
         let image = self.router.image();
         let nodes = image.nodes().map(|node| node.node);
         nodes.filter(|node| *node != self.router.node() && self.peers.is_connected(*node)).collect()
+    }
+
+    /// Returns those of the [others](Self::others) that hold a replica of one of these partitions.
+    fn other_holders(&self, keys: &[TopicPartition]) -> BTreeSet<NodeId> {
+        let image = self.router.image();
+        let held = keys.iter().filter_map(|key| image.assignment(*key));
+        let holders: BTreeSet<NodeId> = held.flat_map(Assignment::holders).collect();
+        self.others().intersection(&holders).copied().collect()
     }
 
     async fn ask(&self, nodes: BTreeSet<NodeId>, request: &DescribeReplicas) -> Vec<(NodeId, ReplicasDescribed)> {

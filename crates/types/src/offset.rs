@@ -108,6 +108,25 @@ impl OffsetRange {
     pub fn contains(self, offset: Offset) -> bool {
         self.start <= offset && offset < self.end
     }
+
+    /// Returns the offsets that lie in both ranges.
+    #[must_use]
+    pub fn intersection(self, other: Self) -> Self {
+        Self::new(self.start.max(other.start), self.end.min(other.end))
+    }
+
+    /// Returns the number of records in the range: its offsets, without those that the partition skipped after power
+    /// losses. The `gaps` must not overlap each other.
+    #[must_use]
+    pub fn records(self, gaps: &[Self]) -> u64 {
+        self.len().saturating_sub(gaps.iter().map(|gap| self.intersection(*gap).len()).sum())
+    }
+
+    /// Returns the lag of a reader of this range whose next offset is `next`: the records from there to the end.
+    #[must_use]
+    pub fn records_from(self, next: Offset, gaps: &[Self]) -> u64 {
+        Self::new(self.start.max(next), self.end).records(gaps)
+    }
 }
 
 impl fmt::Display for OffsetRange {
@@ -119,6 +138,18 @@ impl fmt::Display for OffsetRange {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_offsets_of_gaps_are_not_records() {
+        let range = |start, end| OffsetRange::new(Offset(start), Offset(end));
+        let gaps = [range(10, 1_000), range(1_005, 2_000)];
+        assert_eq!(range(0, 2_003).records(&[]), 2_003);
+        assert_eq!(range(0, 2_003).records(&gaps), 18);
+        assert_eq!(range(500, 1_500).records(&gaps), 5, "the range starts and ends in a gap");
+        assert_eq!(range(2_001, 2_003).records(&gaps), 2, "retention has passed the gaps");
+        let lags = [0, 4, 10, 999, 1_002, 2_003, 9_000].map(|next| range(4, 2_003).records_from(Offset(next), &gaps));
+        assert_eq!(lags, [14, 14, 8, 8, 6, 0, 0]);
+    }
 
     #[test]
     fn an_offset_stays_inside_the_signed_range() {

@@ -85,16 +85,16 @@ pub(super) fn replica_report(described: ReplicaDescription) -> Option<(TopicPart
         log_start: offset(described.log_start),
         high_watermark: offset(described.high_watermark),
         log_end: offset(described.log_end),
-        gaps: described
-            .gaps
-            .as_chunks()
-            .0
-            .iter()
-            .map(|&[start, end]| OffsetRange { start: offset(start), end: offset(end) })
-            .collect(),
+        gaps: gaps(&described.gaps),
         size_bytes: described.size_bytes,
         is_recovering: described.is_recovering,
         peers: described.peers.into_iter().map(peer).collect(),
     };
     Some((partition(&described.key)?, report))
+}
+
+/// Decodes the start and the end of each gap.
+pub(super) fn gaps(ends: &[u64]) -> Vec<OffsetRange> {
+    let gap = |&[start, end]: &[u64; 2]| Some(OffsetRange::new(Offset::new(start)?, Offset::new(end)?));
+    ends.as_chunks().0.iter().filter_map(gap).collect()
 }

@@ -1,5 +1,6 @@
 //! The handle through which fronts append to a partition, read it and inspect it.
 
+use highwater_groups::queue::Queue;
 use highwater_groups::transaction::Transaction;
 use highwater_storage::Log;
 use highwater_types::batch::{Marker, Record, ValidBatch};
@@ -162,6 +163,19 @@ impl PartitionHandle {
     pub fn gaps(&self) -> Vec<OffsetRange> {
         let log_start = self.reader.log_start();
         self.gaps.lock().all().iter().copied().filter(|gap| gap.end > log_start).collect()
+    }
+
+    /// Returns all gaps that the partition remembers, including those that retention has passed.
+    pub(crate) fn remembered_gaps(&self) -> Vec<OffsetRange> {
+        self.gaps.lock().all().to_vec()
+    }
+
+    /// Returns how many messages of a queue of this partition are neither done nor dead. Like its workers, the count
+    /// does not go beyond the first undecided transaction.
+    #[must_use]
+    pub fn open_messages(&self, queue: &Queue) -> u64 {
+        let end = self.reader.last_stable();
+        queue.open_count(end, &self.gaps())
     }
 
     /// Returns a watch on the high watermark: the first offset that is not committed.

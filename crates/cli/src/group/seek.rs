@@ -84,7 +84,7 @@ row! {
         partition: u32 = change.partition.get(),
         from: Option<u64> = change.from.map(Offset::get),
         to: u64 = change.to.get(),
-        /// The difference in records; negative if the group moved back. Both offsets have 63 bits, so it fits.
+        /// The difference of the offsets; negative if the group moved back. Both offsets have 63 bits, so it fits.
         change: Option<i64> = change.from.map(|from| change.to.to_wire().saturating_sub(from.to_wire())),
         log_start: u64 = change.log_start.get(),
         log_end: u64 = change.log_end.get(),

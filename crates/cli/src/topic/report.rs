@@ -5,6 +5,7 @@ use std::time::Duration;
 use highwater_client::{
     ConfigValue, Gap, NodeId, Offset, Partition, ReplicaRole, ReplicaStatus, Topic, TopicDescription,
 };
+use highwater_types::OffsetRange;
 
 use crate::output::{Page, Report, Table, numbers, row};
 use crate::text::{count, exact_duration, list, size};
@@ -22,9 +23,9 @@ row! {
 /// Returns the number of records that a topic holds.
 pub(crate) fn record_count(topic: &Topic) -> u64 {
     let count = |partition: &Partition| {
-        let start = partition.log_start.unwrap_or_default();
-        let skipped = partition.gaps.iter().map(|gap| gap.continues_at.records_since(gap.missing_from.max(start)));
-        partition.high_watermark.unwrap_or_default().records_since(start).saturating_sub(skipped.sum())
+        let gaps = partition.gaps.iter().map(|gap| OffsetRange::new(gap.missing_from, gap.continues_at));
+        let (start, end) = (partition.log_start.unwrap_or_default(), partition.high_watermark.unwrap_or_default());
+        OffsetRange::new(start, end).records(&gaps.collect::<Vec<_>>())
     };
     topic.partitions.iter().map(count).sum()
 }

@@ -155,22 +155,23 @@ impl Queue {
         self.entries.dead
     }
 
-    /// Returns how many messages before the end of the log are neither done nor dead.
+    /// Returns how many messages before the end of the log are neither done nor dead. The `gaps` are the offsets that
+    /// the partition skipped after power losses; they are not messages.
     #[must_use]
-    pub fn open_count(&self, log_end: Offset) -> u64 {
-        self.open_between(self.start, log_end)
+    pub fn open_count(&self, log_end: Offset, gaps: &[OffsetRange]) -> u64 {
+        self.open_between(self.start, log_end, gaps)
     }
 
     /// Returns how many messages between two offsets are neither done nor dead.
     #[must_use]
-    pub fn open_between(&self, from: Offset, end: Offset) -> u64 {
-        let from = from.max(self.start);
-        let range = OffsetRange::new(from, end.max(from));
-        let reaching_in = self.done.range_of(from).map_or(0, |done| done.end.min(range.end).records_since(from));
+    pub fn open_between(&self, from: Offset, end: Offset, gaps: &[OffsetRange]) -> u64 {
+        let range = OffsetRange::new(from.max(self.start), end);
+        let from = range.start;
         let inside = self.done.from(from.saturating_add(1)).take_while(|done| done.start < range.end);
-        let done: u64 = reaching_in + inside.map(|done| done.end.min(range.end).records_since(done.start)).sum::<u64>();
+        let done = self.done.range_of(from).into_iter().chain(inside);
+        let done: u64 = done.map(|done| done.intersection(range).records(gaps)).sum();
         let dead = if from == self.start { self.dead_count() } else { self.dead(range).count() };
-        range.len().saturating_sub(done).saturating_sub(u64::try_from(dead).unwrap_or(u64::MAX))
+        range.records(gaps).saturating_sub(done).saturating_sub(u64::try_from(dead).unwrap_or(u64::MAX))
     }
 
     /// Returns the number of entries, including the dead ones.
@@ -375,5 +376,27 @@ impl QueueRecord {
     pub fn create(group: GroupId, config: QueueConfig, start: Offset) -> Result<Self, ConfigError> {
         config.check()?;
         Ok(Self { group, change: Change::Configured { config, start } })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::queue::DropCause;
+
+    #[test]
+    fn a_gap_is_not_open_before_or_after_the_queue_has_passed_it() {
+        let offset = |value| Offset::new(value).unwrap();
+        let range = |start, end| OffsetRange::new(offset(start), offset(end));
+        let (gaps, end) = ([range(10, 4_000_000)], offset(4_000_005));
+        let mut queue = Queue::new(QueueConfig::default(), Offset::ZERO);
+        assert_eq!(queue.open_count(end, &gaps), 15);
+        queue.replay(&Change::Dropped { cause: DropCause::Absent, ranges: vec![range(10, 4_096)] });
+        assert_eq!(queue.open_count(end, &gaps), 15);
+        queue.replay(&Change::Dropped { cause: DropCause::Absent, ranges: gaps.to_vec() });
+        queue.replay(&Change::Acked { ranges: vec![range(8, 10), range(4_000_000, 4_000_001)] });
+        assert_eq!((queue.open_count(end, &gaps), queue.open_between(offset(9), end, &gaps)), (12, 4));
+        queue.replay(&Change::Acked { ranges: vec![range(0, 8)] });
+        assert_eq!(queue.open_count(end, &gaps), 4);
     }
 }

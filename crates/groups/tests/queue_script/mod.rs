@@ -97,7 +97,7 @@ impl Script {
             "commit-log" => self.commit(),
             "crash" => self.crash(),
             "where" => self.state(words.offset()),
-            "stats" => print::stats(&self.leader.leases().stats(self.leader.queue(), &self.leader.context())),
+            "stats" => print::stats(&self.leader.leases().stats(self.leader.queue(), &self.leader.context(), &[])),
             "image" => print::image(&self.leader.image),
             "deadline" => {
                 let deadline = self.leader.leases().next_deadline(self.leader.queue(), &self.leader.context());

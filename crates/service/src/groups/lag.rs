@@ -70,11 +70,17 @@ impl Service {
             }
             read => read,
         };
-        let response = read.ok()?.answer.message;
+        let mut response = read.ok()?.answer.message;
         let range =
             OffsetRange::new(Offset::from_wire(response.log_start)?, Offset::from_wire(response.high_watermark)?);
         let from = from.max(range.start);
-        let records = range.end.get().saturating_sub(from.get());
+        let gaps = if from < range.end { self.cluster_description.gaps(at, range.end).await? } else { Vec::new() };
+        let records = range.records_from(from, &gaps);
+        // A read that starts in a gap may end with it.
+        let first = gaps.iter().fold(from, |first, gap| if gap.contains(first) { gap.end } else { first });
+        if records > 0 && first > from {
+            response = self.fetch(&request(first), true).await.ok()?.answer.message;
+        }
         let stored = response.records.first().and_then(|record| record.timestamp_ms);
         let now = self.clock.now().as_ms();
         let ms = match records {

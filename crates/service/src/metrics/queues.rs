@@ -4,9 +4,9 @@
 //! what only a lease table knows (leases, delays), because a scrape must not create lease tables.
 
 use futures_util::future::BoxFuture;
+use highwater_broker::partition::PartitionHandle;
 use highwater_broker::router::Router;
 use highwater_groups::queue::Queue;
-use highwater_types::Offset;
 
 use super::{Family, Labels, Source, Value};
 
@@ -37,7 +37,7 @@ impl Source for QueueSource {
                 let Some(topic) = image.topic_by_id(at.topic).filter(|_| handle.leadership().serves_writes) else {
                     continue;
                 };
-                let (queues, log_end) = (handle.queues().image(), handle.watermarks().committed);
+                let queues = handle.queues().image();
                 for (group, queue) in queues.queues() {
                     count += 1;
                     if count > GROUPS_MAX {
@@ -47,7 +47,7 @@ impl Source for QueueSource {
                     let labels =
                         Labels::new([("topic", topic), ("partition", partition), ("group", group.to_string())]);
                     for (family, reading) in &mut metrics {
-                        family.push(labels.clone(), reading(queue, log_end));
+                        family.push(labels.clone(), reading(queue, &handle));
                     }
                 }
             }
@@ -58,13 +58,13 @@ impl Source for QueueSource {
     }
 }
 
-/// Returns a value of a queue, given the end of the log.
-type Reading = fn(&Queue, Offset) -> Value;
+/// Returns a value of a queue, given its partition.
+type Reading = fn(&Queue, &PartitionHandle) -> Value;
 
 const METRICS: [(Family, Reading); 6] = [
     (
         Family::gauge("queue_messages_open", "Messages that are neither done nor dead, whether leased or not"),
-        |queue, log_end| queue.open_count(log_end).into(),
+        |queue, partition| partition.open_messages(queue).into(),
     ),
     (Family::gauge("queue_messages_dead", "Messages that are not retried unless redriven"), |queue, _| {
         queue.dead_count().into()

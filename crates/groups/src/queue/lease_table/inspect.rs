@@ -104,9 +104,9 @@ impl LeaseTable {
         slots.map(|slot| (slot.offset, slot.priority, self.describe(slot, context))).collect()
     }
 
-    /// Returns the statistics of the queue.
+    /// Returns the statistics of the queue. The offsets in `gaps` are not counted as unseen messages.
     #[must_use]
-    pub fn stats(&self, queue: &Queue, context: &Context) -> Stats {
+    pub fn stats(&self, queue: &Queue, context: &Context, gaps: &[OffsetRange]) -> Stats {
         let [ready, blocked, delayed, resting, leased, settling] = self.slots.counts;
         let (acked, dropped, trimmed) = queue.counts();
         Stats {
@@ -117,7 +117,7 @@ impl LeaseTable {
             leased,
             settling,
             dead: queue.dead_count(),
-            unseen: self.unscanned_count(queue, context),
+            unseen: self.unscanned_count(queue, context, gaps),
             workers: self.workers.indexes.len(),
             done_ranges: queue.done().len(),
             acked,

@@ -135,9 +135,9 @@ impl LeaseTable {
     }
 
     /// Returns how many messages are neither done nor dead and not scanned yet.
-    pub(super) fn unscanned_count(&self, queue: &Queue, context: &Context) -> u64 {
+    pub(super) fn unscanned_count(&self, queue: &Queue, context: &Context, gaps: &[OffsetRange]) -> u64 {
         let again: u64 = self.rescans.iter().map(|range| range.len()).sum();
-        queue.open_between(self.cursor, context.log_end).saturating_add(again)
+        queue.open_between(self.cursor, context.log_end, gaps).saturating_add(again)
     }
 
     /// Returns the parts of a range that are scheduled for another scan.

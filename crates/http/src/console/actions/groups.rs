@@ -1,6 +1,7 @@
 //! Moves a stream group to other offsets.
 
 use highwater_proto::v1;
+use highwater_service::summary::records_between;
 use maud::html;
 use serde::Deserialize;
 
@@ -32,6 +33,12 @@ impl Seek {
             .await?
             .changes)
     }
+
+    /// Returns the partitions of the topic, ordered by number.
+    async fn partitions(&self, client: &Client) -> Result<Vec<v1::Partition>> {
+        let described = client.describe_topic(v1::DescribeTopicRequest { name: self.topic.clone() }).await?;
+        Ok(described.topic.unwrap_or_default().partitions)
+    }
 }
 
 impl Action for Seek {
@@ -49,16 +56,16 @@ impl Action for Seek {
     }
 
     async fn preview(&self, client: &Client) -> Result<Option<Preview>> {
-        let changes = self.seek(client, true).await?;
+        let (changes, partitions) = (self.seek(client, true).await?, self.partitions(client).await?);
         let body = html! {
-            p { (effect(&changes)) }
+            p { (effect(&changes, &partitions)) }
             (table("Changes", &["Partition", "#From offset", "#To offset", "#Lag afterwards"], html! {
                 @for change in changes.iter().take(PAGE_ROWS) {
                     tr {
                         td { (change.topic) " / " (change.partition) }
                         td.number { (or_dash(change.from)) }
                         td.number { (change.to) }
-                        td.number { (number(change.log_end.abs_diff(change.to))) }
+                        td.number { (number(messages(change, &partitions, change.to, change.log_end))) }
                     }
                 }
             }))
@@ -68,13 +75,21 @@ impl Action for Seek {
     }
 
     async fn run(&self, client: &Client) -> Result<String> {
-        Ok(format!("Moved. {}", effect(&self.seek(client, false).await?)))
+        let changes = self.seek(client, false).await?;
+        // The group has moved even if the messages cannot be counted.
+        let partitions = self.partitions(client).await;
+        Ok(partitions.map_or_else(|_| "Moved.".to_owned(), |all| format!("Moved. {}", effect(&changes, &all))))
     }
 }
 
-fn effect(changes: &[v1::SeekChange]) -> String {
-    let shifts = || changes.iter().map(|change| change.to - change.from.unwrap_or(0).max(change.log_start));
-    let again = shifts().map(|shift| shift.min(0).unsigned_abs()).sum();
-    let skipped = shifts().map(|shift| shift.max(0).unsigned_abs()).sum();
+/// Returns the number of messages from one offset up to another in the partition of a change.
+fn messages(change: &v1::SeekChange, partitions: &[v1::Partition], start: i64, end: i64) -> u64 {
+    partitions.get(change.partition as usize).map_or(0, |partition| records_between(partition, start, end))
+}
+
+fn effect(changes: &[v1::SeekChange], partitions: &[v1::Partition]) -> String {
+    let from = |change: &v1::SeekChange| change.from.unwrap_or(0).max(change.log_start);
+    let again = changes.iter().map(|change| messages(change, partitions, change.to, from(change))).sum();
+    let skipped = changes.iter().map(|change| messages(change, partitions, from(change), change.to)).sum();
     format!("The group reads {} again, and skips {}.", counted(again, "message"), number(skipped))
 }
