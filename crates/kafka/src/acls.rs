@@ -1,5 +1,6 @@
 //! `DescribeAcls`, `CreateAcls` and `DeleteAcls`: the rules about permissions, as Kafka's tools manage them.
 
+use highwater_service::Decoded;
 use highwater_service::permissions::RuleFilter;
 use highwater_types::access::{ANY, ROLE_PREFIX};
 use highwater_types::{AccessRule, Operation, ResourceKind};
@@ -7,6 +8,7 @@ use highwater_types::{AccessRule, Operation, ResourceKind};
 use super::call::Call;
 use super::context::Context;
 use super::error::{KafkaCode, Refusal, code_of, message_of};
+use super::fault::Fault;
 use super::wire::{Malformed, Reader, Writer};
 
 /// The number that selects everything in a filter.
@@ -24,7 +26,8 @@ const ROLE: &str = "Role:";
 pub(super) fn describe(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
     let filter = read(&mut call.body)?.filter();
     call.body.tags()?;
-    let found = check(Operation::Describe, context, String::new).and_then(|()| Ok(context.service.rules(&filter?)));
+    let (filter, fault) = decoded(filter, context);
+    let found = context.client.find_rules(filter).map_err(|failure| fault.of_cluster(failure));
     let mut body = call.writer();
     body.i32(0);
     body.i16(code_of(&found));
@@ -46,13 +49,8 @@ pub(super) async fn create(mut call: Call, context: &Context) -> Result<Writer, 
     call.body.tags()?;
     let mut results = Vec::with_capacity(rules.len());
     for rule in rules {
-        let rule = rule.rule();
-        let about = || rule.as_ref().map_or_else(|_| String::new(), ToString::to_string);
-        let added = match check(Operation::Alter, context, about).and(rule.clone()) {
-            Ok(rule) => context.service.change_rules(vec![rule], Vec::new()).await.map_err(Refusal::from),
-            Err(refusal) => Err(refusal),
-        };
-        results.push(added);
+        let (rules, fault) = decoded(rule.rule().map(|rule| vec![rule]), context);
+        results.push(context.client.add_access_rules(rules).await.map_err(|failure| fault.of_cluster(failure)));
     }
     let mut body = call.writer();
     body.i32(0);
@@ -69,15 +67,8 @@ pub(super) async fn delete(mut call: Call, context: &Context) -> Result<Writer, 
     call.body.tags()?;
     let mut results = Vec::with_capacity(filters.len());
     for filter in filters {
-        let about = || "rules by a filter".to_owned();
-        results.push(match check(Operation::Alter, context, about).and_then(|()| filter.filter()) {
-            Ok(filter) => {
-                let rules = context.service.rules(&filter);
-                let deleted = context.service.change_rules(Vec::new(), rules.clone()).await;
-                deleted.map(|()| rules).map_err(Refusal::from)
-            }
-            Err(refusal) => Err(refusal),
-        });
+        let (filter, fault) = decoded(filter.filter(), context);
+        results.push(context.client.remove_selected_rules(filter).await.map_err(|failure| fault.of_cluster(failure)));
     }
     let mut body = call.writer();
     body.i32(0);
@@ -95,16 +86,13 @@ pub(super) async fn delete(mut call: Call, context: &Context) -> Result<Writer, 
     Ok(body)
 }
 
-/// Checks that the client may see or change the rules, and that they have an effect.
-fn check(operation: Operation, context: &Context, about: impl Fn() -> String) -> Result<(), Refusal> {
-    context.check_cluster_about(operation, about)?;
-    match context.service.has_users() {
-        true => Ok(()),
-        false => {
-            let message = "the cluster has no users, so everybody may do everything; create a user first";
-            Err(Refusal::new(KafkaCode::SECURITY_DISABLED, message))
-        }
-    }
+/// Returns the argument for an operation on rules. Kafka's tools expect a refusal where rules have no effect.
+fn decoded<T>(argument: Result<T, Refusal>, context: &Context) -> (Decoded<T>, Fault) {
+    let message = "the cluster has no users, so everybody may do everything; create a user first";
+    Fault::split(match context.client.has_users() {
+        true => argument,
+        false => Err(Refusal::new(KafkaCode::SECURITY_DISABLED, message)),
+    })
 }
 
 /// The fields of a rule or of a filter, which may leave out its texts.

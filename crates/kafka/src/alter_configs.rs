@@ -4,13 +4,14 @@
 
 use std::collections::HashSet;
 
-use highwater_service::topics::{self, AlterTopic, Setting};
-use highwater_types::Operation;
+use highwater_proto::v1;
+use highwater_service::topics::{Setting, SettingEdit, TopicChange, check_name};
 
 use super::call::Call;
 use super::context::Context;
 use super::describe_configs::{BROKER, TOPIC, check_node};
 use super::error::{KafkaCode, Refusal, code_of, message_of};
+use super::fault::Fault;
 use super::repeated::{named_again, take_repeated};
 use super::unset;
 use super::wire::{Malformed, Writer};
@@ -30,6 +31,8 @@ pub(super) struct Change {
     pub(super) set: Vec<(String, String)>,
     /// The settings that return to their defaults.
     pub(super) unset: Vec<String>,
+    /// The changes of lists.
+    pub(super) edits: Vec<SettingEdit>,
 }
 
 pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
@@ -75,14 +78,21 @@ pub(super) async fn alter(
     let is_validate_only = call.body.bool()?;
     call.body.tags()?;
     let repeated = take_repeated(&mut resources, |resource| (resource.kind, resource.name.clone()));
-    let mut results = Vec::with_capacity(resources.len());
+    let (mut named, mut changes) = (Vec::with_capacity(resources.len()), Vec::new());
     for Resource { kind, name, change } in resources {
-        let altered = match change {
-            Ok(change) => apply(kind, &name, change, is_validate_only, context).await,
-            Err(refusal) => Err(refusal),
-        };
-        results.push((kind, name, altered));
+        let fault = change.and_then(|change| check_topic(kind, &name, context).map(|()| change)).map(|change| {
+            let (change, fault) = change_of(&name, change, is_validate_only);
+            changes.push(change);
+            fault
+        });
+        named.push((kind, name, fault));
     }
+    let mut altered = context.client.alter_topics(changes).await.into_iter();
+    let result = |(kind, name, fault): (i8, String, Result<Fault, Refusal>)| match fault {
+        Ok(fault) => Some((kind, name, altered.next()?.map_err(|error| fault.of_topic(error.failure)))),
+        Err(refusal) => Some((kind, name, Err(refusal))),
+    };
+    let mut results: Vec<_> = named.into_iter().filter_map(result).collect();
     results.extend(repeated.into_iter().map(|(kind, name)| (kind, name, named_again())));
     let mut body = call.writer();
     body.i32(0);
@@ -96,28 +106,26 @@ pub(super) async fn alter(
     Ok(body)
 }
 
-async fn apply(kind: i8, name: &str, change: Change, is_validate_only: bool, context: &Context) -> Result<(), Refusal> {
+/// Refuses every resource that is not a topic with a valid name.
+fn check_topic(kind: i8, name: &str, context: &Context) -> Result<(), Refusal> {
     match kind {
-        TOPIC => {}
+        TOPIC => Ok(check_name(name).map(drop)?),
         BROKER => {
-            context.check_cluster(Operation::AlterConfigs)?;
-            if !name.is_empty() {
-                check_node(name, context)?;
-            }
-            let message = "a node's settings are in its configuration file; change them there and restart it";
-            return Err(Refusal::new(KafkaCode::INVALID_REQUEST, message));
+            let (request, fault) = Fault::split(if name.is_empty() { Ok(()) } else { check_node(name, context) });
+            context.client.alter_node_settings(request).map_err(|failure| fault.of_cluster(failure))
         }
         other => {
             let message = format!("resources of type {other} have no settings");
-            return Err(Refusal::new(KafkaCode::INVALID_REQUEST, message));
+            Err(Refusal::new(KafkaCode::INVALID_REQUEST, message))
         }
     }
-    let topic = topics::find(&context.service, Operation::AlterConfigs, name)?;
-    let Change { mut set, unset } = change;
-    // Sends only settings that really change, because the controller may be older and know fewer settings.
-    let unset = unset::set_by(&topic, unset)?;
-    // Sorted, so that the same request always gets the same error first.
-    set.sort_unstable();
-    let change = AlterTopic { name: topic.name.clone(), set, unset, partitions: None };
-    Ok(topics::alter(&context.service, change, is_validate_only).await?)
+}
+
+fn change_of(name: &str, change: Change, is_validate_only: bool) -> (TopicChange, Fault) {
+    let Change { set, unset, mut edits } = change;
+    let (resets, fault) = Fault::split(unset::settings_of(&unset));
+    edits.extend(resets.iter().flatten().copied().map(SettingEdit::Reset));
+    let (name, set) = (name.to_owned(), set.into_iter().collect());
+    let request = v1::AlterTopicRequest { name, set, ..v1::AlterTopicRequest::default() };
+    (TopicChange { request, edits, must_grow: false, is_validate_only, fault: resets.err() }, fault)
 }

@@ -2,12 +2,14 @@
 //!
 //! Success means that the move is scheduled, not that it is complete.
 
-use highwater_service::topics::reassignments::{self, ReassignmentError, ReassignmentFault};
-use highwater_types::{NodeId, Operation};
+use highwater_service::topics::{Move, ReassignmentError, ReassignmentFault};
+use highwater_service::{ApiError, Decoded};
+use highwater_types::NodeId;
 
 use super::call::Call;
 use super::context::Context;
 use super::error::{KafkaCode, Refusal, code_of, message_of};
+use super::fault::cluster_refusal;
 use super::wire::{Malformed, Reader, Writer};
 
 pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
@@ -17,16 +19,17 @@ pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
     // The partitions with their new nodes, the preferred leader first. Without nodes, a move is cancelled.
     let topics = call.body.topics(|body| Ok((body.i32()?, body.nullable_array(Reader::i32)?)))?;
     call.body.tags()?;
-    let checked = context.check_cluster(Operation::Alter);
+    let moves = topics.iter().flat_map(|(topic, partitions)| partitions.iter().map(move |one| move_of(topic, one)));
+    let moves: Vec<Move> = moves.collect();
+    let mut checked = context.client.alter_reassignments(moves).await.map_err(cluster_refusal);
     // If the whole request is refused, the answer lists no partitions.
-    let topics = if checked.is_ok() { topics } else { Vec::new() };
-    let mut results = Vec::with_capacity(topics.len());
-    for (topic, partitions) in topics {
-        let mut of_topic = Vec::with_capacity(partitions.len());
-        for (partition, nodes) in partitions {
-            of_topic.push((partition, alter(&topic, partition, nodes, may_change_count, context).await));
+    let mut results = Vec::new();
+    if let Ok(altered) = &mut checked {
+        let mut altered = altered.drain(..).map(|result| result.map_err(|error| refusal_of(error, may_change_count)));
+        for (topic, partitions) in topics {
+            let numbers = partitions.into_iter().map(|(number, _)| number);
+            results.push((topic, numbers.zip(&mut altered).collect::<Vec<_>>()));
         }
-        results.push((topic, of_topic));
     }
     let mut body = call.writer();
     body.i32(0);
@@ -44,22 +47,9 @@ pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
     Ok(body)
 }
 
-async fn alter(
-    topic: &str,
-    partition: i32,
-    nodes: Option<Vec<i32>>,
-    may_change_count: bool,
-    context: &Context,
-) -> Result<(), Refusal> {
-    let at = context.partition_at(Operation::Describe, topic, partition)?;
-    let altered = match nodes {
-        Some(nodes) => {
-            let target = nodes.into_iter().map(node_id).collect::<Result<_, _>>()?;
-            reassignments::reassign(&context.service, at, target).await
-        }
-        None => reassignments::cancel(&context.service, at).await,
-    };
-    altered.map_err(|error| refusal_of(error, may_change_count))
+fn move_of(topic: &str, (partition, nodes): &(i32, Option<Vec<i32>>)) -> Move {
+    let target = nodes.as_ref().map(|nodes| nodes.iter().copied().map(node_id).collect());
+    Move { topic: topic.to_owned(), partition: *partition, target }
 }
 
 fn refusal_of(error: ReassignmentError, may_change_count: bool) -> Refusal {
@@ -73,7 +63,7 @@ fn refusal_of(error: ReassignmentError, may_change_count: bool) -> Refusal {
     Refusal::new(code, error.failure.message)
 }
 
-fn node_id(node: i32) -> Result<NodeId, Refusal> {
-    let unknown = |_| Refusal::new(KafkaCode::INVALID_REPLICA_ASSIGNMENT, format!("node {node} does not exist"));
+fn node_id(node: i32) -> Decoded<NodeId> {
+    let unknown = |_| ApiError::invalid(format!("node {node} does not exist"));
     u64::try_from(node).map(NodeId::new).map_err(unknown)
 }

@@ -1,11 +1,12 @@
 //! `CreatePartitions`: adds partitions to topics.
 
-use highwater_service::topics::{self, AlterTopic};
-use highwater_types::Operation;
+use highwater_proto::v1;
+use highwater_service::topics::{TopicChange, TopicChangeError, check_name};
 
 use super::call::Call;
 use super::context::Context;
 use super::error::{KafkaCode, Refusal, code_of, message_of};
+use super::fault::Fault;
 use super::repeated::{named_again, take_repeated};
 use super::wire::{Malformed, Reader, Writer};
 
@@ -18,11 +19,25 @@ struct NewPartitions {
 pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
     let (mut topics, is_validate_only) = read(&mut call.body)?;
     let repeated = take_repeated(&mut topics, |topic| topic.name.clone());
-    let mut results = Vec::with_capacity(topics.len());
+    let (mut named, mut changes) = (Vec::with_capacity(topics.len()), Vec::with_capacity(topics.len()));
     for request in topics {
-        let added = add_partitions(&request, is_validate_only, context).await;
-        results.push((request.name, added));
+        // An invalid name is reported before a missing permission.
+        let fault = check_name(&request.name).map(|_| {
+            let (change, fault) = change_of(&request, is_validate_only);
+            changes.push(change);
+            fault
+        });
+        named.push((request, fault));
     }
+    let mut altered = context.client.alter_topics(changes).await.into_iter();
+    let result = |(request, fault): (NewPartitions, Result<Fault, _>)| {
+        let added = match fault {
+            Ok(fault) => altered.next()?.map_err(|error| refusal_of(error, fault, request.count)),
+            Err(invalid) => Err(Refusal::from(invalid)),
+        };
+        Some((request.name, added))
+    };
+    let mut results: Vec<_> = named.into_iter().filter_map(result).collect();
     results.extend(repeated.into_iter().map(|name| (name, named_again())));
     let mut body = call.writer();
     body.i32(0);
@@ -54,19 +69,20 @@ fn read(body: &mut Reader) -> Result<(Vec<NewPartitions>, bool), Malformed> {
     Ok((topics, is_validate_only))
 }
 
-async fn add_partitions(request: &NewPartitions, is_validate_only: bool, context: &Context) -> Result<(), Refusal> {
-    let topic = topics::find(&context.service, Operation::Alter, &request.name)?;
-    if request.has_assignments {
-        let message = "the server assigns replicas itself; omit the assignments";
-        return Err(Refusal::new(KafkaCode::INVALID_REPLICA_ASSIGNMENT, message));
+fn change_of(request: &NewPartitions, is_validate_only: bool) -> (TopicChange, Fault) {
+    let message = "the server assigns replicas itself; omit the assignments";
+    let (checked, fault) = Fault::split(match request.has_assignments {
+        true => Err(Refusal::new(KafkaCode::INVALID_REPLICA_ASSIGNMENT, message)),
+        false => Ok(()),
+    });
+    let partitions = Some(u32::try_from(request.count).unwrap_or(0));
+    let request = v1::AlterTopicRequest { name: request.name.clone(), partitions, ..v1::AlterTopicRequest::default() };
+    (TopicChange { request, edits: Vec::new(), must_grow: true, is_validate_only, fault: checked.err() }, fault)
+}
+
+fn refusal_of(error: TopicChangeError, fault: Fault, count: i32) -> Refusal {
+    match error.is_not_growing {
+        true => Refusal::new(KafkaCode::INVALID_PARTITIONS, format!("{}, not changed to {count}", error.failure)),
+        false => fault.of_topic(error.failure),
     }
-    let (has, wants) = (topic.partition_count(), u32::try_from(request.count).unwrap_or(0));
-    if wants <= has {
-        let (name, count) = (&topic.name, request.count);
-        let message =
-            format!("topic '{name}' has {has} partitions; the number can only be increased, not changed to {count}");
-        return Err(Refusal::new(KafkaCode::INVALID_PARTITIONS, message));
-    }
-    let change = AlterTopic { name: topic.name.clone(), set: Vec::new(), unset: Vec::new(), partitions: Some(wants) };
-    Ok(topics::alter(&context.service, change, is_validate_only).await?)
 }

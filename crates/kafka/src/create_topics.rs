@@ -1,18 +1,18 @@
 //! `CreateTopics`: creates topics.
 
-use std::sync::Arc;
-
-use highwater_service::topics::{self, CreateTopic, Topic};
+use highwater_proto::v1;
+use highwater_service::topics::{CreatedTopic, NewTopic, check_name};
 use highwater_types::TopicId;
 
 use super::call::Call;
 use super::context::Context;
 use super::describe_configs::of_topic;
 use super::error::{KafkaCode, Refusal, code_of, message_of};
+use super::fault::Fault;
 use super::repeated::{named_again, take_repeated};
 use super::wire::{Malformed, Reader, Writer};
 
-struct NewTopic {
+struct Creation {
     name: String,
     partitions: i32,
     replicas: i16,
@@ -24,11 +24,23 @@ pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
     let version = call.version;
     let (mut topics, is_validate_only) = read(&mut call.body)?;
     let repeated = take_repeated(&mut topics, |topic| topic.name.clone());
-    let mut results = Vec::with_capacity(topics.len());
-    for request in topics {
-        let name = request.name.clone();
-        results.push((name, create(request, is_validate_only, context).await));
+    let (mut named, mut valid) = (Vec::with_capacity(topics.len()), Vec::with_capacity(topics.len()));
+    for topic in topics {
+        let name = topic.name.clone();
+        // An invalid name is reported before a missing permission.
+        let fault = check_name(&name).map(|_| {
+            let (topic, fault) = new_topic(topic, is_validate_only);
+            valid.push(topic);
+            fault
+        });
+        named.push((name, fault));
     }
+    let mut created = context.client.create_topics(valid).await.into_iter();
+    let result = |(name, fault): (String, Result<Fault, _>)| match fault {
+        Ok(fault) => Some((name, created.next()?.map_err(|failure| fault.of_topic(failure)))),
+        Err(invalid) => Some((name, Err(Refusal::from(invalid)))),
+    };
+    let mut results: Vec<_> = named.into_iter().filter_map(result).collect();
     results.extend(repeated.into_iter().map(|name| (name, named_again())));
     let mut body = call.writer();
     body.i32(0);
@@ -37,7 +49,7 @@ pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
     Ok(body)
 }
 
-fn read(body: &mut Reader) -> Result<(Vec<NewTopic>, bool), Malformed> {
+fn read(body: &mut Reader) -> Result<(Vec<Creation>, bool), Malformed> {
     let topics = body.structs(|body| {
         let (name, partitions, replicas) = (body.text()?, body.i32()?, body.i16()?);
         let assignments = body.structs(|body| {
@@ -45,7 +57,7 @@ fn read(body: &mut Reader) -> Result<(Vec<NewTopic>, bool), Malformed> {
             body.array(Reader::i32).map(drop)
         })?;
         let settings = body.structs(|body| Ok((body.text()?, body.nullable_text()?)))?;
-        Ok(NewTopic { name, partitions, replicas, has_assignments: !assignments.is_empty(), settings })
+        Ok(Creation { name, partitions, replicas, has_assignments: !assignments.is_empty(), settings })
     })?;
     let _timeout_ms = body.i32()?;
     let is_validate_only = body.bool()?;
@@ -53,20 +65,24 @@ fn read(body: &mut Reader) -> Result<(Vec<NewTopic>, bool), Malformed> {
     Ok((topics, is_validate_only))
 }
 
-async fn create(request: NewTopic, is_validate_only: bool, context: &Context) -> Result<Arc<Topic>, Refusal> {
-    let NewTopic { name, partitions, replicas, has_assignments, settings } = request;
-    let name = topics::check_new_name(&context.service, &name)?;
-    if has_assignments {
+fn new_topic(topic: Creation, validate_only: bool) -> (NewTopic, Fault) {
+    let (size, fault) = Fault::split(counts_of(&topic));
+    let (partitions, replicas) = size.as_ref().copied().unwrap_or_default();
+    // A setting without a value gets its default.
+    let settings = topic.settings.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
+    let request =
+        v1::CreateTopicRequest { name: topic.name, partitions, replicas, validate_only, ..Default::default() };
+    (NewTopic { request, settings, refuses_similar_name: true, fault: size.err() }, fault)
+}
+
+/// Returns the numbers of partitions and of replicas.
+fn counts_of(topic: &Creation) -> Result<(u32, u32), Refusal> {
+    if topic.has_assignments {
         let message = "the server assigns replicas itself; give the numbers of partitions and replicas instead";
         return Err(Refusal::new(KafkaCode::INVALID_REPLICA_ASSIGNMENT, message));
     }
-    let partitions = count(partitions, KafkaCode::INVALID_PARTITIONS)?;
-    let replicas = count(replicas.into(), KafkaCode::INVALID_REPLICATION_FACTOR)?;
-    // A setting without a value gets its default.
-    let mut settings: Vec<_> = settings.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
-    settings.sort_unstable();
-    let request = CreateTopic { name, partitions, replicas, settings, is_validate_only };
-    Ok(topics::create(&context.service, request).await?)
+    let partitions = count(topic.partitions, KafkaCode::INVALID_PARTITIONS)?;
+    Ok((partitions, count(topic.replicas.into(), KafkaCode::INVALID_REPLICATION_FACTOR)?))
 }
 
 /// Converts a count: -1 means the server's default, which the controller expects as 0.
@@ -78,20 +94,20 @@ fn count(requested: i32, code: KafkaCode) -> Result<u32, Refusal> {
     }
 }
 
-fn write(body: &mut Writer, version: i16, name: &str, created: &Result<Arc<Topic>, Refusal>) {
+fn write(body: &mut Writer, version: i16, name: &str, created: &Result<CreatedTopic, Refusal>) {
     let topic = created.as_ref().ok();
     body.text(name);
     if version >= 7 {
-        body.topic_id(topic.map_or(TopicId::from_bytes([0; 16]), |topic| topic.id));
+        body.topic_id(topic.map_or(TopicId::from_bytes([0; 16]), CreatedTopic::id));
     }
     body.i16(code_of(created));
     body.nullable_text(message_of(created));
     if version >= 5 {
         let number = |count: Option<u32>| count.and_then(|count| i32::try_from(count).ok()).unwrap_or(-1);
-        body.i32(number(topic.map(|topic| topic.partition_count())));
-        body.i16(i16::try_from(number(topic.map(|topic| topic.replicas))).unwrap_or(-1));
+        body.i32(number(topic.map(CreatedTopic::partition_count)));
+        body.i16(i16::try_from(number(topic.map(CreatedTopic::replicas))).unwrap_or(-1));
         // Never null, because that crashes a widely used client.
-        let settings = topic.map(|topic| of_topic(topic));
+        let settings = topic.map(|topic| of_topic(topic.settings()));
         body.structs(settings.unwrap_or_default(), |body, setting| {
             body.text(setting.name);
             body.nullable_text(Some(&setting.value));

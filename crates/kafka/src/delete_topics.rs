@@ -1,11 +1,12 @@
 //! `DeleteTopics`: deletes topics by name or by id.
 
 use highwater_service::topics;
-use highwater_types::{Operation, TopicId};
+use highwater_types::TopicId;
 
 use super::call::Call;
 use super::context::Context;
 use super::error::{KafkaCode, Refusal, code_of, message_of};
+use super::fault::topic_id_refusal;
 use super::repeated::{named_again, take_repeated};
 use super::wire::{Malformed, Reader, Writer};
 
@@ -62,12 +63,18 @@ fn read(body: &mut Reader, version: i16) -> Result<Vec<TopicKey>, Malformed> {
 
 /// Deletes a topic, and completes its key with its name and id.
 async fn delete(key: &mut TopicKey, context: &Context) -> Result<(), Refusal> {
-    let name = match &key.name {
-        Some(name) if key.id == NO_ID => topics::check_name(name)?,
-        None if key.id != NO_ID => context.topic_by_id(Operation::Delete, key.id)?.name.clone(),
+    let client = &context.client;
+    let deleted = match &key.name {
+        Some(name) if key.id == NO_ID => {
+            // An invalid name is reported before a missing permission.
+            topics::check_name(name)?;
+            client.delete_topic_by(topics::TopicKey::Name(name)).await?
+        }
+        None if key.id != NO_ID => {
+            client.delete_topic_by(topics::TopicKey::Id(key.id)).await.map_err(topic_id_refusal)?
+        }
         _ => return Err(Refusal::new(KafkaCode::INVALID_REQUEST, "a topic must be named either by name or by id")),
     };
-    let topic = topics::delete(&context.service, name).await?;
-    (key.name, key.id) = (Some(topic.name.to_string()), topic.id);
+    (key.name, key.id) = (Some(deleted.name), deleted.id.unwrap_or(key.id));
     Ok(())
 }

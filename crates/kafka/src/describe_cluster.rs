@@ -1,9 +1,7 @@
 //! `DescribeCluster`: lists the nodes.
 
-use highwater_service::topics::cluster;
-
 use super::call::Call;
-use super::context::{Context, node_number};
+use super::context::{Broker, Context, node_number};
 use super::error::{KafkaCode, Refusal, code_of, message_of};
 use super::operations::of_cluster;
 use super::wire::{Malformed, Writer};
@@ -28,7 +26,8 @@ pub(super) fn answer(mut call: Call, context: &Context) -> Result<Writer, Malfor
             Err(Refusal::new(KafkaCode::UNSUPPORTED_ENDPOINT_TYPE, message))
         }
     };
-    let mut brokers = if checked.is_ok() { context.brokers(call.listener.as_deref()) } else { Vec::new() };
+    let cluster = context.client.cluster_view();
+    let mut brokers = if checked.is_ok() { Broker::all_of(&cluster, call.listener.as_deref()) } else { Vec::new() };
     brokers.retain(|broker| has_fenced || !broker.is_fenced);
     let mut body = call.writer();
     body.i32(0);
@@ -37,9 +36,8 @@ pub(super) fn answer(mut call: Call, context: &Context) -> Result<Writer, Malfor
     if version >= 1 {
         body.i8(BROKERS);
     }
-    let cluster = cluster::metadata(&context.service).cluster().map(|cluster| cluster.to_string());
-    body.text(&cluster.unwrap_or_default());
-    body.i32(cluster::controller(&context.service).map_or(-1, node_number));
+    body.text(&cluster.id().unwrap_or_default());
+    body.i32(cluster.controller.map_or(-1, node_number));
     body.structs(brokers, |body, broker| {
         body.i32(node_number(broker.node));
         body.text(&broker.host);

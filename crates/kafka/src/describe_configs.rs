@@ -1,14 +1,14 @@
 //! `DescribeConfigs`: returns the settings of topics and nodes.
 
-use highwater_service::permissions::Access;
-use highwater_service::topics::{self, Setting, Topic, Unit, cluster};
-use highwater_types::Operation;
+use highwater_service::ApiError;
+use highwater_service::topics::{Setting, TopicSetting, Unit};
 
 use super::call::Call;
 use super::context::{Context, node_number};
 use super::error::{KafkaCode, Refusal, code_of, message_of};
+use super::fault::cluster_refusal;
+use super::node_settings;
 use super::wire::{Malformed, Reader, Writer};
-use super::{groups, node_settings};
 
 /// The types of resources that have settings.
 pub(super) const TOPIC: i8 = 2;
@@ -108,26 +108,20 @@ fn read(body: &mut Reader, version: i16) -> Result<(Vec<Resource>, bool), Malfor
 
 fn find(resource: &Resource, context: &Context) -> Result<Vec<ConfigEntry>, Refusal> {
     let mut found = match resource.kind {
-        TOPIC => {
-            let topic = topics::find(&context.service, Operation::DescribeConfigs, &resource.name)?;
-            of_topic(&topic)
-        }
+        TOPIC => of_topic(context.client.topic_settings(&resource.name)?),
         BROKER => {
-            context.check_cluster(Operation::DescribeConfigs)?;
+            let groups = context.client.node_settings().map_err(cluster_refusal)?;
             // Settings that apply to all nodes: none, because each node has its own file.
             if resource.name.is_empty() {
                 return Ok(Vec::new());
             }
             check_node(&resource.name, context)?;
-            node_settings::of(context)
+            node_settings::of(groups, context)
         }
-        // All groups have the settings of the node.
         GROUP => {
-            context
-                .service
-                .check("TRANSITIONAL", &Access::group(Operation::DescribeConfigs, &resource.name))
-                .map_err(groups::refused)?;
-            node_settings::of_groups(context)
+            let settings = context.client.group_settings(&resource.name);
+            let refused = |failure: ApiError| Refusal::new(KafkaCode::of_coordinator(failure.code), failure.message);
+            node_settings::of_groups(settings.map_err(refused)?)
         }
         other => {
             let message = format!("resources of type {other} have no settings");
@@ -140,7 +134,7 @@ fn find(resource: &Resource, context: &Context) -> Result<Vec<ConfigEntry>, Refu
 
 /// Rejects requests for another node, because a node knows only its own settings. Clients query each node.
 pub(super) fn check_node(name: &str, context: &Context) -> Result<(), Refusal> {
-    let own = node_number(cluster::own_id(&context.service));
+    let own = node_number(context.client.cluster_view().own);
     match name.parse::<i32>() == Ok(own) {
         true => Ok(()),
         false => {
@@ -155,17 +149,17 @@ pub(super) fn check_node(name: &str, context: &Context) -> Result<(), Refusal> {
 ///
 /// Leaves out the default cleanup policy: Kafka Connect accepts an internal topic without a reported policy, but not
 /// one with the policy `delete`.
-pub(super) fn of_topic(topic: &Topic) -> Vec<ConfigEntry> {
-    let is_reported = |setting: &&Setting| **setting != Setting::CleanupPolicy || !topic.settings.is_default(**setting);
-    Setting::ALL.iter().filter(is_reported).map(|setting| one_of_topic(topic, *setting)).collect()
+pub(super) fn of_topic(settings: Vec<TopicSetting>) -> Vec<ConfigEntry> {
+    let is_reported = |one: &TopicSetting| one.setting != Setting::CleanupPolicy || !one.is_default;
+    settings.into_iter().filter(is_reported).map(one_of_topic).collect()
 }
 
-fn one_of_topic(topic: &Topic, setting: Setting) -> ConfigEntry {
+fn one_of_topic(TopicSetting { setting, value, is_default }: TopicSetting) -> ConfigEntry {
     ConfigEntry {
         name: setting.name(),
-        value: topic.setting(setting).to_string(),
+        value,
         is_read_only: false,
-        source: if topic.settings.is_default(setting) { Source::Default } else { Source::Topic },
+        source: if is_default { Source::Default } else { Source::Topic },
         kind: kind_of(setting),
         description: Some(setting.definition().description),
     }

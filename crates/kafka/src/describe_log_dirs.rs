@@ -1,13 +1,13 @@
 //! `DescribeLogDirs`: returns the disk usage of this node's replicas. A node has one data directory.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 
-use highwater_service::topics::cluster::{ReplicaUsage, disk_usage};
-use highwater_types::{Operation, TopicPartition};
+use highwater_service::topics::ReplicaUsage;
 
 use super::call::Call;
 use super::context::{Context, partition_number};
 use super::error::{KafkaCode, code_of};
+use super::fault::cluster_refusal;
 use super::wire::{Malformed, Reader, Writer};
 
 pub(super) fn answer(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
@@ -15,10 +15,10 @@ pub(super) fn answer(mut call: Call, context: &Context) -> Result<Writer, Malfor
     let topics = call.body.nullable_array(Reader::topic_partitions)?;
     call.body.tags()?;
     // Partitions that do not exist are left out of the answer; `None` requests all.
-    let requested: Option<HashSet<TopicPartition>> = topics.map(|topics| context.existing(&topics).collect());
-    let checked = context.check_cluster(Operation::Describe);
+    let requested = topics.map(|topics| context.visible_partitions(&topics));
+    let checked = context.client.disk_usage().map_err(cluster_refusal);
     // Without the permission, the answer has no directory.
-    let disk = checked.is_ok().then(|| disk_usage(&context.service));
+    let disk = checked.as_ref().ok();
     let mut by_topic: BTreeMap<String, Vec<ReplicaUsage>> = BTreeMap::new();
     for replica in disk.iter().flat_map(|disk| &disk.replicas) {
         if requested.as_ref().is_none_or(|requested| requested.contains(&replica.id)) {
@@ -30,7 +30,7 @@ pub(super) fn answer(mut call: Call, context: &Context) -> Result<Writer, Malfor
     if version >= 3 {
         body.i16(code_of(&checked));
     }
-    body.structs(disk.as_ref().map(|disk| (disk, by_topic)), |body, (disk, by_topic)| {
+    body.structs(disk.map(|disk| (disk, by_topic)), |body, (disk, by_topic)| {
         body.i16(KafkaCode::NONE.number());
         body.text(&context.front.options.data_dir.to_string_lossy());
         body.topics(by_topic, |body, replica| {

@@ -1,11 +1,12 @@
 //! `DescribeQuorum`: the Raft group of the cluster's metadata. Its offsets are counts of entries.
 
-use highwater_service::topics::cluster::{self, Quorum, QuorumMember};
-use highwater_types::{Operation, Timestamp};
+use highwater_service::topics::{Quorum, QuorumMember};
+use highwater_types::Timestamp;
 
 use crate::call::Call;
 use crate::context::{Context, node_number};
 use crate::error::{KafkaCode, Refusal, code_of};
+use crate::fault::cluster_refusal;
 use crate::wire::{Malformed, Reader, Writer};
 
 const METADATA_TOPIC: &str = "__cluster_metadata";
@@ -14,12 +15,12 @@ pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
     let topics = call.body.topics(Reader::i32)?;
     call.body.tags()?;
     let found = async {
-        context.check_cluster(Operation::Describe)?;
+        let quorum = context.client.describe_quorum().await.map_err(cluster_refusal)?;
         if topics != [(METADATA_TOPIC.to_owned(), vec![0])] {
             return Err(Refusal::new(KafkaCode::UNKNOWN_TOPIC_OR_PARTITION, "only the metadata has a quorum"));
         }
         let no_leader = || Refusal::new(KafkaCode::NOT_LEADER_OR_FOLLOWER, "the cluster has no controller");
-        cluster::quorum(&context.service).await.ok_or_else(no_leader)
+        quorum.ok_or_else(no_leader)
     };
     let (found, mut body) = (found.await, call.writer());
     body.i16(code_of(&found));

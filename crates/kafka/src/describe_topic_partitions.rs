@@ -3,10 +3,9 @@
 //! Topics are sorted by name, whatever the order in the request, so that a cursor can mark the start of the next page.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
-use highwater_service::topics::{self, Topic};
-use highwater_types::{Operation, TopicId, TopicPartition};
+use highwater_service::topics::TopicView;
+use highwater_types::{NodeId, TopicId, TopicPartition};
 
 use super::call::Call;
 use super::context::Context;
@@ -33,14 +32,15 @@ struct PageRequest {
 /// A topic with those of its partitions that are on the page.
 struct Part {
     name: String,
-    found: Result<Arc<Topic>, Refusal>,
+    found: Result<TopicView, Refusal>,
     partitions: std::ops::Range<usize>,
 }
 
 pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
     let request = read(&mut call.body)?;
     let (parts, next) = page(request, context);
-    let view = View::of(parts.iter().flat_map(partitions_of).collect(), call.listener.as_deref(), context).await;
+    let partitions = parts.iter().flat_map(partitions_of).map(|(at, _)| at).collect();
+    let view = View::of(partitions, call.listener.as_deref(), context).await;
     let mut body = call.writer();
     body.i32(0);
     body.structs(parts, |body, part| write(body, &part, &view, context));
@@ -86,7 +86,7 @@ fn page(request: PageRequest, context: &Context) -> (Vec<Part>, Option<Cursor>) 
         if is_behind {
             continue;
         }
-        let count = found.as_ref().map_or(0, |topic| topic.partitions.len());
+        let count = found.as_ref().map_or(0, TopicView::partition_count);
         let partitions = first.min(count)..count.min(first.saturating_add(left));
         if left == 0 && count > 0 {
             return (parts, Some(Cursor { topic: name, partition: 0 }));
@@ -101,38 +101,33 @@ fn page(request: PageRequest, context: &Context) -> (Vec<Part>, Option<Cursor>) 
     (parts, None)
 }
 
-fn find(names: BTreeSet<String>, context: &Context) -> Vec<(String, Result<Arc<Topic>, Refusal>)> {
+fn find(names: BTreeSet<String>, context: &Context) -> Vec<(String, Result<TopicView, Refusal>)> {
     if names.is_empty() {
-        return topics::list(&context.service, Operation::Describe)
-            .into_iter()
-            .map(|topic| (topic.name.to_string(), Ok(topic)))
-            .collect();
+        return context.client.topic_views().into_iter().map(|topic| (topic.name().to_owned(), Ok(topic))).collect();
     }
     let find = |name: String| {
-        let found = topics::find(&context.service, Operation::Describe, &name).map_err(Refusal::from);
+        let found = context.client.topic_view(&name).map_err(Refusal::from);
         (name, found)
     };
     names.into_iter().map(find).collect()
 }
 
-fn partitions_of(part: &Part) -> Vec<TopicPartition> {
-    let topic = part.found.iter();
-    let all = topic.flat_map(|topic| topic.numbered_partitions().map(|(number, _)| (topic.id, number)));
-    let on_page = all.skip(part.partitions.start).take(part.partitions.len());
-    on_page.map(|(topic, partition)| TopicPartition { topic, partition }).collect()
+/// Returns the partitions on the page, each with the nodes of its replicas.
+fn partitions_of(part: &Part) -> Vec<(TopicPartition, &[NodeId])> {
+    let all = part.found.iter().flat_map(TopicView::partitions);
+    all.skip(part.partitions.start).take(part.partitions.len()).collect()
 }
 
 fn write(body: &mut Writer, part: &Part, view: &View, context: &Context) {
     let topic = part.found.as_ref().ok();
     body.i16(code_of(&part.found));
     body.nullable_text(Some(&part.name));
-    body.topic_id(topic.map_or(TopicId::from_bytes([0; 16]), |topic| topic.id));
+    body.topic_id(topic.map_or(TopicId::from_bytes([0; 16]), TopicView::id));
     body.bool(false);
-    body.structs(partitions_of(part), |body, at| {
+    body.structs(partitions_of(part), |body, (at, replicas)| {
         view.write_leader(body, at, true);
-        let assignment = topic.and_then(|topic| topic.partition(at.partition));
-        let (online, offline) = assignment.map(|assignment| view.replicas(assignment)).unwrap_or_default();
-        write_nodes(body, assignment.map_or(&[], |assignment| &assignment.replicas));
+        let (online, offline) = view.replicas(replicas);
+        write_nodes(body, replicas);
         write_nodes(body, &online);
         // The eligible leader replicas: none, because only replicas with all records can lead. Never null, because that
         // crashes a widely used client.

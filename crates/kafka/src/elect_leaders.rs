@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
-use highwater_service::topics;
-use highwater_service::topics::elections::{ElectionError, elect_preferred_leaders};
-use highwater_types::{Operation, TopicPartition};
+use highwater_service::topics::{Election, ElectionError};
 
 use super::call::Call;
-use super::context::{Context, partition_number};
+use super::context::Context;
 use super::error::{KafkaCode, Refusal, code_of, message_of};
+use super::fault::Fault;
 use super::wire::{ByTopic, Malformed, Reader, Writer};
 
 const PREFERRED: i8 = 0;
@@ -23,8 +22,8 @@ struct ElectionRequest {
     timeout: Duration,
 }
 
-/// The partitions of the request, each with the result so far.
-type Results = ByTopic<(i32, Result<TopicPartition, Refusal>)>;
+/// The partitions of the request, each with its result.
+type Results = ByTopic<(i32, Result<(), Refusal>)>;
 
 pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
     let version = call.version;
@@ -55,29 +54,28 @@ fn read(body: &mut Reader, version: i16) -> Result<ElectionRequest, Malformed> {
 /// Returns the result of the whole request, and the result of each partition.
 async fn elect(request: ElectionRequest, context: &Context) -> (Result<(), Refusal>, Results) {
     let ElectionRequest { kind, topics, timeout } = request;
-    let checked = context.check_cluster(Operation::Alter).and_then(|()| check(kind));
-    let Some(topics) = topics else {
-        if checked.is_err() {
-            return (checked, Results::new());
+    let (election, fault) = Fault::split(check(kind).map(|()| Election { topics: topics.clone(), timeout }));
+    let elected = context.client.elect_preferred_leaders(election).await.map_err(|failure| fault.of_cluster(failure));
+    match (elected, topics) {
+        (Ok(mut elected), requested) => {
+            // A request for all partitions gets only those back that needed an election.
+            if requested.is_none() {
+                for (_, partitions) in &mut elected {
+                    partitions.retain(|(_, result)| *result != Err(ElectionError::NotNeeded));
+                }
+                elected.retain(|(_, partitions)| !partitions.is_empty());
+            }
+            let result = |(number, result): (i32, Result<(), ElectionError>)| (number, result.map_err(refusal_of));
+            let results = elected.into_iter().map(|(topic, all)| (topic, all.into_iter().map(result).collect()));
+            (Ok(()), results.collect())
         }
-        let mut results = all(context);
-        elect_each(&mut results, timeout, context).await;
-        // A request for all partitions gets only those back that needed an election.
-        let needed = |elected: &Result<_, Refusal>| code_of(elected) != KafkaCode::ELECTION_NOT_NEEDED.number();
-        results.iter_mut().for_each(|(_, partitions)| partitions.retain(|(_, elected)| needed(elected)));
-        results.retain(|(_, partitions)| !partitions.is_empty());
-        return (Ok(()), results);
-    };
-    let locate = |topic: &str, partition| {
-        checked.clone().and_then(|()| context.partition_at(Operation::Describe, topic, partition))
-    };
-    let located = |(topic, partitions): (String, Vec<i32>)| {
-        let partitions = partitions.into_iter().map(|one| (one, locate(&topic, one))).collect();
-        (topic, partitions)
-    };
-    let mut results: Results = topics.into_iter().map(located).collect();
-    elect_each(&mut results, timeout, context).await;
-    (Ok(()), results)
+        (Err(refusal), None) => (Err(refusal), Results::new()),
+        (Err(refusal), Some(topics)) => {
+            let result = |number: i32| (number, Err(refusal.clone()));
+            let results = topics.into_iter().map(|(topic, all)| (topic, all.into_iter().map(result).collect()));
+            (Ok(()), results.collect())
+        }
+    }
 }
 
 fn check(kind: i8) -> Result<(), Refusal> {
@@ -91,32 +89,9 @@ fn check(kind: i8) -> Result<(), Refusal> {
     }
 }
 
-/// Returns all partitions.
-fn all(context: &Context) -> Results {
-    let partitions = |topic: &topics::Topic| {
-        let at = |(partition, _)| (partition_number(partition), Ok(TopicPartition { topic: topic.id, partition }));
-        topic.numbered_partitions().map(at).collect()
-    };
-    topics::list(&context.service, Operation::Describe)
-        .iter()
-        .map(|topic| (topic.name.to_string(), partitions(topic)))
-        .collect()
-}
-
-/// Waits until the preferred replicas lead. A partition whose preferred replica leads already, or does not lead in
-/// time, gets a refusal.
-async fn elect_each(results: &mut Results, timeout: Duration, context: &Context) {
-    let located = results.iter().flat_map(|(_, partitions)| partitions).filter_map(|(_, at)| at.as_ref().ok().copied());
-    let failures = elect_preferred_leaders(&context.service, located.collect(), timeout).await;
-    for (_, elected) in results.iter_mut().flat_map(|(_, partitions)| partitions) {
-        if let Some(error) = elected.as_ref().ok().and_then(|at| failures.get(at)) {
-            *elected = Err(refusal_of(error));
-        }
-    }
-}
-
-fn refusal_of(error: &ElectionError) -> Refusal {
+fn refusal_of(error: ElectionError) -> Refusal {
     let code = match error {
+        ElectionError::NotFound(failure) => return failure.into(),
         ElectionError::UnknownPartition => KafkaCode::UNKNOWN_TOPIC_OR_PARTITION,
         ElectionError::NotNeeded => KafkaCode::ELECTION_NOT_NEEDED,
         ElectionError::PreferredUnavailable { .. } => KafkaCode::PREFERRED_LEADER_NOT_AVAILABLE,

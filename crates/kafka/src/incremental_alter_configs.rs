@@ -1,7 +1,6 @@
 //! `IncrementalAlterConfigs`: changes single settings of topics.
 
-use highwater_service::topics::{Setting, cluster};
-use highwater_types::TopicName;
+use highwater_service::topics::{Setting, SettingEdit};
 
 use super::alter_configs::{Change, Resource, alter, check_once, no_value};
 use super::call::Call;
@@ -27,23 +26,12 @@ pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
         let step =
             |body: &mut Reader| Ok(Step { name: body.text()?, operation: body.i8()?, value: body.nullable_text()? });
         let steps = body.structs(step)?;
-        // A missing topic or permission is reported when the change is made.
-        let topic =
-            TopicName::new(&name).ok().and_then(|name| cluster::metadata(&context.service).topic(&name).cloned());
-        let policy = topic.map(|topic| topic.setting(Setting::CleanupPolicy).to_string()).unwrap_or_default();
-        Ok(Resource { kind, name, change: change(steps, &policy) })
+        Ok(Resource { kind, name, change: change(steps) })
     })?;
     alter(call, resources, context).await
 }
 
-/// Returns the cleanup policy of a topic after words were added to it or removed from it.
-fn policy_with(current: &str, is_more: bool, words: &str) -> String {
-    let given: Vec<&str> = words.split(',').map(str::trim).collect();
-    let others = current.split(',').filter(|word| !given.contains(word));
-    others.chain(given.iter().copied().filter(|_| is_more)).collect::<Vec<_>>().join(",")
-}
-
-fn change(steps: Vec<Step>, policy: &str) -> Result<Change, Refusal> {
+fn change(steps: Vec<Step>) -> Result<Change, Refusal> {
     check_once(steps.iter().map(|step| &step.name))?;
     let mut change = Change::default();
     for Step { name, operation, value } in steps {
@@ -55,7 +43,8 @@ fn change(steps: Vec<Step>, policy: &str) -> Result<Change, Refusal> {
             DELETE => change.unset.push(name),
             APPEND | SUBTRACT if name == Setting::CleanupPolicy.name() => {
                 let words = value.ok_or_else(|| no_value(&name))?;
-                change.set.push((name, policy_with(policy, operation == APPEND, &words)));
+                let edit = if operation == APPEND { SettingEdit::AddPolicies } else { SettingEdit::RemovePolicies };
+                change.edits.push(edit(words));
             }
             APPEND | SUBTRACT => {
                 let message = format!("'{name}' is not a list, so nothing can be added to it or removed from it");

@@ -37,6 +37,7 @@ mod describe_topic_partitions;
 mod dispatch;
 mod elect_leaders;
 mod error;
+mod fault;
 mod fetch;
 mod frame;
 mod front;

@@ -1,12 +1,12 @@
 //! `ListConfigResources`: lists the resources with settings that can be changed, which are the topics.
 
-use highwater_service::topics;
-use highwater_types::Operation;
+use highwater_service::topics::TopicView;
 
 use super::call::Call;
 use super::context::Context;
 use super::describe_configs::{BROKER, GROUP, TOPIC};
 use super::error::{KafkaCode, Refusal, code_of};
+use super::fault::cluster_refusal;
 use super::wire::{Malformed, Reader, Writer};
 
 /// Resource types of Kafka that do not exist here.
@@ -18,12 +18,12 @@ pub(super) fn answer(mut call: Call, context: &Context) -> Result<Writer, Malfor
     // The first version requests only the settings of client metrics.
     let kinds = if version >= 1 { call.body.array(Reader::i8)? } else { vec![CLIENT_METRICS] };
     call.body.tags()?;
-    let found = context.check_cluster(Operation::DescribeConfigs).and_then(|()| find(&kinds, context));
+    let found = context.client.configurable_topics().map_err(cluster_refusal).and_then(|all| select(&kinds, all));
     let mut body = call.writer();
     body.i32(0);
     body.i16(code_of(&found));
-    body.structs(found.unwrap_or_default(), |body, name| {
-        body.text(&name);
+    body.structs(found.unwrap_or_default(), |body, topic| {
+        body.text(topic.name());
         if version >= 1 {
             body.i8(TOPIC);
         }
@@ -32,8 +32,8 @@ pub(super) fn answer(mut call: Call, context: &Context) -> Result<Writer, Malfor
     Ok(body)
 }
 
-/// Returns the names of topics, if they are requested; an empty list of types means all types.
-fn find(kinds: &[i8], context: &Context) -> Result<Vec<String>, Refusal> {
+/// Returns the topics, if they are requested; an empty list of types means all types.
+fn select(kinds: &[i8], topics: Vec<TopicView>) -> Result<Vec<TopicView>, Refusal> {
     let unknown = |kind: &&i8| ![TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP].contains(kind);
     if let Some(kind) = kinds.iter().find(unknown) {
         return Err(Refusal::new(KafkaCode::UNSUPPORTED_VERSION, format!("unknown resource type {kind}")));
@@ -41,5 +41,5 @@ fn find(kinds: &[i8], context: &Context) -> Result<Vec<String>, Refusal> {
     if !kinds.is_empty() && !kinds.contains(&TOPIC) {
         return Ok(Vec::new());
     }
-    Ok(topics::list(&context.service, Operation::Describe).iter().map(|topic| topic.name.to_string()).collect())
+    Ok(topics)
 }

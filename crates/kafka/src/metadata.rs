@@ -2,15 +2,13 @@
 //!
 //! Creates missing topics that a client names, if the server and the client both allow it.
 
-use std::sync::Arc;
-
-use highwater_service::topics::cluster::{self, Leaders};
-use highwater_service::topics::{self, Assignment, MetadataImage, Topic};
-use highwater_types::{NodeId, Operation, TopicId, TopicPartition};
+use highwater_service::topics::{ClusterView, Leaders, TopicView};
+use highwater_types::{NodeId, TopicId, TopicPartition};
 
 use super::call::Call;
 use super::context::{Broker, Context, node_number, partition_number};
 use super::error::{KafkaCode, Refusal, code_of};
+use super::fault::topic_id_refusal;
 use super::operations::{of_cluster, of_topic};
 use super::wire::{Malformed, Reader, Writer};
 
@@ -37,7 +35,7 @@ struct MetadataRequest {
 /// The result for one topic.
 struct TopicResult {
     key: TopicKey,
-    found: Result<Arc<Topic>, Refusal>,
+    found: Result<TopicView, Refusal>,
 }
 
 pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
@@ -46,14 +44,12 @@ pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
     let results = find(request, context).await;
     let view = View::of(partitions_of(&results), call.listener.as_deref(), context).await;
     let page = Page { version: call.version, view, has_operations, context };
-    let controller = cluster::controller(&context.service);
-    Ok(page.write(call.writer(), &results, controller))
+    Ok(page.write(call.writer(), &results))
 }
 
 fn partitions_of(results: &[TopicResult]) -> Vec<TopicPartition> {
     let topics = results.iter().filter_map(|result| result.found.as_ref().ok());
-    let partitions = topics.flat_map(|topic| topic.numbered_partitions().map(|(partition, _)| (topic.id, partition)));
-    partitions.map(|(topic, partition)| TopicPartition { topic, partition }).collect()
+    topics.flat_map(TopicView::partitions).map(|(at, _)| at).collect()
 }
 
 fn read(body: &mut Reader, version: i16) -> Result<MetadataRequest, Malformed> {
@@ -73,38 +69,43 @@ fn read(body: &mut Reader, version: i16) -> Result<MetadataRequest, Malformed> {
 }
 
 async fn find(request: MetadataRequest, context: &Context) -> Vec<TopicResult> {
-    let Some(topics) = request.topics else {
-        let result = |topic: Arc<Topic>| TopicResult { key: TopicKey { id: topic.id, name: None }, found: Ok(topic) };
-        return topics::list(&context.service, Operation::Describe).into_iter().map(result).collect();
+    let client = &context.client;
+    let Some(mut keys) = request.topics else {
+        let result = |topic: TopicView| TopicResult { key: TopicKey { id: topic.id(), name: None }, found: Ok(topic) };
+        return client.topic_views().into_iter().map(result).collect();
     };
+    // With an id, the name in the request is meaningless.
+    keys.iter_mut().filter(|key| key.id != NO_ID).for_each(|key| key.name = None);
     let may_create = request.may_create && context.front.options.auto_create_topics;
-    let mut results = Vec::with_capacity(topics.len());
-    for mut key in topics {
-        // With an id, the name in the request is meaningless.
-        key.name = key.name.filter(|_| key.id == NO_ID);
+    let is_creatable = |name: &String| may_create && !OF_KAFKA.contains(&name.as_str());
+    let creatable =
+        keys.iter().filter_map(|key| key.name.as_ref()).filter(|name| is_creatable(name)).cloned().collect();
+    let mut created = client.find_or_create_topics(creatable).await.into_iter();
+    let result = |key: TopicKey| {
         let found = match &key.name {
-            None => context.topic_by_id(Operation::Describe, key.id),
-            Some(name) if may_create && !OF_KAFKA.contains(&name.as_str()) => {
-                topics::find_or_create(&context.service, name).await.map_err(Refusal::from)
+            None => client.topic_view_by_id(key.id).map_err(topic_id_refusal),
+            Some(name) => {
+                let found = if is_creatable(name) { created.next() } else { None };
+                found.unwrap_or_else(|| client.topic_view(name)).map_err(Refusal::from)
             }
-            Some(name) => topics::find(&context.service, Operation::Describe, name).map_err(Refusal::from),
         };
-        results.push(TopicResult { key, found });
-    }
-    results
+        TopicResult { key, found }
+    };
+    keys.into_iter().map(result).collect()
 }
 
 /// The leaders of partitions and the available nodes, as known to this node at one moment.
 pub(super) struct View {
     brokers: Vec<Broker>,
-    image: Arc<MetadataImage>,
+    cluster: ClusterView,
     leaders: Leaders,
 }
 
 impl View {
     pub(super) async fn of(partitions: Vec<TopicPartition>, listener: Option<&str>, context: &Context) -> Self {
-        let leaders = cluster::leaders(&context.service, partitions).await;
-        Self { brokers: context.brokers(listener), image: cluster::metadata(&context.service), leaders }
+        let leaders = context.client.partition_leaders(partitions).await;
+        let cluster = context.client.cluster_view();
+        Self { brokers: Broker::all_of(&cluster, listener), cluster, leaders }
     }
 
     /// Writes the fields with which partitions begin in all answers: the error code, the number, the leader and its
@@ -122,9 +123,8 @@ impl View {
     }
 
     /// Returns the available and the unavailable replicas.
-    pub(super) fn replicas(&self, assignment: &Assignment) -> (Vec<NodeId>, Vec<NodeId>) {
-        let answers = |node: &NodeId| self.image.member(*node).is_some_and(|member| !member.is_fenced);
-        assignment.replicas.iter().partition(|node| answers(node))
+    pub(super) fn replicas(&self, replicas: &[NodeId]) -> (Vec<NodeId>, Vec<NodeId>) {
+        replicas.iter().partition(|node| self.cluster.is_available(**node))
     }
 }
 
@@ -142,7 +142,7 @@ struct Page<'a> {
 }
 
 impl Page<'_> {
-    fn write(&self, mut body: Writer, results: &[TopicResult], controller: Option<NodeId>) -> Writer {
+    fn write(&self, mut body: Writer, results: &[TopicResult]) -> Writer {
         let version = self.version;
         if version >= 3 {
             body.i32(0);
@@ -157,11 +157,10 @@ impl Page<'_> {
             }
         });
         if version >= 2 {
-            let cluster = self.view.image.cluster().map(|cluster| cluster.to_string());
-            body.nullable_text(cluster.as_deref());
+            body.nullable_text(self.view.cluster.id().as_deref());
         }
         if version >= 1 {
-            body.i32(controller.map_or(-1, node_number));
+            body.i32(self.view.cluster.controller.map_or(-1, node_number));
         }
         body.structs(results, |body, result| self.write_topic(body, result));
         if (8..=10).contains(&version) {
@@ -178,7 +177,7 @@ impl Page<'_> {
         let version = self.version;
         body.i16(code_of(&result.found));
         let (id, name) = match &result.found {
-            Ok(topic) => (topic.id, Some(topic.name.as_str())),
+            Ok(topic) => (topic.id(), Some(topic.name())),
             Err(_) => (result.key.id, result.key.name.as_deref()),
         };
         match version >= 12 {
@@ -191,20 +190,18 @@ impl Page<'_> {
         if version >= 1 {
             body.bool(false);
         }
-        let partitions = result.found.iter().flat_map(|topic| topic.numbered_partitions()).collect::<Vec<_>>();
-        body.structs(partitions, |body, (partition, assignment)| {
-            self.write_partition(body, TopicPartition { topic: id, partition }, assignment);
-        });
+        let partitions = result.found.iter().flat_map(TopicView::partitions).collect::<Vec<_>>();
+        body.structs(partitions, |body, (at, replicas)| self.write_partition(body, at, replicas));
         if version >= 8 {
             body.i32(of_topic(self.has_operations.1, name.unwrap_or_default(), self.context));
         }
     }
 
-    fn write_partition(&self, body: &mut Writer, at: TopicPartition, assignment: &Assignment) {
+    fn write_partition(&self, body: &mut Writer, at: TopicPartition, replicas: &[NodeId]) {
         let version = self.version;
         self.view.write_leader(body, at, version >= 7);
-        let (online, offline) = self.view.replicas(assignment);
-        write_nodes(body, &assignment.replicas);
+        let (online, offline) = self.view.replicas(replicas);
+        write_nodes(body, replicas);
         write_nodes(body, &online);
         if version >= 5 {
             write_nodes(body, &offline);

@@ -2,7 +2,7 @@
 //!
 //! Never: reports a value that does not apply. Kafka's settings without an equivalent here are left out.
 
-use highwater_service::topics::{Setting, SettingValue, cluster};
+use highwater_service::topics::{GroupSettings, Setting, SettingValue};
 use highwater_service::transactions::{ID_EXPIRY_MS, TIMEOUT_MS_MAX};
 
 use super::context::{Context, node_number};
@@ -10,8 +10,8 @@ use super::describe_configs::{ConfigEntry, Kind, Source, kind_of};
 use super::frame::REQUEST_BYTES_MAX;
 
 /// Returns the settings of this node, sorted by name.
-pub(super) fn of(context: &Context) -> Vec<ConfigEntry> {
-    let (node, defaults) = (node_number(cluster::own_id(&context.service)), context.front.options.topic_defaults);
+pub(super) fn of(groups: GroupSettings, context: &Context) -> Vec<ConfigEntry> {
+    let (node, defaults) = (node_number(context.client.cluster_view().own), context.front.options.topic_defaults);
     let brokers = context.brokers(None);
     let own = brokers.iter().find(|broker| node_number(broker.node) == node);
     let address = own.map(|own| format!("PLAINTEXT://{}:{}", own.host, own.port)).unwrap_or_default();
@@ -42,20 +42,19 @@ pub(super) fn of(context: &Context) -> Vec<ConfigEntry> {
         };
         Some(entry(name_of(*setting)?, default, kind_of(*setting), Source::Default))
     });
-    settings.extend(of_topics.chain(of_groups(context)));
+    settings.extend(of_topics.chain(of_groups(groups)));
     settings.sort_unstable_by_key(|setting| setting.name);
     settings
 }
 
 /// Returns the settings that apply to every group.
-pub(super) fn of_groups(context: &Context) -> Vec<ConfigEntry> {
-    let groups = context.service.group_config;
+pub(super) fn of_groups(groups: GroupSettings) -> Vec<ConfigEntry> {
     let values = [
         ("group.initial.rebalance.delay.ms", groups.initial_rebalance_delay_ms),
-        ("group.max.session.timeout.ms", groups.session_timeout_ms_max.into()),
-        ("group.max.size", groups.members_max as u64),
-        ("group.min.session.timeout.ms", groups.session_timeout_ms_min.into()),
-        ("offset.metadata.max.bytes", groups.offset_metadata_bytes_max as u64),
+        ("group.max.session.timeout.ms", groups.session_timeout_ms_max),
+        ("group.max.size", groups.members_max),
+        ("group.min.session.timeout.ms", groups.session_timeout_ms_min),
+        ("offset.metadata.max.bytes", groups.offset_metadata_bytes_max),
         ("offsets.retention.minutes", groups.offsets_retention_ms / 60_000),
     ];
     values.map(|(name, value)| entry(name, value.to_string(), Kind::Int, Source::Node)).into()

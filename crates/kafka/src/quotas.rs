@@ -1,11 +1,12 @@
 //! `DescribeClientQuotas` and `AlterClientQuotas`: the quotas, as Kafka's tools manage them.
 
-use highwater_service::quotas::QuotaChange;
-use highwater_types::{Operation, QuotaEntity, QuotaKind};
+use highwater_service::quotas::{LimitChange, kind_of};
+use highwater_types::QuotaEntity;
 
 use super::call::Call;
 use super::context::Context;
 use super::error::{KafkaCode, Refusal, code_of, message_of};
+use super::fault::{Fault, cluster_refusal};
 use super::wire::{Malformed, Reader, Writer};
 
 const USER: &str = "user";
@@ -48,14 +49,15 @@ pub(super) fn describe(mut call: Call, context: &Context) -> Result<Writer, Malf
         call.body.structs(|body| Ok(Component { kind: body.text()?, how: body.i8()?, name: body.nullable_text()? }))?;
     let is_strict = call.body.bool()?;
     call.body.tags()?;
-    let found = check(&components, context).map(|()| {
+    let found = context.client.quotas().map_err(cluster_refusal).and_then(|quotas| {
+        check(&components)?;
         let parts =
             |entity: &QuotaEntity| [USER, CLIENT_ID, IP].iter().filter(|kind| part_of(entity, kind).is_some()).count();
         let is_selected = |entity: &QuotaEntity| {
             components.iter().all(|component| component.selects(entity))
                 && (!is_strict || parts(entity) == components.len())
         };
-        context.service.quotas().into_iter().filter(|quota| is_selected(&quota.entity)).collect::<Vec<_>>()
+        Ok(quotas.into_iter().filter(|quota| is_selected(&quota.entity)).collect::<Vec<_>>())
     });
     let mut body = call.writer();
     body.i32(0);
@@ -72,8 +74,7 @@ pub(super) fn describe(mut call: Call, context: &Context) -> Result<Writer, Malf
     Ok(body)
 }
 
-fn check(components: &[Component], context: &Context) -> Result<(), Refusal> {
-    context.check_cluster(Operation::DescribeConfigs)?;
+fn check(components: &[Component]) -> Result<(), Refusal> {
     match components.iter().find(|component| !matches!(component.how, EXACT | DEFAULT | SPECIFIED)) {
         Some(component) => Err(invalid(format!("unsupported match type {}", component.how))),
         None => Ok(()),
@@ -91,13 +92,10 @@ pub(super) async fn alter(mut call: Call, context: &Context) -> Result<Writer, M
     call.body.tags()?;
     let mut results = Vec::with_capacity(alterations.len());
     for Alteration { entity, changes } in alterations {
-        let altered = match checked(&entity, changes, context) {
-            Ok((known, changes)) if !is_validate_only => {
-                context.service.change_quota(known, changes).await.map_err(Refusal::from)
-            }
-            Ok(_) => Ok(()),
-            Err(refusal) => Err(refusal),
-        };
+        let mut known = QuotaEntity::default();
+        let (changes, fault) = Fault::split(fill(&mut known, &entity).and_then(|()| changes_of(changes)));
+        let altered = context.client.change_quota(known, changes, is_validate_only).await;
+        let altered = altered.map_err(|failure| fault.of_cluster(failure));
         results.push((entity, altered));
     }
     let mut body = call.writer();
@@ -120,15 +118,8 @@ fn read(body: &mut Reader) -> Result<Alteration, Malformed> {
     Ok(Alteration { entity, changes })
 }
 
-fn checked(
-    parts: &[(String, Option<String>)],
-    changes: Vec<(String, f64, bool)>,
-    context: &Context,
-) -> Result<(QuotaEntity, Vec<QuotaChange>), Refusal> {
-    let names = || parts.iter().map(|(kind, name)| format!("{kind}:{}", name.as_deref().unwrap_or("*")));
-    let about = || format!("quota:{}", names().collect::<Vec<_>>().join(","));
-    context.check_cluster_about(Operation::AlterConfigs, about)?;
-    let mut entity = QuotaEntity::default();
+/// Sets the parts of an entity that a request names.
+fn fill(entity: &mut QuotaEntity, parts: &[(String, Option<String>)]) -> Result<(), Refusal> {
     for (kind, name) in parts {
         let part = match kind.as_str() {
             USER => &mut entity.user,
@@ -139,14 +130,16 @@ fn checked(
         // No name stands for the default.
         *part = Some(name.clone().unwrap_or_default());
     }
+    Ok(())
+}
+
+fn changes_of(changes: Vec<(String, f64, bool)>) -> Result<Vec<LimitChange>, Refusal> {
     let change = |(name, limit, is_removed): (String, f64, bool)| {
-        let names = || QuotaKind::ALL.map(QuotaKind::name).join(", ");
-        let unknown = || invalid(format!("unknown quota '{name}'; valid quotas are {}", names()));
-        let kind = QuotaKind::from_name(&name).ok_or_else(unknown)?;
+        let kind = kind_of(&name)?;
         let whole = || format!("{limit:.0}").parse().map_err(|_| invalid(format!("{name} cannot be {limit}")));
-        Ok(QuotaChange { kind, limit: if is_removed { None } else { Some(whole()?) } })
+        Ok((kind, if is_removed { None } else { Some(whole()?) }))
     };
-    Ok((entity, changes.into_iter().map(change).collect::<Result<_, Refusal>>()?))
+    changes.into_iter().map(change).collect()
 }
 
 fn invalid(message: String) -> Refusal {

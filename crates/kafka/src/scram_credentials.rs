@@ -5,11 +5,11 @@
 use std::collections::BTreeMap;
 
 use highwater_service::login::{Mechanism, ScramCredential};
-use highwater_types::Operation;
 
 use super::call::Call;
 use super::context::Context;
 use super::error::{KafkaCode, Refusal, code_of, message_of};
+use super::fault::{Fault, cluster_refusal};
 use super::wire::{Malformed, Writer};
 
 /// The mechanisms with their numbers.
@@ -25,9 +25,9 @@ pub(super) fn describe(mut call: Call, context: &Context) -> Result<Writer, Malf
         Ok(name)
     })?;
     call.body.tags()?;
-    let checked = context.check_cluster(Operation::Describe);
+    let checked = context.client.scram_credentials().map_err(cluster_refusal);
     let mut known: BTreeMap<String, Credentials> = BTreeMap::new();
-    for (name, mechanism, iterations) in context.service.scram_credentials() {
+    for (name, mechanism, iterations) in checked.iter().flatten().cloned() {
         let iterations = i32::try_from(iterations).unwrap_or(i32::MAX);
         known.entry(name).or_default().push((number_of(mechanism), iterations));
     }
@@ -63,25 +63,18 @@ pub(super) async fn alter(mut call: Call, context: &Context) -> Result<Writer, M
         Ok((name, mechanism, iterations, body.bytes()?, body.bytes()?))
     })?;
     call.body.tags()?;
-    let checked = |name: &str| context.check_cluster_about(Operation::Alter, || format!("user:{name}"));
     let mut results: BTreeMap<String, Result<(), Refusal>> = BTreeMap::new();
     for (name, number) in deletions {
-        let deleted = match checked(&name).and_then(|()| mechanism_of(number)) {
-            Ok(mechanism) => context.service.delete_scram_credential(&name, mechanism).await.map_err(Refusal::from),
-            Err(refusal) => Err(refusal),
-        };
-        note(&mut results, name, deleted);
+        let (mechanism, fault) = Fault::split(mechanism_of(number));
+        let deleted = context.client.delete_scram_credential(&name, mechanism).await;
+        note(&mut results, name, deleted.map_err(|failure| fault.of_cluster(failure)));
     }
     for (name, number, iterations, salt, salted_password) in changes {
-        let changed = match checked(&name).and_then(|()| mechanism_of(number)) {
-            Ok(mechanism) => {
-                let iterations = u32::try_from(iterations).unwrap_or(0);
-                let credential = ScramCredential { mechanism, iterations, salt, salted_password };
-                context.service.set_scram_credential(&name, credential).await.map_err(Refusal::from)
-            }
-            Err(refusal) => Err(refusal),
-        };
-        note(&mut results, name, changed);
+        let iterations = u32::try_from(iterations).unwrap_or(0);
+        let credential = |mechanism| ScramCredential { mechanism, iterations, salt, salted_password };
+        let (credential, fault) = Fault::split(mechanism_of(number).map(credential));
+        let changed = context.client.set_scram_credential(&name, credential).await;
+        note(&mut results, name, changed.map_err(|failure| fault.of_cluster(failure)));
     }
     let mut body = call.writer();
     body.i32(0);

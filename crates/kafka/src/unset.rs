@@ -1,7 +1,7 @@
 //! Topic settings that return to their defaults. Kafka's settings that this server does not have count as being at
 //! theirs.
 
-use highwater_service::topics::{Setting, Topic};
+use highwater_service::topics::Setting;
 
 use super::error::{KafkaCode, Refusal};
 
@@ -16,19 +16,18 @@ const OF_KAFKA: &[&str] = &[
     "remote.log.delete.on.disable",
 ];
 
-/// Returns those of the named settings that differ from their defaults.
+/// Returns those of the named settings that this server has.
 ///
 /// # Errors
 /// If a name is neither a setting of Highwater nor of Kafka.
-pub(super) fn set_by(topic: &Topic, names: Vec<String>) -> Result<Vec<String>, Refusal> {
-    let mut set = Vec::with_capacity(names.len());
+pub(super) fn settings_of(names: &[String]) -> Result<Vec<Setting>, Refusal> {
+    let mut settings = Vec::with_capacity(names.len());
     for name in names {
-        match Setting::from_name(&name) {
-            Ok(setting) if topic.settings.is_default(setting) => {}
-            Ok(_) => set.push(name),
+        match Setting::from_name(name) {
+            Ok(setting) => settings.push(setting),
             Err(_) if OF_KAFKA.contains(&name.as_str()) => {}
             Err(unknown) => return Err(Refusal::new(KafkaCode::INVALID_CONFIG, unknown.to_string())),
         }
     }
-    Ok(set)
+    Ok(settings)
 }

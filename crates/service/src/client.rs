@@ -4,9 +4,12 @@
 //! Invariant: an operation begins with `Service::authorize` or checks each thing that it touches, and a list has only
 //! what the client may see. The test `permissions` calls every operation for a user without rules.
 
+mod access;
 mod calls;
+mod cluster;
 mod messages;
 mod streams;
+mod topics;
 mod webhooks;
 
 use std::net::IpAddr;
@@ -17,6 +20,10 @@ use highwater_types::{Operation, ResourceKind};
 
 pub use self::messages::ReadableTopic;
 use crate::service::Service;
+
+/// An argument as a front has decoded it, or what is wrong with it. The operation returns that error only after it has
+/// checked the permission, so that a client without it is always refused as such, and the audit records the attempt.
+pub type Decoded<T> = crate::Result<T>;
 
 /// The client of one request, which [`Session::request`](crate::Session::request) returns. It knows the user, the
 /// address, the protocol and the listener. Cheap to clone; clones share state.

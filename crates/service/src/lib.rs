@@ -54,6 +54,7 @@ pub mod transactions;
 pub mod webhooks;
 
 pub use answers::{Answer, COPIED_BELOW_BYTES, Requests, cancelled};
+pub use client::Decoded;
 pub use client::{Client, ReadableTopic};
 pub use error::{ApiError, Result};
 pub use guest::{Guest, ScramLogin};

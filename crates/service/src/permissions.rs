@@ -8,7 +8,7 @@
 //! Invariant: a request that another node has forwarded was checked there.
 
 mod needs;
-mod rules;
+pub(crate) mod rules;
 
 use std::collections::BTreeSet;
 use std::pin::pin;

@@ -5,13 +5,12 @@
 //!
 //! Bounded: the clients that are remembered.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use highwater_metadata::Command;
-pub use highwater_metadata::{Quota, QuotaChange};
+use highwater_metadata::{Command, QuotaChange};
 use highwater_proto::v1;
 use highwater_types::{QuotaEntity, QuotaKind};
 use tokio::time::Instant;
@@ -111,43 +110,53 @@ impl Service {
     }
 
     /// Returns all quotas, sorted by client.
-    #[must_use]
-    pub fn quotas(&self) -> Vec<Quota> {
+    pub(crate) fn quotas(&self) -> Vec<Quota> {
         let image = self.router.image();
         image.quotas().iter().map(|(entity, limits)| Quota { entity: entity.clone(), limits: limits.clone() }).collect()
     }
 
-    /// Changes some limits of clients, and leaves the others.
-    ///
-    /// # Errors
-    /// When a limit does not fit these clients; then none is changed.
-    pub async fn change_quota(&self, entity: QuotaEntity, changes: Vec<QuotaChange>) -> Result<()> {
+    /// Changes some limits of clients, and leaves the others. If a limit does not fit these clients, none is changed.
+    pub(crate) async fn change_quota(&self, entity: QuotaEntity, changes: Vec<LimitChange>) -> Result<()> {
+        let changes = changes.into_iter().map(|(kind, limit)| QuotaChange { kind, limit }).collect();
         self.controller.submit(Command::AlterQuota { entity, changes }).await?;
         Ok(())
     }
+}
 
-    /// Changes some limits of clients, and leaves the others.
-    pub(crate) async fn alter_quota(&self, request: v1::AlterQuotaRequest) -> Result<v1::AlterQuotaResponse> {
-        let v1::AlterQuotaRequest { entity, set, unset } = request;
-        let set = set.into_iter().map(|(name, limit)| (name, Some(limit)));
-        let changes = set.chain(unset.into_iter().map(|name| (name, None))).map(|(name, limit)| {
-            let names = || QuotaKind::ALL.map(QuotaKind::name).join(", ");
-            let unknown = || ApiError::invalid(format!("unknown quota '{name}'; valid quotas are {}", names()));
-            Ok(QuotaChange { kind: QuotaKind::from_name(&name).ok_or_else(unknown)?, limit })
-        });
-        self.change_quota(entity_of(entity), changes.collect::<Result<_>>()?).await?;
-        Ok(v1::AlterQuotaResponse {})
-    }
+/// A new limit; `None` removes it.
+pub type LimitChange = (QuotaKind, Option<u64>);
 
-    /// Lists the quotas.
-    pub(crate) async fn list_quotas(&self, _: v1::ListQuotasRequest) -> Result<v1::ListQuotasResponse> {
-        let quota = |Quota { entity, limits }| {
-            let QuotaEntity { user, client_id, ip } = entity;
-            let limits = limits.into_iter().map(|(kind, limit)| (kind.name().to_owned(), limit)).collect();
-            v1::Quota { entity: Some(v1::QuotaEntity { user, client_id, ip }), limits }
-        };
-        Ok(v1::ListQuotasResponse { quotas: self.quotas().into_iter().map(quota).collect() })
+/// The limits of some clients.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Quota {
+    /// The clients.
+    pub entity: QuotaEntity,
+    /// Their limits.
+    pub limits: BTreeMap<QuotaKind, u64>,
+}
+
+impl Quota {
+    pub(crate) fn into_wire(self) -> v1::Quota {
+        let limits = self.limits.into_iter().map(|(kind, limit)| (kind.name().to_owned(), limit)).collect();
+        v1::Quota { entity: Some(wire_entity(&self.entity)), limits }
     }
+}
+
+/// Returns the kind of limit that has this name.
+///
+/// # Errors
+/// When there is none.
+pub fn kind_of(name: &str) -> Result<QuotaKind> {
+    QuotaKind::from_name(name).ok_or_else(|| {
+        let names = QuotaKind::ALL.map(QuotaKind::name).join(", ");
+        ApiError::invalid(format!("unknown quota '{name}'; valid quotas are {names}"))
+    })
+}
+
+/// Converts clients for the wire.
+pub(crate) fn wire_entity(entity: &QuotaEntity) -> v1::QuotaEntity {
+    let QuotaEntity { user, client_id, ip } = entity.clone();
+    v1::QuotaEntity { user, client_id, ip }
 }
 
 /// Returns the clients that a request names.

@@ -1,28 +1,80 @@
-//! Topics, as clients ask for them: finds, creates, changes and deletes topics. Topics that are internal to the server
-//! do not exist for clients.
+//! Topics, as clients see them. Topics that are internal to the server do not exist for clients.
 //!
 //! Lookups use this node's copy of the cluster's metadata; changes go to the controller.
 
+mod changes;
 pub mod cluster;
-pub mod elections;
-pub mod reassignments;
+pub(crate) mod elections;
+pub(crate) mod reassignments;
+mod settings;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 pub use highwater_metadata::settings::Unit;
-use highwater_metadata::{Access, Command, Context, decide, is_internal};
-pub use highwater_metadata::{AlterTopic, Assignment, CreateTopic, MetadataImage, Setting, SettingValue, Topic};
-use highwater_types::{ErrorCode, Operation, Timestamp, TopicId, TopicName};
+use highwater_metadata::{Access, is_internal};
+pub use highwater_metadata::{Setting, SettingValue};
+use highwater_types::{ErrorCode, NodeId, Operation, PartitionId, TopicId, TopicName, TopicPartition};
 
+pub use self::changes::{CreatedTopic, DeletedTopic, NewTopic, TopicChange, TopicChangeError, TopicKey};
+pub use self::cluster::{ClusterView, DiskUsage, Leaders, NodeView, Quorum, QuorumMember, ReplicaUsage};
+pub use self::elections::{Election, ElectionError, Elections};
+pub use self::reassignments::{Move, Reassignment, ReassignmentError, ReassignmentFault};
+pub use self::settings::{GroupSettings, SettingEdit, TopicSetting};
 use super::Service;
-use super::error::ApiError;
+use super::error::{ApiError, Result};
 
-/// The longest wait for the partitions of a new topic to be open, so that the client's next call finds them.
-const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
+/// What a client that may describe a topic can know of it, without its settings. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct TopicView(Arc<Topic>);
+
+impl TopicView {
+    pub(crate) const fn new(topic: Arc<Topic>) -> Self {
+        Self(topic)
+    }
+
+    /// Returns the id.
+    #[must_use]
+    pub fn id(&self) -> TopicId {
+        self.0.id
+    }
+
+    /// Returns the name.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        self.0.name.as_str()
+    }
+
+    /// Returns the number of partitions.
+    #[must_use]
+    pub fn partition_count(&self) -> usize {
+        self.0.partitions.len()
+    }
+
+    /// Returns the partitions in order, each with the nodes of its replicas.
+    pub fn partitions(&self) -> impl Iterator<Item = (TopicPartition, &[NodeId])> {
+        let topic = self.0.id;
+        let partitions = self.0.numbered_partitions();
+        partitions.map(move |(partition, held)| (TopicPartition { topic, partition }, held.replicas.as_slice()))
+    }
+
+    /// Returns the id of a partition.
+    ///
+    /// # Errors
+    /// When the topic has no partition of this number.
+    pub fn partition(&self, number: i32) -> Result<TopicPartition> {
+        let message = match u32::try_from(number).map(PartitionId::new) {
+            Ok(partition) if self.0.partition(partition).is_some() => {
+                return Ok(TopicPartition { topic: self.0.id, partition });
+            }
+            Ok(_) => format!("topic '{}' has no partition {number}", self.0.name),
+            Err(_) => format!("{number} is not a valid partition number"),
+        };
+        Err(ApiError::new(ErrorCode::UnknownPartition, message))
+    }
+}
 
 /// Checks the name of a client's topic; names of internal topics are rejected.
-pub fn check_name(name: &str) -> Result<TopicName, ApiError> {
+pub fn check_name(name: &str) -> Result<TopicName> {
     let name = TopicName::new(name)?;
     match is_internal(&name) {
         true => {
@@ -33,114 +85,51 @@ pub fn check_name(name: &str) -> Result<TopicName, ApiError> {
     }
 }
 
-/// Checks the name of a new topic, and that the client may create it. Kafka's clients replace `.` by `_` in the names of
-/// their metrics, so a name that differs from an existing topic only in these characters is rejected, as in Kafka.
-pub fn check_new_name(service: &Service, name: &str) -> Result<TopicName, ApiError> {
-    let name = check_name(name)?;
-    service.check("TRANSITIONAL", &Access::topic(Operation::Create, name.as_str()))?;
-    if !name.as_str().contains(['.', '_']) {
-        return Ok(name);
+impl Service {
+    /// Returns a topic by its name, if the client may do this to it. `action` names the operation for the audit.
+    pub(crate) fn permitted_topic(&self, action: &'static str, operation: Operation, name: &str) -> Result<Arc<Topic>> {
+        let name = check_name(name)?;
+        self.check(action, &Access::topic(operation, name.as_str()))?;
+        Ok(self.router.topic(&name)?)
     }
-    let plain = |name: &TopicName| name.as_str().replace('.', "_");
-    let wanted = plain(&name);
-    let image = service.router.image();
-    let other = image.topics().find(|topic| topic.name != name && plain(&topic.name) == wanted);
-    match other {
-        Some(other) => {
-            let message =
-                format!("'{name}' and the topic '{}' differ only in '.' and '_'; choose another name", other.name);
-            Err(ApiError::new(ErrorCode::InvalidTopicName, message))
-        }
-        None => Ok(name),
-    }
-}
 
-/// Returns a topic by its name, if the client may do this to it.
-pub fn find(service: &Service, operation: Operation, name: &str) -> Result<Arc<Topic>, ApiError> {
-    let name = check_name(name)?;
-    service.check("TRANSITIONAL", &Access::topic(operation, name.as_str()))?;
-    Ok(service.router.topic(&name)?)
-}
-
-/// Returns a topic by its id, if the client may do this to it. The errors do not have its name.
-pub fn find_by_id(service: &Service, operation: Operation, id: TopicId) -> Result<Arc<Topic>, ApiError> {
-    let image = service.router.image();
-    let Some(topic) = image.topic_by_id(id).filter(|topic| !topic.is_internal()) else {
-        return Err(ApiError::new(ErrorCode::UnknownTopic, format!("unknown topic id {id}")));
-    };
-    match service.may(&Access::topic(operation, topic.name.as_str())) {
-        true => Ok(Arc::clone(topic)),
-        false => {
-            let message = format!("permission '{operation}' denied for the topic with id {id}");
-            Err(ApiError::new(ErrorCode::PermissionDenied, message))
+    /// Returns a topic by its id, if the client may do this to it. The errors do not have its name.
+    pub(crate) fn permitted_topic_by_id(&self, operation: Operation, id: TopicId) -> Result<Arc<Topic>> {
+        let image = self.router.image();
+        let Some(topic) = image.topic_by_id(id).filter(|topic| !topic.is_internal()) else {
+            return Err(ApiError::new(ErrorCode::UnknownTopic, format!("unknown topic id {id}")));
+        };
+        match self.may(&Access::topic(operation, topic.name.as_str())) {
+            true => Ok(Arc::clone(topic)),
+            false => {
+                let message = format!("permission '{operation}' denied for the topic with id {id}");
+                Err(ApiError::new(ErrorCode::PermissionDenied, message))
+            }
         }
     }
-}
 
-/// Returns all topics to which the client may do this, sorted by name.
-pub fn list(service: &Service, operation: Operation) -> Vec<Arc<Topic>> {
-    let image = service.router.image();
-    let is_allowed = |topic: &&Arc<Topic>| service.may(&Access::topic(operation, topic.name.as_str()));
-    image.topics().filter(|topic| !topic.is_internal()).filter(is_allowed).map(Arc::clone).collect()
-}
-
-/// Returns a topic by its name, and creates it with the default settings if it does not exist.
-pub async fn find_or_create(service: &Service, name: &str) -> Result<Arc<Topic>, ApiError> {
-    match find(service, Operation::Describe, name) {
-        Err(failure) if failure.code == ErrorCode::UnknownTopic => {}
-        found => return found,
-    }
-    let name = check_new_name(service, name)?;
-    let request =
-        CreateTopic { name: name.clone(), partitions: 0, replicas: 0, settings: Vec::new(), is_validate_only: false };
-    match create(service, request).await {
-        // Another request has created the topic in the meantime.
-        Err(failure) if failure.code == ErrorCode::TopicExists => {
-            let topic = service.router.topic(&name)?;
-            service.router.wait_until_open(topic.id, OPEN_TIMEOUT).await;
-            Ok(topic)
-        }
-        created => created,
+    /// Returns all topics that the client may describe, sorted by name.
+    pub(crate) fn visible_topics(&self) -> Vec<Arc<Topic>> {
+        let image = self.router.image();
+        let is_allowed = |topic: &&Arc<Topic>| self.may(&Access::topic(Operation::Describe, topic.name.as_str()));
+        image.topics().filter(|topic| !topic.is_internal()).filter(is_allowed).map(Arc::clone).collect()
     }
 }
 
-/// Creates a topic, and waits until its partitions on this node are open.
-pub async fn create(service: &Service, request: CreateTopic) -> Result<Arc<Topic>, ApiError> {
-    let is_validate_only = request.is_validate_only;
-    let topic = service.controller.create_topic(request).await?;
-    if !is_validate_only {
-        service.router.wait_until_open(topic.id, OPEN_TIMEOUT).await;
-    }
-    Ok(topic)
+/// Returns the ids of all partitions of a topic.
+pub(crate) fn partitions_of(topic: &Topic) -> Vec<TopicPartition> {
+    topic.numbered_partitions().map(|(partition, _)| TopicPartition { topic: topic.id, partition }).collect()
 }
 
-/// Changes a topic, or only checks whether the change is possible.
-pub async fn alter(service: &Service, change: AlterTopic, is_validate_only: bool) -> Result<(), ApiError> {
-    match is_validate_only {
-        true => validate(service, change),
-        false => {
-            service.controller.alter_topic(change).await?;
-            Ok(())
-        }
-    }
+// TRANSITIONAL from here to the end of the file; `Topic` then becomes a private import.
+pub use highwater_metadata::Topic;
+
+/// TRANSITIONAL.
+pub fn find(service: &Service, operation: Operation, name: &str) -> Result<Arc<Topic>> {
+    service.permitted_topic("TRANSITIONAL", operation, name)
 }
 
-/// Checks a change as the controller would, with the metadata that this node has.
-fn validate(service: &Service, change: AlterTopic) -> Result<(), ApiError> {
-    // The change creates no topic and places no partitions, so the id and the seed do not matter.
-    let (now, topic_id) = (Timestamp::from_ms(0), TopicId::from_bytes([0; 16]));
-    let (policy, levels) = Default::default();
-    let context = Context { now, topic_id, seed: 0, policy, levels };
-    match decide(&service.router.image(), &Command::AlterTopic(change), &context) {
-        Ok(_) => Ok(()),
-        Err(error) => Err(ApiError::new(error.code(), error.to_string())),
-    }
-}
-
-/// Deletes a topic with all its records, and returns its metadata.
-pub async fn delete(service: &Service, name: TopicName) -> Result<Arc<Topic>, ApiError> {
-    service.check("TRANSITIONAL", &Access::topic(Operation::Delete, name.as_str()))?;
-    let topic = service.router.topic(&name)?;
-    service.controller.delete_topic(name).await?;
-    Ok(topic)
+/// TRANSITIONAL.
+pub fn find_by_id(service: &Service, operation: Operation, id: TopicId) -> Result<Arc<Topic>> {
+    service.permitted_topic_by_id(operation, id)
 }

@@ -13,6 +13,7 @@ use highwater_types::{ErrorCode, NodeId, PartitionId, TopicId, TopicName, TopicP
 
 use crate::Service;
 use crate::error::{ApiError, Result};
+use crate::topics::{ClusterView, reassignments};
 
 impl Service {
     /// Describes the cluster and its nodes.
@@ -21,6 +22,7 @@ impl Service {
         // A node that did not report, this one included, is listed without its report.
         let reports = self.cluster_description.nodes().await.unwrap_or_default();
         let voters = self.cluster_description.metadata_members().voters;
+        let view = ClusterView::of(self);
         let node = |member: &Member| {
             let report = reports.get(&member.node());
             v1::Node {
@@ -30,9 +32,9 @@ impl Service {
             }
         };
         Ok(v1::DescribeClusterResponse {
-            cluster_id: image.cluster().map(|cluster| cluster.to_string()).unwrap_or_default(),
+            cluster_id: view.id().unwrap_or_default(),
             nodes: image.members().map(node).collect(),
-            controller: self.controller_leadership.borrow().leader.map(NodeId::get),
+            controller: view.controller.map(NodeId::get),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             feature_level: Some(image.feature_level().get()),
         })
@@ -155,7 +157,7 @@ impl Service {
     pub(crate) async fn move_replicas(&self, request: v1::MoveReplicasRequest) -> Result<v1::MoveReplicasResponse> {
         let partition = self.existing_partition(&request.topic, request.partition)?;
         let target = request.replicas.iter().copied().map(NodeId::new).collect();
-        self.submit(Command::MoveReplicas { partition, target }).await?;
+        reassignments::reassign(self, partition, target).await.map_err(|error| error.failure)?;
         Ok(v1::MoveReplicasResponse {})
     }
 

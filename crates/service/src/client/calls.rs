@@ -101,12 +101,6 @@ calls! {
     drop_dead(MoveDeadRequest) -> MoveDeadResponse;
     /// Finds messages by offset, key or id, with their status in each queue group.
     locate_messages(LocateRequest) -> LocateResponse;
-    /// Creates a topic, and waits until its partitions have leaders.
-    create_topic(CreateTopicRequest) -> CreateTopicResponse;
-    /// Deletes a topic.
-    delete_topic(DeleteTopicRequest) -> DeleteTopicResponse;
-    /// Changes the settings of a topic, its number of partitions or of replicas.
-    alter_topic(AlterTopicRequest) -> AlterTopicResponse;
     /// Lists all topics that the client may see.
     list_topics(ListTopicsRequest) -> ListTopicsResponse;
     /// Describes a topic: its settings, and the status of each replica.
@@ -139,12 +133,8 @@ calls! {
     delete_user(DeleteUserRequest) -> DeleteUserResponse;
     /// Lists the users.
     list_users(ListUsersRequest) -> ListUsersResponse;
-    /// Adds rules.
-    add_rules(AddRulesRequest) -> AddRulesResponse;
     /// Removes rules.
     remove_rules(RemoveRulesRequest) -> RemoveRulesResponse;
-    /// Lists the rules.
-    list_rules(ListRulesRequest) -> ListRulesResponse;
     /// Creates a token, and returns it. The cluster keeps only its hash.
     create_token(CreateTokenRequest) -> CreateTokenResponse;
     /// Withdraws a token.
@@ -157,8 +147,4 @@ calls! {
     describe_transaction(DescribeTransactionRequest) -> DescribeTransactionResponse;
     /// Aborts the open transaction of an id in all its partitions.
     abort_transaction(AbortTransactionRequest) -> AbortTransactionResponse;
-    /// Changes some limits of clients, and leaves the others.
-    alter_quota(AlterQuotaRequest) -> AlterQuotaResponse;
-    /// Lists the quotas.
-    list_quotas(ListQuotasRequest) -> ListQuotasResponse;
 }

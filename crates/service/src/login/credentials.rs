@@ -27,8 +27,7 @@ pub struct ScramCredential {
 
 impl Service {
     /// Returns the mechanisms of each user, with the number of rounds of the hash.
-    #[must_use]
-    pub fn scram_credentials(&self) -> Vec<(String, Mechanism, u32)> {
+    pub(crate) fn scram_credentials(&self) -> Vec<(String, Mechanism, u32)> {
         let image = self.router.image();
         let of_user = |user: &std::sync::Arc<User>| {
             let credential = |mechanism| (user.name.clone(), mechanism, verifier_of(user, mechanism).iterations);
@@ -42,7 +41,7 @@ impl Service {
     ///
     /// # Errors
     /// When the hash is not one of this mechanism.
-    pub async fn set_scram_credential(&self, name: &str, credential: ScramCredential) -> Result<()> {
+    pub(crate) async fn set_scram_credential(&self, name: &str, credential: ScramCredential) -> Result<()> {
         let ScramCredential { mechanism, iterations, salt, salted_password } = credential;
         if !ITERATIONS.contains(&iterations) {
             let (from, to) = (ITERATIONS.start(), ITERATIONS.end());
@@ -60,7 +59,7 @@ impl Service {
     ///
     /// # Errors
     /// When the user has no such password, or is the last administrator.
-    pub async fn delete_scram_credential(&self, name: &str, mechanism: Mechanism) -> Result<()> {
+    pub(crate) async fn delete_scram_credential(&self, name: &str, mechanism: Mechanism) -> Result<()> {
         let image = self.router.image();
         let user = image.user(name).filter(|user| verifier_of(user, mechanism).iterations > 0);
         let user =

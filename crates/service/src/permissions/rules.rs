@@ -48,44 +48,34 @@ impl RuleFilter {
 
 impl Service {
     /// Returns the selected rules, sorted by user.
-    #[must_use]
-    pub fn rules(&self, filter: &RuleFilter) -> Vec<AccessRule> {
+    pub(crate) fn rules(&self, filter: &RuleFilter) -> Vec<AccessRule> {
         self.router.image().rules().iter().filter(|rule| filter.selects(rule)).cloned().collect()
     }
 
-    /// Adds and removes rules.
-    ///
-    /// # Errors
-    /// When one of them is invalid; then none is added or removed.
-    pub async fn change_rules(&self, added: Vec<AccessRule>, removed: Vec<AccessRule>) -> Result<()> {
-        for command in [Command::AddRules { rules: added }, Command::RemoveRules { rules: removed }] {
-            if !matches!(&command, Command::AddRules { rules } | Command::RemoveRules { rules } if rules.is_empty()) {
-                self.controller.submit(command).await?;
-            }
+    /// Adds rules. If one of them is invalid, none is added.
+    pub(crate) async fn add_rules(&self, rules: Vec<AccessRule>) -> Result<()> {
+        if !rules.is_empty() {
+            self.controller.submit(Command::AddRules { rules }).await?;
         }
         Ok(())
     }
 
-    /// Adds rules.
-    pub(crate) async fn add_rules(&self, request: v1::AddRulesRequest) -> Result<v1::AddRulesResponse> {
-        self.change_rules(from_wire(request.rules)?, Vec::new()).await?;
-        Ok(v1::AddRulesResponse {})
-    }
-
     /// Removes rules.
-    pub(crate) async fn remove_rules(&self, request: v1::RemoveRulesRequest) -> Result<v1::RemoveRulesResponse> {
-        self.change_rules(Vec::new(), from_wire(request.rules)?).await?;
-        Ok(v1::RemoveRulesResponse {})
+    pub(crate) async fn remove_access_rules(&self, rules: Vec<AccessRule>) -> Result<()> {
+        if !rules.is_empty() {
+            self.controller.submit(Command::RemoveRules { rules }).await?;
+        }
+        Ok(())
     }
 
-    /// Lists the rules.
-    pub(crate) async fn list_rules(&self, _: v1::ListRulesRequest) -> Result<v1::ListRulesResponse> {
-        let rules = self.rules(&RuleFilter::default()).into_iter().map(to_wire).collect();
-        Ok(v1::ListRulesResponse { rules })
+    /// Does the same for a request of `highwater.v1`.
+    pub(crate) async fn remove_rules(&self, request: v1::RemoveRulesRequest) -> Result<v1::RemoveRulesResponse> {
+        self.remove_access_rules(from_wire(request.rules)?).await?;
+        Ok(v1::RemoveRulesResponse {})
     }
 }
 
-fn from_wire(rules: Vec<v1::AccessRule>) -> Result<Vec<AccessRule>> {
+pub(crate) fn from_wire(rules: Vec<v1::AccessRule>) -> Result<Vec<AccessRule>> {
     let rule = |rule: v1::AccessRule| {
         let unknown =
             || ApiError::invalid("a rule has a resource type or an operation that this version does not support");
@@ -100,7 +90,7 @@ fn from_wire(rules: Vec<v1::AccessRule>) -> Result<Vec<AccessRule>> {
     rules.into_iter().map(rule).collect()
 }
 
-fn to_wire(rule: AccessRule) -> v1::AccessRule {
+pub(crate) fn to_wire(rule: AccessRule) -> v1::AccessRule {
     let AccessRule { user, resource, name, is_prefix, operation, host, is_denied } = rule;
     v1::AccessRule {
         user,
@@ -113,8 +103,12 @@ fn to_wire(rule: AccessRule) -> v1::AccessRule {
     }
 }
 
-/// Returns rules as the command line writes them.
+/// Returns the rules of a request as the command line writes them.
 pub(super) fn shown(rules: &[v1::AccessRule]) -> String {
-    let rules = from_wire(rules.to_vec()).unwrap_or_default();
+    listed(&from_wire(rules.to_vec()).unwrap_or_default())
+}
+
+/// Returns rules as the command line writes them.
+pub(crate) fn listed(rules: &[AccessRule]) -> String {
     rules.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }

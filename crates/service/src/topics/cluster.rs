@@ -36,24 +36,66 @@ pub struct ReplicaUsage {
     pub lag_records: u64,
 }
 
-/// Returns this node's copy of the cluster's metadata: its nodes, topics and assignments.
-pub fn metadata(service: &Service) -> Arc<MetadataImage> {
-    service.router.image()
+/// The nodes of the cluster at one moment, which every client may know.
+#[derive(Clone, Debug)]
+pub struct ClusterView {
+    image: Arc<MetadataImage>,
+    /// The node that answers.
+    pub own: NodeId,
+    /// The node that is the controller, if it is known.
+    pub controller: Option<NodeId>,
 }
 
-/// Returns the id of this node.
-pub fn own_id(service: &Service) -> NodeId {
-    service.router.node()
+/// A node of the cluster.
+#[derive(Clone, Copy, Debug)]
+pub struct NodeView<'a> {
+    /// Its id.
+    pub id: NodeId,
+    /// Its address for Kafka's clients of the requested listener, HOST:PORT, if it has one.
+    pub kafka_address: Option<&'a str>,
+    /// Its rack; empty if it has none.
+    pub rack: &'a str,
+    /// Whether the controller has stopped hearing from it.
+    pub is_fenced: bool,
 }
 
-/// Returns the node that is the controller, if it is known.
-pub fn controller(service: &Service) -> Option<NodeId> {
+impl ClusterView {
+    pub(crate) fn of(service: &Service) -> Self {
+        Self { image: service.router.image(), own: service.router.node(), controller: controller(service) }
+    }
+
+    /// Returns the id of the cluster, once it has one.
+    #[must_use]
+    pub fn id(&self) -> Option<String> {
+        self.image.cluster().map(|cluster| cluster.to_string())
+    }
+
+    /// Returns the nodes, with their addresses for a listener; `None` is the main listener.
+    #[must_use]
+    pub fn nodes(&self, listener: Option<&str>) -> Vec<NodeView<'_>> {
+        let nodes = self.image.members().map(|member| {
+            let node = &member.registration;
+            let address = listener.map_or(Some(&node.kafka_address), |name| node.kafka_listeners.get(name));
+            let kafka_address = address.map(String::as_str).filter(|address| !address.is_empty());
+            NodeView { id: node.node, kafka_address, rack: &node.rack, is_fenced: member.is_fenced }
+        });
+        nodes.collect()
+    }
+
+    /// Returns whether a node belongs to the cluster and is not fenced.
+    #[must_use]
+    pub fn is_available(&self, node: NodeId) -> bool {
+        self.image.member(node).is_some_and(|member| !member.is_fenced)
+    }
+}
+
+fn controller(service: &Service) -> Option<NodeId> {
     service.controller_leadership.borrow().leader
 }
 
 /// Returns the leaders of partitions, as far as they are known. For partitions without a local replica, the nodes with
 /// replicas are queried.
-pub async fn leaders(service: &Service, partitions: impl IntoIterator<Item = TopicPartition>) -> Leaders {
+pub(crate) async fn leaders(service: &Service, partitions: impl IntoIterator<Item = TopicPartition>) -> Leaders {
     let mut leaders = Leaders::new();
     let mut unknown = Vec::new();
     for id in partitions {
@@ -71,7 +113,7 @@ pub async fn leaders(service: &Service, partitions: impl IntoIterator<Item = Top
 }
 
 /// Returns the disk usage of this node.
-pub fn disk_usage(service: &Service) -> DiskUsage {
+pub(crate) fn disk_usage(service: &Service) -> DiskUsage {
     let image = service.router.image();
     let replicas = service.router.open_partitions().into_iter().filter_map(|(id, handle)| {
         let topic = image.topic_by_id(id.topic).filter(|topic| !topic.is_internal())?;
@@ -110,7 +152,7 @@ pub struct QuorumMember {
 }
 
 /// Returns the Raft group of the metadata; `None` if its leader does not answer.
-pub async fn quorum(service: &Service) -> Option<Quorum> {
+pub(crate) async fn quorum(service: &Service) -> Option<Quorum> {
     let leader = controller(service)?;
     let (led, now) =
         (service.cluster_description.metadata_replica(leader).await.filter(|led| led.is_leader)?, service.clock.now());
@@ -123,4 +165,9 @@ pub async fn quorum(service: &Service) -> Option<Quorum> {
     });
     let members = std::iter::once(own).chain(peers).collect();
     Some(Quorum { leader, epoch: Term::new(led.term).into(), committed_entries: led.committed_index + 1, members })
+}
+
+/// TRANSITIONAL: goes with the `pub` of this module.
+pub fn metadata(service: &Service) -> Arc<MetadataImage> {
+    service.router.image()
 }

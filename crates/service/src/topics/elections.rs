@@ -7,18 +7,34 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use highwater_metadata::Member;
-use highwater_types::{NodeId, TopicPartition};
+use highwater_types::{NodeId, Operation, TopicPartition};
 
+use super::TopicView;
 use super::cluster::{Leaders, leaders};
-use crate::Service;
+use crate::{ApiError, Service};
 
 /// The pause between two checks of the leaders.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
+/// A request to elect preferred leaders.
+#[derive(Clone, Debug, Default)]
+pub struct Election {
+    /// The topics with the numbers of their partitions; `None` means all that the client may see.
+    pub topics: Option<Vec<(String, Vec<i32>)>>,
+    /// The longest wait.
+    pub timeout: Duration,
+}
+
+/// The topics of an election, with the result of each partition.
+pub type Elections = Vec<(String, Vec<(i32, Result<(), ElectionError>)>)>;
+
 /// The reason why a partition did not get another leader.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ElectionError {
-    /// The partition does not exist.
+    /// The client may not see the partition, or the request names one that does not exist.
+    #[error(transparent)]
+    NotFound(ApiError),
+    /// The partition was deleted during the request.
     #[error("the partition was deleted")]
     UnknownPartition,
     /// The preferred replica leads already.
@@ -35,8 +51,29 @@ pub enum ElectionError {
     TimedOut,
 }
 
+/// Waits until the preferred replicas lead the requested partitions.
+pub(crate) async fn elect(service: &Service, action: &'static str, election: Election) -> Elections {
+    let all = || {
+        let topics = service.visible_topics();
+        topics.iter().map(|topic| (topic.name.to_string(), (0..).take(topic.partitions.len()).collect())).collect()
+    };
+    let locate = |(name, numbers): (String, Vec<i32>)| {
+        let topic = service.permitted_topic(action, Operation::Describe, &name).map(TopicView::new);
+        let find = |number| topic.as_ref().map_err(ApiError::clone).and_then(|topic| topic.partition(number));
+        (name, numbers.into_iter().map(|number| (number, find(number))).collect::<Vec<_>>())
+    };
+    let located: Vec<_> = election.topics.unwrap_or_else(all).into_iter().map(locate).collect();
+    let found = located.iter().flat_map(|(_, partitions)| partitions).filter_map(|(_, at)| at.as_ref().ok().copied());
+    let found: BTreeSet<TopicPartition> = found.collect();
+    let failures = until_preferred_lead(service, found, election.timeout).await;
+    let result = |(number, at): (i32, Result<TopicPartition, ApiError>)| {
+        (number, at.map_err(ElectionError::NotFound).and_then(|at| failures.get(&at).cloned().map_or(Ok(()), Err)))
+    };
+    located.into_iter().map(|(name, partitions)| (name, partitions.into_iter().map(result).collect())).collect()
+}
+
 /// Waits until the preferred replicas lead these partitions. Returns the partitions for which that did not happen.
-pub async fn elect_preferred_leaders(
+async fn until_preferred_lead(
     service: &Service,
     partitions: BTreeSet<TopicPartition>,
     timeout: Duration,

@@ -1,10 +1,37 @@
 //! Moves of partitions to other nodes. A move that was accepted is scheduled, not complete.
 
 use highwater_metadata::{Assignment, Command};
-use highwater_types::{ErrorCode, NodeId, TopicPartition};
+use highwater_types::{ErrorCode, NodeId, Operation, TopicName, TopicPartition};
 
-use crate::Service;
+use super::TopicView;
 use crate::error::ApiError;
+use crate::{Decoded, Service};
+
+/// A request to move a partition, or to cancel its move.
+#[derive(Clone, Debug)]
+pub struct Move {
+    /// The name of the topic.
+    pub topic: String,
+    /// The number of the partition.
+    pub partition: i32,
+    /// The new nodes, the preferred leader first; `None` cancels the move.
+    pub target: Option<Decoded<Vec<NodeId>>>,
+}
+
+/// A partition that is moving.
+#[derive(Clone, Debug)]
+pub struct Reassignment {
+    /// The name of the topic.
+    pub topic: TopicName,
+    /// The partition.
+    pub id: TopicPartition,
+    /// The nodes that it will have, the preferred leader first.
+    pub target: Vec<NodeId>,
+    /// The nodes that get a replica.
+    pub added: Vec<NodeId>,
+    /// The nodes that lose theirs.
+    pub removed: Vec<NodeId>,
+}
 
 /// A move that was neither started nor cancelled.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,8 +55,36 @@ pub enum ReassignmentFault {
     Nodes,
 }
 
+/// Returns the partitions of clients' topics that are moving.
+pub(crate) fn list(service: &Service) -> Vec<Reassignment> {
+    let image = service.router.image();
+    let moving = image.partitions().filter(|(_, topic, held)| held.is_moving() && !topic.is_internal());
+    let moving = moving.map(|(id, topic, held)| {
+        let target = held.target_replicas().to_vec();
+        let removed = held.replicas.iter().copied().filter(|node| !target.contains(node)).collect();
+        Reassignment { topic: topic.name.clone(), id, target, added: held.added().collect(), removed }
+    });
+    moving.collect()
+}
+
+/// Starts or cancels the move of a partition that the client may see.
+pub(crate) async fn alter(service: &Service, action: &'static str, request: Move) -> Result<(), ReassignmentError> {
+    let topic = service.permitted_topic(action, Operation::Describe, &request.topic).map(TopicView::new);
+    let at = topic.and_then(|topic| topic.partition(request.partition));
+    let at = at.map_err(|failure| ReassignmentError { fault: None, failure })?;
+    match request.target {
+        Some(Ok(target)) => reassign(service, at, target).await,
+        Some(Err(failure)) => Err(ReassignmentError { fault: Some(ReassignmentFault::Nodes), failure }),
+        None => cancel(service, at).await,
+    }
+}
+
 /// Moves a partition to these nodes, the preferred leader first.
-pub async fn reassign(service: &Service, at: TopicPartition, target: Vec<NodeId>) -> Result<(), ReassignmentError> {
+pub(crate) async fn reassign(
+    service: &Service,
+    at: TopicPartition,
+    target: Vec<NodeId>,
+) -> Result<(), ReassignmentError> {
     let command = Command::MoveReplicas { partition: at, target: target.clone() };
     let Err(failure) = submit(service, command).await else { return Ok(()) };
     let image = service.router.image();
@@ -47,7 +102,7 @@ pub async fn reassign(service: &Service, at: TopicPartition, target: Vec<NodeId>
 }
 
 /// Cancels the move of a partition.
-pub async fn cancel(service: &Service, at: TopicPartition) -> Result<(), ReassignmentError> {
+async fn cancel(service: &Service, at: TopicPartition) -> Result<(), ReassignmentError> {
     let Err(failure) = submit(service, Command::CancelMove { partition: at }).await else { return Ok(()) };
     // A move can also be refused because it adds no replicas, and so cannot be cancelled.
     let is_moving = service.router.image().assignment(at).is_some_and(Assignment::is_moving);

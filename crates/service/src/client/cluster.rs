@@ -1,0 +1,87 @@
+//! The operations on the cluster that have no request in `highwater.v1`: its nodes, their settings, elections and moves.
+
+use futures_util::future::BoxFuture;
+use highwater_metadata::Access;
+use highwater_types::Operation::{Alter, AlterConfigs, Describe, DescribeConfigs};
+
+use super::Client;
+use crate::topics::{
+    ClusterView, DiskUsage, Election, Elections, GroupSettings, Move, Quorum, Reassignment, ReassignmentError, cluster,
+    elections, reassignments,
+};
+use crate::{ApiError, Decoded, Result};
+
+impl Client {
+    /// Returns the nodes as this node knows them. Needs no permission, because every client finds the nodes by it.
+    #[must_use]
+    pub fn cluster_view(&self) -> ClusterView {
+        ClusterView::of(&self.0)
+    }
+
+    /// Returns the Raft group of the metadata; `None` if its leader does not answer.
+    pub fn describe_quorum(&self) -> BoxFuture<'_, Result<Option<Quorum>>> {
+        Box::pin(async move {
+            self.0.check("describe_quorum", &Access::cluster(Describe))?;
+            Ok(cluster::quorum(&self.0).await)
+        })
+    }
+
+    /// Returns the disk usage of this node.
+    pub fn disk_usage(&self) -> Result<DiskUsage> {
+        self.0.check("disk_usage", &Access::cluster(Describe))?;
+        Ok(cluster::disk_usage(&self.0))
+    }
+
+    /// Returns those settings of this node that the service holds, which are the ones for groups.
+    pub fn node_settings(&self) -> Result<GroupSettings> {
+        self.0.check("node_settings", &Access::cluster(DescribeConfigs))?;
+        Ok(self.0.group_settings())
+    }
+
+    /// Returns the settings of a stream group. All groups have those of the node.
+    pub fn group_settings(&self, group: &str) -> Result<GroupSettings> {
+        self.0.check("group_settings", &Access::group(DescribeConfigs, group))?;
+        Ok(self.0.group_settings())
+    }
+
+    /// Refuses a change of this node's settings, and tells a client with the permission where they are changed.
+    pub fn alter_node_settings(&self, request: Decoded<()>) -> Result<()> {
+        let grant = self.0.authorize("alter_node_settings", &[Access::cluster(AlterConfigs)], &String::new)?;
+        let message = "a node's settings are in its configuration file; change them there and restart it";
+        grant.end(request.and_then(|()| Err(ApiError::invalid(message))))
+    }
+
+    /// Waits until the preferred replicas of partitions lead them.
+    pub fn elect_preferred_leaders(&self, election: Decoded<Election>) -> BoxFuture<'_, Result<Elections>> {
+        const ACTION: &str = "elect_preferred_leaders";
+        Box::pin(async move {
+            let grant = self.0.authorize(ACTION, &[Access::cluster(Alter)], &String::new)?;
+            let elected = async {
+                self.0.hold_access(ACTION, &Access::cluster(Alter))?;
+                Ok(elections::elect(&self.0, ACTION, election?).await)
+            };
+            grant.end(self.0.while_allowed(elected).await)
+        })
+    }
+
+    /// Lists the partitions that are moving.
+    pub fn list_reassignments(&self) -> Result<Vec<Reassignment>> {
+        self.0.check("list_reassignments", &Access::cluster(Describe))?;
+        Ok(reassignments::list(&self.0))
+    }
+
+    /// Starts or cancels moves of partitions, and returns one result for each. The audit gets the first failure.
+    pub fn alter_reassignments(&self, moves: Vec<Move>) -> BoxFuture<'_, Result<Vec<Result<(), ReassignmentError>>>> {
+        const ACTION: &str = "alter_reassignments";
+        Box::pin(async move {
+            let grant = self.0.authorize(ACTION, &[Access::cluster(Alter)], &String::new)?;
+            let mut results = Vec::with_capacity(moves.len());
+            for request in moves {
+                results.push(reassignments::alter(&self.0, ACTION, request).await);
+            }
+            let failure = results.iter().find_map(|result| result.as_ref().err());
+            let _in_results = grant.end(failure.map_or(Ok(()), |error| Err(error.failure.clone())));
+            Ok(results)
+        })
+    }
+}
