@@ -5,10 +5,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use highwater_types::QuotaKind;
+use highwater_service::Client;
 
 use super::api::Api;
-use super::context::Context;
 use super::wire::{Malformed, Omitted, Reader, Writer};
 
 /// The origin of a connection.
@@ -89,12 +88,6 @@ impl Call {
         Ok(Self { api, version, correlation, client_id, peer, listener, body })
     }
 
-    /// TRANSITIONAL. Notes what the client uses, and returns for how many milliseconds it has to pause.
-    pub(super) fn charge(&self, kind: QuotaKind, amount: usize, context: &Context) -> i32 {
-        context.service.charge(kind, &|| amount);
-        i32::try_from(context.client.throttle_time().as_millis()).unwrap_or(i32::MAX)
-    }
-
     /// Returns a writer for the body of the answer.
     pub(super) fn writer(&self) -> Writer {
         Writer::new(self.api.is_flexible(self.version))
@@ -105,6 +98,11 @@ impl Call {
         let is_flexible = self.api.has_flexible_answer_head(self.version);
         Envelope { correlation: self.correlation, is_flexible }
     }
+}
+
+/// Returns for how many milliseconds the client has to pause for what it has used.
+pub(super) fn throttle_ms(client: &Client) -> i32 {
+    i32::try_from(client.throttle_time().as_millis()).unwrap_or(i32::MAX)
 }
 
 /// The header and length of an answer.

@@ -1,11 +1,6 @@
 //! `DeleteRecords`: deletes the records below an offset, on every replica.
 
-use std::pin::{Pin, pin};
 use std::time::Duration;
-
-use highwater_service::error::ApiError;
-use highwater_types::{ErrorCode, Offset, Operation};
-use tokio::time::{Sleep, sleep};
 
 use super::call::Call;
 use super::context::Context;
@@ -25,12 +20,14 @@ pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
     let topics = call.body.topics(|body| Ok((body.i32()?, body.i64()?)))?;
     let timeout = Duration::from_millis(u64::try_from(call.body.i32()?).unwrap_or(0)).clamp(TIMEOUT_MIN, TIMEOUT_MAX);
     call.body.tags()?;
-    let mut deadline = pin!(sleep(timeout));
+    let deadline = context.client.clock().instant() + timeout;
     let mut results = Vec::with_capacity(topics.len());
     for (topic, partitions) in topics {
         let mut of_topic = Vec::with_capacity(partitions.len());
         for (partition, offset) in partitions {
-            of_topic.push((partition, delete(&topic, partition, offset, deadline.as_mut(), context).await));
+            let below = Some(offset).filter(|offset| *offset != HIGH_WATERMARK);
+            let log_start = context.client.delete_records(&topic, partition, below, deadline).await;
+            of_topic.push((partition, log_start.map_err(Refusal::from)));
         }
         results.push((topic, of_topic));
     }
@@ -43,21 +40,4 @@ pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
     });
     body.tags();
     Ok(body)
-}
-
-/// Deletes the records below an offset; returns the partition's new start offset.
-async fn delete(
-    topic: &str,
-    partition: i32,
-    offset: i64,
-    deadline: Pin<&mut Sleep>,
-    context: &Context,
-) -> Result<Offset, Refusal> {
-    let replica = context.leader(Operation::Delete, topic, partition)?;
-    let invalid = || ApiError::new(ErrorCode::OffsetOutOfRange, format!("{offset} is not a valid offset"));
-    let below = match offset {
-        HIGH_WATERMARK => None,
-        offset => Some(Offset::from_wire(offset).ok_or_else(invalid)?),
-    };
-    Ok(replica.delete_records(&context.service, below, deadline).await?)
 }

@@ -2,8 +2,8 @@
 
 use std::collections::HashSet;
 
-use highwater_service::local_replica::ProducerSummary;
-use highwater_types::{Offset, Operation, ProducerEpoch, TopicPartition};
+use highwater_service::KnownProducer;
+use highwater_types::{Offset, ProducerEpoch};
 
 use super::call::Call;
 use super::context::Context;
@@ -27,7 +27,7 @@ pub(super) fn answer(mut call: Call, context: &Context) -> Result<Writer, Malfor
             body.i32(partition);
             body.i16(code_of(&found));
             body.nullable_text(message_of(&found));
-            body.structs(found.unwrap_or_default(), |body, (producer, open_since)| write(body, &producer, open_since));
+            body.structs(found.unwrap_or_default(), write);
         });
     });
     body.tags();
@@ -37,40 +37,34 @@ pub(super) fn answer(mut call: Call, context: &Context) -> Result<Writer, Malfor
 /// The content of the answer so far.
 #[derive(Default)]
 struct Answer {
-    partitions: HashSet<TopicPartition>,
+    partitions: HashSet<(String, i32)>,
     producers: usize,
 }
 
 impl Answer {
-    fn find(
-        &mut self,
-        topic: &str,
-        partition: i32,
-        context: &Context,
-    ) -> Result<Vec<(ProducerSummary, Option<Offset>)>, Refusal> {
-        let at = context.partition_at(Operation::Read, topic, partition)?;
-        let replica = context.leader(Operation::Read, topic, partition)?;
-        if !self.partitions.insert(at) {
+    fn find(&mut self, topic: &str, partition: i32, context: &Context) -> Result<Vec<KnownProducer>, Refusal> {
+        let at = (topic.to_owned(), partition);
+        if self.partitions.contains(&at) {
             return Err(Refusal::new(KafkaCode::INVALID_REQUEST, "the partition is named more than once"));
         }
-        let producers = replica.producers();
+        let producers = context.client.describe_producers(topic, partition)?;
+        self.partitions.insert(at);
         self.producers += producers.len();
         if self.producers > PRODUCERS_MAX {
             let message =
                 format!("the response would exceed the limit of {PRODUCERS_MAX} producers; request fewer partitions");
             return Err(Refusal::new(KafkaCode::INVALID_REQUEST, message));
         }
-        let open_since = |id| replica.open_transaction(id).map(|(_, first_offset)| first_offset);
-        Ok(producers.into_iter().map(|producer| (producer, open_since(producer.id))).collect())
+        Ok(producers)
     }
 }
 
-fn write(body: &mut Writer, producer: &ProducerSummary, open_since: Option<Offset>) {
+fn write(body: &mut Writer, producer: KnownProducer) {
     body.i64(producer.id.get());
     body.i32(ProducerEpoch::get(producer.epoch).into());
     body.i32(producer.last_sequence.get());
     body.i64(producer.last_seen.as_ms());
     // The coordinator's epoch, which markers do not need here.
     body.i32(-1);
-    body.i64(open_since.map_or(-1, Offset::to_wire));
+    body.i64(producer.open_since.map_or(-1, Offset::to_wire));
 }

@@ -1,9 +1,8 @@
 //! `InitProducerId`: allocates an id for an idempotent producer, or starts an instance of a transactional one.
 
-use highwater_service::append::allocate_producer_id;
-use highwater_service::error::ApiError;
-use highwater_service::transactions::Producer;
-use highwater_types::Operation;
+use highwater_proto::v1;
+use highwater_service::{ApiError, Producer};
+use highwater_types::{ErrorCode, ProducerEpoch, ProducerId};
 
 use super::call::Call;
 use super::context::Context;
@@ -19,14 +18,9 @@ pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
     call.body.tags()?;
     let allocated = match transactional_id {
         // A client that wants a new epoch of its id gets a new id, which works just as well.
-        None => match context.check_cluster(Operation::IdempotentWrite) {
-            Ok(()) => {
-                allocate_producer_id(&context.service).await.map(|(id, epoch)| Producer { id, epoch }).map_err(refused)
-            }
-            Err(refusal) => Err(refusal),
-        },
+        None => context.client.init_producer(v1::InitProducerRequest {}).await.map(producer_of).map_err(refused),
         Some(id) => {
-            let started = context.service.init_transactions(&id, timeout_ms, current).await;
+            let started = context.client.init_transactions(&id, timeout_ms, current).await;
             started.map_err(transactions::refused(call.version >= 4))
         }
     };
@@ -38,6 +32,15 @@ pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
     Ok(body)
 }
 
+fn producer_of(allocated: v1::InitProducerResponse) -> Producer {
+    let epoch = ProducerEpoch::new(allocated.producer_epoch.try_into().unwrap_or(i16::MAX));
+    Producer { id: ProducerId::new(allocated.producer_id), epoch }
+}
+
 fn refused(failure: ApiError) -> Refusal {
-    Refusal::new(KafkaCode::in_init_producer_id(failure.code), failure.message)
+    let code = match failure.code {
+        ErrorCode::PermissionDenied | ErrorCode::Unauthenticated => KafkaCode::CLUSTER_AUTHORIZATION_FAILED,
+        code => KafkaCode::in_init_producer_id(code),
+    };
+    Refusal::new(code, failure.message)
 }

@@ -54,6 +54,7 @@ mod operations;
 mod oversized;
 mod produce;
 mod quotas;
+mod rejection;
 mod repeated;
 mod sasl;
 mod scram_credentials;

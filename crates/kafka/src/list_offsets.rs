@@ -1,11 +1,12 @@
 //! `ListOffsets`: finds the start and the end of a partition, and the first record from a given time on.
 
-use highwater_service::local_replica::OffsetSpec;
-use highwater_types::{LeaderEpoch, Offset, Operation, Timestamp};
+use highwater_service::{FoundOffset, LedPartition, OffsetSpec};
+use highwater_types::{LeaderEpoch, Timestamp};
 
 use super::call::Call;
 use super::context::Context;
 use super::error::{KafkaCode, Refusal, code_of};
+use super::rejection::rejected;
 use super::wire::{ByTopic, Malformed, Reader, Writer};
 
 /// Special values of the timestamp.
@@ -19,16 +20,9 @@ const LATEST_TIERED: i64 = -5;
 
 struct Partition {
     index: i32,
-    current_epoch: i32,
+    current_epoch: Option<LeaderEpoch>,
     timestamp: i64,
     reads_committed: bool,
-}
-
-/// The offset of a record or of an end, with the record's timestamp if it was looked up.
-struct Found {
-    offset: Offset,
-    timestamp: Option<Timestamp>,
-    epoch: LeaderEpoch,
 }
 
 pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
@@ -56,7 +50,7 @@ fn read(body: &mut Reader, version: i16) -> Result<ByTopic<Partition>, Malformed
     let reads_committed = version >= 2 && body.bool()?;
     let topics = body.topics(|body| {
         let index = body.i32()?;
-        let current_epoch = if version >= 4 { body.i32()? } else { -1 };
+        let current_epoch = if version >= 4 { body.leader_epoch()? } else { None };
         Ok(Partition { index, current_epoch, timestamp: body.i64()?, reads_committed })
     })?;
     if version >= 10 {
@@ -67,31 +61,31 @@ fn read(body: &mut Reader, version: i16) -> Result<ByTopic<Partition>, Malformed
 }
 
 /// Finds an offset; `None` if no record matches.
-async fn find(context: &Context, topic: &str, partition: &Partition) -> Result<Option<Found>, Refusal> {
-    let replica = context.leader_in_epoch(Operation::Describe, topic, partition.index, partition.current_epoch)?;
-    let epoch = replica.leader_epoch();
+async fn find(context: &Context, topic: &str, partition: &Partition) -> Result<Option<FoundOffset>, Refusal> {
+    let at = LedPartition { topic, partition: partition.index, leader_epoch: partition.current_epoch };
     let spec = match partition.timestamp {
-        LATEST => OffsetSpec::Latest,
-        EARLIEST | EARLIEST_LOCAL => OffsetSpec::Earliest,
-        LATEST_TIERED => return Ok(None),
-        MAX_TIMESTAMP => OffsetSpec::MaxTimestamp,
-        ms @ 0.. => OffsetSpec::Timestamp(Timestamp::from_ms(ms)),
-        other => {
-            let message = format!("{other} is not a valid timestamp");
-            return Err(Refusal::new(KafkaCode::UNSUPPORTED_VERSION, message));
-        }
+        LATEST => Some(OffsetSpec::Latest),
+        EARLIEST | EARLIEST_LOCAL => Some(OffsetSpec::Earliest),
+        LATEST_TIERED => Some(OffsetSpec::LatestTiered),
+        MAX_TIMESTAMP => Some(OffsetSpec::MaxTimestamp),
+        ms @ 0.. => Some(OffsetSpec::Timestamp(Timestamp::from_ms(ms))),
+        _ => None,
     };
-    let found = replica.find_offset(spec, partition.reads_committed).await?;
-    Ok(found.map(|(offset, timestamp)| Found { offset, timestamp, epoch }))
+    // An error of the partition comes before that of an invalid timestamp, so the lookup is made with one that finds
+    // nothing.
+    let found = context.client.find_offset(at, spec.unwrap_or(OffsetSpec::LatestTiered), partition.reads_committed);
+    let found = found.await.map_err(rejected)?;
+    let invalid = || format!("{} is not a valid timestamp", partition.timestamp);
+    spec.map(|_| found).ok_or_else(|| Refusal::new(KafkaCode::UNSUPPORTED_VERSION, invalid()))
 }
 
-fn write(body: &mut Writer, version: i16, partition: i32, result: &Result<Option<Found>, Refusal>) {
+fn write(body: &mut Writer, version: i16, partition: i32, result: &Result<Option<FoundOffset>, Refusal>) {
     let found = result.as_ref().ok().and_then(Option::as_ref);
     body.i32(partition);
     body.i16(code_of(result));
     body.i64(found.and_then(|found| found.timestamp).map_or(-1, Timestamp::as_ms));
     body.i64(found.map_or(-1, |found| found.offset.to_wire()));
     if version >= 4 {
-        body.i32(found.map_or(-1, |found| found.epoch.get()));
+        body.i32(found.map_or(-1, |found| found.leader_epoch.get()));
     }
 }

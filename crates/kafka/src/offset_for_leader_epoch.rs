@@ -1,16 +1,18 @@
 //! `OffsetForLeaderEpoch`: finds where the records of a leader epoch end, so that consumers notice when records that
 //! they have read were removed.
 
-use highwater_types::{LeaderEpoch, Offset, Operation};
+use highwater_service::LedPartition;
+use highwater_types::{LeaderEpoch, Offset};
 
 use super::call::Call;
 use super::context::Context;
 use super::error::{Refusal, code_of};
+use super::rejection::rejected;
 use super::wire::{ByTopic, Malformed, Reader, Writer};
 
 struct Partition {
     index: i32,
-    current_epoch: i32,
+    current_epoch: Option<LeaderEpoch>,
     epoch: i32,
 }
 
@@ -44,13 +46,13 @@ fn read(body: &mut Reader, version: i16) -> Result<ByTopic<Partition>, Malformed
     if version >= 3 {
         let _replica = body.i32()?;
     }
-    let topics =
-        body.topics(|body| Ok(Partition { index: body.i32()?, current_epoch: body.i32()?, epoch: body.i32()? }))?;
+    let topics = body
+        .topics(|body| Ok(Partition { index: body.i32()?, current_epoch: body.leader_epoch()?, epoch: body.i32()? }))?;
     body.tags()?;
     Ok(topics)
 }
 
 async fn find(context: &Context, topic: &str, partition: &Partition) -> Result<End, Refusal> {
-    let replica = context.leader_in_epoch(Operation::Describe, topic, partition.index, partition.current_epoch)?;
-    Ok(replica.end_of_epoch(LeaderEpoch::new(partition.epoch)).await?)
+    let at = LedPartition { topic, partition: partition.index, leader_epoch: partition.current_epoch };
+    context.client.end_of_epoch(at, LeaderEpoch::new(partition.epoch)).await.map_err(rejected)
 }

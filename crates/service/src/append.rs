@@ -9,12 +9,12 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
-pub use highwater_broker::partition::{Acks, AppendAck, FirstSequence};
+pub(crate) use highwater_broker::partition::{Acks, AppendAck, FirstSequence};
 use highwater_broker::partition::{AppendTicket, Conditions, IdempotencyKey, decode_batches};
 use highwater_groups::transaction::Producer;
 use highwater_runtime::admission::BytePermit;
 use highwater_types::batch::{BatchError, Compression, ValidBatch, each_key};
-use highwater_types::{ErrorCode, ProducerEpoch, ProducerId, Timestamp};
+use highwater_types::{ErrorCode, Timestamp};
 
 use super::Service;
 use super::error::ApiError;
@@ -25,26 +25,26 @@ use crate::traces::Publishing;
 
 /// The conditions of an append.
 #[derive(Debug)]
-pub struct AppendOptions {
+pub(crate) struct AppendOptions {
     /// The first sequence that is accepted from an idempotent producer that the partition does not know. Kafka's
     /// clients and Highwater's own have different rules.
-    pub first_sequence: FirstSequence,
+    pub(crate) first_sequence: FirstSequence,
     /// The condition on which the append is acknowledged.
-    pub acks: Acks,
+    pub(crate) acks: Acks,
     /// Covers the bytes of the batch, and is held until the batch is decided.
-    pub permit: BytePermit,
+    pub(crate) permit: BytePermit,
     /// For a transactional batch: the result of [`Service::admit_to_transaction`].
-    pub transaction: Option<Admission>,
+    pub(crate) transaction: Option<Admission>,
 }
 
 /// A batch in the partition's queue. Resolves when the batch is acknowledged or refused. Dropping it does not cancel the
 /// append.
 #[derive(Debug)]
 #[must_use = "the outcome says whether the batch was stored"]
-pub struct PendingAppend {
+pub(crate) struct PendingAppend {
     ticket: AppendTicket,
     /// The timestamp that all records got, if the topic uses the node's time.
-    pub stamped_at: Option<Timestamp>,
+    pub(crate) stamped_at: Option<Timestamp>,
     span: Publishing,
     /// The reason why the partition is going to refuse the batch, if only the coordinator knows it.
     refusal: Option<Box<ApiError>>,
@@ -64,7 +64,7 @@ impl Future for PendingAppend {
 impl LocalReplica {
     /// Checks a batch as it was received, and queues it. Waits for the check of a large batch, and for room in the
     /// partition's queue, which is the back-pressure.
-    pub async fn append(
+    pub(crate) async fn append(
         &self,
         service: &Service,
         batch: Bytes,
@@ -86,7 +86,7 @@ impl LocalReplica {
 
     /// Queues a batch that [`Intake::check`](super::intake::Intake::check) has accepted, for callers that decide between
     /// the two steps to which node the batch goes.
-    pub async fn append_checked(
+    pub(crate) async fn append_checked(
         &self,
         service: &Service,
         batch: ValidBatch,
@@ -128,9 +128,4 @@ impl LocalReplica {
         let message = format!("record {index} has no key, and topic '{}' is compacted; give it one", self.topic.name);
         Err(ApiError { record: u32::try_from(index).ok(), ..ApiError::new(ErrorCode::InvalidBatch, message) })
     }
-}
-
-/// Allocates an id for an idempotent producer.
-pub async fn allocate_producer_id(service: &Service) -> Result<(ProducerId, ProducerEpoch), ApiError> {
-    Ok(service.controller.allocate_producer_id().await?)
 }

@@ -5,11 +5,18 @@
 //! what the client may see. The test `permissions` calls every operation for a user without rules.
 
 mod access;
+mod append;
 mod calls;
+mod classic_groups;
+mod classic_offsets;
 mod cluster;
+mod fetch;
+mod logs;
+mod lookups;
 mod messages;
 mod streams;
 mod topics;
+mod transactions;
 mod webhooks;
 
 use std::net::IpAddr;
@@ -18,6 +25,11 @@ use std::time::Duration;
 use highwater_runtime::clock::Clock;
 use highwater_types::{Operation, ResourceKind};
 
+pub use self::append::{Append, LogStart, PendingBatch, Queued, Received, StoredBatch};
+pub use self::classic_groups::LeftMembers;
+pub use self::classic_offsets::{GroupCommit, GroupOffset, GroupOffsets, InTransaction};
+pub use self::fetch::{Fetch, FetchPartition, FetchTopic, Fetched};
+pub use self::logs::{FoundOffset, KnownProducer, LedPartition};
 pub use self::messages::ReadableTopic;
 use crate::service::Service;
 

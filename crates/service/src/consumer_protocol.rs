@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 
 /// The protocol type of consumer groups.
-pub const CONSUMERS: &str = "consumer";
+pub(crate) const CONSUMERS: &str = "consumer";
 
 const FIRST_VERSION: i16 = 0;
 /// The null length: no data of the assignor.
@@ -18,7 +18,7 @@ const NO_USER_DATA: i32 = -1;
 
 /// Returns the topics that a member reads; `None` if the bytes have another format.
 #[must_use]
-pub fn subscribed_topics(metadata: &[u8]) -> Option<Vec<String>> {
+pub(crate) fn subscribed_topics(metadata: &[u8]) -> Option<Vec<String>> {
     let mut fields = Fields(metadata);
     let _version = fields.i16()?;
     fields.array(Fields::text)
@@ -26,7 +26,7 @@ pub fn subscribed_topics(metadata: &[u8]) -> Option<Vec<String>> {
 
 /// Returns the partitions assigned to a member, by topic; nothing if the bytes have another format.
 #[must_use]
-pub fn assigned_partitions(assignment: &[u8]) -> Vec<(String, Vec<i32>)> {
+pub(crate) fn assigned_partitions(assignment: &[u8]) -> Vec<(String, Vec<i32>)> {
     let mut fields = Fields(assignment);
     let topic = |fields: &mut Fields<'_>| Some((fields.text()?, fields.array(Fields::i32)?));
     fields.i16().and_then(|_version| fields.array(topic)).unwrap_or_default()
@@ -34,7 +34,7 @@ pub fn assigned_partitions(assignment: &[u8]) -> Vec<(String, Vec<i32>)> {
 
 /// Encodes the topics that a member reads.
 #[must_use]
-pub fn write_subscription(topics: &[String]) -> Vec<u8> {
+pub(crate) fn write_subscription(topics: &[String]) -> Vec<u8> {
     let mut bytes = FIRST_VERSION.to_be_bytes().to_vec();
     write_length(&mut bytes, topics.len());
     topics.iter().for_each(|topic| write_text(&mut bytes, topic));
@@ -44,7 +44,7 @@ pub fn write_subscription(topics: &[String]) -> Vec<u8> {
 
 /// Encodes the partitions assigned to a member.
 #[must_use]
-pub fn write_assignment(partitions: &BTreeMap<String, Vec<i32>>) -> Vec<u8> {
+pub(crate) fn write_assignment(partitions: &BTreeMap<String, Vec<i32>>) -> Vec<u8> {
     let mut bytes = FIRST_VERSION.to_be_bytes().to_vec();
     write_length(&mut bytes, partitions.len());
     for (topic, partitions) in partitions {

@@ -24,18 +24,22 @@ const COORDINATORS: u32 = 8;
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns the name of the topic whose partitions are the coordinators.
-pub fn topic_name() -> Result<TopicName> {
+pub(crate) fn topic_name() -> Result<TopicName> {
     Ok(TopicName::new(GROUPS_TOPIC)?)
 }
 
 /// Returns the number of coordinators; `None` before the first group exists.
-pub fn count(router: &Router) -> Option<u32> {
+pub(crate) fn count(router: &Router) -> Option<u32> {
     let topic = topic_name().and_then(|topic| Ok(router.topic(&topic)?));
     topic.ok().map(|topic| topic.partition_count())
 }
 
 /// Returns the coordinator of a group, and creates the coordinators if necessary.
-pub async fn of_group(router: &Router, controller: &ControllerHandle, group: &GroupId) -> Result<TopicPartition> {
+pub(crate) async fn of_group(
+    router: &Router,
+    controller: &ControllerHandle,
+    group: &GroupId,
+) -> Result<TopicPartition> {
     of_name(router, controller, group.as_str()).await
 }
 
@@ -74,7 +78,7 @@ pub(crate) async fn node_of(service: &Service, name: &str) -> Result<Option<Node
 }
 
 /// Returns a coordinator if this node leads it.
-pub fn led_coordinator(router: &Router, partition: PartitionId) -> Result<CoordinatorHandle> {
+pub(crate) fn led_coordinator(router: &Router, partition: PartitionId) -> Result<CoordinatorHandle> {
     let handle = router.coordinator(&topic_name()?, partition)?;
     let led = *handle.leadership().borrow();
     if led.serves_writes {

@@ -6,8 +6,7 @@
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use highwater_broker::partition::ReadFrom;
-pub use highwater_broker::partition::{ReadResult, View};
+use highwater_broker::partition::{ReadFrom, ReadResult, View};
 use highwater_types::{Offset, limits};
 use tokio::time::sleep;
 
@@ -21,40 +20,39 @@ const ANSWER_BYTES_MAX: usize = 2 * limits::READ_BYTES_MAX;
 
 /// A read of several partitions.
 #[derive(Debug)]
-pub struct FetchRequest {
+pub(crate) struct Reads {
     /// The partitions.
-    pub partitions: Vec<FetchPartition>,
+    pub(crate) partitions: Vec<ReplicaRead>,
     /// The most bytes to return; a single larger batch is returned whole.
-    pub bytes_max: usize,
+    pub(crate) bytes_max: usize,
     /// The read waits until it has this many bytes, `wait` is over, or a partition has an error.
-    pub bytes_min: usize,
+    pub(crate) bytes_min: usize,
     /// The longest wait for `bytes_min`.
-    pub wait: Duration,
-    /// Counts the requests. The partition that is read first gets the largest share, so each request starts with another
-    /// one.
-    pub turn: usize,
+    pub(crate) wait: Duration,
+    /// Selects the partition that is read first, which gets the largest share.
+    pub(crate) turn: usize,
     /// What the reader sees of transactions.
-    pub view: View,
+    pub(crate) view: View,
 }
 
 /// A partition to read.
 #[derive(Debug)]
-pub struct FetchPartition {
+pub(crate) struct ReplicaRead {
     /// The local replica. The caller has checked that it leads; committed records stay committed under every leader.
-    pub replica: LocalReplica,
+    pub(crate) replica: LocalReplica,
     /// The first offset wanted. Its batch is returned whole, so the result may begin earlier.
-    pub from: Offset,
+    pub(crate) from: Offset,
     /// The most bytes to return of this partition.
-    pub bytes_max: usize,
+    pub(crate) bytes_max: usize,
 }
 
 /// The result for each partition, in the order of the request.
-pub type FetchResults = Vec<Result<ReadResult, ApiError>>;
+pub(crate) type FetchResults = Vec<Result<ReadResult, ApiError>>;
 
 /// Reads until the results are large enough, the wait is over, a partition has an error, or the node stops.
-pub async fn fetch(service: &Service, request: FetchRequest) -> FetchResults {
+pub(crate) async fn fetch(service: &Service, request: Reads) -> FetchResults {
     let results = wait_for_enough(service, &request).await;
-    for (FetchPartition { replica, .. }, result) in request.partitions.iter().zip(&results) {
+    for (ReplicaRead { replica, .. }, result) in request.partitions.iter().zip(&results) {
         if let Ok(result) = result {
             let place = (replica.topic.name.as_str(), replica.partition.get());
             service.tracer().deliver(place, None, Delivered::Batches(&result.batches));
@@ -63,7 +61,7 @@ pub async fn fetch(service: &Service, request: FetchRequest) -> FetchResults {
     results
 }
 
-async fn wait_for_enough(service: &Service, request: &FetchRequest) -> FetchResults {
+async fn wait_for_enough(service: &Service, request: &Reads) -> FetchResults {
     let wait = request.wait.min(Duration::from_millis(limits::READ_WAIT_MS_MAX));
     let mut deadline = Box::pin(sleep(wait));
     loop {
@@ -82,7 +80,7 @@ async fn wait_for_enough(service: &Service, request: &FetchRequest) -> FetchResu
 }
 
 /// Reads all partitions once, without waiting.
-async fn read_once(request: &FetchRequest) -> FetchResults {
+async fn read_once(request: &Reads) -> FetchResults {
     let partitions = &request.partitions;
     let mut bytes_left = request.bytes_max.min(ANSWER_BYTES_MAX);
     let mut results: Vec<Option<Result<ReadResult, ApiError>>> = partitions.iter().map(|_| None).collect();
@@ -103,12 +101,12 @@ async fn read_once(request: &FetchRequest) -> FetchResults {
 }
 
 async fn read_one(
-    partition: &FetchPartition,
+    partition: &ReplicaRead,
     view: View,
     bytes_left: usize,
     is_first: bool,
 ) -> Result<ReadResult, ApiError> {
-    let FetchPartition { replica, from, bytes_max } = partition;
+    let ReplicaRead { replica, from, bytes_max } = partition;
     let bytes_max = (*bytes_max).min(bytes_left).min(limits::READ_BYTES_MAX);
     let request = ReadFrom { from: *from, bytes_max, bytes_min: 0, wait: Duration::ZERO, may_follow: true };
     let result = replica.handle.read_now(view, request).await?;
@@ -117,7 +115,7 @@ async fn read_one(
 }
 
 /// Resolves when one of the partitions has more records than were found, or is no longer led by this node.
-async fn any_changed(partitions: &[FetchPartition], results: &FetchResults) {
+async fn any_changed(partitions: &[ReplicaRead], results: &FetchResults) {
     let changes = partitions.iter().zip(results).filter_map(|(partition, result)| {
         let known = result.as_ref().ok()?.high_watermark;
         Some(changed(&partition.replica, known))

@@ -1,10 +1,12 @@
 //! Stream groups: the sessions of their members, and the requests of operators.
 //!
 //! Owns: the mapping between names and ids, and finding the coordinator of a stream group. A member's stream is in
-//! `session`.
+//! `session`; the classic protocol, in which a member assigns the partitions, is in `classic` and `coordinator`.
 //!
 //! Never: decides about a stream group; its coordinator does.
 
+pub(crate) mod classic;
+mod coordinator;
 mod describe;
 mod lag;
 mod list;
@@ -18,6 +20,7 @@ use highwater_proto::{Method, methods, v1};
 use highwater_types::{ErrorCode, PartitionId, TopicPartition};
 use prost::Message;
 
+pub(crate) use self::coordinator::CoordinatedGroup;
 pub(crate) use self::lag::GroupLag;
 pub(crate) use self::session::MemberClaims;
 use super::error::{ApiError, Result};
@@ -29,10 +32,7 @@ impl Service {
         let group = &GroupId::new(&request.group)?;
         let id = self.coordinator_of_existing(group).await?;
         let delete = |handle: CoordinatorHandle| async move {
-            match handle.ask(Command::DeleteGroup { group: group.clone() }).await? {
-                Answer::DeleteGroup(result) => Ok(result.map(|()| v1::DeleteGroupResponse {})?),
-                other => Err(mismatched(&other)),
-            }
+            delete_at(&handle, group).await.map(|()| v1::DeleteGroupResponse {})
         };
         self.at_coordinator(id, methods::DELETE_GROUP, &request, delete).await
     }
@@ -87,6 +87,14 @@ impl Service {
     /// Returns a coordinator if this node leads it.
     fn led_coordinator(&self, partition: PartitionId) -> Result<CoordinatorHandle> {
         coordinators::led_coordinator(&self.router, partition)
+    }
+}
+
+/// Deletes a stream group at its coordinator.
+async fn delete_at(handle: &CoordinatorHandle, group: &GroupId) -> Result<()> {
+    match handle.ask(Command::DeleteGroup { group: group.clone() }).await? {
+        Answer::DeleteGroup(result) => Ok(result?),
+        other => Err(mismatched(&other)),
     }
 }
 

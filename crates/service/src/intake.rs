@@ -21,24 +21,24 @@ const INLINE_DECOMPRESSED_BYTES_MAX: usize = 512 * 1024;
 
 /// Checks incoming batches. Cheap to clone; clones share state.
 #[derive(Clone, Debug)]
-pub struct Intake {
+pub(crate) struct Intake {
     /// The slots for large batches that are decompressed concurrently, shared with the readers.
     places: Arc<Semaphore>,
 }
 
 impl Intake {
     /// Creates the check for a machine with this number of cores: large batches may occupy half of them.
-    pub fn new(cores: usize) -> Self {
+    pub(crate) fn new(cores: usize) -> Self {
         Self { places: Arc::new(Semaphore::new((cores / 2).max(1))) }
     }
 
     /// Waits for a slot to decompress data that may be large.
-    pub async fn place(&self) -> Result<OwnedSemaphorePermit> {
+    pub(crate) async fn place(&self) -> Result<OwnedSemaphorePermit> {
         Arc::clone(&self.places).acquire_owned().await.map_err(|_| ApiError::shutting_down())
     }
 
     /// Checks that `bytes` are one valid batch of at most `bytes_max` bytes.
-    pub async fn check(&self, bytes: Bytes, bytes_max: usize) -> Result<ValidBatch> {
+    pub(crate) async fn check(&self, bytes: Bytes, bytes_max: usize) -> Result<ValidBatch> {
         let batch = PackedBatch::check(bytes, bytes_max)?;
         let is_plain = batch.header().compression == Compression::None;
         if (is_plain || batch.header().total_bytes <= INLINE_BYTES_MAX)

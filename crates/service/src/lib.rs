@@ -20,21 +20,20 @@
 
 mod admin;
 mod answers;
-pub mod append;
+mod append;
 mod audit;
 mod client;
-pub mod consumer_protocol;
+mod consumer_protocol;
 mod convert;
-pub mod coordinators;
+mod coordinators;
 pub mod error;
-pub mod fetch;
+mod fetch;
 mod forward;
 pub mod front;
 mod groups;
 mod guest;
 mod host;
-pub mod intake;
-pub mod kafka_groups;
+mod intake;
 pub mod local_replica;
 pub mod login;
 pub mod metrics;
@@ -44,6 +43,7 @@ mod queues;
 pub mod quotas;
 mod read;
 mod reader_memory;
+mod rejection;
 mod service;
 mod session;
 pub mod summary;
@@ -55,13 +55,24 @@ pub mod webhooks;
 
 pub use answers::{Answer, COPIED_BELOW_BYTES, Requests, cancelled};
 pub use client::Decoded;
+pub use client::{
+    Append, Fetch, FetchPartition, FetchTopic, Fetched, FoundOffset, GroupCommit, GroupOffset, GroupOffsets,
+    InTransaction, KnownProducer, LedPartition, LeftMembers, LogStart, PendingBatch, Queued, Received, StoredBatch,
+};
 pub use client::{Client, ReadableTopic};
 pub use error::{ApiError, Result};
+pub use groups::classic::{
+    Generation, GroupMember, GroupMembers, GroupOverview, JoinGroup, JoinOutcome, MemberAssignment, MemberIds,
+    Membership, SyncGroup,
+};
 pub use guest::{Guest, ScramLogin};
 pub use highwater_broker::queues::check_header;
 pub use host::{Host, Running, ServiceOptions};
+pub use local_replica::OffsetSpec;
 pub use produce::{ProduceCall, Publish, Published};
 pub use reader_memory::ReaderMemory;
+pub use rejection::{ByTopic, PartitionResults, Rejection, Subject};
 pub use service::Service;
 pub use session::{Origin, RequestHead, Session};
 pub use traces::TRACEPARENT;
+pub use transactions::Producer;

@@ -1,6 +1,6 @@
 //! The replica that this node has of a partition: everything that a client can ask of a single partition.
 //!
-//! Appends are in [`append`](super::append), reads of several partitions in [`fetch`](super::fetch), lookups of offsets
+//! Appends are in `append`, reads of several partitions in `fetch`, lookups of offsets
 //! in `offsets`.
 //!
 //! Never: forwards a request to another node. The errors name the leader where it is known.
@@ -9,11 +9,11 @@ mod offsets;
 
 use std::sync::Arc;
 
-pub use highwater_broker::partition::ProducerSummary;
 use highwater_broker::partition::{PartitionHandle, Position};
 use highwater_groups::transaction::Transaction;
 use highwater_metadata::Topic;
 use highwater_types::{ErrorCode, LeaderEpoch, Offset, PartitionId, ProducerId, TopicName, TopicPartition};
+use tokio::time::{Instant, sleep_until};
 
 pub use self::offsets::OffsetSpec;
 use super::Service;
@@ -75,7 +75,7 @@ impl LocalReplica {
     }
 
     /// Returns the epoch of the leader, as this replica knows it.
-    pub fn leader_epoch(&self) -> LeaderEpoch {
+    pub(crate) fn leader_epoch(&self) -> LeaderEpoch {
         self.handle.leadership().epoch
     }
 
@@ -90,33 +90,28 @@ impl LocalReplica {
     }
 
     /// Returns the size of the largest batch that the topic accepts, in bytes.
-    pub fn message_bytes_max(&self) -> usize {
+    pub(crate) fn message_bytes_max(&self) -> usize {
         self.topic.settings.message_bytes_max()
     }
 
     /// Returns the first offset that the partition still holds.
-    pub fn log_start(&self) -> Offset {
+    pub(crate) fn log_start(&self) -> Offset {
         self.handle.watermarks().log_start
     }
 
     /// Returns the open transaction of a producer, and its first offset.
     #[must_use]
-    pub fn open_transaction(&self, producer: ProducerId) -> Option<(Transaction, Offset)> {
+    pub(crate) fn open_transaction(&self, producer: ProducerId) -> Option<(Transaction, Offset)> {
         self.handle.open_transaction(producer)
-    }
-
-    /// Returns the idempotent producers that the partition remembers, sorted by id.
-    pub fn producers(&self) -> Vec<ProducerSummary> {
-        self.handle.producers()
     }
 
     /// Deletes the records below an offset on every replica, or all committed records without an offset. Returns the
     /// first remaining offset. Gives up at `deadline`, and when the node stops.
-    pub async fn delete_records(
+    pub(crate) async fn delete_records(
         &self,
         service: &Service,
         below: Option<Offset>,
-        deadline: impl Future<Output = ()>,
+        deadline: Instant,
     ) -> Result<Offset, ApiError> {
         let delete = async {
             let below = match below {
@@ -129,7 +124,7 @@ impl LocalReplica {
             // A deletion that need not wait succeeds even after the deadline.
             biased;
             deleted = delete => deleted,
-            () = deadline => {
+            () = sleep_until(deadline) => {
                 let message = "the deletion did not finish in time; the records may or may not be deleted";
                 Err(ApiError::new(ErrorCode::OutcomeUnknown, message))
             }

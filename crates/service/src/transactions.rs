@@ -9,12 +9,10 @@ use std::sync::Arc;
 
 use highwater_broker::partition::AppendError;
 use highwater_groups::stream::GroupId;
-use highwater_groups::transaction::Status;
 use highwater_groups::transaction::{Answer, Command, Ending, TransactionalId};
-pub use highwater_groups::transaction::{ID_EXPIRY_MS, Producer, TIMEOUT_MS_MAX, Transaction};
-use highwater_metadata::Access;
-pub use highwater_proto::v1::Transaction as TransactionDescription;
-use highwater_types::{ErrorCode, FeatureLevel, NodeId, Operation, TopicPartition};
+pub use highwater_groups::transaction::{ID_EXPIRY_MS, Producer, TIMEOUT_MS_MAX};
+use highwater_groups::transaction::{Status, Transaction};
+use highwater_types::{ErrorCode, FeatureLevel, NodeId, TopicPartition};
 
 pub(crate) use self::ack::OwnProducers;
 use super::local_replica::LocalReplica;
@@ -22,7 +20,7 @@ use super::{ApiError, Result, Service, coordinators};
 
 /// Whether a producer may write to some partitions in its transaction.
 #[derive(Clone, Debug)]
-pub struct Admission {
+pub(crate) struct Admission {
     answer: Result<Transaction>,
     partitions: Arc<[TopicPartition]>,
 }
@@ -36,15 +34,20 @@ impl Admission {
 
 impl Service {
     /// Returns the node that coordinates a transactional id; `None` while there is none.
-    pub async fn transaction_coordinator(&self, id: &str) -> Result<Option<NodeId>> {
-        self.transactional_id(Operation::Describe, id)?;
+    pub(crate) async fn transaction_coordinator(&self, id: &str) -> Result<Option<NodeId>> {
+        self.transactional_id(id)?;
         coordinators::node_of(self, id).await
     }
 
     /// Starts an instance of a producer, after the transaction of the last one has ended. `current` is set by a running
     /// instance that wants a new epoch.
-    pub async fn init_transactions(&self, id: &str, timeout_ms: u32, current: Option<Producer>) -> Result<Producer> {
-        let id = self.transactional_id(Operation::Write, id)?;
+    pub(crate) async fn init_transactions(
+        &self,
+        id: &str,
+        timeout_ms: u32,
+        current: Option<Producer>,
+    ) -> Result<Producer> {
+        let id = self.transactional_id(id)?;
         if !(1..=TIMEOUT_MS_MAX).contains(&timeout_ms) {
             let message = format!("transaction timeout must be between 1 and {TIMEOUT_MS_MAX} ms");
             return Err(ApiError::new(ErrorCode::InvalidConfig, message));
@@ -54,19 +57,19 @@ impl Service {
 
     /// Returns the open transaction once it includes these partitions, which must exist. Without `may_add` it only
     /// checks that it does.
-    pub async fn join_transaction(
+    pub(crate) async fn join_transaction(
         &self,
         id: &str,
         producer: Producer,
         participants: Vec<TopicPartition>,
         may_add: bool,
     ) -> Result<Transaction> {
-        let id = self.transactional_id(Operation::Write, id)?;
+        let id = self.transactional_id(id)?;
         Ok(self.coordinate(&id, Command::Join { producer, participants, may_add }).await?.transaction.clone())
     }
 
     /// Does the same for the offsets of a stream group.
-    pub async fn join_offsets(
+    pub(crate) async fn join_offsets(
         &self,
         id: &str,
         producer: Producer,
@@ -78,7 +81,7 @@ impl Service {
     }
 
     /// Does the same for the batches of a request. Asks the coordinator only for the first one in a partition.
-    pub async fn admit_to_transaction(
+    pub(crate) async fn admit_to_transaction(
         &self,
         id: &str,
         producer: Producer,
@@ -92,7 +95,7 @@ impl Service {
                 && replicas.iter().skip(1).all(|replica| open_in(replica).as_ref() == Some(open))
         });
         let answer = match open {
-            Some(open) => self.transactional_id(Operation::Write, id).map(|_| open),
+            Some(open) => self.transactional_id(id).map(|_| open),
             None => self.join_transaction(id, producer, partitions.to_vec(), may_add).await,
         };
         Admission { answer, partitions }
@@ -100,20 +103,20 @@ impl Service {
 
     /// Commits or aborts the open transaction, and returns the producer of the next one. Readers see the outcome a
     /// moment later, when the markers are written.
-    pub async fn end_transaction(
+    pub(crate) async fn end_transaction(
         &self,
         id: &str,
         producer: Producer,
         is_commit: bool,
         raises_epoch: bool,
     ) -> Result<Producer> {
-        let id = self.transactional_id(Operation::Write, id)?;
+        let id = self.transactional_id(id)?;
         let ending = Ending { producer, is_commit, raises_epoch, ack: None, spare: None };
         Ok(self.coordinate(&id, Command::End(ending)).await?.producer)
     }
 
-    fn transactional_id(&self, operation: Operation, id: &str) -> Result<TransactionalId> {
-        self.check("TRANSITIONAL", &Access::transactional_id(operation, id))?;
+    /// Checks the text of an id, and that the cluster has transactions.
+    fn transactional_id(&self, id: &str) -> Result<TransactionalId> {
         self.require(FeatureLevel::FIVE, "a transaction")?;
         Ok(TransactionalId::new(id)?)
     }

@@ -1,62 +1,13 @@
 //! The content of a fetch request.
 
-use highwater_service::error::ApiError;
-use highwater_types::{ErrorCode, Operation, TopicId};
+use std::time::Duration;
 
-use crate::context::Context;
-use crate::error::Refusal;
+use highwater_service::{Fetch, FetchPartition, FetchTopic};
+
 use crate::wire::{Malformed, Reader};
 
-pub(super) struct FetchRequest {
-    pub(super) wait_ms: u32,
-    pub(super) bytes_min: usize,
-    pub(super) bytes_max: usize,
-    pub(super) session_epoch: i32,
-    pub(super) reads_committed: bool,
-    pub(super) topics: Vec<Topic>,
-}
-
-impl FetchRequest {
-    /// Returns whether the request relies on an earlier one in its session. Epochs 0 and -1 start and end a session,
-    /// and their requests are complete.
-    pub(super) fn needs_session(&self) -> bool {
-        !matches!(self.session_epoch, -1 | 0)
-    }
-}
-
-/// A topic, identified by its name or, in newer versions, by its id.
-pub(super) struct Topic {
-    pub(super) key: Key,
-    pub(super) partitions: Vec<Partition>,
-}
-
-pub(super) enum Key {
-    Name(String),
-    Id(TopicId),
-}
-
-/// A partition of the topic.
-pub(super) struct Partition {
-    pub(super) index: i32,
-    pub(super) current_epoch: i32,
-    pub(super) offset: i64,
-    pub(super) bytes_max: usize,
-}
-
-impl Topic {
-    /// Returns the topic's name.
-    pub(super) fn name(&self, context: &Context) -> Result<String, Refusal> {
-        match &self.key {
-            Key::Name(name) if name.is_empty() => {
-                Err(ApiError::new(ErrorCode::InvalidTopicName, "a topic name cannot be empty").into())
-            }
-            Key::Name(name) => Ok(name.clone()),
-            Key::Id(id) => context.topic_by_id(Operation::Read, *id).map(|topic| topic.name.to_string()),
-        }
-    }
-}
-
-pub(super) fn read(body: &mut Reader, version: i16) -> Result<FetchRequest, Malformed> {
+/// Reads a request; `None` if it relies on an earlier one in its session.
+pub(super) fn read(body: &mut Reader, version: i16, turn: usize) -> Result<Option<Fetch>, Malformed> {
     if version < 15 {
         let _replica = body.i32()?;
     }
@@ -67,8 +18,8 @@ pub(super) fn read(body: &mut Reader, version: i16) -> Result<FetchRequest, Malf
     }
     let session_epoch = if version >= 7 { body.i32()? } else { -1 };
     let topics = body.structs(|body| {
-        let key = if version >= 13 { Key::Id(body.topic_id()?) } else { Key::Name(body.text()?) };
-        Ok(Topic { key, partitions: body.structs(|body| partition(body, version))? })
+        let topic = if version >= 13 { FetchTopic::Id(body.topic_id()?) } else { FetchTopic::Name(body.text()?) };
+        Ok((topic, body.structs(|body| partition(body, version))?))
     })?;
     if version >= 7 {
         // Partitions to remove from the session; there are no sessions.
@@ -84,20 +35,15 @@ pub(super) fn read(body: &mut Reader, version: i16) -> Result<FetchRequest, Malf
         let _rack = body.text()?;
     }
     body.tags()?;
-    let wait_ms = u32::try_from(wait_ms).unwrap_or(0);
-    Ok(FetchRequest {
-        wait_ms,
-        bytes_min: size(bytes_min),
-        bytes_max: size(bytes_max),
-        session_epoch,
-        reads_committed,
-        topics,
-    })
+    let wait = Duration::from_millis(u64::try_from(wait_ms).unwrap_or(0));
+    let fetch = Fetch { topics, bytes_max: size(bytes_max), bytes_min: size(bytes_min), wait, reads_committed, turn };
+    // Epochs 0 and -1 start and end a session, and their requests are complete.
+    Ok(matches!(session_epoch, -1 | 0).then_some(fetch))
 }
 
-fn partition(body: &mut Reader, version: i16) -> Result<Partition, Malformed> {
-    let index = body.i32()?;
-    let current_epoch = if version >= 9 { body.i32()? } else { -1 };
+fn partition(body: &mut Reader, version: i16) -> Result<FetchPartition, Malformed> {
+    let partition = body.i32()?;
+    let leader_epoch = if version >= 9 { body.leader_epoch()? } else { None };
     let offset = body.i64()?;
     if version >= 12 {
         let _last_epoch = body.i32()?;
@@ -105,7 +51,7 @@ fn partition(body: &mut Reader, version: i16) -> Result<Partition, Malformed> {
     if version >= 5 {
         let _log_start = body.i64()?;
     }
-    Ok(Partition { index, current_epoch, offset, bytes_max: size(body.i32()?) })
+    Ok(FetchPartition { partition, leader_epoch, offset, bytes_max: size(body.i32()?) })
 }
 
 fn size(bytes: i32) -> usize {

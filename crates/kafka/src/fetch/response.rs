@@ -1,19 +1,18 @@
 //! Writes the answer to a fetch: small headers, and between them records as they are in the log.
 
 use bytes::Bytes;
-use highwater_service::fetch::ReadResult;
+use highwater_service::{Fetch, FetchTopic, Fetched, Rejection};
 
-use super::Results;
-use super::request::{FetchRequest, Key};
 use crate::error::{KafkaCode, Refusal};
+use crate::rejection::rejected;
 use crate::wire::Writer;
 
 /// The client keeps reading from this leader.
 const NO_PREFERRED_REPLICA: i32 = -1;
 
 /// Writes an answer with only an error code.
-pub(super) fn refused(mut body: Writer, version: i16, refusal: &Refusal) -> Writer {
-    write_head(&mut body, version, 0, refusal.code);
+pub(super) fn refused(mut body: Writer, version: i16, code: KafkaCode) -> Writer {
+    write_head(&mut body, version, 0, code);
     body.empty_array();
     body.tags();
     body
@@ -23,18 +22,18 @@ pub(super) fn found(
     mut body: Writer,
     version: i16,
     throttle_ms: i32,
-    request: &FetchRequest,
-    results: Results,
+    request: &Fetch,
+    results: Vec<Result<Fetched, Rejection>>,
 ) -> Writer {
     write_head(&mut body, version, throttle_ms, KafkaCode::NONE);
     let mut results = results.into_iter();
-    body.structs(&request.topics, |body, topic| {
-        match &topic.key {
-            Key::Name(name) => body.text(name),
-            Key::Id(id) => body.topic_id(*id),
+    body.structs(&request.topics, |body, (topic, partitions)| {
+        match topic {
+            FetchTopic::Name(name) => body.text(name),
+            FetchTopic::Id(id) => body.topic_id(*id),
         }
-        body.structs(topic.partitions.iter().zip(results.by_ref()), |body, (partition, result)| {
-            write_partition(body, version, partition.index, result);
+        body.structs(partitions.iter().zip(results.by_ref()), |body, (partition, result)| {
+            write_partition(body, version, partition.partition, result.map_err(rejected));
         });
     });
     body.tags();
@@ -50,7 +49,7 @@ fn write_head(body: &mut Writer, version: i16, throttle_ms: i32, code: KafkaCode
     }
 }
 
-fn write_partition(body: &mut Writer, version: i16, partition: i32, result: Result<ReadResult, Refusal>) {
+fn write_partition(body: &mut Writer, version: i16, partition: i32, result: Result<Fetched, Refusal>) {
     body.i32(partition);
     body.i16(result.as_ref().map_or_else(|refusal| refusal.code.in_fetch(), |_| KafkaCode::NONE).number());
     let (high_watermark, log_start) = match &result {
@@ -62,9 +61,9 @@ fn write_partition(body: &mut Writer, version: i16, partition: i32, result: Resu
     if version >= 5 {
         body.i64(log_start);
     }
-    body.structs(result.as_ref().map_or(&[][..], |read| &read.aborted), |body, aborted| {
-        body.i64(aborted.producer.get());
-        body.i64(aborted.first_offset.to_wire());
+    body.structs(result.as_ref().map_or(&[][..], |read| &read.aborted), |body, (producer, first_offset)| {
+        body.i64(producer.get());
+        body.i64(first_offset.to_wire());
     });
     if version >= 11 {
         body.i32(NO_PREFERRED_REPLICA);

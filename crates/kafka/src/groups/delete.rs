@@ -2,12 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use highwater_types::Operation;
-
-use super::{coordinator, refused};
 use crate::call::Call;
 use crate::context::Context;
-use crate::error::{Refusal, code_of};
+use crate::error::code_of;
+use crate::rejection::rejected;
 use crate::wire::{Malformed, Reader, Writer};
 
 pub(crate) async fn answer(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
@@ -17,7 +15,7 @@ pub(crate) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
     let groups: BTreeSet<String> = groups.into_iter().collect();
     let mut results = Vec::with_capacity(groups.len());
     for group in groups {
-        let deleted = delete(&group, context).await;
+        let deleted = context.client.delete_coordinated_group(&group).await.map_err(rejected);
         results.push((group, deleted));
     }
     let mut body = call.writer();
@@ -28,9 +26,4 @@ pub(crate) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
     });
     body.tags();
     Ok(body)
-}
-
-async fn delete(group: &str, context: &Context) -> Result<(), Refusal> {
-    let (group, coordinator) = coordinator(context, Operation::Delete, group).await?;
-    coordinator.delete(group).await.map_err(refused)
 }

@@ -1,17 +1,21 @@
 //! `DescribeGroups`: describes consumer groups and their members.
 
-use highwater_service::kafka_groups::{GroupDescription, GroupState, InstanceId, MemberDescription};
-use highwater_types::{ErrorCode, Operation};
+use highwater_service::{GroupMember, GroupMembers};
+use highwater_types::ErrorCode;
 
-use super::{assignment_bytes, coordinator, kind_of, refused};
+use super::write_ids;
 use crate::call::Call;
 use crate::context::Context;
 use crate::error::{KafkaCode, Refusal, code_of, message_of};
 use crate::operations::of_group;
+use crate::rejection::rejected;
 use crate::wire::{Malformed, Reader, Writer};
 
+/// The state of a group that does not exist.
+const DEAD: &str = "Dead";
+
 /// The description of a group; `None` for a group that does not exist.
-type Found = Result<Option<GroupDescription>, Refusal>;
+type Found = Result<Option<GroupMembers>, Refusal>;
 
 pub(crate) async fn answer(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
     let version = call.version;
@@ -35,12 +39,11 @@ pub(crate) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
 }
 
 async fn describe(group: &str, version: i16, context: &Context) -> Found {
-    let (group, coordinator) = coordinator(context, Operation::Describe, group).await?;
-    match coordinator.describe(group).await {
+    match context.client.describe_coordinated_group(group).await {
         Ok(found) => Ok(Some(found)),
         // Older versions report a missing group as dead.
-        Err(failure) if failure.code == ErrorCode::UnknownGroup && version < 6 => Ok(None),
-        Err(failure) => Err(refused(failure)),
+        Err(rejection) if rejection.error.code == ErrorCode::UnknownGroup && version < 6 => Ok(None),
+        Err(rejection) => Err(rejected(rejection)),
     }
 }
 
@@ -55,23 +58,19 @@ fn write(body: &mut Writer, version: i16, operations: i32, group: &str, result: 
         Ok(found) => found.is_none(),
         Err(refusal) => refusal.code == KafkaCode::GROUP_ID_NOT_FOUND,
     };
-    let state = found.map(|found| found.state).or(is_absent.then_some(GroupState::Dead));
-    body.text(&state.map(|state| state.to_string()).unwrap_or_default());
-    body.text(found.and_then(|found| found.protocol_type.as_ref()).map(kind_of).unwrap_or_default());
-    body.text(&found.and_then(|found| found.protocol.as_ref()).map(ToString::to_string).unwrap_or_default());
+    body.text(found.map_or(if is_absent { DEAD } else { "" }, |found| &found.overview.state));
+    body.text(found.map_or("", |found| &found.overview.protocol_type));
+    body.text(found.and_then(|found| found.protocol.as_deref()).unwrap_or_default());
     body.structs(found.map_or(&[][..], |found| &found.members), |body, member| write_member(body, version, member));
     if version >= 3 {
         body.i32(operations);
     }
 }
 
-fn write_member(body: &mut Writer, version: i16, member: &MemberDescription) {
-    body.text(member.id.as_str());
-    if version >= 4 {
-        body.nullable_text(member.instance.as_ref().map(InstanceId::as_str));
-    }
-    body.text(member.client.id.as_str());
-    body.text(member.client.host.as_str());
+fn write_member(body: &mut Writer, version: i16, member: &GroupMember) {
+    write_ids(body, &member.ids, version >= 4);
+    body.text(&member.client_id);
+    body.text(&member.client_host);
     body.bytes(&member.metadata);
-    body.bytes(assignment_bytes(&member.assignment));
+    body.bytes(&member.assignment);
 }

@@ -1,11 +1,9 @@
 //! `FindCoordinator`: finds the node that coordinates a consumer group or a transactional id.
 
-use highwater_service::kafka_groups::coordinator_node;
-
-use super::{group_id, refused};
 use crate::call::Call;
 use crate::context::{Broker, Context, node_number};
 use crate::error::{KafkaCode, Refusal, code_of, message_of};
+use crate::rejection::rejected;
 use crate::transactions;
 use crate::wire::{Malformed, Reader, Writer};
 
@@ -53,8 +51,8 @@ fn read(body: &mut Reader, version: i16) -> Result<(i8, Vec<String>), Malformed>
 
 async fn find(kind: i8, key: &str, listener: Option<&str>, context: &Context) -> Result<Broker, Refusal> {
     let coordinator = match kind {
-        GROUP => coordinator_node(&context.service, &group_id(key)?).await.map_err(refused)?,
-        TRANSACTION => context.service.transaction_coordinator(key).await.map_err(transactions::refused(false))?,
+        GROUP => context.client.find_group_coordinator(key).await.map_err(rejected)?,
+        TRANSACTION => context.client.find_transaction_coordinator(key).await.map_err(transactions::refused(false))?,
         _ => return Err(Refusal::new(KafkaCode::INVALID_REQUEST, "only groups and transactions have coordinators")),
     };
     let broker = |node| context.brokers(listener).into_iter().find(|broker| broker.node == node);

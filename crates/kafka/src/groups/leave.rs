@@ -1,30 +1,27 @@
 //! `LeaveGroup`: removes members from a consumer group.
 
-use highwater_service::kafka_groups::{InstanceId, LeaveResult, LeavingMember, MemberId};
-use highwater_types::Operation;
+use highwater_service::{LeftMembers, MemberIds};
 
-use super::{coordinator, instance_id, member_id, refused};
+use super::{read_ids, refused, write_ids};
 use crate::call::Call;
 use crate::context::Context;
-use crate::error::{KafkaCode, Refusal, code_of};
+use crate::error::{Refusal, code_of};
+use crate::rejection::rejected;
 use crate::wire::{Malformed, Reader, Writer};
 
 pub(crate) async fn answer(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
     let version = call.version;
     let (group, members) = read(&mut call.body, version)?;
-    let left = leave(&group, members, context).await;
+    let left = context.client.leave_group(&group, &members).await.map_err(rejected);
     Ok(write(call.writer(), version, left))
 }
 
-/// The member id and the instance id of a member that leaves.
-type Ids = (String, Option<String>);
-
-fn read(body: &mut Reader, version: i16) -> Result<(String, Vec<Ids>), Malformed> {
+fn read(body: &mut Reader, version: i16) -> Result<(String, Vec<MemberIds>), Malformed> {
     let group = body.text()?;
     let members = match version >= 3 {
-        false => vec![(body.text()?, None)],
+        false => vec![read_ids(body, false)?],
         true => body.structs(|body| {
-            let ids = (body.text()?, body.nullable_text()?);
+            let ids = read_ids(body, true)?;
             if version >= 5 {
                 let _reason = body.nullable_text()?;
             }
@@ -35,31 +32,20 @@ fn read(body: &mut Reader, version: i16) -> Result<(String, Vec<Ids>), Malformed
     Ok((group, members))
 }
 
-async fn leave(group: &str, members: Vec<Ids>, context: &Context) -> Result<Vec<LeaveResult>, Refusal> {
-    let (group, coordinator) = coordinator(context, Operation::Read, group).await?;
-    let leaving = |(member, instance): Ids| {
-        Ok(LeavingMember { member: member_id(&member)?, instance: instance_id(instance.as_deref())? })
-    };
-    let members = members.into_iter().map(leaving).collect::<Result<Vec<_>, Refusal>>()?;
-    coordinator.leave(group, members).await.map_err(refused)
-}
-
-fn write(mut body: Writer, version: i16, left: Result<Vec<LeaveResult>, Refusal>) -> Writer {
-    let of_one = |left: &LeaveResult| left.result.clone().map_err(refused);
+fn write(mut body: Writer, version: i16, left: Result<LeftMembers, Refusal>) -> Writer {
     if version >= 1 {
         body.i32(0);
     }
     if version < 3 {
         // Older versions name one member, whose result is the result of the request.
-        let one = left.and_then(|left| left.first().map_or(Ok(()), of_one));
+        let one = left.and_then(|left| left.into_iter().next().map_or(Ok(()), |(_, left)| left.map_err(refused)));
         body.i16(code_of(&one));
         return body;
     }
     body.i16(code_of(&left));
-    body.structs(left.unwrap_or_default(), |body, left| {
-        body.text(left.member.as_ref().map_or("", MemberId::as_str));
-        body.nullable_text(left.instance.as_ref().map(InstanceId::as_str));
-        body.i16(of_one(&left).map_or_else(|refusal| refusal.code, |()| KafkaCode::NONE).number());
+    body.structs(left.unwrap_or_default(), |body, (ids, left)| {
+        write_ids(body, &ids, true);
+        body.i16(code_of(&left.map_err(refused)));
     });
     body.tags();
     body

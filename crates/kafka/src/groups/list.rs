@@ -1,11 +1,11 @@
 //! `ListGroups`: lists the groups that this node coordinates. Clients send it to every node.
 
-use highwater_service::kafka_groups::{GroupListing, list_groups};
+use highwater_service::GroupOverview;
 
-use super::{kind_of, refused};
 use crate::call::Call;
 use crate::context::Context;
 use crate::error::code_of;
+use crate::rejection::rejected;
 use crate::wire::{Malformed, Reader, Writer};
 
 /// The only type of group that this server has.
@@ -16,11 +16,10 @@ pub(crate) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
     let states = if version >= 4 { call.body.array(Reader::text)? } else { Vec::new() };
     let types = if version >= 5 { call.body.array(Reader::text)? } else { Vec::new() };
     call.body.tags()?;
-    let mut groups = list_groups(&context.service).await.map_err(refused);
+    let mut groups = context.client.list_coordinated_groups().await.map_err(rejected);
     if let Ok(groups) = &mut groups {
-        let is_requested = |listing: &GroupListing| {
-            let state = listing.state.to_string();
-            states.is_empty() || states.iter().any(|wanted| wanted.eq_ignore_ascii_case(&state))
+        let is_requested = |listing: &GroupOverview| {
+            states.is_empty() || states.iter().any(|wanted| wanted.eq_ignore_ascii_case(&listing.state))
         };
         let has_type = types.is_empty() || types.iter().any(|wanted| wanted.eq_ignore_ascii_case(CLASSIC));
         groups.retain(|listing| has_type && is_requested(listing));
@@ -31,10 +30,10 @@ pub(crate) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
     }
     body.i16(code_of(&groups));
     body.structs(groups.unwrap_or_default(), |body, listing| {
-        body.text(listing.group.as_str());
-        body.text(listing.protocol_type.as_ref().map(kind_of).unwrap_or_default());
+        body.text(&listing.group);
+        body.text(&listing.protocol_type);
         if version >= 4 {
-            body.text(&listing.state.to_string());
+            body.text(&listing.state);
         }
         if version >= 5 {
             body.text(CLASSIC);

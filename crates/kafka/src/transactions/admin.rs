@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use highwater_service::transactions::{Producer, TransactionDescription};
-use highwater_types::{ErrorCode, Operation};
+use highwater_proto::v1;
+use highwater_types::ErrorCode;
 
 use super::{read_producer, refused};
 use crate::call::Call;
 use crate::context::Context;
 use crate::error::{KafkaCode, Refusal, code_of};
+use crate::rejection::rejected;
 use crate::wire::{Malformed, Reader, Writer};
 
 /// Lists the transactional ids that this node coordinates; tools ask every node.
@@ -16,7 +17,7 @@ pub(crate) fn list(mut call: Call, context: &Context) -> Result<Writer, Malforme
     let (states, producers) = (call.body.array(Reader::text)?, call.body.array(Reader::i64)?);
     let age_ms_min = if call.version >= 1 { call.body.i64()? } else { -1 };
     call.body.tags()?;
-    let (mut found, now_ms) = (context.service.coordinated_transactions(), context.service.clock.now().as_ms());
+    let (mut found, now_ms) = (context.client.list_coordinated_transactions(), context.client.clock().now().as_ms());
     found.retain(|one| {
         (states.is_empty() || states.contains(&one.state))
             && (producers.is_empty() || producers.contains(&one.producer_id))
@@ -39,7 +40,8 @@ pub(crate) fn list(mut call: Call, context: &Context) -> Result<Writer, Malforme
 pub(crate) async fn describe(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
     let mut results = BTreeMap::new();
     for id in call.body.array(Reader::text)? {
-        let found = context.service.newest_transaction(&id).await.map_err(|failure| match failure.code {
+        let request = v1::DescribeTransactionRequest { transactional_id: id.clone() };
+        let found = context.client.describe_transaction(request).await.map_err(|failure| match failure.code {
             ErrorCode::UnknownTransactionalId => Refusal::new(KafkaCode::TRANSACTIONAL_ID_NOT_FOUND, failure.message),
             _ => refused(true)(failure),
         });
@@ -51,13 +53,13 @@ pub(crate) async fn describe(mut call: Call, context: &Context) -> Result<Writer
     body.structs(results, |body, (id, found)| {
         body.i16(code_of(&found));
         body.text(&id);
-        write(body, found.unwrap_or_default());
+        write(body, found.ok().and_then(|found| found.transaction).unwrap_or_default());
     });
     body.tags();
     Ok(body)
 }
 
-fn write(body: &mut Writer, transaction: TransactionDescription) {
+fn write(body: &mut Writer, transaction: v1::Transaction) {
     body.text(&transaction.state);
     body.i32(transaction.timeout_ms.try_into().unwrap_or(i32::MAX));
     body.i64(transaction.began_at_ms);
@@ -83,7 +85,8 @@ pub(crate) async fn write_markers(mut call: Call, context: &Context) -> Result<W
     for (producer, is_commit, topics) in &markers {
         for (topic, partitions) in topics {
             for partition in partitions {
-                codes.push(code_of(&abort(context, *producer, *is_commit, topic, *partition).await));
+                let ended = context.client.end_transaction_in_partition(topic, *partition, *producer, *is_commit).await;
+                codes.push(code_of(&ended.map_err(rejected)));
             }
         }
     }
@@ -97,17 +100,4 @@ pub(crate) async fn write_markers(mut call: Call, context: &Context) -> Result<W
     });
     body.tags();
     Ok(body)
-}
-
-/// Aborts the whole transaction that is open in a partition, because a marker in one partition alone would tear it.
-async fn abort(context: &Context, producer: Producer, is_commit: bool, topic: &str, index: i32) -> Result<(), Refusal> {
-    context.check_cluster(Operation::Alter)?;
-    match context.leader(Operation::Describe, topic, index)?.open_transaction(producer.id) {
-        _ if is_commit => Err(Refusal::new(KafkaCode::INVALID_REQUEST, "only its producer can commit a transaction")),
-        Some((open, _)) if open.producer == producer => Ok(context.service.force_abort(open.id.as_str()).await?),
-        Some(_) => {
-            Err(Refusal::new(KafkaCode::INVALID_PRODUCER_EPOCH, "the open transaction has a different producer epoch"))
-        }
-        None => Ok(()),
-    }
 }

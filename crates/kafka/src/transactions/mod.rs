@@ -7,8 +7,7 @@
 pub(super) mod admin;
 pub(super) mod producer;
 
-use highwater_service::ApiError;
-use highwater_service::transactions::Producer;
+use highwater_service::{ApiError, Producer};
 use highwater_types::{ErrorCode, ProducerEpoch, ProducerId};
 
 use crate::error::{KafkaCode, Refusal};

@@ -1,13 +1,12 @@
 //! `AddPartitionsToTxn`, `AddOffsetsToTxn` and `EndTxn`.
 
-use highwater_service::permissions::Access;
-use highwater_types::Operation;
+use highwater_service::{Rejection, Subject};
 
 use super::{read_producer, refused, write_producer};
 use crate::call::Call;
 use crate::context::Context;
-use crate::error::{KafkaCode, Refusal, code_of};
-use crate::groups;
+use crate::error::{Refusal, code_of};
+use crate::rejection::rejected;
 use crate::wire::{Malformed, Reader, Writer};
 
 /// Adds all partitions of the request, or none.
@@ -15,22 +14,12 @@ pub(crate) async fn add_partitions(mut call: Call, context: &Context) -> Result<
     let (id, producer) = (call.body.text()?, read_producer(&mut call.body)?);
     let topics = call.body.array(Reader::topic_partitions)?;
     call.body.tags()?;
-    let locate = |(topic, partitions): (String, Vec<i32>)| {
-        let found = partitions.into_iter().map(|index| (index, context.partition_at(Operation::Write, &topic, index)));
-        (topic.clone(), found.collect::<Vec<_>>())
-    };
-    let located: Vec<_> = topics.into_iter().map(locate).collect();
-    let joined = match located.iter().flat_map(|(_, partitions)| partitions).map(|(_, at)| at.clone().ok()).collect() {
-        Some(all) => {
-            context.service.join_transaction(&id, producer, all, true).await.map_err(refused(call.version >= 2))
-        }
-        None => Err(Refusal::new(KafkaCode::OPERATION_NOT_ATTEMPTED, "another partition was refused")),
-    };
+    let results = context.client.add_partitions_to_transaction(&id, producer, topics).await;
     let mut body = call.writer();
     body.i32(0);
-    body.topics(located, |body, (index, at)| {
+    body.topics(results, |body, (index, joined)| {
         body.i32(index);
-        body.i16(if at.is_ok() { code_of(&joined) } else { code_of(&at) });
+        body.i16(code_of(&joined.map_err(|rejection| refusal_of(rejection, call.version))));
     });
     body.tags();
     Ok(body)
@@ -39,14 +28,10 @@ pub(crate) async fn add_partitions(mut call: Call, context: &Context) -> Result<
 pub(crate) async fn add_offsets(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
     let (id, producer, group) = (call.body.text()?, read_producer(&mut call.body)?, call.body.text()?);
     call.body.tags()?;
-    let joined = async {
-        context.service.check("TRANSITIONAL", &Access::group(Operation::Read, &group)).map_err(groups::refused)?;
-        let joined = context.service.join_offsets(&id, producer, &groups::group_id(&group)?, true).await;
-        joined.map_err(refused(call.version >= 2))
-    };
+    let joined = context.client.add_group_to_transaction(&id, producer, &group).await;
     let mut body = call.writer();
     body.i32(0);
-    body.i16(code_of(&joined.await));
+    body.i16(code_of(&joined.map_err(|rejection| refusal_of(rejection, call.version))));
     body.tags();
     Ok(body)
 }
@@ -55,7 +40,7 @@ pub(crate) async fn end(mut call: Call, context: &Context) -> Result<Writer, Mal
     let (id, producer, is_commit) = (call.body.text()?, read_producer(&mut call.body)?, call.body.bool()?);
     call.body.tags()?;
     let raises_epoch = call.version >= 5;
-    let next = context.service.end_transaction(&id, producer, is_commit, raises_epoch).await;
+    let next = context.client.end_transaction(&id, producer, is_commit, raises_epoch).await;
     let (next, mut body) = (next.map_err(refused(call.version >= 2)), call.writer());
     body.i32(0);
     body.i16(code_of(&next));
@@ -64,4 +49,11 @@ pub(crate) async fn end(mut call: Call, context: &Context) -> Result<Writer, Mal
     }
     body.tags();
     Ok(body)
+}
+
+fn refusal_of(rejection: Rejection, version: i16) -> Refusal {
+    match rejection.subject {
+        Subject::Transaction => refused(version >= 2)(rejection.error),
+        _ => rejected(rejection),
+    }
 }

@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use highwater_types::TopicId;
+use highwater_types::{LeaderEpoch, TopicId};
 
 use super::ByTopic;
 
@@ -219,6 +219,11 @@ impl Reader {
     /// Reads topics with their partitions; `partition` reads the fields of one.
     pub(crate) fn topics<P>(&mut self, mut partition: impl FnMut(&mut Self) -> Result<P>) -> Result<ByTopic<P>> {
         self.structs(|body| Ok((body.text()?, body.structs(&mut partition)?)))
+    }
+
+    /// Reads a leader epoch; a negative one means none.
+    pub(crate) fn leader_epoch(&mut self) -> Result<Option<LeaderEpoch>> {
+        Ok(Some(self.i32()?).filter(|epoch| *epoch >= 0).map(LeaderEpoch::new))
     }
 
     /// Reads a topic with the numbers of some of its partitions.

@@ -1,7 +1,9 @@
 //! Every API of Kafka's protocol by every kind of user. An API without a request here does not compile.
 
 use std::fmt::Debug;
+use std::time::{Duration, Instant};
 
+use highwater_client::{AccessRule, Admin, Operation, ResourceKind};
 use highwater_kafka::api::Api;
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use kafka_protocol::messages::alter_configs_request::AlterConfigsResource;
@@ -28,8 +30,8 @@ use kafka_protocol::messages::{
     CreateTopicsRequest, DeleteAclsRequest, DeleteGroupsRequest, DeleteRecordsRequest, DeleteTopicsRequest,
     DescribeAclsRequest, DescribeClientQuotasRequest, DescribeClusterRequest, DescribeConfigsRequest,
     DescribeGroupsRequest, DescribeLogDirsRequest, DescribeProducersRequest, DescribeTopicPartitionsRequest,
-    DescribeUserScramCredentialsRequest, ElectLeadersRequest, FindCoordinatorRequest, GroupId, HeartbeatRequest,
-    IncrementalAlterConfigsRequest, InitProducerIdRequest, JoinGroupRequest, LeaveGroupRequest,
+    DescribeUserScramCredentialsRequest, ElectLeadersRequest, FetchRequest, FindCoordinatorRequest, GroupId,
+    HeartbeatRequest, IncrementalAlterConfigsRequest, InitProducerIdRequest, JoinGroupRequest, LeaveGroupRequest,
     ListConfigResourcesRequest, ListGroupsRequest, ListOffsetsRequest, ListPartitionReassignmentsRequest,
     MetadataRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest, OffsetForLeaderEpochRequest,
     SaslAuthenticateRequest, SaslHandshakeRequest, SyncGroupRequest, describe_producers_request,
@@ -240,4 +242,51 @@ async fn every_api_needs_a_permission_unless_it_is_for_everybody() {
         }
     };
     fixture.client(ask_all).await;
+}
+
+/// Withdraws something while a fetch of two topics waits; returns each topic's error code and whether it has records.
+async fn fetch_during(withdraw: impl AsyncFnOnce(&Admin)) -> Vec<(i16, bool)> {
+    const OTHER: &str = "orders-abroad";
+    const WAIT: Duration = Duration::from_secs(20);
+    let fixture = Fixture::new().await;
+    let admin = users::create(fixture.server.address()).await;
+    let begin = |mut reader: Client| {
+        let mut writer = reader.another();
+        log_in(&mut writer, "admin");
+        log_in(&mut reader, "prefix");
+        for topic in [TOPIC, OTHER] {
+            writer.create(topic, 1);
+        }
+        let of_topic = |topic| fetch_request(topic, WAIT.as_millis().try_into().unwrap(), 1 << 20, &[(0, 0)]);
+        let mut request = of_topic(TOPIC).with_min_bytes(1 << 20);
+        request.topics.extend(of_topic(OTHER).topics);
+        reader.send(12, 1, &request);
+        // Too few bytes to end the wait.
+        assert_eq!(writer.produce(OTHER, 0, batch(&[b"before"])), (0, 0));
+        (reader, writer)
+    };
+    let (mut reader, mut writer) = fixture.client(begin).await;
+    withdraw(&admin).await;
+    let end = move |_| {
+        let withdrawn_at = Instant::now();
+        assert_eq!(writer.produce(TOPIC, 0, batch(&[b"after"])), (0, 0));
+        let answer = reader.receive::<FetchRequest>(12, 1);
+        assert!(withdrawn_at.elapsed() < WAIT / 2, "the fetch went on waiting");
+        let partitions = answer.responses.into_iter().flat_map(|topic| topic.partitions);
+        partitions.map(|one| (one.error_code, one.records.is_some_and(|records| !records.is_empty()))).collect()
+    };
+    fixture.client(end).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_waiting_fetch_ends_when_a_topic_is_denied_and_still_reads_the_others() {
+    let denial = AccessRule::allow("prefix", Operation::Read, ResourceKind::Topic, TOPIC).denied();
+    let results = fetch_during(async |admin| admin.add_rules(vec![denial]).await.unwrap()).await;
+    assert_eq!(results, [(29, false), (0, true)]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_waiting_fetch_ends_when_its_user_is_deleted() {
+    let results = fetch_during(async |admin| admin.delete_user("prefix").await.unwrap()).await;
+    assert_eq!(results, [(29, false), (29, false)]);
 }

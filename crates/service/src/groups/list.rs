@@ -36,15 +36,19 @@ impl Service {
         let request = v1::ListGroupsRequest { states: states.to_vec(), coordinator: Some(coordinator) };
         let list = |handle: CoordinatorHandle| async move {
             let states = states.iter().map(|state| state_of(*state)).collect::<Result<Vec<_>>>()?;
-            handle.confirm().await?;
-            match handle.ask(Command::ListGroups { states }).await? {
-                Answer::List(found) => {
-                    Ok(v1::ListGroupsResponse { groups: listings(&handle, self.router.node(), found) })
-                }
-                other => Err(mismatched(&other)),
-            }
+            let found = list_at(&handle, states).await?;
+            Ok(v1::ListGroupsResponse { groups: listings(&handle, self.router.node(), found) })
         };
         Ok(self.at_coordinator(id, methods::LIST_GROUPS, &request, list).await?.groups)
+    }
+}
+
+/// Lists the stream groups of a coordinator that are in these states; none selects all.
+pub(super) async fn list_at(handle: &CoordinatorHandle, states: Vec<GroupState>) -> Result<Vec<Listing>> {
+    handle.confirm().await?;
+    match handle.ask(Command::ListGroups { states }).await? {
+        Answer::List(found) => Ok(found),
+        other => Err(mismatched(&other)),
     }
 }
 

@@ -33,13 +33,8 @@ impl Service {
         let delete = |handle: CoordinatorHandle| async move {
             let partitions = names.iter().map(|name| self.client_partition(&name.topic, name.partition));
             let partitions = partitions.collect::<Result<Vec<_>>>()?;
-            match handle.ask(Command::DeleteOffsets { group: group.clone(), partitions }).await? {
-                Answer::DeleteOffsets(result) => {
-                    let refused = result?.into_iter().map(|one| self.refused(one)).collect();
-                    Ok(v1::DeleteOffsetsResponse { refused })
-                }
-                other => Err(mismatched(&other)),
-            }
+            let kept = delete_offsets_at(&handle, group, partitions).await?;
+            Ok(v1::DeleteOffsetsResponse { refused: kept.into_iter().map(|one| self.refused(one)).collect() })
         };
         self.at_coordinator(id, methods::DELETE_OFFSETS, &request, delete).await
     }
@@ -143,6 +138,18 @@ impl Service {
     pub(super) fn refused(&self, refused: Refused) -> v1::RefusedOffset {
         let v1::PartitionName { topic, partition } = self.partition_name(refused.at);
         refused_of(&topic, partition, &refused.error.into())
+    }
+}
+
+/// Deletes committed offsets at the coordinator, and returns those that it kept.
+pub(super) async fn delete_offsets_at(
+    handle: &CoordinatorHandle,
+    group: &GroupId,
+    partitions: Vec<TopicPartition>,
+) -> Result<Vec<Refused>> {
+    match handle.ask(Command::DeleteOffsets { group: group.clone(), partitions }).await? {
+        Answer::DeleteOffsets(result) => Ok(result?),
+        other => Err(mismatched(&other)),
     }
 }
 

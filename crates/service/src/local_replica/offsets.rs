@@ -16,6 +16,8 @@ pub enum OffsetSpec {
     Earliest,
     /// After the last committed record.
     Latest,
+    /// The last record in tiered storage. There is none, because all records are local.
+    LatestTiered,
     /// The first record with the largest timestamp.
     MaxTimestamp,
     /// The first record with this timestamp or a later one.
@@ -26,7 +28,7 @@ type Record = Option<(Offset, Timestamp)>;
 
 impl LocalReplica {
     /// Finds an offset, with the timestamp of its record if that was looked up; `None` if no record matches.
-    pub async fn find_offset(
+    pub(crate) async fn find_offset(
         &self,
         spec: OffsetSpec,
         reads_committed: bool,
@@ -35,6 +37,7 @@ impl LocalReplica {
         let record = match spec {
             OffsetSpec::Earliest => return Ok(Some((self.handle.resolve(Position::Start).await?.offset, None))),
             OffsetSpec::Latest => return Ok(Some((self.handle.resolve(Position::End).await?.offset.min(end()), None))),
+            OffsetSpec::LatestTiered => None,
             OffsetSpec::MaxTimestamp => self.newest_record().await?,
             OffsetSpec::Timestamp(timestamp) => self.record_since(timestamp).await?,
         };
@@ -65,7 +68,7 @@ impl LocalReplica {
 
     /// Returns the last leader epoch up to `epoch`, and the end of its records; `None` if this node does not know
     /// `epoch`. Epochs never decrease within a log, so the end is found by binary search.
-    pub async fn end_of_epoch(&self, epoch: LeaderEpoch) -> Result<Option<(LeaderEpoch, Offset)>, ApiError> {
+    pub(crate) async fn end_of_epoch(&self, epoch: LeaderEpoch) -> Result<Option<(LeaderEpoch, Offset)>, ApiError> {
         let current = self.leader_epoch();
         if epoch > current || epoch.get() < 0 {
             return Ok(None);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use highwater_groups::transaction::{Command, Ending, Producer, QueueAck};
 use highwater_proto::v1;
-use highwater_types::{ErrorCode, Operation};
+use highwater_types::ErrorCode;
 use tokio::sync::Semaphore;
 
 use crate::produce::Publications;
@@ -83,7 +83,7 @@ impl Service {
             None => join(self.retried(|| self.init_transactions(id, TIMEOUT_MS, None)).await?).await?,
         };
         self.retried(|| publications.store(self, &transaction)).await?;
-        let (id, producer) = (self.transactional_id(Operation::Write, id)?, transaction.producer);
+        let (id, producer) = (self.transactional_id(id)?, transaction.producer);
         let end = Command::End(Ending { producer, is_commit: true, raises_epoch: true, ack: Some(ack), spare: None });
         match self.retried(|| self.coordinate(&id, end.clone())).await {
             Ok(status) => Ok(Some(status.producer)),

@@ -1,7 +1,7 @@
 //! Lists, describes and aborts transactions, for operators.
 
 use futures_util::future::try_join_all;
-use highwater_groups::transaction::{Command, Status, TransactionalId};
+use highwater_groups::transaction::{Command, Status};
 use highwater_metadata::Access;
 use highwater_proto::v1;
 use highwater_types::{FeatureLevel, Operation, TopicPartition};
@@ -28,7 +28,7 @@ impl Service {
 
     /// Returns the newest transaction of each id that this node coordinates.
     #[must_use]
-    pub fn coordinated_transactions(&self) -> Vec<v1::Transaction> {
+    pub(crate) fn coordinated_transactions(&self) -> Vec<v1::Transaction> {
         let images = self.router.led_group_images();
         images
             .iter()
@@ -37,20 +37,13 @@ impl Service {
             .collect()
     }
 
-    /// Returns the newest transaction of an id.
-    pub async fn newest_transaction(&self, id: &str) -> Result<v1::Transaction> {
-        let id = self.transactional_id(Operation::Describe, id)?;
-        Ok(self.message_of(&*self.coordinate(&id, Command::Describe).await?))
-    }
-
     /// Describes the newest transaction of an id.
     pub(crate) async fn describe_transaction(
         &self,
         request: v1::DescribeTransactionRequest,
     ) -> Result<v1::DescribeTransactionResponse> {
-        Ok(v1::DescribeTransactionResponse {
-            transaction: Some(self.newest_transaction(&request.transactional_id).await?),
-        })
+        let status = self.coordinate(&self.transactional_id(&request.transactional_id)?, Command::Describe).await?;
+        Ok(v1::DescribeTransactionResponse { transaction: Some(self.message_of(&status)) })
     }
 
     /// Aborts the open transaction of an id in all its partitions.
@@ -61,10 +54,9 @@ impl Service {
         self.force_abort(&request.transactional_id).await.map(|()| v1::AbortTransactionResponse {})
     }
 
-    /// Does the same for a front that has checked the permission itself.
-    pub async fn force_abort(&self, id: &str) -> Result<()> {
-        self.require(FeatureLevel::FIVE, "a transaction")?;
-        self.coordinate(&TransactionalId::new(id)?, Command::Abort).await.map(drop)
+    /// Does the same, given the id alone.
+    pub(crate) async fn force_abort(&self, id: &str) -> Result<()> {
+        self.coordinate(&self.transactional_id(id)?, Command::Abort).await.map(drop)
     }
 
     fn shown(&self, status: &Status) -> Option<v1::Transaction> {

@@ -15,15 +15,14 @@ use highwater_broker::router::{RouteError, Router};
 use highwater_groups::queue::{self, QueueConfig};
 use highwater_groups::stream::{Answer, Command, GroupId};
 use highwater_metadata::{AlterTopic, CreateTopic, GROUPS_TOPIC};
+use highwater_proto::v1::Acks;
 use highwater_runtime::admission::ByteBudget;
 use highwater_runtime::clock::Clock;
 use highwater_runtime::shutdown::Shutdown;
-use highwater_service::append::{Acks, AppendOptions, FirstSequence};
 use highwater_service::error::ApiError;
 use highwater_service::front::{Protocol, Resources, Throttling};
-use highwater_service::local_replica::LocalReplica;
 use highwater_service::login::LoginOptions;
-use highwater_service::{Host, ReaderMemory, Service, ServiceOptions};
+use highwater_service::{Append, Client, Host, PendingBatch, ReaderMemory, Received, ServiceOptions};
 use highwater_types::batch::{BatchHeader, records};
 use highwater_types::partitioner::partition_of;
 use highwater_types::{ErrorCode, NodeId, Offset, PartitionId, TopicId, TopicName};
@@ -145,7 +144,7 @@ type Pending = BoxFuture<'static, Result<Response, Response>>;
 /// The parts of a node that answer requests.
 #[derive(Clone)]
 pub struct Front {
-    pub service: Service,
+    pub client: Client,
     router: Router,
     controller: ControllerHandle,
     budget: ByteBudget,
@@ -163,7 +162,7 @@ impl Front {
         };
         let options = ServiceOptions { login: LoginOptions::default(), audit_topic: None, clock, cores: 1, resources };
         let client = Host::default().open(node, options).node_client(&PROTOCOL);
-        Self { service: client.service().clone(), router, controller, budget }
+        Self { client, router, controller, budget }
     }
 
     /// Answers calls until all clients are gone.
@@ -196,14 +195,18 @@ impl Front {
 
     /// Queues a batch as the server's fronts do; the answer comes when the batch is committed.
     async fn produce(&self, topic: &TopicName, partition: u32, batch: Bytes) -> Result<Pending, Response> {
-        let replica = LocalReplica::find(&self.service, topic, PartitionId::new(partition))?;
         // Every other producer speaks Kafka's protocol.
         let producer = BatchHeader::read(&batch).unwrap().producer;
         let is_of_kafka = producer.is_some_and(|producer| producer.id.get() % 2 == 1);
-        let first_sequence = if is_of_kafka { FirstSequence::Any } else { FirstSequence::Zero };
-        let permit = self.budget.acquire(batch.len()).await.unwrap();
-        let options = AppendOptions { first_sequence, acks: Acks::Quorum, permit, transaction: None };
-        let pending = replica.append(&self.service, batch, options).await?;
+        let request = Append {
+            permit: self.budget.acquire(batch.len()).await.unwrap(),
+            topics: vec![(topic.to_string(), vec![(partition.cast_signed(), Received::Batch(batch))])],
+            acks: Ok(Acks::Quorum),
+            transactional_id: None,
+            adds_partitions: false,
+            accepts_any_sequence: is_of_kafka,
+        };
+        let pending = append_one(&self.client, request).await?;
         Ok(Box::pin(async move { Ok(Response::Stored { base: pending.await?.base_offset.unwrap().get() }) }))
     }
 
@@ -295,6 +298,12 @@ async fn read(partition: &PartitionHandle, from: u64) -> Result<Response, ReadEr
         start: read.log_start.get(),
         high_watermark: read.high_watermark.get(),
     }))
+}
+
+/// Queues the one batch of a request.
+pub async fn append_one(client: &Client, request: Append) -> Result<PendingBatch, ApiError> {
+    let (_, mut partitions) = client.append(request).await.pop().unwrap();
+    partitions.pop().unwrap().batch.map_err(|rejection| rejection.error)
 }
 
 /// Returns the records of a batch.

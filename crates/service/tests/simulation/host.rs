@@ -12,7 +12,7 @@ use highwater_broker::raft::Leadership;
 use highwater_broker::router::Router;
 use highwater_broker::transactions::Transactions;
 use highwater_runtime::clock::Clock;
-use highwater_service::Service;
+use highwater_service::Client;
 use highwater_storage::disk::Disk;
 use highwater_storage::disk::sim::{CrashMode, SimDisk};
 use highwater_tests::Dice;
@@ -80,15 +80,15 @@ pub struct Entrance {
     pub runtime: Handle,
     pub router: Router,
     pub controller: ControllerHandle,
-    pub service: Service,
+    pub client: Client,
     pub calls: Transactions,
 }
 
 impl Entrance {
-    fn to(node: &Node, service: Service) -> Self {
+    fn to(node: &Node, client: Client) -> Self {
         let (router, controller, calls) =
             (node.router().clone(), node.controller().clone(), node.transactions().clone());
-        Self { runtime: Handle::current(), router, controller, service, calls }
+        Self { runtime: Handle::current(), router, controller, client, calls }
     }
 }
 
@@ -361,7 +361,7 @@ async fn live(
             note!("machine {machine} serves");
             let (listener, calls) = mpsc::channel(1_024);
             let front = Front::new(&node, clock);
-            *seen.entrance.lock().unwrap() = Some(Entrance::to(&node, Service::clone(&front.service)));
+            *seen.entrance.lock().unwrap() = Some(Entrance::to(&node, front.client.clone()));
             *seen.router.lock().unwrap() = Some(node.router().clone());
             *seen.controller.lock().unwrap() = Some(node.controller_leadership());
             network.set_listener(machine, Some(listener));

@@ -175,7 +175,7 @@ fn partition(node: &Entrance) -> Option<PartitionHandle> {
 
 async fn produce(node: Entrance, number: u64) -> Option<Offset> {
     let mut batch = BatchBuilder::new(Compression::None);
-    batch.append(node.service.clock.now(), Some(&number.to_be_bytes()), None, NO_HEADERS).unwrap();
+    batch.append(node.client.clock().now(), Some(&number.to_be_bytes()), None, NO_HEADERS).unwrap();
     let batch = ValidBatch::check(batch.finish().unwrap(), usize::MAX).unwrap();
     let ticket = partition(&node)?.append_from(Conditions::default(), batch, Acks::Quorum, None).await.ok()?;
     ticket.await.ok()?.base_offset

@@ -6,15 +6,17 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use highwater_groups::queue::{QueueConfig, WorkerId};
+use highwater_groups::stream::GroupId;
 use highwater_groups::transaction::{Answer, Command, Ending, Producer, QueueAck, TransactionalId};
 use highwater_metadata::CreateTopic;
-use highwater_service::append::{Acks, AppendOptions, FirstSequence};
-use highwater_service::kafka_groups::{GroupCoordinator, GroupId, OffsetAndMetadata, OffsetCommitRequest};
-use highwater_service::local_replica::LocalReplica;
+use highwater_proto::v1::Acks;
+use highwater_runtime::admission::ByteBudget;
+use highwater_service::{Append, GroupCommit, GroupOffset, InTransaction, PartitionResults, Received};
 use highwater_tests::Dice;
 use highwater_types::batch::{BatchBuilder, Compression, NO_HEADERS, ProducerStamp, ValidBatch};
-use highwater_types::{Offset, Operation, PartitionId, Sequence, TopicName, TopicPartition};
+use highwater_types::{PartitionId, Sequence, TopicName, TopicPartition};
 
+use crate::front::append_one;
 use crate::host::Entrance;
 use crate::trace::note;
 use crate::world::World;
@@ -60,6 +62,10 @@ pub fn queue() -> GroupId {
 pub fn located(node: &Entrance, (topic, partition): Place) -> Option<TopicPartition> {
     let topic = node.router.topic(&TopicName::new(topic).unwrap()).ok()?.id;
     Some(TopicPartition { topic, partition: PartitionId::new(partition) })
+}
+
+fn succeeded(results: PartitionResults<()>) -> Option<()> {
+    results.into_iter().flat_map(|(_, partitions)| partitions).try_for_each(|(_, result)| result.ok())
 }
 
 impl Clients {
@@ -108,7 +114,7 @@ impl Clients {
         }
         let config = QueueConfig { lease_ms: 1_000, ..QueueConfig::default() };
         let create = |node: Entrance| async move {
-            node.service.transaction_coordinator("any").await.ok()?;
+            node.client.find_transaction_coordinator("any").await.ok()?;
             node.router.open_partition(located(&node, PLAIN[0])?)?.queues().create(&queue(), config, false).await.ok()
         };
         self.ask(10_000, create).await.unwrap();
@@ -117,7 +123,7 @@ impl Clients {
     pub async fn run(self: Rc<Self>, role: usize, mut dice: Dice) {
         let id = IDS[role];
         while !self.is_ending.get() {
-            let init = |node: Entrance| async move { node.service.init_transactions(id, 2_000, None).await.ok() };
+            let init = |node: Entrance| async move { node.client.init_transactions(id, 2_000, None).await.ok() };
             let Some(producer) = self.ask(3, init).await else { continue };
             let (mut instance, mut goes_on) = (Instance { id, producer, sequences: BTreeMap::new() }, true);
             while goes_on && !self.is_ending.get() {
@@ -143,15 +149,11 @@ impl Clients {
                 .filter(|()| !dice.once_in(40) && !self.is_ending.get())?;
         }
         let commit_offset = |node: Entrance| async move {
-            let group = GroupId::new(id).unwrap();
-            let coordinator = GroupCoordinator::find(&node.service, Operation::Read, &group).await.ok()?;
-            let within = node.service.join_offsets(id, producer, &group, true).await.ok()?;
-            let offsets = vec![(
-                located(&node, TABLE)?,
-                OffsetAndMetadata { offset: Offset::new(number)?, ..Default::default() },
-            )];
-            let request = OffsetCommitRequest { group, by: None, retention_ms: None, offsets, is_beginning: false };
-            coordinator.commit_offsets(request, Some(within)).await.ok()
+            let within = Some(InTransaction { id: id.to_owned(), producer, adds_group: true });
+            let commit = GroupCommit { group: id.to_owned(), within, ..GroupCommit::default() };
+            let offset = GroupOffset { offset: number.cast_signed(), ..GroupOffset::default() };
+            let offsets = vec![(TABLE.0.to_owned(), vec![(TABLE.1.cast_signed(), offset)])];
+            succeeded(node.client.commit_group_offsets(commit, offsets).await)
         };
         // In version 1, a late request would count for the next transaction, as it does in Kafka.
         let (is_commit, raises_epoch) = (!dice.once_in(5), id != IDS[0]);
@@ -160,7 +162,7 @@ impl Clients {
         }
         self.attempts.borrow_mut()[index].is_committed = (!is_commit).then_some(false);
         let end = |node: Entrance| async move {
-            node.service.end_transaction(id, producer, is_commit, raises_epoch).await.ok()
+            node.client.end_transaction(id, producer, is_commit, raises_epoch).await.ok()
         };
         instance.producer = self.ask(if raises_epoch { 6 } else { 1 }, end).await?;
         self.attempts.borrow_mut()[index].is_committed = Some(is_commit);
@@ -199,22 +201,26 @@ impl Clients {
         let may_add = id != IDS[0];
         if !may_add {
             let add = |node: Entrance| async move {
-                node.service.join_transaction(id, producer, vec![located(&node, place)?], true).await.ok()
+                let topics = vec![(place.0.to_owned(), vec![place.1.cast_signed()])];
+                succeeded(node.client.add_partitions_to_transaction(id, producer, topics).await)
             };
             self.ask(6, add).await?;
         }
-        let write = |Entrance { service, .. }| async move {
-            let replica =
-                LocalReplica::find(&service, &TopicName::new(place.0).unwrap(), PartitionId::new(place.1)).ok()?;
-            replica.check_leader().ok()?;
-            let mut batch = BatchBuilder::new(Compression::None);
-            batch.append(service.clock.now(), Some(&key.to_be_bytes()), has_value.then_some(b"v"), NO_HEADERS).unwrap();
+        let write = |node: Entrance| async move {
+            node.router.open_partition(located(&node, place)?).filter(|handle| handle.leadership().serves_writes)?;
+            let (mut batch, now) = (BatchBuilder::new(Compression::None), node.client.clock().now());
+            batch.append(now, Some(&key.to_be_bytes()), has_value.then_some(b"v"), NO_HEADERS).unwrap();
             let batch = ValidBatch::check(batch.finish().unwrap(), usize::MAX).unwrap().in_transaction(stamp);
-            let transaction =
-                Some(service.admit_to_transaction(id, producer, std::slice::from_ref(&replica), may_add).await);
-            let permit = highwater_runtime::admission::ByteBudget::new(1).acquire(1).await.ok()?;
-            let options = AppendOptions { first_sequence: FirstSequence::Any, acks: Acks::Quorum, permit, transaction };
-            replica.append_checked(&service, batch, None, options).await.ok()?.await.ok().map(drop)
+            let batch = batch.bytes().clone();
+            let request = Append {
+                permit: ByteBudget::new(1 << 20).acquire(batch.len()).await.unwrap(),
+                topics: vec![(place.0.to_owned(), vec![(place.1.cast_signed(), Received::Batch(batch))])],
+                acks: Ok(Acks::Quorum),
+                transactional_id: Some(id.to_owned()),
+                adds_partitions: may_add,
+                accepts_any_sequence: true,
+            };
+            append_one(&node.client, request).await.ok()?.await.ok().map(drop)
         };
         self.ask(6, write).await
     }

@@ -1,0 +1,32 @@
+//! Maps the rejections of the service to Kafka's error codes, which depend on the part of the request that was rejected.
+
+use highwater_service::{Rejection, Subject};
+use highwater_types::ErrorCode;
+
+use super::error::{KafkaCode, Refusal};
+use super::{groups, transactions};
+
+/// Converts a rejection, for a request that does not know `PRODUCER_FENCED`.
+pub(super) fn rejected(Rejection { subject, mut error }: Rejection) -> Refusal {
+    // Kafka has no code for a login that ends during a request. Such a client may no longer do anything.
+    if error.code == ErrorCode::Unauthenticated {
+        error.code = ErrorCode::PermissionDenied;
+    }
+    let code = match subject {
+        Subject::Partition => return error.into(),
+        Subject::Transaction => return transactions::refused(false)(error),
+        Subject::Group => return groups::refused(error),
+        Subject::OtherPartition => KafkaCode::OPERATION_NOT_ATTEMPTED,
+        Subject::TopicId => KafkaCode::UNKNOWN_TOPIC_ID,
+        Subject::OlderEpoch => KafkaCode::FENCED_LEADER_EPOCH,
+        Subject::NewerEpoch => KafkaCode::UNKNOWN_LEADER_EPOCH,
+        Subject::Acks => KafkaCode::INVALID_REQUIRED_ACKS,
+        Subject::Cluster => KafkaCode::CLUSTER_AUTHORIZATION_FAILED,
+        Subject::GroupId => KafkaCode::INVALID_GROUP_ID,
+        Subject::SessionTimeout => KafkaCode::INVALID_SESSION_TIMEOUT,
+        Subject::OffsetMetadata => KafkaCode::OFFSET_METADATA_TOO_LARGE,
+        Subject::OffsetInUse => KafkaCode::GROUP_SUBSCRIBED_TO_TOPIC,
+        Subject::UnstableOffset => KafkaCode::UNSTABLE_OFFSET_COMMIT,
+    };
+    Refusal::new(code, error.message)
+}

@@ -1,0 +1,195 @@
+//! The operations of the classic group protocol on committed offsets. Only the coordinator of a group answers them, and a
+//! partition that is rejected does not keep the others from succeeding.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use futures_util::future::BoxFuture;
+use highwater_groups::stream::CommittedOffset;
+use highwater_groups::stream::command::{CommitOffsets, NewOffset, OffsetError, Refused};
+use highwater_metadata::Access;
+use highwater_types::{ErrorCode, LeaderEpoch, Offset, Operation, TopicPartition};
+
+use super::Client;
+use super::lookups::{group_id, negative_offset, of_group, of_transaction, results_of};
+use crate::transactions::Producer;
+use crate::{ApiError, ByTopic, Membership, PartitionResults, Rejection, Result, Subject};
+
+const COMMIT: &str = "commit_group_offsets";
+
+/// The terms of [`Client::commit_group_offsets`].
+#[derive(Debug, Default)]
+pub struct GroupCommit {
+    /// The group.
+    pub group: String,
+    /// The member; `None` for a reader that is not a member, which may commit while the group has no members.
+    pub by: Option<Membership>,
+    /// The retention of the offsets while the group is empty, in milliseconds; `None` applies the configured one.
+    pub retention_ms: Option<u64>,
+    /// The transaction, if the offsets count only once that is committed.
+    pub within: Option<InTransaction>,
+}
+
+/// The transaction of a [`GroupCommit`].
+#[derive(Debug)]
+pub struct InTransaction {
+    /// The transactional id.
+    pub id: String,
+    /// The instance of the producer.
+    pub producer: Producer,
+    /// True if the commit adds the group to the transaction; otherwise it must be part of it already.
+    pub adds_group: bool,
+}
+
+/// The offset of a group in one partition.
+#[derive(Debug, Default)]
+pub struct GroupOffset {
+    /// The next record to read.
+    pub offset: i64,
+    /// The leader epoch of the last record that was read, if it is known.
+    pub leader_epoch: Option<LeaderEpoch>,
+    /// A text that the reader attaches.
+    pub metadata: String,
+}
+
+/// The committed offsets of a group; `None` for a partition without one.
+pub type GroupOffsets = PartitionResults<Option<GroupOffset>>;
+
+impl Client {
+    /// Commits offsets for a group. An error of the whole commit is reported for each partition that has none of its own.
+    pub fn commit_group_offsets(
+        &self,
+        commit: GroupCommit,
+        topics: ByTopic<(i32, GroupOffset)>,
+    ) -> BoxFuture<'_, PartitionResults<()>> {
+        Box::pin(async move {
+            let mut offsets = Vec::new();
+            let mut locate = |topic: &str, partition, GroupOffset { offset, leader_epoch, metadata }| {
+                let at = self.permitted_partition(COMMIT, Operation::Read, topic, partition)?;
+                let offset = Offset::from_wire(offset).ok_or_else(negative_offset)?;
+                offsets.push((at, NewOffset { offset, leader_epoch, metadata }));
+                Ok(at)
+            };
+            let mut located = PartitionResults::with_capacity(topics.len());
+            for (topic, partitions) in topics {
+                let found = partitions.into_iter().map(|(one, offset)| (one, locate(&topic, one, offset))).collect();
+                located.push((topic, found));
+            }
+            match self.commit_located(commit, offsets).await {
+                Ok(refused) => without_refused(located, refused),
+                Err(rejection) => results_of(located, &mut |at| at.and_then(|_| Err(rejection.clone()))),
+            }
+        })
+    }
+
+    async fn commit_located(
+        &self,
+        commit: GroupCommit,
+        offsets: Vec<(TopicPartition, NewOffset)>,
+    ) -> Result<Vec<Refused>, Rejection> {
+        let GroupCommit { group, by, retention_ms, within } = commit;
+        let group = self.permitted_coordinator(COMMIT, Operation::Read, &group).await?;
+        let by = by.as_ref().map(Membership::identity).transpose().map_err(of_group)?;
+        let within = match within {
+            Some(InTransaction { id, producer, adds_group }) => {
+                self.check_transactional_id(COMMIT, &id).map_err(of_transaction)?;
+                Some(self.0.join_offsets(&id, producer, &group.id, adds_group).await.map_err(of_transaction)?)
+            }
+            None => None,
+        };
+        let offsets = CommitOffsets { group: group.id.clone(), by, retention_ms, offsets, is_beginning: false };
+        group.commit(offsets, within).await.map_err(of_group)
+    }
+
+    /// Returns the committed offsets of a group in these partitions, or in all topics that the client may see. A group or
+    /// a partition that does not exist has no offsets. `needs_stable` rejects those that a transaction is replacing.
+    pub fn fetch_group_offsets<'a>(
+        &'a self,
+        group: &'a str,
+        topics: Option<ByTopic<i32>>,
+        needs_stable: bool,
+    ) -> BoxFuture<'a, Result<GroupOffsets, Rejection>> {
+        const ACTION: &str = "fetch_group_offsets";
+        Box::pin(async move {
+            let group = self.permitted_coordinator(ACTION, Operation::Describe, group).await?;
+            let located = topics.map(|topics| self.permitted_partitions(ACTION, Operation::Describe, topics));
+            let unstable = match needs_stable {
+                true => group.unstable_offsets().await.map_err(of_group)?,
+                false => BTreeSet::new(),
+            };
+            let offsets = group.offsets(located.as_ref().map(found_partitions)).await.map_err(of_group)?;
+            let Some(located) = located else { return Ok(self.visible_offsets(offsets, &unstable)) };
+            let mut known: HashMap<_, _> = offsets.into_iter().filter_map(|(at, offset)| Some((at, offset?))).collect();
+            let is_denied = |code| matches!(code, ErrorCode::PermissionDenied | ErrorCode::Unauthenticated);
+            Ok(results_of(located, &mut |at| match at {
+                Ok(at) => if_stable(&unstable, at, known.remove(&at)),
+                Err(rejection) if is_denied(rejection.error.code) => Err(rejection),
+                Err(_) => Ok(None),
+            }))
+        })
+    }
+
+    /// Returns the offsets in those topics that the client may see, sorted by topic.
+    fn visible_offsets(
+        &self,
+        offsets: Vec<(TopicPartition, Option<CommittedOffset>)>,
+        unstable: &BTreeSet<TopicPartition>,
+    ) -> GroupOffsets {
+        let (image, mut found) = (self.0.router.image(), BTreeMap::<String, Vec<_>>::new());
+        for (at, offset) in offsets {
+            if let Some(topic) = image.topic_by_id(at.topic).filter(|topic| !topic.is_internal())
+                && self.0.may(&Access::topic(Operation::Describe, topic.name.as_str()))
+            {
+                let partition = i32::try_from(at.partition.get()).unwrap_or(i32::MAX);
+                found.entry(topic.name.to_string()).or_default().push((partition, if_stable(unstable, at, offset)));
+            }
+        }
+        found.into_iter().collect()
+    }
+
+    /// Deletes committed offsets of a group in topics that none of its members reads.
+    pub fn delete_group_offsets<'a>(
+        &'a self,
+        group: &'a str,
+        topics: ByTopic<i32>,
+    ) -> BoxFuture<'a, Result<PartitionResults<()>, Rejection>> {
+        const ACTION: &str = "delete_group_offsets";
+        Box::pin(async move {
+            let (id, needs) = (group_id(group)?, [Access::group(Operation::Delete, group)]);
+            let grant = self.0.authorize(ACTION, &needs, &String::new).map_err(of_group)?;
+            let located = self.permitted_partitions(ACTION, Operation::Read, topics);
+            let delete = async { self.0.coordinated_group(id).await?.delete_offsets(found_partitions(&located)).await };
+            let kept = grant.end(delete.await).map_err(of_group)?;
+            Ok(without_refused(located, kept))
+        })
+    }
+}
+
+fn found_partitions(located: &PartitionResults<TopicPartition>) -> Vec<TopicPartition> {
+    located.iter().flat_map(|(_, partitions)| partitions).filter_map(|(_, at)| at.as_ref().ok().copied()).collect()
+}
+
+/// Returns success for each partition that was found and that the coordinator has not refused.
+fn without_refused(located: PartitionResults<TopicPartition>, refused: Vec<Refused>) -> PartitionResults<()> {
+    let rejection = |error: OffsetError| match error {
+        OffsetError::MetadataTooLarge { .. } => Subject::OffsetMetadata.with(error.into()),
+        OffsetError::Subscribed { .. } => Subject::OffsetInUse.with(error.into()),
+    };
+    let refused: HashMap<_, _> = refused.into_iter().map(|one| (one.at, rejection(one.error))).collect();
+    results_of(located, &mut |at| refused.get(&at?).cloned().map_or(Ok(()), Err))
+}
+
+fn if_stable(
+    unstable: &BTreeSet<TopicPartition>,
+    at: TopicPartition,
+    offset: Option<CommittedOffset>,
+) -> Result<Option<GroupOffset>, Rejection> {
+    if unstable.contains(&at) {
+        let message = "a transaction that has not ended commits an offset for the partition; try again";
+        return Err(Subject::UnstableOffset.with(ApiError::new(ErrorCode::TransactionEnding, message)));
+    }
+    Ok(offset.map(|CommittedOffset { offset, leader_epoch, metadata, .. }| GroupOffset {
+        offset: offset.to_wire(),
+        leader_epoch,
+        metadata,
+    }))
+}

@@ -1,0 +1,199 @@
+//! Sends the requests of the classic group protocol to a coordinator that this node leads. Highwater's own sessions use the
+//! same coordinators, so both protocols see the same groups.
+//!
+//! Never: forwards a request. Its clients find the coordinator themselves, and search again after `NotLeader`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use highwater_broker::coordinator::CoordinatorHandle;
+use highwater_groups::stream::command::{CommitOffsets, MemberDescription, Refused};
+use highwater_groups::stream::{Answer, Assignment, Command, CommittedOffset, GroupId, ProtocolType};
+use highwater_groups::transaction::Transaction;
+use highwater_metadata::MetadataImage;
+use highwater_types::{ErrorCode, PartitionId, TopicId, TopicPartition};
+
+use super::classic::{
+    GroupMember, GroupMembers, GroupOverview, JoinGroup, JoinOutcome, MemberAssignment, MemberIds, Membership,
+    SyncGroup,
+};
+use super::{delete_at, list, mismatched, offsets};
+use crate::consumer_protocol::{CONSUMERS, write_assignment, write_subscription};
+use crate::{ApiError, Rejection, Result, Service, coordinators};
+
+/// A group, with its coordinator.
+#[derive(Debug)]
+pub(crate) struct CoordinatedGroup<'a> {
+    service: &'a Service,
+    handle: CoordinatorHandle,
+    pub(crate) id: GroupId,
+}
+
+impl Service {
+    /// Finds the coordinator of a group. Fails if another node leads it.
+    pub(crate) async fn coordinated_group(&self, id: GroupId) -> Result<CoordinatedGroup<'_>> {
+        let handle = self.led_coordinator(self.coordinator_of(&id).await?.partition)?;
+        Ok(CoordinatedGroup { service: self, handle, id })
+    }
+
+    /// Lists the groups that this node coordinates and the client may see, sorted by name.
+    pub(crate) async fn group_overviews(&self) -> Result<Vec<GroupOverview>> {
+        let mut groups = Vec::new();
+        for number in 0..coordinators::count(&self.router).unwrap_or(0) {
+            // The node that leads the coordinator lists its groups.
+            let Ok(handle) = self.led_coordinator(PartitionId::new(number)) else { continue };
+            groups.extend(self.until_shutdown(list::list_at(&handle, Vec::new())).await?);
+        }
+        groups.retain(|listing| self.sees_group(listing.group.as_str()));
+        groups.sort_by(|a, b| a.group.cmp(&b.group));
+        Ok(groups.iter().map(|one| GroupOverview::new(&one.group, one.state, one.protocol_type.as_ref())).collect())
+    }
+
+    /// Gives up when the node stops, because a member may wait for minutes for the others.
+    async fn until_shutdown<T>(&self, answer: impl Future<Output = Result<T>>) -> Result<T> {
+        tokio::select! {
+            answer = answer => answer,
+            () = self.shutdown.requested() => Err(ApiError::shutting_down()),
+        }
+    }
+}
+
+impl CoordinatedGroup<'_> {
+    /// Joins the next generation, and waits for the other members. The inner result is the coordinator's decision.
+    pub(crate) async fn join(
+        &self,
+        request: JoinGroup,
+        subscription: Option<Vec<TopicId>>,
+    ) -> Result<Result<JoinOutcome, Rejection>> {
+        match self.ask(Command::Join(request.command(self.id.clone(), subscription)?)).await? {
+            Answer::Join(joined) => Ok(JoinOutcome::of(joined)),
+            other => Err(mismatched(&other)),
+        }
+    }
+
+    /// Returns the assignment of a member, once the leader has sent it.
+    pub(crate) async fn sync(&self, request: SyncGroup) -> Result<MemberAssignment> {
+        match self.ask(Command::Sync(request.command(self.id.clone())?)).await? {
+            Answer::Sync(synced) => Ok(MemberAssignment::of(synced?)),
+            other => Err(mismatched(&other)),
+        }
+    }
+
+    /// Keeps a member alive.
+    pub(crate) async fn heartbeat(&self, by: &Membership) -> Result<()> {
+        match self.ask(Command::Heartbeat { group: self.id.clone(), by: by.identity()? }).await? {
+            Answer::Heartbeat(accepted) => Ok(accepted?),
+            other => Err(mismatched(&other)),
+        }
+    }
+
+    /// Removes members, and returns the result for each.
+    pub(crate) async fn leave(&self, members: &[MemberIds]) -> Result<Vec<(MemberIds, Result<()>)>> {
+        let members = members.iter().map(MemberIds::leaver).collect::<Result<_>>()?;
+        let left = match self.ask(Command::Leave { group: self.id.clone(), members }).await? {
+            Answer::Leave(left) => left?.into_iter(),
+            other => return Err(mismatched(&other)),
+        };
+        Ok(left
+            .map(|left| (MemberIds::new(left.member.as_ref(), left.instance.as_ref()), left.result.map_err(Into::into)))
+            .collect())
+    }
+
+    /// Commits offsets, and returns those that were refused.
+    pub(crate) async fn commit(&self, offsets: CommitOffsets, within: Option<Transaction>) -> Result<Vec<Refused>> {
+        let command = match within {
+            Some(transaction) => Command::CommitInTransaction(offsets, transaction),
+            None => Command::CommitOffsets(offsets),
+        };
+        match self.ask(command).await? {
+            Answer::Commit(committed) => Ok(committed?.refused),
+            other => Err(mismatched(&other)),
+        }
+    }
+
+    /// Returns the committed offsets of these partitions, or of all that have one.
+    pub(crate) async fn offsets(
+        &self,
+        partitions: Option<Vec<TopicPartition>>,
+    ) -> Result<Vec<(TopicPartition, Option<CommittedOffset>)>> {
+        self.handle.confirm().await?;
+        match self.ask(Command::FetchOffsets { group: self.id.clone(), partitions }).await? {
+            Answer::Fetch(offsets) => Ok(offsets?),
+            other => Err(mismatched(&other)),
+        }
+    }
+
+    /// Returns the partitions whose offset waits for the end of a transaction. Offsets that are fetched afterwards include
+    /// all other transactions that have ended.
+    pub(crate) async fn unstable_offsets(&self) -> Result<BTreeSet<TopicPartition>> {
+        self.handle.confirm().await?;
+        Ok(self.handle.unstable_offsets(&self.id))
+    }
+
+    /// Deletes committed offsets, and returns those that were kept because a member reads their topic. Fails if members
+    /// of another protocol type keep all offsets of the group, because then their topics are not known.
+    pub(crate) async fn delete_offsets(&self, partitions: Vec<TopicPartition>) -> Result<Vec<Refused>> {
+        let group = &self.id;
+        let kept = self.service.until_shutdown(offsets::delete_offsets_at(&self.handle, group, partitions)).await?;
+        if kept.is_empty() {
+            return Ok(kept);
+        }
+        let is_known = |kind: &ProtocolType| kind.as_str() == CONSUMERS || kind.is_session();
+        match self.ask(Command::DescribeGroup { group: group.clone() }).await? {
+            Answer::Describe(Ok(found)) if !found.protocol_type.as_ref().is_none_or(is_known) => {
+                Err(ApiError::new(ErrorCode::GroupNotEmpty, format!("group '{group}' has members; stop them first")))
+            }
+            // The refusals also stay valid if the group was deleted in the meantime.
+            Answer::Describe(_) => Ok(kept),
+            other => Err(mismatched(&other)),
+        }
+    }
+
+    /// Describes the group. The data of its members is encoded as Kafka's consumers encode it.
+    pub(crate) async fn describe(&self) -> Result<GroupMembers> {
+        self.handle.confirm().await?;
+        let found = match self.ask(Command::DescribeGroup { group: self.id.clone() }).await? {
+            Answer::Describe(found) => found?,
+            other => return Err(mismatched(&other)),
+        };
+        let image = self.service.router.image();
+        Ok(GroupMembers {
+            overview: GroupOverview::new(&self.id, found.state, found.protocol_type.as_ref()),
+            protocol: found.protocol.map(|name| name.to_string()),
+            members: found.members.into_iter().map(|member| member_of(member, &image)).collect(),
+        })
+    }
+
+    /// Deletes the group if it has no members, and its committed offsets.
+    pub(crate) async fn delete(&self) -> Result<()> {
+        self.service.until_shutdown(delete_at(&self.handle, &self.id)).await
+    }
+
+    async fn ask(&self, command: Command) -> Result<Answer> {
+        self.service.until_shutdown(async { Ok(self.handle.ask(command).await?) }).await
+    }
+}
+
+/// Describes a member. An assignment that the server made gets the bytes with which Kafka's consumers would describe it.
+fn member_of(member: MemberDescription, image: &MetadataImage) -> GroupMember {
+    let name = |topic| image.topic_by_id(topic).map(|topic| topic.name.to_string());
+    let (metadata, assignment) = match member.assignment {
+        Assignment::Opaque(assignment) => (member.metadata, assignment),
+        Assignment::Partitions(partitions) => {
+            let topics: Vec<String> = member.subscription.into_iter().flatten().filter_map(name).collect();
+            let mut assigned: BTreeMap<String, Vec<i32>> = BTreeMap::new();
+            for at in partitions {
+                if let Some(topic) = name(at.topic) {
+                    assigned.entry(topic).or_default().push(i32::try_from(at.partition.get()).unwrap_or(i32::MAX));
+                }
+            }
+            (write_subscription(&topics).into(), write_assignment(&assigned).into())
+        }
+    };
+    GroupMember {
+        ids: MemberIds::new(Some(&member.id), member.instance.as_ref()),
+        client_id: member.client.id.to_string(),
+        client_host: member.client.host.to_string(),
+        metadata,
+        assignment,
+    }
+}

@@ -1,0 +1,66 @@
+//! Errors of operations whose requests name several things, such as a group, a transactional id and some topics. The same
+//! [`ErrorCode`](highwater_types::ErrorCode) can concern each of them, and some protocols have to say which.
+
+use crate::ApiError;
+
+/// Something for each partition of some topics, which are identified by their names.
+pub type ByTopic<T> = Vec<(String, Vec<T>)>;
+
+/// The result for each partition of a request, with the partition's number, in the order of the request.
+pub type PartitionResults<T> = ByTopic<(i32, Result<T, Rejection>)>;
+
+/// An error, with the part of the request that it concerns.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{error}")]
+pub struct Rejection {
+    /// The part of the request.
+    pub subject: Subject,
+    /// The error.
+    pub error: ApiError,
+}
+
+/// The part of a request that an error concerns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Subject {
+    /// The topic, the partition or its records.
+    Partition,
+    /// Another partition of a request that succeeds for all of them or for none.
+    OtherPartition,
+    /// The id of the topic, which is unknown.
+    TopicId,
+    /// The leader epoch, which is older than that of the leader.
+    OlderEpoch,
+    /// The leader epoch, which is newer than that of this node.
+    NewerEpoch,
+    /// The condition for the acknowledgement, which is invalid.
+    Acks,
+    /// The cluster as a whole.
+    Cluster,
+    /// The transactional id or its coordinator.
+    Transaction,
+    /// The group, its member or its coordinator.
+    Group,
+    /// The id of the group, which is invalid.
+    GroupId,
+    /// The session timeout, which is out of bounds.
+    SessionTimeout,
+    /// The text that is attached to an offset, which is too long.
+    OffsetMetadata,
+    /// The committed offset, which a member of the group still needs.
+    OffsetInUse,
+    /// The committed offset, which an open transaction is going to replace.
+    UnstableOffset,
+}
+
+impl Subject {
+    /// Returns an error about this part of the request.
+    pub(crate) const fn with(self, error: ApiError) -> Rejection {
+        Rejection { subject: self, error }
+    }
+}
+
+impl From<ApiError> for Rejection {
+    fn from(error: ApiError) -> Self {
+        Subject::Partition.with(error)
+    }
+}
