@@ -112,7 +112,7 @@ fn address_of<'a>(node: &'a Node, front: &str) -> &'a str {
 async fn by_http(node: &Node, collector: &Collector) {
     let http = Http::new(address_of(node, "HTTP"));
     http.post("/v1/topics", serde_json::json!({"name": "parcels"})).await.is(201);
-    let http = http.with("traceparent", &format!("00-{HTTP_TRACE}-{PARENT}-01"));
+    let http = http.with("traceparent", format!("00-{HTTP_TRACE}-{PARENT}-01"));
     http.post("/v1/topics/parcels/messages", 1).await.is(201);
     assert_eq!(about(&spans_of(collector, HTTP_TRACE, 1).await[0], "network.protocol.name"), "http");
 }

@@ -1,7 +1,7 @@
 //! `DescribeAcls`, `CreateAcls` and `DeleteAcls`: the rules about permissions, as Kafka's tools manage them.
 
 use highwater_service::Decoded;
-use highwater_service::permissions::RuleFilter;
+use highwater_service::RuleFilter;
 use highwater_types::access::{ANY, ROLE_PREFIX};
 use highwater_types::{AccessRule, Operation, ResourceKind};
 

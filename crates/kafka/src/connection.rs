@@ -119,7 +119,10 @@ async fn accept(
             let head = RequestHead { origin: Origin::LeaderAwareClient, client_id, traceparent: None };
             let Ok(client) = session.request(head).await else { return Ok(None) };
             if call.api != Api::ApiVersions {
-                return dispatch::accept(call, frame.permit, &Context::new(client, Arc::clone(front))).await.map(Some);
+                let context = Context { client, front: Arc::clone(front) };
+                let pending = dispatch::accept(call, frame.permit, &context).await?;
+                // Kafka has no code for a login that ends during a request, and clients take a denial for final.
+                return Ok(Some(pending).filter(|_| !context.client.has_lost_login()));
             }
             api_versions::answer(call, sasl.guest())?
         }

@@ -1,5 +1,6 @@
 //! Calls the module of a request's API.
 
+use futures_util::future::BoxFuture;
 use highwater_runtime::admission::BytePermit;
 
 use super::api::Api;
@@ -25,54 +26,61 @@ pub(super) async fn accept(call: Call, permit: BytePermit, context: &Context) ->
     Ok(Pending::Ready(envelope.seal(body)))
 }
 
-async fn answer(call: Call, context: &Context) -> Result<Writer, Malformed> {
+type Answer<'a> = BoxFuture<'a, Result<Writer, Malformed>>;
+
+fn ready(answer: Result<Writer, Malformed>) -> Answer<'static> {
+    Box::pin(std::future::ready(answer))
+}
+
+/// Each API has a future of its own, so that a request does not allocate the size of the largest.
+fn answer(call: Call, context: &Context) -> Answer<'_> {
     match call.api {
         // Handled before: the answer of the first follows later, and the others need no login.
-        Api::Produce | Api::ApiVersions | Api::SaslHandshake | Api::SaslAuthenticate => Err(Malformed::Null),
-        Api::Fetch => fetch::answer(call, context).await,
-        Api::ListOffsets => list_offsets::answer(call, context).await,
-        Api::Metadata => metadata::answer(call, context).await,
-        Api::OffsetCommit | Api::TxnOffsetCommit => groups::offset_commit::answer(call, context).await,
-        Api::OffsetFetch => groups::offset_fetch::answer(call, context).await,
-        Api::FindCoordinator => groups::find_coordinator::answer(call, context).await,
-        Api::JoinGroup => groups::join::answer(call, context).await,
-        Api::Heartbeat => groups::heartbeat::answer(call, context).await,
-        Api::LeaveGroup => groups::leave::answer(call, context).await,
-        Api::SyncGroup => groups::sync::answer(call, context).await,
-        Api::DescribeGroups => groups::describe::answer(call, context).await,
-        Api::ListGroups => groups::list::answer(call, context).await,
-        Api::DeleteGroups => groups::delete::answer(call, context).await,
-        Api::OffsetDelete => groups::offset_delete::answer(call, context).await,
-        Api::AddPartitionsToTxn => transactions::producer::add_partitions(call, context).await,
-        Api::AddOffsetsToTxn => transactions::producer::add_offsets(call, context).await,
-        Api::EndTxn => transactions::producer::end(call, context).await,
-        Api::WriteTxnMarkers => transactions::admin::write_markers(call, context).await,
-        Api::DescribeTransactions => transactions::admin::describe(call, context).await,
-        Api::ListTransactions => transactions::admin::list(call, context),
-        Api::DescribeQuorum => describe_quorum::answer(call, context).await,
-        Api::CreateTopics => create_topics::answer(call, context).await,
-        Api::DeleteRecords => delete_records::answer(call, context).await,
-        Api::DeleteTopics => delete_topics::answer(call, context).await,
-        Api::InitProducerId => init_producer_id::answer(call, context).await,
-        Api::OffsetForLeaderEpoch => offset_for_leader_epoch::answer(call, context).await,
-        Api::DescribeAcls => acls::describe(call, context),
-        Api::CreateAcls => acls::create(call, context).await,
-        Api::DeleteAcls => acls::delete(call, context).await,
-        Api::DescribeConfigs => describe_configs::answer(call, context),
-        Api::AlterConfigs => alter_configs::answer(call, context).await,
-        Api::IncrementalAlterConfigs => incremental_alter_configs::answer(call, context).await,
-        Api::DescribeLogDirs => describe_log_dirs::answer(call, context),
-        Api::ElectLeaders => elect_leaders::answer(call, context).await,
-        Api::AlterPartitionReassignments => alter_partition_reassignments::answer(call, context).await,
-        Api::ListPartitionReassignments => list_partition_reassignments::answer(call, context),
-        Api::CreatePartitions => create_partitions::answer(call, context).await,
-        Api::DescribeClientQuotas => quotas::describe(call, context),
-        Api::AlterClientQuotas => quotas::alter(call, context).await,
-        Api::DescribeUserScramCredentials => scram_credentials::describe(call, context),
-        Api::AlterUserScramCredentials => scram_credentials::alter(call, context).await,
-        Api::DescribeCluster => describe_cluster::answer(call, context),
-        Api::DescribeProducers => describe_producers::answer(call, context),
-        Api::ListConfigResources => list_config_resources::answer(call, context),
-        Api::DescribeTopicPartitions => describe_topic_partitions::answer(call, context).await,
+        Api::Produce | Api::ApiVersions | Api::SaslHandshake | Api::SaslAuthenticate => ready(Err(Malformed::Null)),
+        Api::Fetch => Box::pin(fetch::answer(call, context)),
+        Api::ListOffsets => Box::pin(list_offsets::answer(call, context)),
+        Api::Metadata => Box::pin(metadata::answer(call, context)),
+        Api::OffsetCommit | Api::TxnOffsetCommit => Box::pin(groups::offset_commit::answer(call, context)),
+        Api::OffsetFetch => Box::pin(groups::offset_fetch::answer(call, context)),
+        Api::FindCoordinator => Box::pin(groups::find_coordinator::answer(call, context)),
+        Api::JoinGroup => Box::pin(groups::join::answer(call, context)),
+        Api::Heartbeat => Box::pin(groups::heartbeat::answer(call, context)),
+        Api::LeaveGroup => Box::pin(groups::leave::answer(call, context)),
+        Api::SyncGroup => Box::pin(groups::sync::answer(call, context)),
+        Api::DescribeGroups => Box::pin(groups::describe::answer(call, context)),
+        Api::ListGroups => Box::pin(groups::list::answer(call, context)),
+        Api::DeleteGroups => Box::pin(groups::delete::answer(call, context)),
+        Api::OffsetDelete => Box::pin(groups::offset_delete::answer(call, context)),
+        Api::AddPartitionsToTxn => Box::pin(transactions::producer::add_partitions(call, context)),
+        Api::AddOffsetsToTxn => Box::pin(transactions::producer::add_offsets(call, context)),
+        Api::EndTxn => Box::pin(transactions::producer::end(call, context)),
+        Api::WriteTxnMarkers => Box::pin(transactions::admin::write_markers(call, context)),
+        Api::DescribeTransactions => Box::pin(transactions::admin::describe(call, context)),
+        Api::ListTransactions => ready(transactions::admin::list(call, context)),
+        Api::DescribeQuorum => Box::pin(describe_quorum::answer(call, context)),
+        Api::CreateTopics => Box::pin(create_topics::answer(call, context)),
+        Api::DeleteRecords => Box::pin(delete_records::answer(call, context)),
+        Api::DeleteTopics => Box::pin(delete_topics::answer(call, context)),
+        Api::InitProducerId => Box::pin(init_producer_id::answer(call, context)),
+        Api::OffsetForLeaderEpoch => Box::pin(offset_for_leader_epoch::answer(call, context)),
+        Api::DescribeAcls => ready(acls::describe(call, context)),
+        Api::CreateAcls => Box::pin(acls::create(call, context)),
+        Api::DeleteAcls => Box::pin(acls::delete(call, context)),
+        Api::DescribeConfigs => ready(describe_configs::answer(call, context)),
+        Api::AlterConfigs => Box::pin(alter_configs::answer(call, context)),
+        Api::IncrementalAlterConfigs => Box::pin(incremental_alter_configs::answer(call, context)),
+        Api::DescribeLogDirs => ready(describe_log_dirs::answer(call, context)),
+        Api::ElectLeaders => Box::pin(elect_leaders::answer(call, context)),
+        Api::AlterPartitionReassignments => Box::pin(alter_partition_reassignments::answer(call, context)),
+        Api::ListPartitionReassignments => ready(list_partition_reassignments::answer(call, context)),
+        Api::CreatePartitions => Box::pin(create_partitions::answer(call, context)),
+        Api::DescribeClientQuotas => ready(quotas::describe(call, context)),
+        Api::AlterClientQuotas => Box::pin(quotas::alter(call, context)),
+        Api::DescribeUserScramCredentials => ready(scram_credentials::describe(call, context)),
+        Api::AlterUserScramCredentials => Box::pin(scram_credentials::alter(call, context)),
+        Api::DescribeCluster => ready(describe_cluster::answer(call, context)),
+        Api::DescribeProducers => ready(describe_producers::answer(call, context)),
+        Api::ListConfigResources => ready(list_config_resources::answer(call, context)),
+        Api::DescribeTopicPartitions => Box::pin(describe_topic_partitions::answer(call, context)),
     }
 }

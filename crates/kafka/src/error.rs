@@ -9,7 +9,7 @@
 //! in the middle of their work. So the same failure has a different code in some APIs: see [`KafkaCode::in_fetch`] and
 //! the similar functions.
 
-use highwater_service::error::ApiError;
+use highwater_service::ApiError;
 use highwater_types::ErrorCode;
 
 /// An error code on the wire.

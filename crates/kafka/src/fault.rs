@@ -37,9 +37,7 @@ impl Fault {
 /// Returns the refusal for the failure of an operation that needs a permission for the cluster.
 pub(super) fn cluster_refusal(failure: ApiError) -> Refusal {
     match failure.code {
-        ErrorCode::PermissionDenied | ErrorCode::Unauthenticated => {
-            Refusal::new(KafkaCode::CLUSTER_AUTHORIZATION_FAILED, failure.message)
-        }
+        ErrorCode::PermissionDenied => Refusal::new(KafkaCode::CLUSTER_AUTHORIZATION_FAILED, failure.message),
         _ => failure.into(),
     }
 }

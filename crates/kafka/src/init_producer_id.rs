@@ -39,7 +39,7 @@ fn producer_of(allocated: v1::InitProducerResponse) -> Producer {
 
 fn refused(failure: ApiError) -> Refusal {
     let code = match failure.code {
-        ErrorCode::PermissionDenied | ErrorCode::Unauthenticated => KafkaCode::CLUSTER_AUTHORIZATION_FAILED,
+        ErrorCode::PermissionDenied => KafkaCode::CLUSTER_AUTHORIZATION_FAILED,
         code => KafkaCode::in_init_producer_id(code),
     };
     Refusal::new(code, failure.message)

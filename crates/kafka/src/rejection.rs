@@ -7,11 +7,7 @@ use super::error::{KafkaCode, Refusal};
 use super::{groups, transactions};
 
 /// Converts a rejection, for a request that does not know `PRODUCER_FENCED`.
-pub(super) fn rejected(Rejection { subject, mut error }: Rejection) -> Refusal {
-    // Kafka has no code for a login that ends during a request. Such a client may no longer do anything.
-    if error.code == ErrorCode::Unauthenticated {
-        error.code = ErrorCode::PermissionDenied;
-    }
+pub(super) fn rejected(Rejection { subject, error }: Rejection) -> Refusal {
     let code = match subject {
         Subject::Partition => return error.into(),
         Subject::Transaction => return transactions::refused(false)(error),

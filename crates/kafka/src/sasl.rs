@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use highwater_service::error::ApiError;
+use highwater_service::ApiError;
 use highwater_service::login::Mechanism;
 use highwater_service::{Guest, ScramLogin, Session};
 

@@ -2,7 +2,7 @@
 //! ask of the node.
 //!
 //! Invariant: an operation begins with `Service::authorize` or checks each thing that it touches, and a list has only
-//! what the client may see. The test `permissions` calls every operation for a user without rules.
+//! what the client may see. The module `tests` calls every operation for a user without rules.
 
 mod access;
 mod append;
@@ -15,11 +15,14 @@ mod logs;
 mod lookups;
 mod messages;
 mod streams;
+#[cfg(test)]
+mod tests;
 mod topics;
 mod transactions;
 mod webhooks;
 
 use std::net::IpAddr;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use highwater_runtime::clock::Clock;
@@ -47,12 +50,6 @@ impl Client {
         Self(service)
     }
 
-    /// TRANSITIONAL: goes once Kafka's front uses operations alone.
-    #[must_use]
-    pub const fn service(&self) -> &Service {
-        &self.0
-    }
-
     /// Returns the name of the user, if there is one.
     #[must_use]
     pub fn user(&self) -> Option<&str> {
@@ -75,6 +72,13 @@ impl Client {
     #[must_use]
     pub fn throttle_time(&self) -> Duration {
         self.0.request.session.throttle.left(self.0.clock.instant())
+    }
+
+    /// Returns whether an operation of this request failed because the login is no longer valid. A protocol without an
+    /// error for that closes the connection, so that the client logs in again.
+    #[must_use]
+    pub fn has_lost_login(&self) -> bool {
+        self.0.request.has_lost_login.load(Ordering::Relaxed)
     }
 
     /// Returns those operations on a resource that the rules allow the client, so that a tool can offer only these.

@@ -72,7 +72,10 @@ async fn wait_for_enough(service: &Service, request: &Reads) -> FetchResults {
             return results;
         }
         tokio::select! {
-            () = any_changed(&request.partitions, &results) => {}
+            has_more = any_changed(&request.partitions, &results) => if !has_more {
+                // Reading again would find the same, without waiting. The client's next request gets the reason.
+                return results;
+            },
             () = &mut deadline => return results,
             () = service.shutdown.requested() => return results,
         }
@@ -114,21 +117,22 @@ async fn read_one(
     Ok(if fits { result } else { ReadResult { batches: Vec::new(), bytes: 0, next_offset: *from, ..result } })
 }
 
-/// Resolves when one of the partitions has more records than were found, or is no longer led by this node.
-async fn any_changed(partitions: &[ReplicaRead], results: &FetchResults) {
+/// Resolves to true when one of the partitions has more records than were found, and to false when one has stopped or is
+/// no longer led by this node.
+async fn any_changed(partitions: &[ReplicaRead], results: &FetchResults) -> bool {
     let changes = partitions.iter().zip(results).filter_map(|(partition, result)| {
         let known = result.as_ref().ok()?.high_watermark;
         Some(changed(&partition.replica, known))
     });
     let mut changes: FuturesUnordered<_> = changes.collect();
-    let _first = changes.next().await;
+    changes.next().await.unwrap_or(false)
 }
 
-async fn changed(replica: &LocalReplica, known: Offset) {
+async fn changed(replica: &LocalReplica, known: Offset) -> bool {
     let (mut committed, mut leadership) = (replica.handle.committed(), replica.handle.leaderships());
-    // Also resolves for a partition that stops, which is then read again.
     tokio::select! {
-        _ = committed.wait_for(|committed| *committed > known) => {}
-        _ = leadership.wait_for(|led| !led.serves_writes) => {}
+        biased;
+        grown = committed.wait_for(|committed| *committed > known) => grown.is_ok(),
+        _ = leadership.wait_for(|led| !led.serves_writes) => false,
     }
 }

@@ -17,7 +17,7 @@ use crate::session::Identity;
 use crate::{Client, Guest, Result, audit, traces};
 
 /// The protocol of what the node asks of itself.
-const INTERNAL: Protocol = Protocol {
+pub(crate) const INTERNAL: Protocol = Protocol {
     port: Port::NODES,
     first_byte_timeout: Duration::ZERO,
     login_timeout: None,

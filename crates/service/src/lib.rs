@@ -26,7 +26,7 @@ mod client;
 mod consumer_protocol;
 mod convert;
 mod coordinators;
-pub mod error;
+mod error;
 mod fetch;
 mod forward;
 pub mod front;
@@ -34,10 +34,10 @@ mod groups;
 mod guest;
 mod host;
 mod intake;
-pub mod local_replica;
+mod local_replica;
 pub mod login;
 pub mod metrics;
-pub mod permissions;
+mod permissions;
 mod produce;
 mod queues;
 pub mod quotas;
@@ -54,12 +54,11 @@ pub mod transactions;
 pub mod webhooks;
 
 pub use answers::{Answer, COPIED_BELOW_BYTES, Requests, cancelled};
-pub use client::Decoded;
 pub use client::{
-    Append, Fetch, FetchPartition, FetchTopic, Fetched, FoundOffset, GroupCommit, GroupOffset, GroupOffsets,
-    InTransaction, KnownProducer, LedPartition, LeftMembers, LogStart, PendingBatch, Queued, Received, StoredBatch,
+    Append, Client, Decoded, Fetch, FetchPartition, FetchTopic, Fetched, FoundOffset, GroupCommit, GroupOffset,
+    GroupOffsets, InTransaction, KnownProducer, LedPartition, LeftMembers, LogStart, PendingBatch, Queued,
+    ReadableTopic, Received, StoredBatch,
 };
-pub use client::{Client, ReadableTopic};
 pub use error::{ApiError, Result};
 pub use groups::classic::{
     Generation, GroupMember, GroupMembers, GroupOverview, JoinGroup, JoinOutcome, MemberAssignment, MemberIds,
@@ -69,10 +68,11 @@ pub use guest::{Guest, ScramLogin};
 pub use highwater_broker::queues::check_header;
 pub use host::{Host, Running, ServiceOptions};
 pub use local_replica::OffsetSpec;
+pub use permissions::RuleFilter;
 pub use produce::{ProduceCall, Publish, Published};
 pub use reader_memory::ReaderMemory;
 pub use rejection::{ByTopic, PartitionResults, Rejection, Subject};
-pub use service::Service;
+use service::Service;
 pub use session::{Origin, RequestHead, Session};
 pub use traces::TRACEPARENT;
 pub use transactions::Producer;

@@ -21,7 +21,7 @@ use super::error::ApiError;
 
 /// The local replica of a partition. Cheap to clone; clones use the same replica.
 #[derive(Clone, Debug)]
-pub struct LocalReplica {
+pub(crate) struct LocalReplica {
     pub(crate) topic: Arc<Topic>,
     pub(crate) partition: PartitionId,
     pub(crate) handle: PartitionHandle,
@@ -29,7 +29,7 @@ pub struct LocalReplica {
 
 /// The client and this node know different leader epochs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum EpochMismatch {
+pub(crate) enum EpochMismatch {
     /// The client does not know the newest leader.
     #[error("the leader has epoch {current}, not {claimed}")]
     ClientBehind {
@@ -48,7 +48,7 @@ pub enum EpochMismatch {
 
 impl LocalReplica {
     /// Finds the local replica of a partition, whether it leads or not.
-    pub fn find(service: &Service, topic: &TopicName, partition: PartitionId) -> Result<Self, ApiError> {
+    pub(crate) fn find(service: &Service, topic: &TopicName, partition: PartitionId) -> Result<Self, ApiError> {
         let found = service.router.topic(topic);
         let id = found.as_ref().ok().map(|topic| TopicPartition { topic: topic.id, partition });
         let handle = match id.and_then(|id| service.router.open_partition(id)) {
@@ -64,7 +64,7 @@ impl LocalReplica {
     }
 
     /// Checks that this node leads the partition.
-    pub fn check_leader(&self) -> Result<(), ApiError> {
+    pub(crate) fn check_leader(&self) -> Result<(), ApiError> {
         let led = self.handle.leadership();
         if led.serves_writes {
             return Ok(());
@@ -80,7 +80,7 @@ impl LocalReplica {
     }
 
     /// Checks that the client and this node know the same leader epoch.
-    pub fn check_epoch(&self, claimed: LeaderEpoch) -> Result<(), EpochMismatch> {
+    pub(crate) fn check_epoch(&self, claimed: LeaderEpoch) -> Result<(), EpochMismatch> {
         let current = self.leader_epoch();
         match claimed {
             _ if claimed < current => Err(EpochMismatch::ClientBehind { current, claimed }),

@@ -12,13 +12,13 @@ pub(crate) mod rules;
 
 use std::collections::BTreeSet;
 use std::pin::pin;
+use std::sync::atomic::Ordering;
 use std::sync::{MutexGuard, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-pub use highwater_metadata::Access;
-use highwater_metadata::MetadataImage;
+use highwater_metadata::{Access, MetadataImage};
 use highwater_types::{ErrorCode, Operation, ResourceKind};
 
 pub(crate) use self::needs::Needs;
@@ -51,16 +51,15 @@ impl Service {
     }
 
     /// Checks one permission of an operation that the audit records only if it is refused. `action` names the operation.
-    pub fn check(&self, action: &'static str, access: &Access<'_>) -> Result<()> {
+    pub(crate) fn check(&self, action: &'static str, access: &Access<'_>) -> Result<()> {
         self.check_about(action, access, &String::new)
     }
 
-    /// TRANSITIONAL: becomes private.
-    pub fn check_about(&self, action: &'static str, access: &Access<'_>, about: &dyn Fn() -> String) -> Result<()> {
+    fn check_about(&self, action: &'static str, access: &Access<'_>, about: &dyn Fn() -> String) -> Result<()> {
         let image = self.router.image();
         // A client may outlive its login, such as one that follows a topic for hours.
         if !self.is_valid(self.login(), &image) {
-            return Err(withdrawn());
+            return Err(self.lost_login());
         }
         if self.may_in(&image, access) {
             return Ok(());
@@ -141,8 +140,13 @@ impl Service {
             let end = self.lifetime(self.login()).unwrap_or(Duration::MAX);
             let _expired = tokio::time::timeout(end, self.router.until(is_over)).await;
             let image = self.router.image();
-            refused(&image).filter(|_| self.is_valid(self.login(), &image)).unwrap_or_else(withdrawn)
+            refused(&image).filter(|_| self.is_valid(self.login(), &image)).unwrap_or_else(|| self.lost_login())
         })
+    }
+
+    fn lost_login(&self) -> ApiError {
+        self.request.has_lost_login.store(true, Ordering::Relaxed);
+        withdrawn()
     }
 
     /// Returns the error for something that the client may not do, which is the same whether the thing exists or not.

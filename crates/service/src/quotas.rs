@@ -81,7 +81,7 @@ impl Shared {
 impl Service {
     /// Notes what the client uses, and returns how long the operation has to wait. In a protocol that reports the pause,
     /// the next request waits instead. `amount` is called only if a quota applies.
-    pub fn charge(&self, kind: QuotaKind, amount: &dyn Fn() -> usize) -> Duration {
+    pub(crate) fn charge(&self, kind: QuotaKind, amount: &dyn Fn() -> usize) -> Duration {
         let image = self.router.image();
         if image.quotas().is_empty() || matches!(self.login(), Login::Node | Login::Local) {
             return Duration::ZERO;

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::ops::Deref;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -36,7 +37,7 @@ use crate::{audit, forward, groups, intake, login, produce, quotas, transactions
 
 /// The service for one request. Cheap to clone; clones share state.
 #[derive(Clone, Debug)]
-pub struct Service {
+pub(crate) struct Service {
     shared: Arc<Shared>,
     pub(crate) request: Arc<RequestState>,
     origin: Origin,
@@ -51,11 +52,12 @@ pub(crate) struct RequestState {
     span: Option<RemoteSpan>,
     /// The permissions that the request needs for as long as it waits or streams.
     pub(crate) in_use: Mutex<BTreeSet<Access<'static>>>,
+    pub(crate) has_lost_login: AtomicBool,
 }
 
 /// What all requests share.
 #[derive(Debug)]
-pub struct Shared {
+pub(crate) struct Shared {
     /// Finds a partition by its topic's name and its number.
     pub(crate) router: Router,
     /// Changes the cluster's metadata.
@@ -65,7 +67,7 @@ pub struct Shared {
     /// Reports of the nodes about themselves and their replicas.
     pub(crate) cluster_description: ClusterDescription,
     /// Provides the timestamps of records.
-    pub clock: Clock,
+    pub(crate) clock: Clock,
     /// Checks incoming batches.
     pub(crate) intake: intake::Intake,
     pub(crate) shutdown: Shutdown,
@@ -84,7 +86,7 @@ pub struct Shared {
     pub(crate) usage: quotas::Usage,
     pub(crate) audit: audit::Audit,
     /// The settings of consumer groups.
-    pub group_config: highwater_groups::stream::Config,
+    pub(crate) group_config: highwater_groups::stream::Config,
     pub(crate) transactions: Transactions,
     pub(crate) own_producers: transactions::OwnProducers,
     pub(crate) singles: produce::Singles,
@@ -133,7 +135,13 @@ impl Service {
         let span = shared.traces.span_of(head.traceparent);
         let needs_id = !head.client_id.is_empty() && !shared.router.image().quotas().is_empty();
         let client_id = if needs_id { head.client_id.into() } else { Box::default() };
-        let request = Arc::new(RequestState { session, client_id, span, in_use: Mutex::default() });
+        let request = Arc::new(RequestState {
+            session,
+            client_id,
+            span,
+            in_use: Mutex::default(),
+            has_lost_login: AtomicBool::new(false),
+        });
         Self { shared, request, origin: head.origin }
     }
 

@@ -3,7 +3,7 @@
 //! Lookups use this node's copy of the cluster's metadata; changes go to the controller.
 
 mod changes;
-pub mod cluster;
+pub(crate) mod cluster;
 pub(crate) mod elections;
 pub(crate) mod reassignments;
 mod settings;
@@ -11,7 +11,7 @@ mod settings;
 use std::sync::Arc;
 
 pub use highwater_metadata::settings::Unit;
-use highwater_metadata::{Access, is_internal};
+use highwater_metadata::{Access, Topic, is_internal};
 pub use highwater_metadata::{Setting, SettingValue};
 use highwater_types::{ErrorCode, NodeId, Operation, PartitionId, TopicId, TopicName, TopicPartition};
 
@@ -119,17 +119,4 @@ impl Service {
 /// Returns the ids of all partitions of a topic.
 pub(crate) fn partitions_of(topic: &Topic) -> Vec<TopicPartition> {
     topic.numbered_partitions().map(|(partition, _)| TopicPartition { topic: topic.id, partition }).collect()
-}
-
-// TRANSITIONAL from here to the end of the file; `Topic` then becomes a private import.
-pub use highwater_metadata::Topic;
-
-/// TRANSITIONAL.
-pub fn find(service: &Service, operation: Operation, name: &str) -> Result<Arc<Topic>> {
-    service.permitted_topic("TRANSITIONAL", operation, name)
-}
-
-/// TRANSITIONAL.
-pub fn find_by_id(service: &Service, operation: Operation, id: TopicId) -> Result<Arc<Topic>> {
-    service.permitted_topic_by_id(operation, id)
 }

@@ -274,7 +274,7 @@ fn kept(path: &str, generated: &str) -> String {
 
 #[test]
 fn the_reference_page_is_the_table() {
-    let page = super::reference::page();
+    let page = reference::page();
     let advice = "update it with HIGHWATER_UPDATE=1 cargo test --workspace the_reference_page";
     assert_eq!(kept("docs/settings.md", &page), page, "{advice}");
     assert!(OPTIONS.iter().all(|option| page.contains(&format!("\n| `{}` | `", option.key))));

@@ -149,7 +149,7 @@ impl Cluster {
         let (config, wire, memory) = (self.config(number), self.wire, self.memory.clone());
         let address = self.peer_address(number).to_owned();
         let started = runtime.spawn(async move {
-            let adjust = |mut options: NodeOptions| {
+            let adjust = move |mut options: NodeOptions| {
                 if wire == Wire::Memory {
                     options.cluster.peer_address.clone_from(&address);
                     options.network = NodeNetwork::memory(&memory, &address);

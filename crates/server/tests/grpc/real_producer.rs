@@ -129,7 +129,8 @@ async fn after_a_topic_was_deleted_and_made_again_the_same_producer_goes_on() {
 async fn after_a_full_disk_the_same_producer_goes_on() {
     let disk = SimDisk::new(1);
     let data = tempfile::tempdir().unwrap();
-    let on_disk = |options| NodeOptions { disk: Arc::new(disk.clone()), ..options };
+    let of_node = Arc::new(disk.clone());
+    let on_disk = move |options| NodeOptions { disk: of_node, ..options };
     let server = Server::start_with(config(&data, &[]), Box::new(on_disk)).await.unwrap();
     let fixture = Fixture::of(server, data).await;
     create(&fixture).await;

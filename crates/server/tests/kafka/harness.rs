@@ -125,6 +125,14 @@ impl Client {
         Some(bytes.into())
     }
 
+    /// Waits for the next answer without reading it, and returns whether the server closes the connection instead.
+    pub(crate) fn is_closed(&self) -> bool {
+        match self.stream.peek(&mut [0]) {
+            Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => panic!("the server does not answer"),
+            peeked => !matches!(peeked, Ok(1..)),
+        }
+    }
+
     /// Sends a request of arbitrary bytes, and returns the answer.
     pub(crate) fn ask(&mut self, bytes: &[u8]) -> Answered {
         self.frame(bytes);

@@ -2,9 +2,10 @@
 //! producer.
 
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
-use kafka_protocol::messages::IncrementalAlterConfigsRequest;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use kafka_protocol::messages::{DeleteTopicsRequest, FetchRequest, IncrementalAlterConfigsRequest};
 
 use super::harness::{Client, text, until_some, with_client};
 use super::requests::{fetch_request, produce_request};
@@ -44,6 +45,22 @@ fn partitions_serve_while_their_settings_change() {
                 assert!(codes.iter().all(|code| *code == 0), "{codes:?}");
             }
         });
+    });
+}
+
+#[test]
+fn a_fetch_that_waits_ends_when_its_topic_is_deleted() {
+    with_client(|mut reader| {
+        let mut other = reader.another();
+        other.create(TOPIC, 1);
+        reader.send(12, 1, &fetch_request(TOPIC, 20_000, 1 << 20, &[(0, 0)]).with_min_bytes(1 << 20));
+        // Too few bytes to end the wait, and time for the fetch to arrive.
+        assert_eq!(other.produce(TOPIC, 0, batch(&[b"before"])), (0, 0));
+        let deletion = DeleteTopicsRequest::default().with_topic_names(vec![text(TOPIC).into()]);
+        assert_eq!(other.call(5, &deletion).responses[0].error_code, 0);
+        let deleted_at = Instant::now();
+        reader.receive::<FetchRequest>(12, 1);
+        assert!(deleted_at.elapsed() < Duration::from_secs(10), "the fetch went on waiting");
     });
 }
 

@@ -244,7 +244,8 @@ async fn every_api_needs_a_permission_unless_it_is_for_everybody() {
     fixture.client(ask_all).await;
 }
 
-/// Withdraws something while a fetch of two topics waits; returns each topic's error code and whether it has records.
+/// Withdraws something while a fetch of two topics waits; returns each topic's error code and whether it has records,
+/// and nothing if the connection is closed instead.
 async fn fetch_during(withdraw: impl AsyncFnOnce(&Admin)) -> Vec<(i16, bool)> {
     const OTHER: &str = "orders-abroad";
     const WAIT: Duration = Duration::from_secs(20);
@@ -270,7 +271,7 @@ async fn fetch_during(withdraw: impl AsyncFnOnce(&Admin)) -> Vec<(i16, bool)> {
     let end = move |_| {
         let withdrawn_at = Instant::now();
         assert_eq!(writer.produce(TOPIC, 0, batch(&[b"after"])), (0, 0));
-        let answer = reader.receive::<FetchRequest>(12, 1);
+        let answer = if reader.is_closed() { Default::default() } else { reader.receive::<FetchRequest>(12, 1) };
         assert!(withdrawn_at.elapsed() < WAIT / 2, "the fetch went on waiting");
         let partitions = answer.responses.into_iter().flat_map(|topic| topic.partitions);
         partitions.map(|one| (one.error_code, one.records.is_some_and(|records| !records.is_empty()))).collect()
@@ -286,7 +287,7 @@ async fn a_waiting_fetch_ends_when_a_topic_is_denied_and_still_reads_the_others(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_waiting_fetch_ends_when_its_user_is_deleted() {
+async fn the_connection_of_a_waiting_fetch_is_closed_when_its_user_is_deleted() {
     let results = fetch_during(async |admin| admin.delete_user("prefix").await.unwrap()).await;
-    assert_eq!(results, [(29, false), (29, false)]);
+    assert_eq!(results, []);
 }

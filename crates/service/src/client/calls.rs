@@ -21,6 +21,11 @@ macro_rules! calls {
                 })
             }
         )+}
+
+        #[cfg(test)]
+        pub(super) const CALLS: &[super::tests::Row] = &[$((stringify!($name), |client, _| {
+            Box::pin(async move { format!("{:?}", client.$name(v1::$Request::default()).await) })
+        }),)+];
     };
 }
 
@@ -40,6 +45,11 @@ macro_rules! deliveries {
                 })
             }
         )+}
+
+        #[cfg(test)]
+        pub(super) const DELIVERIES: &[super::tests::Row] = &[$((stringify!($name), |client, _| {
+            Box::pin(async move { format!("{:?}", client.$name(v1::$Request::default()).await) })
+        }),)+];
     };
 }
 

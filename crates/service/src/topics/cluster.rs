@@ -166,8 +166,3 @@ pub(crate) async fn quorum(service: &Service) -> Option<Quorum> {
     let members = std::iter::once(own).chain(peers).collect();
     Some(Quorum { leader, epoch: Term::new(led.term).into(), committed_entries: led.committed_index + 1, members })
 }
-
-/// TRANSITIONAL: goes with the `pub` of this module.
-pub fn metadata(service: &Service) -> Arc<MetadataImage> {
-    service.router.image()
-}

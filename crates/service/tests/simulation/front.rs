@@ -19,7 +19,7 @@ use highwater_proto::v1::Acks;
 use highwater_runtime::admission::ByteBudget;
 use highwater_runtime::clock::Clock;
 use highwater_runtime::shutdown::Shutdown;
-use highwater_service::error::ApiError;
+use highwater_service::ApiError;
 use highwater_service::front::{Protocol, Resources, Throttling};
 use highwater_service::login::LoginOptions;
 use highwater_service::{Append, Client, Host, PendingBatch, ReaderMemory, Received, ServiceOptions};

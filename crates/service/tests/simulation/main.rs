@@ -77,9 +77,10 @@ fn a_node_alone() {
     sweep("a node alone", ONE, 20);
 }
 
+/// Enough seeds for every class of faults to happen; `just simulate` runs more.
 #[test]
 fn three_nodes() {
-    sweep("three nodes", THREE, 100);
+    sweep("three nodes", THREE, 20);
 }
 
 #[test]
