@@ -140,7 +140,7 @@ def test_sigterm_lets_the_message_in_hand_end(
     assert process.stderr
     begun = [process.stdout.readline() for _ in range(concurrency)]
     process.send_signal(signal.SIGTERM)
-    assert process.stderr.readline() == f"stopping, with {concurrency} messages in hand\n"
+    assert process.stderr.readline() == f"stopping, with {concurrency} messages in progress\n"
     out, errors = process.communicate("\n" * concurrency, timeout=60)
     assert (process.returncode, errors) == (0, "")
     assert sorted(out.splitlines()) == [*sorted(line.strip().replace("begun", "ended") for line in begun), "stopped"]

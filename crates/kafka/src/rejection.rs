@@ -1,7 +1,6 @@
 //! Maps the rejections of the service to Kafka's error codes, which depend on the part of the request that was rejected.
 
 use highwater_service::{Rejection, Subject};
-use highwater_types::ErrorCode;
 
 use super::error::{KafkaCode, Refusal};
 use super::{groups, transactions};

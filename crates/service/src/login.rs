@@ -228,8 +228,7 @@ impl Shared {
 
 impl Service {
     /// Returns whether the cluster has users.
-    #[must_use]
-    pub fn has_users(&self) -> bool {
+    pub(crate) fn has_users(&self) -> bool {
         self.router.image().users().len() > 0
     }
 

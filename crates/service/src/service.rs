@@ -156,7 +156,7 @@ impl Service {
     }
 
     /// Returns the service for a request that this node answers as if the client had sent it here.
-    pub(crate) fn as_entry_node(self) -> Self {
+    pub(crate) fn into_entry_node(self) -> Self {
         Self { origin: Origin::Client, ..self }
     }
 

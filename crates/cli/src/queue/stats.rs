@@ -215,7 +215,7 @@ all        2      0        10       0        0       4       6     80     0     
         let said = "\
 partitions 0, 1: paused by the breaker: nearly everything failed, which looks like an outage, since \
 2026-01-31T08:00:00.000Z (95 of 100 attempts failed)
-partition 2: paused by hand, since 2026-01-31T08:00:00.000Z
+partition 2: paused manually, since 2026-01-31T08:00:00.000Z
 partition 2: the window is full: no new messages are read until some are done
 
 PARTITION";

@@ -87,7 +87,7 @@ fn fill(fixture: &Fixture) -> Filled {
     let mut acknowledged = before(["records", "acknowledged,"]);
     assert!((300..1_000).contains(&acknowledged), "{acknowledged} records of 100 kB, on a disk of 96 MiB");
     assert!(before(["not", "stored,"]) > 0, "a full disk refuses records for certain: {}", full.stderr);
-    let mut unknown = before(["perhaps", "stored"]);
+    let mut unknown = before(["possibly", "stored"]);
     // On a busy machine, the first failure may be a timeout before the disk is full.
     loop {
         let one = fixture.run_with(&["produce", "big", "--timeout", "4s"], line.as_bytes());

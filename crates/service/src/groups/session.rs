@@ -64,7 +64,7 @@ impl Service {
         match self.open_session(id, open).await? {
             // The member's partitions are read here, even if another node relays its stream.
             Coordinator::Local(handle) => {
-                Member::new(self.as_entry_node(), handle, group, opening, answers).run(requests).await
+                Member::new(self.into_entry_node(), handle, group, opening, answers).run(requests).await
             }
             Coordinator::Remote(stream) => self.relay_session(*stream, requests, answers).await,
         }

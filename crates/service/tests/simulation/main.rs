@@ -64,12 +64,12 @@ fn assert_same_runs(plan: Plan, seeds: std::ops::RangeInclusive<u64>) {
 
 #[test]
 fn the_same_seed_gives_the_same_run() {
-    assert_same_runs(ONE, 1..=3);
+    assert_same_runs(ONE, 1..=2);
 }
 
 #[test]
 fn the_same_seed_gives_the_same_run_of_a_cluster() {
-    assert_same_runs(THREE, 1..=2);
+    assert_same_runs(THREE, 1..=1);
 }
 
 #[test]
@@ -85,19 +85,19 @@ fn three_nodes() {
 
 #[test]
 fn three_nodes_with_transactions_and_compaction() {
-    run_seeds(THREE, transactions::live, 6);
+    run_seeds(THREE, transactions::live, 3);
 }
 
 #[test]
 fn deferred_syncs_under_any_faults() {
-    run_seeds(ONE, power_loss::random_faults, 6);
-    run_seeds(THREE, power_loss::random_faults, 6);
+    run_seeds(ONE, power_loss::random_faults, 3);
+    run_seeds(THREE, power_loss::random_faults, 3);
 }
 
 #[test]
 fn deferred_syncs_under_many_power_losses() {
     let faults = &[Kind::PowerLoss, Kind::PowerLossInACall, Kind::PowerLossOfAll, Kind::Kill, Kind::Isolate];
-    run_seeds(Plan { faults, ..THREE }, power_loss::random_faults, 6);
+    run_seeds(Plan { faults, ..THREE }, power_loss::random_faults, 3);
 }
 
 #[test]

@@ -14,8 +14,9 @@ impl Check {
         let files = [("tls.certificate", &raw.certificate), ("tls.key", &raw.key), ("tls.authority", &raw.authority)];
         let (also_plain, ports) = (raw.also_plain.0, raw::OPTIONS.iter().filter(|option| option.name == "listen"));
         if !also_plain.iter().all(|name| ports.clone().any(|port| port.section == name)) {
-            let names: Vec<_> = ports.map(|port| format!("{:?}", port.section)).collect();
-            return Err(self.not_allowed("tls.also_plain", format!("a list of some of {}", names.join(", "))));
+            let mut names: Vec<_> = ports.map(|port| format!("{:?}", port.section)).collect();
+            names.sort_unstable();
+            return Err(self.not_allowed("tls.also_plain", format!("a list of one or more of {}", names.join(", "))));
         }
         if files.iter().all(|(_, path)| path.is_empty()) && raw.client_authority.is_empty() {
             return Ok(None);
