@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use highwater_client::{Client, MessageOutcome, QueueMessage, WorkerHandle};
+use highwater_client::{Client, MessageOutcome, QueueMessage, Record, WorkerHandle};
 use highwater_tests::binary::highwater_binary;
 use highwater_tests::cluster::Cluster;
 use highwater_tests::wait::until;
@@ -33,7 +33,12 @@ async fn every_worker_goes_on_after_each_change_of_leader() {
     let mut cluster = Cluster::new(&highwater_binary(), 3, &[]).await;
     cluster.start().await;
     verb(&cluster, &["topic", "create", TOPIC, "-p", "1", "-r", "3"], "").ok();
-    verb(&cluster, &["produce", TOPIC], &"x\n".repeat(MESSAGES)).ok();
+    // Small batches, because a node decodes a whole batch for each message that it leases by itself.
+    let producer = Client::connect(cluster.address(1)).await.expect("it serves").producer().batch_bytes(2_000).build();
+    for _ in 0..MESSAGES {
+        drop(producer.send(TOPIC, Record::new("x")).await.expect("the record is accepted"));
+    }
+    producer.flush().await.expect("all records are stored");
     let mut workers = Vec::new();
     for id in cluster.ids() {
         let client = Client::connect(cluster.address(id)).await.expect("it serves");

@@ -54,6 +54,8 @@ pub(crate) async fn serve(grpc: Arc<Grpc>, connection: Connection) {
         .keep_alive_interval(KEEPALIVE)
         .keep_alive_timeout(KEEPALIVE)
         .max_header_list_size(HEADER_LIST_BYTES_MAX)
+        // A connection may last for months, and its clients reset streams in the normal course.
+        .max_local_error_reset_streams(None)
         .max_pending_accept_reset_streams(RESETS_PENDING_MAX);
     let calls = service_fn(|request: hyper::Request<Incoming>| {
         let answer = calls::answer(Arc::clone(&grpc), guest.clone(), request.map(Body::new));
