@@ -9,6 +9,7 @@
 //! | 4 | idempotency keys, results of queue messages, webhooks |
 //! | 5 | compaction, transactions |
 //! | 6 | topics that are synced after their acknowledgements |
+//! | 7 | links through other nodes, generations of replicas, joined entries of compacted logs |
 //!
 //! The level of a cluster is the highest one that all of its nodes support. It never decreases, because data of that
 //! level may already be stored. Code that writes or sends something new must check the level first, and use the old
@@ -36,7 +37,9 @@ impl FeatureLevel {
     pub const FIVE: Self = Self::new(5);
     /// Level with `flush.messages` and `flush.ms`.
     pub const SIX: Self = Self::new(6);
+    /// Level with links through other nodes, generations of replicas, and joined entries of compacted logs.
+    pub const SEVEN: Self = Self::new(7);
 
     /// Highest level that this version supports.
-    pub const NEWEST: Self = Self::SIX;
+    pub const NEWEST: Self = Self::SEVEN;
 }
