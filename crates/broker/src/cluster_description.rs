@@ -31,7 +31,7 @@ use crate::clock::Clock;
 use crate::controller::METADATA_LOG;
 use crate::controller::health::{MoveAges, Moves};
 use crate::node::LocalReplicas;
-use crate::peer::Peers;
+use crate::peer::{Contact, Peers};
 use crate::raft::Members;
 use crate::router::Router;
 use crate::usage::{self, Usage, UsageError};
@@ -44,6 +44,8 @@ pub use replicas::{ReplicaHealth, ReplicaReport, Replicas, Role};
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum number of concurrent requests.
 const REQUESTS_MAX: usize = 16;
+/// The age from which a relayed link is reported. A node that has just started may be reached through another one first.
+pub const RELAY_AGE_MIN: Duration = Duration::from_secs(2);
 
 /// Describes the cluster from the reports of its nodes. Cheap to clone; clones share state.
 #[derive(Clone)]
@@ -83,6 +85,10 @@ pub struct NodeReport {
     pub process: String,
     /// The time until its certificate expires, in seconds, if it has one.
     pub certificate_seconds_left: Option<i64>,
+    /// Set while it has no contact with a majority, and refuses clients.
+    pub is_isolated: bool,
+    /// The nodes that it reaches only through another one, each with the first relay.
+    pub relays: BTreeMap<NodeId, NodeId>,
     /// The time since the reporting node last received anything from it, in milliseconds.
     pub heard_ms: u64,
 }
@@ -135,6 +141,8 @@ impl ClusterDescription {
             uptime_seconds: self.clock.instant().duration_since(self.started_at).as_secs_f64(),
             process: usage::process_name(&self.clock).to_owned(),
             certificate_seconds_left: self.tls.seconds_left(self.clock.now().as_ms() / 1_000),
+            is_isolated: self.peers.contact() == Contact::Isolated,
+            relays: self.peers.relays(RELAY_AGE_MIN),
             heard_ms: 0,
         })
     }

@@ -20,6 +20,7 @@ mod address_book;
 mod background_tasks;
 mod compaction;
 mod conditions;
+mod contact;
 mod desired_partitions;
 mod disk;
 mod disk_watch;

@@ -131,7 +131,7 @@ impl Failure {
             return Self::Server(error);
         }
         let error = ConnectionError::new(server, &describe(status));
-        if is_connect_failure(status) {
+        if highwater_proto::untyped::is_unsent(status) {
             return Self::Unsent(error);
         }
         match status.code() {
@@ -194,17 +194,6 @@ impl fmt::Display for Failure {
             Self::Unsent(error) | Self::Broken(error) | Self::Rejected(error) => error.fmt(f),
         }
     }
-}
-
-fn is_connect_failure(status: &Status) -> bool {
-    let mut cause = std::error::Error::source(status);
-    while let Some(error) = cause {
-        if error.is::<tonic::ConnectError>() {
-            return true;
-        }
-        cause = error.source();
-    }
-    false
 }
 
 /// Returns the text of a status with its innermost cause, because "transport error" alone explains nothing.

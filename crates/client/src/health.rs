@@ -62,7 +62,7 @@ pub enum HealthError {
         waited: Duration,
     },
     /// The server answered that it does not serve.
-    #[error("server {server} is not ready: it is starting or stopping")]
+    #[error("server {server} is not ready: it is starting, stopping, or cut off from its cluster")]
     NotServing {
         /// The server's address.
         server: String,

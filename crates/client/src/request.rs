@@ -84,7 +84,8 @@ async fn with_retries(
     let deadline = clock::now() + timeout;
     let mut locator = LeaderLocator::new(&shared.connections, Subject::whole("the cluster"));
     locator.is_silent = !shared.reports_delays;
-    let mut outcome = Outcome::NotDone;
+    // The latest attempt that may have changed something. A later refusal does not undo it.
+    let mut undecided: Option<Failure> = None;
     loop {
         let server = locator.route().server;
         let reporter = locator.start_attempt(&server).later_by(wait);
@@ -98,17 +99,17 @@ async fn with_retries(
             Ok(Err(failure)) => failure,
             Err(_) => return Err(RequestError::TimedOut { after: timeout, server, outcome: Outcome::Unknown }),
         };
-        if failure.outcome() == Outcome::Unknown {
-            outcome = Outcome::Unknown;
+        if failure.outcome() == Outcome::Unknown && !highwater_proto::is_read_only(path) {
+            undecided = Some(failure.clone());
         }
-        let may_retry = retry == RetryPolicy::Idempotent || outcome == Outcome::NotDone;
+        let may_retry = retry == RetryPolicy::Idempotent || failure.outcome() == Outcome::NotDone;
         if !failure.is_retryable() || !may_retry {
             return Err(failure.into());
         }
         tracing::debug!(%server, %failure, "a request failed and will be retried");
         let pause = locator.on_failure(&server, &failure);
         if clock::now() + pause >= deadline {
-            return Err(failure.into());
+            return Err(undecided.unwrap_or(failure).into());
         }
         tokio::time::sleep(pause).await;
     }

@@ -70,6 +70,10 @@ async fn readyz(State(state): State<Arc<PageState>>) -> (StatusCode, &'static st
             let text = "not ready: the node is starting, or waits for a majority of its cluster\n";
             (StatusCode::SERVICE_UNAVAILABLE, text)
         }
+        Stage::Isolated => {
+            let text = "not ready: the node is cut off from its cluster; check the other nodes and the network\n";
+            (StatusCode::SERVICE_UNAVAILABLE, text)
+        }
         Stage::Stopping => (StatusCode::SERVICE_UNAVAILABLE, "not ready: the node is stopping\n"),
     }
 }

@@ -50,12 +50,21 @@ pub(super) async fn serve(front: Arc<Kafka>, connection: Connection) {
     let (answers, pending) = mpsc::channel(REQUESTS_MAX);
     let frames = Frames::new(receiving, front.budgets.clone());
     let info = ConnectionInfo { peer, listener: guest.listener() };
+    let turned_away = guest.turned_away();
     let mut accepting = pin!(accept_requests(frames, info, Sasl::new(guest), front, closing, answers));
     let mut answering = pin!(answer(sending, pending));
+    let served = async {
+        tokio::select! {
+            ended = &mut answering => ended,
+            // Requests in flight are still answered.
+            () = &mut accepting => answering.await,
+        }
+    };
     let ended = tokio::select! {
-        ended = &mut answering => ended,
-        // Requests in flight are still answered.
-        () = &mut accepting => answering.await,
+        biased;
+        // Clients keep asking a node for metadata as long as it answers, whatever the answer is.
+        () = turned_away => Err(io::Error::other("this node is cut off from its cluster")),
+        ended = served => ended,
     };
     if let Err(error) = ended {
         tracing::debug!(%peer, %error, "a Kafka connection broke");

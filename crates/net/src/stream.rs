@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::{client, server};
@@ -49,12 +49,17 @@ impl Stream {
     /// Returns a connection to a socket in the file system.
     #[must_use]
     pub fn local(stream: UnixStream) -> Self {
-        Self {
-            inner: Either::Other(Box::new(stream)),
-            is_encrypted: false,
-            has_certificate: false,
-            certificate_name: None,
-        }
+        Self::unencrypted(Box::new(stream))
+    }
+
+    /// Returns a connection whose bytes another part of this process carries.
+    #[must_use]
+    pub fn tunnel(stream: DuplexStream) -> Self {
+        Self::unencrypted(Box::new(stream))
+    }
+
+    fn unencrypted(stream: Box<dyn Duplex>) -> Self {
+        Self { inner: Either::Other(stream), is_encrypted: false, has_certificate: false, certificate_name: None }
     }
 
     pub(crate) fn accepted(stream: server::TlsStream<TcpStream>) -> Self {

@@ -68,6 +68,15 @@ impl<Q, A> Method<Q, A> {
     }
 }
 
+/// Returns whether the method with this path changes nothing that lasts. A method that is not listed counts as a change.
+#[doc(hidden)]
+#[must_use]
+pub fn is_read_only(path: &str) -> bool {
+    let name = path.rsplit('/').next().unwrap_or_default();
+    ["Describe", "List", "Locate", "Lookup", "Peek", "Read"].iter().any(|verb| name.starts_with(verb))
+        || ["ClusterHealth", "InitProducer", "NodeUsage", "Receive"].contains(&name)
+}
+
 /// The compiled descriptors of the API, for gRPC server reflection.
 pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/highwater.bin"));
 

@@ -64,3 +64,10 @@ impl Decoder for UntypedCodec {
         Ok(Some(buffer.copy_to_bytes(buffer.remaining())))
     }
 }
+
+/// Returns whether a call failed because no connection could be opened, so that nothing was sent.
+#[must_use]
+pub fn is_unsent(status: &Status) -> bool {
+    let mut causes = std::iter::successors(std::error::Error::source(status), |cause| (*cause).source());
+    causes.any(<dyn std::error::Error>::is::<tonic::ConnectError>)
+}

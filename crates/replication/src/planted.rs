@@ -10,6 +10,14 @@ pub enum Bug {
     VoteNotSynced,
     /// The end of a partition is returned without a check that this replica still leads.
     StaleEnd,
+    /// A request whose connection broke counts as not carried out.
+    LostAnswerIsRefusal,
+    /// A node that cannot be dialed is not searched through other nodes.
+    NoRelay,
+    /// A node that has no contact with a majority keeps its clients.
+    IsolatedNodeServes,
+    /// A node that no other node can reach counts itself as connected, because its own connections work.
+    OneWayIsContact,
     /// A node that comes back with an empty data directory gets its old place.
     ReusedNodeId,
     /// A node that comes back with an older copy of its data directory is accepted.

@@ -35,7 +35,7 @@ use highwater_broker::peer::grpc::PeerListener;
 use highwater_net::TlsError;
 use highwater_runtime::admission::ByteBudget;
 use highwater_runtime::shutdown::Shutdown;
-use highwater_service::front::{Resources, Stage};
+use highwater_service::front::Resources;
 use highwater_service::login::{LoginOptions, Provider, ProviderError};
 use highwater_service::{Host, ReaderMemory, ServiceOptions};
 
@@ -137,8 +137,7 @@ impl Server {
             host.open(&node, ServiceOptions { clock, cores, resources: resources.clone(), login, audit_topic });
         ports.start(&service);
         first_user::begin(&config, &service, &resources.shutdown).await;
-        ports.serve(&config.data.dir);
-        ports.enter(Stage::Serving).await;
+        ports.serve(&config.data.dir, node.peers()).await;
         let main = |protocol: &str| ports.addresses.get(protocol).and_then(|bound| bound.main);
         let address = main("grpc").unwrap_or(config.grpc.listen);
         let [http, kafka] = ["http", "kafka"].map(|protocol| main(protocol).map(tracing::field::display));
@@ -193,9 +192,9 @@ impl Server {
     ///
     /// # Errors
     /// The [`NodeFailure`] that happened before or during the shutdown.
-    pub fn shutdown(self) -> BoxFuture<'static, Result<(), NodeFailure>> {
+    pub fn shutdown(mut self) -> BoxFuture<'static, Result<(), NodeFailure>> {
         Box::pin(async move {
-            self.ports.enter(Stage::Stopping).await;
+            self.ports.announce_stop().await;
             self.node.hand_over().await;
             self.ports.close(self.grace).await;
             self.host.close().await;

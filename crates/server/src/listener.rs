@@ -16,10 +16,12 @@ use std::time::Duration;
 use futures_util::future::{BoxFuture, OptionFuture};
 use highwater_net::{Acceptor, Place, Places, Stream};
 use highwater_runtime::shutdown::Shutdown;
-use highwater_service::Host;
 use highwater_service::front::{Connection, Front};
 use highwater_service::login::Expulsion;
+use highwater_service::{Guest, Host};
+use tokio::io::DuplexStream;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
@@ -70,8 +72,13 @@ pub(crate) struct Listener {
 
 #[derive(Debug)]
 enum Socket {
-    Tcp { socket: TcpListener, name: Option<Arc<str>> },
+    Tcp {
+        socket: TcpListener,
+        name: Option<Arc<str>>,
+    },
     Local(LocalSocket),
+    /// The connections that other nodes open over their links.
+    Tunnels(mpsc::Receiver<DuplexStream>),
 }
 
 /// Binds the addresses of a front.
@@ -97,9 +104,14 @@ pub(crate) fn bind_locally(data_dir: &Path, entrance: Entrance) -> Option<Listen
     Some(Listener { socket: Socket::Local(LocalSocket::bind(data_dir)?), entrance: Arc::new(entrance) })
 }
 
+/// Returns a listener for the connections to a front that other nodes open over their links.
+pub(crate) fn of_tunnels(tunnels: mpsc::Receiver<DuplexStream>, entrance: Entrance) -> Listener {
+    Listener { socket: Socket::Tunnels(tunnels), entrance: Arc::new(entrance) }
+}
+
 impl Listener {
     /// Serves until the front is closed and its connections have ended. Dropping the future ends them at once.
-    pub(crate) async fn serve(self) {
+    pub(crate) async fn serve(mut self) {
         let mut connections = JoinSet::new();
         loop {
             let accepted = tokio::select! {
@@ -122,22 +134,32 @@ impl Listener {
     }
 
     /// Returns what serves the next connection; `None` if that was closed because of a limit.
-    async fn accept(&self) -> io::Result<Option<BoxFuture<'static, ()>>> {
-        match &self.socket {
+    async fn accept(&mut self) -> io::Result<Option<BoxFuture<'static, ()>>> {
+        let (host, protocol) = (&self.entrance.host, self.entrance.front.protocol());
+        match &mut self.socket {
             Socket::Tcp { socket, name } => {
                 let (stream, peer) = socket.accept().await?;
                 let Some(place) = self.entrance.places.take(peer) else { return Ok(None) };
                 Ok(Some(Box::pin(Arc::clone(&self.entrance).admit(stream, peer, name.clone(), place))))
             }
-            Socket::Local(socket) => Ok(Some(self.entrance.admit_locally(socket.accept().await?))),
+            Socket::Local(socket) => {
+                Ok(Some(self.entrance.admit_unlimited(socket.accept().await?, host.local_guest(protocol))))
+            }
+            Socket::Tunnels(tunnels) => match tunnels.recv().await {
+                Some(tunnel) => {
+                    Ok(Some(self.entrance.admit_unlimited(Stream::tunnel(tunnel), host.tunnel_guest(protocol))))
+                }
+                None => std::future::pending().await,
+            },
         }
     }
 }
 
 impl Entrance {
-    /// Lets the front serve a connection to the socket in the data directory, to which no limit applies.
-    fn admit_locally(&self, stream: Stream) -> BoxFuture<'static, ()> {
-        let (guest, closing) = (self.host.local_guest(self.front.protocol()), self.closing.clone());
+    /// Lets the front serve a connection to which the limits of clients do not apply: one to the socket in the data
+    /// directory, or a tunnel, which counts among the connections of nodes.
+    fn admit_unlimited(&self, stream: Stream, guest: Guest) -> BoxFuture<'static, ()> {
+        let closing = self.closing.clone();
         let connection = Connection { stream, peer: None, guest, needs_certificate: false, is_reserve: false, closing };
         Arc::clone(&self.front).serve(connection)
     }

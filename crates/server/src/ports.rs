@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
+use highwater_broker::peer::Peers;
 use highwater_net::{Port, Tls};
 use highwater_runtime::shutdown::Shutdown;
 use highwater_service::front::{Resources, Stage};
@@ -32,6 +33,8 @@ pub(crate) struct Ports {
     waiting: Vec<Listener>,
     clients: Served,
     monitored: Served,
+    /// The task that tells the fronts whether the node is isolated.
+    contact: JoinSet<()>,
 }
 
 /// Listeners that are closed together.
@@ -56,6 +59,7 @@ impl Ports {
             waiting: Vec::new(),
             clients: Served { closing: resources.shutdown.clone(), tasks: JoinSet::new() },
             monitored: Served { closing: Shutdown::new(), tasks: JoinSet::new() },
+            contact: JoinSet::new(),
         };
         let settings = config.client_ports();
         for front in fronts::all(config, resources) {
@@ -83,26 +87,41 @@ impl Ports {
         }
     }
 
-    /// Serves the remaining ports, and the gRPC API on a socket in the data directory.
-    pub(crate) fn serve(&mut self, data_dir: &Path) {
+    /// Serves the remaining ports, and the gRPC API also on a socket in the data directory and over the links between
+    /// nodes. The fronts are in the stage `Serving` from now on, except while the node is isolated.
+    pub(crate) async fn serve(&mut self, data_dir: &Path, peers: &Peers) {
         let grpc = self.entrances.iter().find(|entrance| entrance.front.protocol().port == Port::GRPC);
         let local = grpc.and_then(|grpc| listener::bind_locally(data_dir, grpc.clone()));
-        for listener in self.waiting.drain(..).chain(local) {
+        let tunnels = grpc.map(|grpc| listener::of_tunnels(peers.accept_tunnels(), grpc.clone()));
+        for listener in self.waiting.drain(..).chain(local).chain(tunnels) {
             self.clients.tasks.spawn(listener.serve());
         }
+        enter(&self.entrances, Stage::Serving).await;
+        let (entrances, peers) = (self.entrances.clone(), peers.clone());
+        self.contact.spawn(async move {
+            for stage in [Stage::Isolated, Stage::Serving].into_iter().cycle() {
+                peers.until_isolated(stage == Stage::Isolated).await;
+                enter(&entrances, stage).await;
+            }
+        });
     }
 
-    /// Tells the fronts the stage of the server.
-    pub(crate) async fn enter(&self, stage: Stage) {
-        for Entrance { front, .. } in &self.entrances {
-            front.enter(stage).await;
-        }
+    /// Tells the fronts that the server stops.
+    pub(crate) async fn announce_stop(&mut self) {
+        self.contact.shutdown().await;
+        enter(&self.entrances, Stage::Stopping).await;
     }
 
     /// Refuses new calls and ends streams. Running calls finish, or are aborted after `grace`.
     pub(crate) async fn close(self, grace: Duration) {
         self.clients.close(grace).await;
         self.monitored.close(MONITORED_GRACE).await;
+    }
+}
+
+async fn enter(entrances: &[Entrance], stage: Stage) {
+    for Entrance { front, .. } in entrances {
+        front.enter(stage).await;
     }
 }
 

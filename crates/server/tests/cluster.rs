@@ -10,6 +10,7 @@ mod full_disk;
 mod groups;
 mod harness;
 mod http;
+mod links;
 mod operations;
 mod queues;
 mod records;

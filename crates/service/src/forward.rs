@@ -8,15 +8,18 @@
 //! Owns: the order of these attempts, what is learnt from their results, and the time that a search may take. The
 //! connections are in `nodes`.
 //!
-//! Never: forwards a request that was forwarded already, so that no request goes in circles; repeats a request that may
-//! have stored a batch.
+//! Never: forwards a request that was forwarded already, so that no request goes in circles; repeats a change that may
+//! have been carried out.
 
+mod dial;
+mod effect;
 mod nodes;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+pub(crate) use effect::{Effect, done_in_part};
 use highwater_proto::Method;
 use highwater_types::{ErrorCode, NodeId, TopicPartition};
 pub(crate) use nodes::{Leader, Nodes, RemoteStream, Traffic};
@@ -106,6 +109,8 @@ impl KnownLeaders {
         match result {
             Ok(_) => self.set(partition, Some(tried)),
             Err(error) if is_elsewhere(error) => self.set(partition, error.leader),
+            // The node may be gone without a sign.
+            Err(error) if error.code == ErrorCode::OutcomeUnknown => self.set(partition, None),
             Err(_) => {}
         }
     }
@@ -149,14 +154,16 @@ impl Service {
     /// Returns the leader that the error of an attempt on this node names, or the last known one. Returns the error if
     /// no leader is known.
     pub(crate) fn leader_of(&self, partition: TopicPartition, mut error: ApiError) -> Result<Leader> {
-        // A remembered leader is better than the router's guess about a partition that has no replica here.
-        if error.code == ErrorCode::NotLeader
-            && !self.router.is_open(partition)
-            && let Some(known) = self.leaders.get(partition)
-        {
-            (error.leader, error.leader_address) = (Some(known), None);
-        }
+        // A remembered leader is better than the router's guess about a partition that has no replica here. If neither
+        // can be reached, another replica knows the leader.
         let image = self.router.image();
+        if error.code == ErrorCode::NotLeader && !self.router.is_open(partition) {
+            let replicas = image.assignment(partition).into_iter().flat_map(|found| found.replicas.iter().copied());
+            let mut candidates = self.leaders.get(partition).into_iter().chain(error.leader).chain(replicas);
+            if let Some(node) = candidates.find(|node| self.peers.is_connected(*node)) {
+                (error.leader, error.leader_address) = (Some(node), None);
+            }
+        }
         let address = |node| error.leader_address.clone().or_else(|| Some(image.node(node)?.address.clone()));
         match error.leader.and_then(|node| Some(Leader { node, address: address(node)? })) {
             Some(leader) => Ok(leader),

@@ -66,6 +66,8 @@ pub enum Stage {
     Starting,
     /// The server serves clients.
     Serving,
+    /// The node is cut off from its cluster, and refuses clients until it is in contact again.
+    Isolated,
     /// The server no longer serves clients.
     Stopping,
 }
@@ -75,7 +77,7 @@ pub enum Stage {
 pub struct Connection {
     /// The bytes in both directions.
     pub stream: Stream,
-    /// The other end; `None` on the socket in the data directory.
+    /// The other end; `None` on the socket in the data directory, and on a link between nodes.
     pub peer: Option<SocketAddr>,
     /// The client before its login.
     pub guest: Guest,

@@ -68,6 +68,16 @@ impl Guest {
         self.0.host.shared().is_none_or(|shared| shared.needs_login())
     }
 
+    /// Resolves when the node is cut off from its cluster. A protocol without an error that sends clients to another node
+    /// closes the connection then.
+    #[must_use]
+    pub fn turned_away(&self) -> BoxFuture<'static, ()> {
+        match self.service() {
+            Ok(service) => Box::pin(async move { drop(service.until_isolated().await) }),
+            Err(_) => Box::pin(std::future::pending()),
+        }
+    }
+
     /// Returns whether the cluster has an administrator.
     #[must_use]
     pub fn has_admin(&self) -> bool {

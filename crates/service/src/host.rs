@@ -11,7 +11,7 @@ use highwater_runtime::clock::Clock;
 
 use crate::front::{Protocol, Resources, Throttling};
 use crate::login::{Expulsion, Login, LoginOptions};
-use crate::metrics::{GroupSource, NodeSource, QueueSource, Source, Sources};
+use crate::metrics::{GroupSource, LinkSource, NodeSource, QueueSource, Source, Sources};
 use crate::service::{Service, Shared};
 use crate::session::Identity;
 use crate::{Client, Guest, Result, audit, traces};
@@ -70,6 +70,7 @@ impl Host {
         let (router, metadata, readers) = (node.router().clone(), node.controller_leadership(), reader_memory.budget());
         self.add_metrics(Arc::new(QueueSource::new(router.clone())));
         self.add_metrics(Arc::new(NodeSource::new(node.identity(), router, metadata, produce_budget, readers.clone())));
+        self.add_metrics(Arc::new(LinkSource(node.peers().clone())));
         self.add_metrics(Arc::new(GroupSource::new(service.clone())));
         *self.0.shared.write().unwrap_or_else(PoisonError::into_inner) = Some(shared);
         Running(service)
@@ -97,6 +98,12 @@ impl Host {
     #[must_use]
     pub fn local_guest(&self, protocol: &'static Protocol) -> Guest {
         Guest::new(self.clone(), Identity { login: Login::Local, address: None, protocol, listener: None })
+    }
+
+    /// Returns the guest of a connection that another node has opened over its link. It has to log in like any other.
+    #[must_use]
+    pub fn tunnel_guest(&self, protocol: &'static Protocol) -> Guest {
+        Guest::new(self.clone(), Identity { login: Login::Anonymous, address: None, protocol, listener: None })
     }
 
     /// Charges a new connection to the quota of its address, and returns how long it has to wait.

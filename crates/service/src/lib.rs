@@ -34,6 +34,7 @@ mod groups;
 mod guest;
 mod host;
 mod intake;
+mod isolation;
 mod local_replica;
 pub mod login;
 pub mod metrics;

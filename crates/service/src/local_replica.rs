@@ -120,15 +120,15 @@ impl LocalReplica {
             };
             Ok(self.handle.delete_below(below).await?)
         };
+        let unknown = |cause: &str| {
+            ApiError::new(ErrorCode::OutcomeUnknown, format!("{cause}; the records may or may not be deleted"))
+        };
         tokio::select! {
             // A deletion that need not wait succeeds even after the deadline.
             biased;
             deleted = delete => deleted,
-            () = sleep_until(deadline) => {
-                let message = "the deletion did not finish in time; the records may or may not be deleted";
-                Err(ApiError::new(ErrorCode::OutcomeUnknown, message))
-            }
-            () = service.shutdown.requested() => Err(ApiError::shutting_down()),
+            () = sleep_until(deadline) => Err(unknown("the deletion did not finish in time")),
+            () = service.shutdown.requested() => Err(unknown("the node is shutting down")),
         }
     }
 }

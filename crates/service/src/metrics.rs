@@ -9,6 +9,7 @@
 //! partitions, groups), never text that clients can choose freely.
 
 mod groups;
+mod links;
 mod node;
 mod queues;
 mod scrape;
@@ -17,6 +18,7 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 pub(crate) use groups::GroupSource;
+pub(crate) use links::LinkSource;
 pub(crate) use node::NodeSource;
 pub(crate) use queues::QueueSource;
 pub use scrape::Scrape;

@@ -56,6 +56,7 @@ impl Service {
     }
 
     fn check_about(&self, action: &'static str, access: &Access<'_>, about: &dyn Fn() -> String) -> Result<()> {
+        self.check_contact(action)?;
         let image = self.router.image();
         // A client may outlive its login, such as one that follows a topic for hours.
         if !self.is_valid(self.login(), &image) {
@@ -76,6 +77,7 @@ impl Service {
         needs: &[Access<'_>],
         about: &dyn Fn() -> String,
     ) -> Result<Grant<'_>> {
+        self.check_contact(action)?;
         needs.iter().try_for_each(|access| self.check_about(action, access, about))?;
         Ok(self.grant(action, needs, about))
     }
@@ -107,7 +109,8 @@ impl Service {
         self.request.in_use.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Runs work until it ends, or until the login or a permission that the request holds is withdrawn.
+    /// Runs work until it ends, or until the login or a permission that the request holds is withdrawn, or the node is cut
+    /// off from its cluster and can no longer learn of that.
     pub(crate) async fn while_allowed<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
         let (mut work, mut withdrawal) = (pin!(work), None::<BoxFuture<'_, ApiError>>);
         std::future::poll_fn(|context| {
@@ -117,7 +120,7 @@ impl Service {
                 if let done @ Poll::Ready(_) = work.as_mut().poll(context) {
                     return done;
                 }
-                return withdrawal.insert(self.until_withdrawn()).as_mut().poll(context).map(Err);
+                return withdrawal.insert(self.until_disallowed()).as_mut().poll(context).map(Err);
             }
             match withdrawal.as_mut().map(|withdrawal| withdrawal.as_mut().poll(context)) {
                 Some(Poll::Ready(error)) => Poll::Ready(Err(error)),
@@ -126,6 +129,16 @@ impl Service {
         })
         .await
         .map_err(|error| self.located(error))
+    }
+
+    fn until_disallowed(&self) -> BoxFuture<'_, ApiError> {
+        Box::pin(async move {
+            tokio::select! {
+                biased;
+                error = self.until_withdrawn() => error,
+                error = self.until_isolated() => error,
+            }
+        })
     }
 
     /// Resolves when the client's login, or a permission that the request holds, is no longer valid. Returns the error

@@ -15,6 +15,7 @@ use highwater_broker::cluster_description::ClusterDescription;
 use highwater_broker::controller::ControllerHandle;
 use highwater_broker::node::Node;
 use highwater_broker::partition::PartitionHandle;
+use highwater_broker::peer::Peers;
 use highwater_broker::queues::QueueError;
 use highwater_broker::raft::Leadership;
 use highwater_broker::router::Router;
@@ -74,7 +75,9 @@ pub(crate) struct Shared {
     pub(crate) produce_budget: ByteBudget,
     pub(crate) reader_memory: ReaderMemory,
     pub(crate) client_timeout: Duration,
-    /// The connections to other nodes.
+    /// The links between nodes, which also know whether this node is cut off from the others.
+    pub(crate) peers: Peers,
+    /// The connections to the client API of other nodes.
     pub(crate) nodes: forward::Nodes,
     pub(crate) leaders: forward::KnownLeaders,
     /// The members of consumer groups that streams of this node serve.
@@ -107,7 +110,8 @@ impl Shared {
             produce_budget,
             reader_memory,
             client_timeout,
-            nodes: forward::Nodes::new(node.tls().connector(Port::GRPC), node.router().clone()),
+            peers: node.peers().clone(),
+            nodes: forward::Nodes::new(node.tls().connector(Port::GRPC), node.peers().clone(), node.router().clone()),
             leaders: forward::KnownLeaders::default(),
             member_claims: groups::MemberClaims::default(),
             partition_chooser: produce::PartitionChooser::default(),

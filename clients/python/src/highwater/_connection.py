@@ -95,7 +95,7 @@ class Connection:
 
     async def call(self, kind: type[A], request: Message, *, seconds: float = 30, may_repeat: bool = True) -> A:
         """Send a request until it is answered, for at most this time. Without `may_repeat` it is never done twice."""
-        until, pauses = time.monotonic() + seconds, _pauses()
+        until, pauses, may_be_done = time.monotonic() + seconds, _pauses(), False
         while True:
             server, timeout = self._servers[0], max(0.001, min(_ATTEMPT_SECONDS, until - time.monotonic()))
             call = self._channel(server).unary_unary(_METHODS[kind], _encode, kind.FromString)
@@ -106,6 +106,8 @@ class Connection:
             else:
                 self._is_failing = False
                 return answer
+            # A later refusal does not undo what an earlier attempt may have done.
+            error.may_be_done = may_be_done = may_be_done or error.may_be_done
             pause = next(pauses)
             if not error.retryable or (error.may_be_done and not may_repeat) or time.monotonic() + pause >= until:
                 raise error

@@ -38,6 +38,8 @@ pub(super) fn node(report: &NodeReport) -> NodeDescription {
         uptime_seconds: report.uptime_seconds,
         process: report.process.clone(),
         certificate_seconds_left: report.certificate_seconds_left,
+        is_isolated: report.is_isolated,
+        relays: report.relays.iter().map(|(node, relay)| (node.get(), relay.get())).collect(),
     }
 }
 
@@ -58,6 +60,8 @@ pub(super) fn node_report(node: NodeId, described: NodeDescription, heard_ms: u6
         uptime_seconds: described.uptime_seconds,
         process: described.process,
         certificate_seconds_left: described.certificate_seconds_left,
+        is_isolated: described.is_isolated,
+        relays: described.relays.into_iter().map(|(node, relay)| (NodeId::new(node), NodeId::new(relay))).collect(),
         heard_ms,
     }
 }

@@ -5,6 +5,7 @@
 //! Never: takes a missing answer for good news. A node that did not answer is a problem, and what only that node knows
 //! is reported as unknown.
 
+mod links;
 mod moves;
 mod stop;
 
@@ -20,6 +21,7 @@ use self::Severity::{Critical, Notice, Warning};
 use super::METADATA_LOG;
 use crate::partition::log_key;
 
+pub use self::links::Links;
 pub use self::moves::MoveAges;
 pub(crate) use self::moves::Moves;
 pub use self::stop::problems_without;
@@ -79,6 +81,8 @@ pub struct NodeReport {
     pub is_leaving: bool,
     /// The time until its certificate expires, in seconds, if it has one.
     pub certificate_seconds_left: Option<i64>,
+    /// Its links to the other nodes.
+    pub links: Links,
 }
 
 /// Returns all problems, the worst first. Nodes are named with their addresses for clients of this gRPC listener.
@@ -170,6 +174,7 @@ impl<'a> Checks<'a> {
             let text = format!("node {node} ({address}) does not answer this node");
             self.note(Critical, "node-silent", text, advice);
         }
+        self.links(node);
         match member.state {
             NodeState::Active => {}
             NodeState::Draining => {

@@ -16,6 +16,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use super::ControllerHandle;
 use super::failure_detector::{FRESH, FailureDetector, SILENCE_MAX};
+use crate::peer::Contact;
 
 /// The interval of the heartbeats, and of the controller's checks.
 pub(super) const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
@@ -85,6 +86,11 @@ pub(super) async fn run(controller: &ControllerHandle, facts: HeartbeatSource, s
             biased;
             () = &mut stop => return,
             _ = ticks.tick() => {}
+        }
+        // A node that only reaches others, and is not reached by them, must be fenced, and must not fence them instead.
+        if controller.peers.get().is_some_and(|peers| peers.contact() != Contact::Majority) {
+            detector.reset();
+            continue;
         }
         let leadership = *controller.replica.leadership().borrow();
         if leadership.is_leader && leadership.serves_writes {

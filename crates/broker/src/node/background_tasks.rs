@@ -10,7 +10,7 @@ use highwater_types::{FeatureLevel, Timestamp};
 use super::metadata::Metadata;
 use super::partition_lifecycle::maintain_metadata;
 use super::supervise::NodeFailure;
-use super::{Node, address_book, compaction, disk_watch, membership};
+use super::{Node, address_book, compaction, contact, disk_watch, membership};
 use crate::clock::Clock;
 use crate::controller::HeartbeatSource;
 
@@ -37,6 +37,9 @@ impl Node {
         let membership =
             membership::watch(node, images.clone(), self.peers.clone(), failures.clone(), tasks.requested());
         failures.spawn_vital(tasks, "membership", membership);
+        let (replicas, is_ready) = (self.replicas.clone(), self.is_ready.subscribe());
+        let contact = contact::watch(self.router.clone(), replicas, self.peers.clone(), is_ready);
+        failures.spawn_vital(tasks, "contact", tasks.token().clone().run_until_cancelled_owned(contact).map(drop));
         failures.spawn_vital(tasks, "moves", self.cluster_description.follow_moves(images.clone(), tasks.requested()));
         let disk_watch =
             disk_watch::run(Arc::clone(&self.data), gate.clone(), failures.upkeep.clone(), tasks.requested());

@@ -193,9 +193,11 @@ async fn read_on(client: Client, mut request: v1::ReadRequest, reads: mpsc::Send
     request.wait_ms_max = READ_WAIT_MS;
     loop {
         let answer = client.read(request.clone()).await;
+        // An isolated node refuses even this. The stream has to end then, so that its client goes to another node.
+        let is_served = || client.readable_topic(&request.topic).is_ok();
         match &answer {
             Ok(answer) => request.from = Some(at_offset(answer.message.next_offset)),
-            Err(error) if error.code.is_retryable() && error.code != ErrorCode::StorageFailed => {
+            Err(error) if error.code.is_retryable() && error.code != ErrorCode::StorageFailed && is_served() => {
                 sleep(RETRY_PAUSE).await;
                 continue;
             }

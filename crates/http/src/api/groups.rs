@@ -27,11 +27,11 @@ struct ListedGroup {
 
 /// Lists the consumer groups with their lag.
 #[utoipa::path(get, path = "/v1/groups", tag = "groups", responses((status = 200, description = "Sorted.", body = Groups)))]
-pub(super) async fn list_groups(client: Client) -> Json<Groups> {
-    let groups = client.summary(true).await.groups.into_iter();
+pub(super) async fn list_groups(client: Client) -> Result<Json<Groups>> {
+    let groups = client.summary(true).await?.groups.into_iter();
     let groups =
         groups.map(|(name, counts)| ListedGroup { name, members: counts.members, lag_records: counts.lag_records });
-    Json(Groups { groups: groups.collect() })
+    Ok(Json(Groups { groups: groups.collect() }))
 }
 
 #[derive(Serialize, ToSchema)]

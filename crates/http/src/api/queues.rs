@@ -35,15 +35,15 @@ struct ListedQueue {
 
 /// Lists the queue groups.
 #[utoipa::path(get, path = "/v1/queues", tag = "queues", responses((status = 200, description = "Sorted.", body = Queues)))]
-pub(super) async fn list_queues(client: Client) -> Json<Queues> {
-    let queues = client.summary(false).await.queues.into_iter().map(|((topic, group), counts)| ListedQueue {
+pub(super) async fn list_queues(client: Client) -> Result<Json<Queues>> {
+    let queues = client.summary(false).await?.queues.into_iter().map(|((topic, group), counts)| ListedQueue {
         topic: topic.to_string(),
         group,
         open: counts.open,
         dead: counts.dead,
         paused: counts.pause,
     });
-    Json(Queues { queues: queues.collect() })
+    Ok(Json(Queues { queues: queues.collect() }))
 }
 
 /// The messages of a queue group by their state, over all partitions.

@@ -28,8 +28,8 @@ struct ListedTopic {
 
 /// Lists the topics.
 #[utoipa::path(get, path = "/v1/topics", tag = "topics", responses((status = 200, description = "Sorted.", body = Topics)))]
-pub(super) async fn list_topics(client: Client) -> Json<Topics> {
-    let topics = client.summary(false).await.topics.into_iter().map(|(name, counts)| {
+pub(super) async fn list_topics(client: Client) -> Result<Json<Topics>> {
+    let topics = client.summary(false).await?.topics.into_iter().map(|(name, counts)| {
         let (messages, size_bytes) = (counts.leaderless == 0).then_some((counts.records, counts.size_bytes)).unzip();
         ListedTopic {
             name: name.to_string(),
@@ -39,7 +39,7 @@ pub(super) async fn list_topics(client: Client) -> Json<Topics> {
             size_bytes,
         }
     });
-    Json(Topics { topics: topics.collect() })
+    Ok(Json(Topics { topics: topics.collect() }))
 }
 
 #[derive(Deserialize, ToSchema)]

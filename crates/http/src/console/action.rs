@@ -121,7 +121,11 @@ impl AnyAction {
             Ok(Step::Show(view)) => Ok(view),
             Err(problem) => Err(problem),
         };
-        Visit::new(client, head.uri, &head.headers, false).await.answer(self.section, view)
+        match Visit::new(client, head.uri.clone(), &head.headers, false).await {
+            Ok(visit) => visit.answer(self.section, view),
+            // The error of the action may say that its outcome is unknown, which a refusal must not hide.
+            Err(problem) => super::refusal(view.err().unwrap_or(problem), &head.uri),
+        }
     }
 }
 

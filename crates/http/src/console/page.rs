@@ -63,11 +63,11 @@ pub(super) struct Visit {
 }
 
 impl Visit {
-    pub(super) async fn new(client: Client, uri: Uri, headers: &HeaderMap, with_groups: bool) -> Self {
-        let summary = client.summary(with_groups).await;
+    pub(super) async fn new(client: Client, uri: Uri, headers: &HeaderMap, with_groups: bool) -> Result<Self> {
+        let summary = client.summary(with_groups).await?;
         // A refresh in the background, perhaps of another tab, leaves the notice for the page that it is meant for.
         let notice = Notice::of(headers).filter(|_| !headers.contains_key("highwater-refresh"));
-        Self { client, summary, token: FormToken::of(headers), notice, uri }
+        Ok(Self { client, summary, token: FormToken::of(headers), notice, uri })
     }
 
     /// Returns whether to offer something. The service checks it again when it is done.
@@ -128,8 +128,10 @@ impl AnyPage {
 
     pub(super) fn route(self) -> MethodRouter {
         get(async move |client: Client, uri: Uri, headers: HeaderMap| {
-            let visit = Visit::new(client, uri, &headers, self.has_groups).await;
-            visit.answer(self.section, (self.view)(&visit).await)
+            match Visit::new(client, uri.clone(), &headers, self.has_groups).await {
+                Ok(visit) => visit.answer(self.section, (self.view)(&visit).await),
+                Err(problem) => super::refusal(problem, &uri),
+            }
         })
     }
 }

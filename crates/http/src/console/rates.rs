@@ -89,8 +89,9 @@ impl Rates {
 /// Fills the rings until the future is dropped.
 pub(crate) async fn sample(context: Arc<Context>, node: Client) {
     loop {
-        let summary = node.summary(false).await;
-        context.rates.add(summary, node.clock().instant());
+        if let Ok(summary) = node.summary(false).await {
+            context.rates.add(summary, node.clock().instant());
+        }
         tokio::time::sleep(INTERVAL).await;
     }
 }

@@ -3,7 +3,12 @@
 //! If another node answers at the peer's address, nodes have exchanged their addresses, and the cluster's metadata can
 //! only be corrected after they have found each other. The peer is then also searched at the addresses of all other
 //! nodes.
+//!
+//! This file keeps the direct link. `relayed` replaces it by one through another node for as long as it is down.
 
+mod relayed;
+
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,6 +21,7 @@ use super::error::PeerError;
 use super::hello::Refusal;
 use super::link::{self, LinkHandle};
 use super::peers::Shared;
+use super::relay::{self, Path};
 use super::transport::Link;
 
 const RETRY_MIN: Duration = Duration::from_millis(25);
@@ -30,9 +36,18 @@ const PATIENCE: Duration = Duration::from_secs(30);
 pub(super) enum State {
     /// The peer is being dialed; a sender that has time waits.
     Dialing,
-    Up(LinkHandle),
+    Up(LinkHandle, Path),
     Down(PeerError),
 }
+
+impl State {
+    pub(super) const fn is_up(&self) -> bool {
+        matches!(self, Self::Up(..))
+    }
+}
+
+/// A future that runs a link, and resolves to the reason why it ended.
+type Running = dyn Future<Output = String> + Send;
 
 /// A task that keeps a link to a peer until this is dropped.
 #[derive(Debug)]
@@ -55,10 +70,12 @@ impl Dialer {
         let stop = shared.stop.child_token();
         let (stopped, worker) = (stop.clone(), Arc::clone(shared));
         shared.tasks.spawn(async move {
+            let (direct_states, direct) = watch::channel(State::Dialing);
             tokio::select! {
                 biased;
                 () = stopped.cancelled() => {}
-                () = keep(&worker, node, addresses, &states) => {}
+                () = keep(&worker, node, addresses, &direct_states) => {}
+                () = relayed::choose(&worker, node, direct, &states) => {}
             }
             states.send_replace(State::Down(PeerError::Stopped));
         });
@@ -127,32 +144,31 @@ async fn keep(
         let own = addresses.borrow_and_update().clone();
         let address = search.next(shared, &own);
         let error = match dial(shared, node, &address).await {
-            Ok(link) => {
+            Ok((state, running)) => {
                 let since = shared.clock.instant();
-                match run(shared, node, link, [&own, &address], &mut addresses, states, &outage).await {
-                    Ok(reason) => {
-                        (outage, search) = (Outage::begin(shared.clock.instant()), Search::default());
-                        tracing::info!(%node, address, reason, "the connection to a node was lost");
-                        if since.elapsed() >= GOOD_LINK {
-                            retry = RETRY_MIN;
-                            states.send_replace(State::Dialing);
-                            continue;
-                        }
-                        PeerError::unreachable(&address, reason)
-                    }
-                    Err(unwelcome) => unwelcome,
+                outage.end(since, node);
+                states.send_replace(state);
+                // A new address of the peer ends the link, unless it already leads there.
+                let reason = tokio::select! {
+                    biased;
+                    reason = running => reason,
+                    _ = addresses.wait_for(|new| *new != own && *new != address) => "its address changed".to_owned(),
+                };
+                (outage, search) = (Outage::begin(shared.clock.instant()), Search::default());
+                tracing::info!(%node, address, reason, "the connection to a node was lost");
+                if since.elapsed() >= GOOD_LINK {
+                    retry = RETRY_MIN;
+                    states.send_replace(State::Dialing);
+                    continue;
                 }
+                PeerError::unreachable(&address, reason)
             }
             Err(error) => error,
         };
         search.note(&error);
         tracing::debug!(%node, %error, "a node cannot be reached; trying again");
         if address == own && outage.becomes_long(shared.clock.instant()) {
-            let seconds = PATIENCE.as_secs();
-            tracing::warn!(
-                "node {node} has been unreachable for {seconds} s: {error}; restart it, or replace it if its data is \
-                 lost"
-            );
+            warn_of_outage(shared, node, &error);
         }
         states.send_replace(State::Down(error));
         // A new address is tried at once.
@@ -165,14 +181,24 @@ async fn keep(
     }
 }
 
-/// Connects to an address, and makes sure that `node` answers there.
-async fn dial(shared: &Shared, node: NodeId, address: &str) -> Result<Link, PeerError> {
-    let link = shared.dial(address).await?;
-    if link.theirs.node == Some(node) {
-        return Ok(link);
+fn warn_of_outage(shared: &Shared, node: NodeId, error: &PeerError) {
+    let seconds = PATIENCE.as_secs();
+    match shared.path_to(node).and_then(|path| path.via.first().copied()) {
+        Some(relay) => tracing::warn!(
+            "node {node} has been reachable only through node {relay} for {seconds} s: {error}; check the network \
+             between the two nodes"
+        ),
+        None => tracing::warn!(
+            "node {node} has been unreachable for {seconds} s: {error}; restart it, or replace it if its data is lost"
+        ),
     }
-    let theirs = link.theirs.node.unwrap_or(NodeId::new(0));
-    Err(PeerError::refused(address, Refusal::OtherNode { expected: node, theirs }))
+}
+
+/// Opens a direct link to an address, and makes sure that `node` answers there.
+async fn dial(shared: &Arc<Shared>, node: NodeId, address: &str) -> Result<(State, Pin<Box<Running>>), PeerError> {
+    let path = Path { address: address.to_owned(), via: Vec::new(), since: shared.clock.instant() };
+    let link = relay::dial(shared, node, &path, shared.me()).await?;
+    begin(shared, node, link, path).await
 }
 
 /// Sends the first request on a new link, and checks that the two nodes may talk to each other.
@@ -181,35 +207,27 @@ async fn send_first_request(shared: &Shared, node: NodeId, link: &LinkHandle) ->
     first.check(node, &link.ask(first.request()).await?)
 }
 
-/// Runs a link and returns the reason why it ended. A new address of the peer ends it too, unless the link already
-/// leads there. Returns an error if the link ended before it could be used.
-async fn run(
+/// Starts a link. Returns its state, and the future that has to run as long as the link lasts.
+async fn begin(
     shared: &Arc<Shared>,
     node: NodeId,
     link: Link,
-    [own, address]: [&str; 2],
-    addresses: &mut watch::Receiver<String>,
-    states: &watch::Sender<State>,
-    outage: &Outage,
-) -> Result<String, PeerError> {
+    path: Path,
+) -> Result<(State, Pin<Box<Running>>), PeerError> {
     shared.heard(node);
-    let on_heard = Arc::clone(shared);
+    let (on_heard, relay) = (Arc::clone(shared), path.via.first().map(ToString::to_string));
+    let address =
+        relay.as_ref().map_or_else(|| path.address.clone(), |relay| format!("node {node} through node {relay}"));
     let (handle, running) =
-        link::start(link, address, shared.clock.clone(), shared.sent.clone(), move || on_heard.heard(node));
-    tokio::pin!(running);
+        link::start(link, &address, shared.clock.clone(), shared.sent.clone(), move || on_heard.heard(node));
+    let mut running: Pin<Box<Running>> = Box::pin(running);
     tokio::select! {
         biased;
         checked = send_first_request(shared, node, &handle) => checked?,
-        reason = &mut running => return Err(PeerError::unreachable(address, reason)),
+        reason = &mut running => return Err(PeerError::unreachable(&address, reason)),
     }
-    tracing::info!(%node, address, "connected to a node");
-    outage.end(shared.clock.instant(), node);
-    states.send_replace(State::Up(handle));
-    Ok(tokio::select! {
-        biased;
-        reason = running => reason,
-        _ = addresses.wait_for(|new| new != own && new != address) => "its address changed".to_owned(),
-    })
+    tracing::info!(%node, address = path.address, relay, "connected to a node");
+    Ok((State::Up(handle, path), running))
 }
 
 #[cfg(test)]

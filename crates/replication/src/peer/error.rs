@@ -4,6 +4,7 @@ use highwater_types::NodeId;
 
 use super::frame::Malformed;
 use super::hello::Refusal;
+use crate::planted::{Bug, is_planted};
 
 /// An error of a request to another node.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -88,14 +89,15 @@ impl PeerError {
 
     /// Returns whether the other node has certainly not carried out the request.
     #[must_use]
-    pub const fn is_definite(&self) -> bool {
+    pub fn is_definite(&self) -> bool {
         match self {
             Self::UnknownNode { .. }
             | Self::Unreachable { .. }
             | Self::Refused { .. }
             | Self::TooLarge { .. }
             | Self::Stopped => true,
-            Self::Lost { .. } | Self::TimedOut { .. } | Self::Answered { .. } | Self::Malformed { .. } => false,
+            Self::Lost { .. } => is_planted(Bug::LostAnswerIsRefusal),
+            Self::TimedOut { .. } | Self::Answered { .. } | Self::Malformed { .. } => false,
         }
     }
 }

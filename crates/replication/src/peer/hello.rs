@@ -39,13 +39,32 @@ pub struct Hello {
     pub uuid: NodeUuid,
     /// The feature levels that it supports.
     pub levels: RangeInclusive<FeatureLevel>,
+    /// The destination of the link, as the side that dials states it.
+    pub route: Route,
+}
+
+/// The destination of a link. By default, it is the dialed node, and the link carries its requests.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Route {
+    /// The node to which the dialed one has to pass the link on.
+    pub to: Option<NodeId>,
+    /// The nodes that have passed it on so far.
+    pub via: Vec<NodeId>,
+    /// Whether the link carries a connection to the client API instead of requests.
+    pub is_tunnel: bool,
 }
 
 impl Hello {
     /// Returns the hello of a node of this version that belongs to no cluster yet.
     #[must_use]
-    pub const fn new(uuid: NodeUuid) -> Self {
-        Self { cluster: None, node: None, uuid, levels: FeatureLevel::ZERO..=FeatureLevel::NEWEST }
+    pub fn new(uuid: NodeUuid) -> Self {
+        Self {
+            cluster: None,
+            node: None,
+            uuid,
+            levels: FeatureLevel::ZERO..=FeatureLevel::NEWEST,
+            route: Route::default(),
+        }
     }
 }
 
@@ -148,8 +167,14 @@ impl From<Malformed> for Refusal {
 
 /// Encodes the introduction.
 pub(crate) fn introduce(hello: &Hello) -> Vec<u8> {
-    let (min, max) = (hello.levels.start().get(), hello.levels.end().get());
-    Introduction { feature_level_min: min, feature_level_max: max }.encode_to_vec()
+    let introduction = Introduction {
+        feature_level_min: hello.levels.start().get(),
+        feature_level_max: hello.levels.end().get(),
+        relay_to: hello.route.to.map_or(0, NodeId::get),
+        relayed_by: hello.route.via.iter().copied().map(NodeId::get).collect(),
+        is_tunnel: hello.route.is_tunnel,
+    };
+    introduction.encode_to_vec()
 }
 
 /// Encodes the hello.
@@ -188,7 +213,12 @@ pub(crate) fn decode(frame: Frame, introduction: Option<&[u8]>) -> Result<Hello,
     let introduction = Introduction::decode(introduction.unwrap_or_default()).map_err(|_| Refusal::NoHello)?;
     let level = FeatureLevel::new;
     let levels = level(introduction.feature_level_min)..=level(introduction.feature_level_max);
-    Ok(Hello { cluster, node, uuid, levels })
+    let route = Route {
+        to: (introduction.relay_to != 0).then(|| NodeId::new(introduction.relay_to)),
+        via: introduction.relayed_by.into_iter().map(NodeId::new).collect(),
+        is_tunnel: introduction.is_tunnel,
+    };
+    Ok(Hello { cluster, node, uuid, levels, route })
 }
 
 /// The data about other nodes against which this node checks their greetings.
@@ -277,8 +307,8 @@ mod tests {
         assert_eq!(check(level(0)..=level(0), level(0)), Ok(()), "the first release, while nothing new is written");
         assert_eq!(check(level(0)..=level(9), level(1)), Ok(()), "a newer one that still writes what this one reads");
         assert!(check(level(0)..=level(0), level(1)).unwrap_err().contains("node 2 supports levels up to 0"));
-        let known = format!("levels 8 to 9, this node 0 to {}", FeatureLevel::NEWEST);
-        assert!(check(level(8)..=level(9), level(1)).unwrap_err().contains(&known));
+        let known = format!("levels 98 to 99, this node 0 to {}", FeatureLevel::NEWEST);
+        assert!(check(level(98)..=level(99), level(1)).unwrap_err().contains(&known));
     }
 
     #[test]

@@ -195,7 +195,7 @@ async fn read(
                 Kind::Ping => continue,
                 Kind::Reply => Ok(message.body),
                 Kind::Failure => Err(PeerError::Answered { address: address.to_owned(), reason: text(message.body) }),
-                Kind::Raft | Kind::Control => return "it sent a request where replies belong".to_owned(),
+                Kind::Raft | Kind::Control | Kind::Path => return "it sent a request where replies belong".to_owned(),
             };
             if let Some(waiting) = pending.take(message.id) {
                 // The caller may have stopped waiting.

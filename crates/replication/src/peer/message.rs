@@ -26,11 +26,13 @@ pub(crate) enum Kind {
     Reply = 3,
     /// The reason why a request has no answer, in UTF-8.
     Failure = 4,
+    /// The question whether the node has a link to another one, and through which relays. Needs feature level 7.
+    Path = 5,
 }
 
 impl Kind {
     fn from_number(number: u8) -> Option<Self> {
-        [Self::Ping, Self::Raft, Self::Control, Self::Reply, Self::Failure]
+        [Self::Ping, Self::Raft, Self::Control, Self::Reply, Self::Failure, Self::Path]
             .into_iter()
             .find(|kind| *kind as u8 == number)
     }

@@ -17,7 +17,9 @@
 //!   of the receiver covers the requests of all peers.
 //! - A link on which nothing arrives for [`SILENCE_MAX`] is closed, and everything in flight on it fails, so a peer
 //!   that hangs blocks no caller for longer.
+//! - While a node cannot be dialed, its link leads through another node that reaches it (`relay`).
 
+mod contact;
 mod dialer;
 mod error;
 mod first_request;
@@ -29,18 +31,21 @@ mod link;
 mod memory;
 mod message;
 mod peers;
+mod relay;
 mod serve;
 #[cfg(test)]
 mod tests;
 mod traffic;
 mod transport;
+mod tunnel;
 mod writer;
 
+pub use contact::Contact;
 pub use error::PeerError;
 pub use first_request::FirstRequest;
 pub use frame::{Frame, Malformed};
 pub(crate) use frame::{FrameReader, FrameWriter};
-pub use hello::{Hello, Refusal};
+pub use hello::{Hello, Refusal, Route};
 pub use levels::ClusterLevel;
 pub(crate) use link::Answer;
 pub use memory::{MemoryNetwork, MemoryTransport};

@@ -13,12 +13,13 @@ use std::time::Duration;
 
 use highwater_proto::internal::v1::{ControlRequest, ControlResponse};
 use highwater_types::{FeatureLevel, NodeId, NodeUuid};
-use tokio::sync::watch;
+use tokio::io::DuplexStream;
+use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, timeout, timeout_at};
 
 pub use self::incoming::{ControlService, RaftRequests};
 pub(super) use self::shared::Shared;
-use super::DIAL_TIMEOUT;
+use super::contact::Contact;
 use super::dialer::{Dialer, State};
 use super::error::PeerError;
 use super::first_request::FirstRequest;
@@ -30,8 +31,13 @@ use super::message::Kind;
 use super::traffic::Traffic;
 use super::transport::{Lane, Transport};
 use super::writer::Timing;
+use super::{DIAL_TIMEOUT, SILENCE_MAX, tunnel};
 use crate::clock::Clock;
+use crate::planted::{Bug, is_planted};
 use crate::sync::{lock, write};
+
+/// The maximum number of tunnels that wait for the listener.
+const TUNNELS_WAITING_MAX: usize = 64;
 
 /// The connections to the other nodes. Cheap to clone; clones share state.
 #[derive(Clone)]
@@ -96,10 +102,7 @@ impl Peers {
     /// go to some nodes before the cluster is at that level. A node that never greeted counts as an old one.
     #[must_use]
     pub fn understands(&self, node: NodeId, level: FeatureLevel) -> bool {
-        let me = self.me();
-        let known =
-            if me.node == Some(node) { Some(*me.levels.end()) } else { lock(&self.0.levels).get(&node).copied() };
-        known.is_some_and(|known| known >= level)
+        self.0.understands(node, level)
     }
 
     /// Sets the service that answers control requests. A second call has no effect.
@@ -136,7 +139,7 @@ impl Peers {
     /// # Errors
     /// As [`Self::ask`].
     pub async fn ask_address(&self, address: &str, request: ControlRequest) -> Result<ControlResponse, PeerError> {
-        let link = self.0.dial(address).await?;
+        let link = self.0.dial(address, self.me()).await?;
         let (handle, running) = link::start(link, address, self.0.clock.clone(), self.0.sent.clone(), || {});
         tokio::select! {
             biased;
@@ -156,7 +159,64 @@ impl Peers {
     /// Returns whether this node is connected to another one at the moment.
     #[must_use]
     pub fn is_connected(&self, node: NodeId) -> bool {
-        self.state_of(node).is_some_and(|state| matches!(&*state.borrow(), State::Up(_)))
+        self.state_of(node).is_some_and(|state| state.borrow().is_up())
+    }
+
+    /// Returns whether this node and another one both have a working link to each other at the moment.
+    #[must_use]
+    pub fn is_connected_both_ways(&self, node: NodeId) -> bool {
+        let at = lock(&self.0.dialed_by).get(&node).copied();
+        let is_dialed = at.is_some_and(|at| self.0.clock.instant().saturating_duration_since(at) < SILENCE_MAX);
+        (is_dialed || is_planted(Bug::OneWayIsContact)) && self.is_connected(node)
+    }
+
+    /// Returns whether the link to a node leads through other nodes.
+    #[must_use]
+    pub fn is_relayed(&self, node: NodeId) -> bool {
+        self.state_of(node).is_some_and(|state| matches!(&*state.borrow(), State::Up(_, path) if !path.via.is_empty()))
+    }
+
+    /// Returns the nodes whose links have led through other nodes for at least this time, each with the first relay.
+    #[must_use]
+    pub fn relays(&self, age_min: Duration) -> BTreeMap<NodeId, NodeId> {
+        let now = self.0.clock.instant();
+        let old =
+            self.0.links().into_iter().filter(|(_, _, path)| now.saturating_duration_since(path.since) >= age_min);
+        old.filter_map(|(node, _, path)| Some((node, *path.via.first()?))).collect()
+    }
+
+    /// Returns the contact of this node with its cluster.
+    #[must_use]
+    pub fn contact(&self) -> Contact {
+        *self.0.contact.borrow()
+    }
+
+    /// Sets the contact of this node with its cluster.
+    pub fn set_contact(&self, contact: Contact) {
+        self.0.contact.send_if_modified(|old| std::mem::replace(old, contact) != contact);
+    }
+
+    /// Resolves when this node is isolated, or when it is not.
+    pub async fn until_isolated(&self, is_isolated: bool) {
+        // `self` holds the sender, so the channel cannot close.
+        let _ = self.0.contact.subscribe().wait_for(|now| (*now == Contact::Isolated) == is_isolated).await;
+    }
+
+    /// Opens a connection to the client API of a node, along the path of the link to it.
+    ///
+    /// # Errors
+    /// When there is no such link, or the node does not accept the connection.
+    pub async fn open_tunnel(&self, node: NodeId) -> Result<DuplexStream, PeerError> {
+        tunnel::open(&self.0, node).await
+    }
+
+    /// Returns the connections to the client API that other nodes open. They are refused before this call, and once the
+    /// receiver is dropped. A second call gets none.
+    #[must_use]
+    pub fn accept_tunnels(&self) -> mpsc::Receiver<DuplexStream> {
+        let (sender, tunnels) = mpsc::channel(TUNNELS_WAITING_MAX);
+        let _ = self.0.tunnels.set(sender);
+        tunnels
     }
 
     /// Returns the traffic to all other nodes.
@@ -192,6 +252,9 @@ impl Peers {
         body: Frame,
         within: Duration,
     ) -> Result<Answer, PeerError> {
+        if self.contact() == Contact::Isolated {
+            return Err(PeerError::unreachable(&format!("node {node}"), "this node is cut off from its cluster"));
+        }
         let deadline = self.0.clock.instant() + within;
         let link = self.link(node, deadline).await?;
         link.send(lane, timing, Kind::Raft, body).await
@@ -200,8 +263,12 @@ impl Peers {
     /// Waits until a link to a node is up, for callers that would only retry until then. Gives up after `within`.
     pub(crate) async fn wait_until_up(&self, node: NodeId, within: Duration) {
         if let Some(mut state) = self.state_of(node) {
+            let up = async {
+                self.until_isolated(false).await;
+                state.wait_for(State::is_up).await.is_ok()
+            };
             // Without a link, the caller gets an error when it sends.
-            let _ = timeout(within, state.wait_for(|state| matches!(state, State::Up(_)))).await;
+            let _ = timeout(within, up).await;
         }
     }
 
@@ -213,7 +280,7 @@ impl Peers {
             Err(_) => Err(PeerError::unreachable(&format!("node {node}"), "it does not answer")),
             Ok(Err(_)) => Err(PeerError::Stopped),
             Ok(Ok(state)) => match &*state {
-                State::Up(link) => Ok(link.clone()),
+                State::Up(link, _) => Ok(link.clone()),
                 State::Down(error) => Err(error.clone()),
                 State::Dialing => Err(PeerError::UnknownNode { node }),
             },

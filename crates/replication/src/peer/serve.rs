@@ -112,7 +112,8 @@ enum Event {
     Admitted(Result<Option<BytePermit>, AdmissionError>),
 }
 
-async fn next(
+/// Returns the next frame of a lane, or the reason why the lane has ended.
+pub(super) async fn next(
     pipe: &mut mpsc::Receiver<Result<Frame, String>>,
     silence_max: Option<Duration>,
 ) -> Result<Frame, String> {
@@ -145,7 +146,7 @@ fn begin(
         let Message { id, kind, body } = message?;
         match kind {
             Kind::Ping => continue,
-            Kind::Raft | Kind::Control => {}
+            Kind::Raft | Kind::Control | Kind::Path => {}
             Kind::Reply | Kind::Failure => return Err(Malformed { what: "reply where requests belong" }),
         }
         let (handling, permit) = (requests.handle(kind, body), Arc::clone(&permit));

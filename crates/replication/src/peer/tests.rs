@@ -3,4 +3,5 @@
 
 mod conformance;
 mod hanging;
+mod relays;
 mod rig;

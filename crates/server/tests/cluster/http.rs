@@ -6,7 +6,7 @@ use serde_json::json;
 use super::harness::{Cluster, Wire, node, run, until, with_three};
 use crate::http::{each, event_lines};
 
-fn http(cluster: &Cluster, number: usize) -> Http {
+pub(super) fn http(cluster: &Cluster, number: usize) -> Http {
     Http::new(cluster.server(number).address_of("http").unwrap())
 }
 

@@ -4,7 +4,7 @@
 //! the metadata image; the current controller acts on it.
 
 use highwater_broker::cluster_description::NodeReport;
-use highwater_broker::controller::health::{NodeReport as Report, Severity, problems, problems_without};
+use highwater_broker::controller::health::{Links, NodeReport as Report, Severity, problems, problems_without};
 use highwater_metadata::plan::{PlanLimits, next_steps};
 use highwater_metadata::{Assignment, Command, Member, MetadataImage, NodeState, Policy, decide};
 use highwater_proto::internal::v1::{NodeHeartbeat, ReplicasDescribed};
@@ -52,6 +52,7 @@ impl Service {
         let described = self.cluster_description.described(None).await;
         let report = |described: ReplicasDescribed| {
             let certificate_seconds_left = described.node.as_ref().and_then(|node| node.certificate_seconds_left);
+            let links = described.node.as_ref().map(Links::of).unwrap_or_default();
             let disk = described.node.map(|node| NodeHeartbeat {
                 free_bytes: node.data_free_bytes,
                 total_bytes: node.data_total_bytes,
@@ -63,6 +64,7 @@ impl Service {
                 heartbeat: disk,
                 is_leaving: described.is_leaving,
                 certificate_seconds_left,
+                links,
             }
         };
         let reports = described.into_iter().map(|(node, described)| (node, report(described))).collect();

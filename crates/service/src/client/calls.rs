@@ -1,5 +1,7 @@
 //! The operations with one request and one answer of `highwater.v1`. The table `permissions::needs` says what each needs.
 
+use std::pin::pin;
+
 use futures_util::future::BoxFuture;
 use highwater_proto::v1;
 use highwater_types::QuotaKind;
@@ -9,7 +11,7 @@ use super::Client;
 use crate::{Answer, Result};
 
 /// Defines operations that run to their end, even if a permission is withdrawn meanwhile: a change that was interrupted
-/// would have an unknown outcome, and nothing here waits for long.
+/// would have an unknown outcome, and nothing here waits for long, unless the node is cut off from its cluster.
 macro_rules! calls {
     ($($(#[$doc:meta])+ $name:ident($Request:ident) -> $Response:ident;)+) => {
         impl Client {$(
@@ -17,7 +19,7 @@ macro_rules! calls {
             pub fn $name(&self, request: v1::$Request) -> BoxFuture<'_, Result<v1::$Response>> {
                 Box::pin(async move {
                     let grant = self.0.authorize_request(stringify!($name), &request)?;
-                    grant.end(self.0.$name(request).await)
+                    grant.end(self.0.unless_isolated(stringify!($name), pin!(self.0.$name(request))).await)
                 })
             }
         )+}

@@ -1,5 +1,7 @@
 //! The operations that store records, and what a front needs to know before it reads some.
 
+use std::pin::pin;
+
 use futures_util::future::BoxFuture;
 use highwater_metadata::Access;
 use highwater_proto::v1;
@@ -22,14 +24,17 @@ pub struct ReadableTopic {
 impl Client {
     /// Stores one batch.
     pub fn produce(&self, call: ProduceCall) -> BoxFuture<'_, Result<v1::ProduceResponse>> {
-        Box::pin(async { self.0.produce(call).await.map_err(|error| self.0.located(error)) })
+        Box::pin(async {
+            let stored = self.0.unless_isolated("produce", pin!(self.0.produce(call))).await;
+            stored.map_err(|error| self.0.located(error))
+        })
     }
 
     /// Stores messages, and returns their outcomes in order.
     pub fn publish(&self, request: Publish) -> BoxFuture<'_, Result<Vec<Result<Published>>>> {
         Box::pin(async {
             self.0.check("publish", &Access::topic(Operation::Write, &request.topic))?;
-            self.0.publish(request).await
+            self.0.unless_isolated("publish", pin!(self.0.publish(request))).await
         })
     }
 
@@ -37,7 +42,7 @@ impl Client {
     pub fn publish_one(&self, request: Publish) -> BoxFuture<'_, Result<Published>> {
         Box::pin(async {
             self.0.check("publish", &Access::topic(Operation::Write, &request.topic))?;
-            self.0.publish_one(request).await
+            self.0.unless_isolated("publish", pin!(self.0.publish_one(request))).await
         })
     }
 
@@ -60,7 +65,10 @@ impl Client {
 
     /// Returns the counts of the topics and queue groups that the client may see, and on request those of consumer
     /// groups.
-    pub fn summary(&self, with_groups: bool) -> BoxFuture<'_, Summary> {
-        Box::pin(self.0.summary(with_groups))
+    pub fn summary(&self, with_groups: bool) -> BoxFuture<'_, Result<Summary>> {
+        Box::pin(async move {
+            self.0.check_contact("summary")?;
+            Ok(self.0.summary(with_groups).await)
+        })
     }
 }

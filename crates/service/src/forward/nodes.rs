@@ -2,33 +2,34 @@
 //!
 //! Owns: the connections to their listeners, which are encrypted as those for replication are.
 //!
-//! Invariant: the number of forwarded calls in flight is bounded; beyond it a call is rejected as overloaded.
+//! Invariants:
+//! - The number of forwarded calls in flight is bounded; beyond it a call is rejected as overloaded.
+//! - A change that may have reached the other node and got no answer has an unknown outcome.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use highwater_broker::peer::Peers;
 use highwater_broker::router::Router;
-use highwater_net::{ConnectError, Connector, Stream};
+use highwater_net::Connector;
 use highwater_proto::untyped::{self, AnyRequest, UntypedCodec};
 use highwater_proto::{ERROR_METADATA_KEY, Method, PROXIED_METADATA_KEY, v1};
 use highwater_types::{ErrorCode, NodeId, limits};
-use hyper_util::rt::TokioIo;
 use prost::Message;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::client::Grpc;
-use tonic::codegen::http::Uri;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::metadata::MetadataValue;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Response, Status, Streaming};
-use tower_service::Service;
 
+use super::dial::Dial;
+use super::effect::Effect;
 use crate::error::{ApiError, Result};
 use crate::login::node_authorization;
 
@@ -61,19 +62,23 @@ pub(crate) struct Leader {
 /// other calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Traffic {
-    /// Batches to store. A call that broke may have stored its batch, so it must not be repeated.
+    /// Batches to store.
     Batches,
-    /// All other calls, which may be repeated when they broke.
+    /// All other calls.
     Other,
 }
+
+/// The connections by their node, its address and their purpose, each with whether it is relayed.
+type Channels = BTreeMap<(NodeId, String, Traffic), (bool, Channel)>;
 
 /// The connections to other nodes. Cheap to clone; clones share state.
 #[derive(Clone, Debug)]
 pub(crate) struct Nodes {
     connector: Connector,
+    peers: Peers,
     /// Has the secret by which other nodes recognize this one.
     router: Router,
-    channels: Arc<Mutex<BTreeMap<(String, Traffic), Channel>>>,
+    channels: Arc<Mutex<Channels>>,
     calls: Arc<Semaphore>,
 }
 
@@ -92,30 +97,10 @@ pub(crate) struct RemoteAnswers<A> {
     _slot: OwnedSemaphorePermit,
 }
 
-/// Opens the connections of a channel.
-#[derive(Clone, Debug)]
-struct Dial(Connector);
-
-impl Service<Uri> for Dial {
-    type Response = TokioIo<Stream>;
-    type Error = ConnectError;
-    type Future = BoxFuture<'static, std::result::Result<Self::Response, ConnectError>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<std::result::Result<(), ConnectError>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, uri: Uri) -> Self::Future {
-        let connector = self.0.clone();
-        let address = uri.authority().map(ToString::to_string).unwrap_or_default();
-        Box::pin(async move { connector.connect(&address).await.map(TokioIo::new) })
-    }
-}
-
 impl Nodes {
     /// Creates the connections, none of which is open yet.
-    pub(crate) fn new(connector: Connector, router: Router) -> Self {
-        Self { connector, router, channels: Arc::default(), calls: Arc::new(Semaphore::new(CALLS_MAX)) }
+    pub(crate) fn new(connector: Connector, peers: Peers, router: Router) -> Self {
+        Self { connector, peers, router, channels: Arc::default(), calls: Arc::new(Semaphore::new(CALLS_MAX)) }
     }
 
     /// Sends a request to a node and returns its answer.
@@ -132,7 +117,7 @@ impl Nodes {
         A: Message + Default + 'static,
     {
         let answer = self.call_untyped(leader, traffic, method.path(), Arc::new(request), limit).await?;
-        leader.answer(Ok(untyped::decode(answer)), traffic)
+        leader.answer(Ok(untyped::decode(answer)), Effect::of(method.path()))
     }
 
     /// Not generic, and boxed, so that it is compiled once, and requests that are answered on this node have no room for a
@@ -153,7 +138,7 @@ impl Nodes {
                 let answer = client.unary(self.forwarded(request), PathAndQuery::from_static(path), UntypedCodec);
                 answer.await.map(Response::into_inner)
             });
-            leader.answer(timeout(limit, call).await, traffic)
+            leader.answer(timeout(limit, call).await, Effect::of(path))
         })
     }
 
@@ -177,7 +162,7 @@ impl Nodes {
         Ok(RemoteStream { requests, answers: RemoteAnswers { leader, stream, _slot: slot } })
     }
 
-    /// Opens a stream that sends the requests of a channel.
+    /// Opens a stream that sends the requests of a channel. The opening itself changes nothing.
     pub(crate) async fn open_with<Q, A>(
         &self,
         leader: &Leader,
@@ -201,7 +186,7 @@ impl Nodes {
         });
         match timeout(limit, call).await {
             Err(_) => Err(leader.unavailable("did not answer")),
-            opened => leader.answer(opened, traffic),
+            opened => leader.answer(opened, Effect::None),
         }
     }
 
@@ -233,9 +218,14 @@ impl Nodes {
                 .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
                 .max_encoding_message_size(limits::MESSAGE_BYTES_MAX)
         };
+        // A call on a connection that has broken silently would wait for seconds, and then have an unknown outcome.
+        if !self.peers.is_connected(leader.node) {
+            return Err(leader.unavailable("cannot be reached from this node"));
+        }
+        let is_relayed = self.peers.is_relayed(leader.node);
         let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
-        let key = (leader.address.clone(), traffic);
-        if let Some(channel) = channels.get(&key) {
+        let key = (leader.node, leader.address.clone(), traffic);
+        if let Some((_, channel)) = channels.get(&key).filter(|(was_relayed, _)| *was_relayed == is_relayed) {
             return Ok(client(channel.clone()));
         }
         let address = &leader.address;
@@ -249,17 +239,22 @@ impl Nodes {
             .max_frame_size(FRAME_BYTES_MAX)
             .http2_keep_alive_interval(KEEPALIVE)
             .keep_alive_timeout(KEEPALIVE)
-            .connect_with_connector_lazy(Dial(self.connector.clone()));
+            .connect_with_connector_lazy(Dial {
+                connector: self.connector.clone(),
+                peers: self.peers.clone(),
+                node: leader.node,
+            });
         if channels.len() >= CHANNELS_MAX {
             channels.clear();
         }
-        channels.insert(key, channel.clone());
+        channels.insert(key, (is_relayed, channel.clone()));
         Ok(client(channel))
     }
 }
 
 impl<A> RemoteAnswers<A> {
-    /// Returns the next answer; `None` at the end.
+    /// Returns the next answer; `None` at the end. An error says that the stream has ended, and nothing about the requests
+    /// that it has not answered.
     pub(crate) async fn next(&mut self) -> Result<Option<A>> {
         self.stream.message().await.map_err(|status| repeatable(self.leader.error_of(&status)))
     }
@@ -267,7 +262,7 @@ impl<A> RemoteAnswers<A> {
 
 impl Leader {
     /// Converts the result of a call.
-    fn answer<T>(&self, result: Result<Result<T, Status>, tokio::time::error::Elapsed>, traffic: Traffic) -> Result<T> {
+    fn answer<T>(&self, result: Result<Result<T, Status>, tokio::time::error::Elapsed>, effect: Effect) -> Result<T> {
         let error = match result {
             Ok(Ok(answer)) => return Ok(answer),
             Ok(Err(status)) => self.error_of(&status),
@@ -277,7 +272,7 @@ impl Leader {
                 ApiError::new(ErrorCode::OutcomeUnknown, message)
             }
         };
-        Err(if traffic == Traffic::Other { repeatable(error) } else { error })
+        Err(if effect == Effect::None { repeatable(error) } else { error })
     }
 
     fn unavailable(&self, what: &str) -> ApiError {
@@ -290,9 +285,12 @@ impl Leader {
         if let Some(error) = details.and_then(|details| v1::Error::decode(details).ok()) {
             return ApiError::from_message(error);
         }
-        let message = format!("node {} ({}) could not be called: {}", self.node, self.address, status.message());
-        let code = if is_connect_error(status) { ErrorCode::LeaderUnavailable } else { ErrorCode::OutcomeUnknown };
-        ApiError::new(code, message)
+        if untyped::is_unsent(status) {
+            return self.unavailable(&format!("could not be called: {}", status.message()));
+        }
+        let Self { node, address } = self;
+        let message = format!("the call to node {node} ({address}) broke before its answer: {}", status.message());
+        ApiError::new(ErrorCode::OutcomeUnknown, message)
     }
 }
 
@@ -300,21 +298,10 @@ async fn ready(client: &mut Grpc<Channel>) -> Result<(), Status> {
     client.ready().await.map_err(|error| Status::unknown(format!("Service was not ready: {error}")))
 }
 
-/// Marks a broken call as retryable, because it may be repeated.
+/// Turns the error of a broken call that changes nothing into a refusal, so that the search for a leader goes on.
 fn repeatable(error: ApiError) -> ApiError {
     match error.code {
         ErrorCode::OutcomeUnknown => ApiError { code: ErrorCode::LeaderUnavailable, ..error },
         _ => error,
     }
-}
-
-fn is_connect_error(status: &Status) -> bool {
-    let mut cause = std::error::Error::source(status);
-    while let Some(error) = cause {
-        if error.is::<tonic::ConnectError>() {
-            return true;
-        }
-        cause = error.source();
-    }
-    false
 }

@@ -43,7 +43,8 @@ impl Future for Pending {
         match &mut *self {
             Self::Local(pending) => Pin::new(pending).poll(context),
             Self::Remote(answer) => {
-                Pin::new(answer).poll(context).map(|answer| answer.unwrap_or_else(|_| Err(ApiError::shutting_down())))
+                let stopped = || ApiError::new(ErrorCode::OutcomeUnknown, "the node stopped; the batch may be stored");
+                Pin::new(answer).poll(context).map(|answer| answer.unwrap_or_else(|_| Err(stopped())))
             }
         }
     }

@@ -14,6 +14,7 @@ use super::records::{read, read_by_offset};
 use super::status::{cause_to_wire, status_of};
 use crate::Service;
 use crate::error::Result;
+use crate::forward::done_in_part;
 
 /// The maximum number of messages that one call moves in a partition.
 const MOVE_MAX: usize = 10_000;
@@ -68,7 +69,15 @@ impl Service {
             }
             let part = &part;
             let run = |led: LedPartition| async move { led.move_dead(part, command).await };
-            let answer = self.at_partition(&part.topic, partition, method, part, run).await?;
+            let answer = match self.at_partition(&part.topic, partition, method, part, run).await {
+                Err(error) if moved.messages > 0 && !request.validate_only => {
+                    return Err(done_in_part(
+                        &format!("{} messages of other partitions are done", moved.messages),
+                        &error,
+                    ));
+                }
+                answer => answer?,
+            };
             moved.messages += answer.messages;
             moved.has_more |= answer.has_more;
         }

@@ -1,13 +1,14 @@
 //! Lets the leaders of a topic's partitions answer a request about its queue groups, and joins their answers.
 
-use futures_util::stream::{self, StreamExt, TryStreamExt};
+use futures_util::stream::{self, FuturesOrdered, StreamExt, TryStreamExt};
 use highwater_broker::partition::PartitionHandle;
 use highwater_proto::{Method, v1};
-use highwater_types::{Offset, PartitionId, TopicName};
+use highwater_types::{ErrorCode, Offset, PartitionId, TopicName};
 use prost::Message;
 
 use crate::Service;
 use crate::error::{ApiError, Result};
+use crate::forward::{Effect, done_in_part};
 
 /// The maximum number of partitions that are called concurrently.
 const CALLS_MAX: usize = 16;
@@ -73,12 +74,16 @@ impl Service {
             return self.at_partition(request.topic(), partition, method, request, answer).await;
         }
         let answer = &answer;
-        let calls = (0..topic.partition_count()).map(|partition| {
+        let call = |partition: u32| {
             let mut part = request.clone();
             part.set_partition(partition);
             async move { self.at_partition(request.topic(), partition, method, &part, answer).await }
-        });
-        Ok(merge(stream::iter(calls).buffered(CALLS_MAX).try_collect().await?))
+        };
+        let count = topic.partition_count();
+        Ok(merge(match Effect::of(method.path()) {
+            Effect::None => stream::iter(0..count).map(call).buffered(CALLS_MAX).try_collect().await?,
+            Effect::Change => change_all(count, call).await?,
+        }))
     }
 
     /// Lets one partition answer a request: with `answer` if this node leads it, else on the node that does.
@@ -105,7 +110,57 @@ impl Service {
     }
 }
 
+/// Makes a change in every partition, and begins no further one after a failure. Those in flight are awaited, because the
+/// result is a refusal only if none of them did anything.
+async fn change_all<A, F: Future<Output = Result<A>>>(count: u32, change: impl Fn(u32) -> F) -> Result<Vec<A>> {
+    let (mut partitions, mut running) = (0..count, FuturesOrdered::new());
+    let (mut answers, mut missing, mut errors) = (Vec::new(), None, Vec::<ApiError>::new());
+    loop {
+        while errors.is_empty()
+            && running.len() < CALLS_MAX
+            && let Some(partition) = partitions.next()
+        {
+            running.push_back(change(partition));
+        }
+        match running.next().await {
+            Some(Ok(answer)) => answers.push(answer),
+            // A partition lacks the group if it was added later, or an earlier attempt has deleted the group there.
+            Some(Err(error)) if error.code == ErrorCode::UnknownGroup => missing = Some(error),
+            Some(Err(error)) => errors.push(error),
+            None => break,
+        }
+    }
+    match errors.into_iter().min_by_key(|error| error.code != ErrorCode::OutcomeUnknown) {
+        Some(error) if answers.is_empty() => Err(error),
+        Some(error) => Err(done_in_part(&format!("{} of {count} partitions are changed", answers.len()), &error)),
+        None => missing.filter(|_| answers.is_empty()).map_or(Ok(answers), Err),
+    }
+}
+
 /// Reads an offset of a request.
 pub(super) fn offset_of(offset: i64) -> Result<Offset> {
     Offset::from_wire(offset).ok_or_else(|| ApiError::invalid(format!("offset {offset} is negative")))
+}
+
+#[cfg(test)]
+mod tests {
+    use ErrorCode::{LeaderUnavailable, OutcomeUnknown, UnknownGroup};
+
+    use super::*;
+
+    async fn outcome(failures: &[Option<ErrorCode>]) -> Option<ErrorCode> {
+        let change = async |index: u32| failures[index as usize].map_or(Ok(()), |code| Err(ApiError::new(code, "")));
+        change_all(failures.len().try_into().unwrap(), change).await.err().map(|error| error.code)
+    }
+
+    #[tokio::test]
+    async fn a_change_is_refused_only_if_no_partition_has_made_it() {
+        assert_eq!(outcome(&[None, None]).await, None);
+        assert_eq!(outcome(&[Some(LeaderUnavailable); 2]).await, Some(LeaderUnavailable));
+        assert_eq!(outcome(&[None, Some(LeaderUnavailable)]).await, Some(OutcomeUnknown));
+        assert_eq!(outcome(&[Some(LeaderUnavailable), None]).await, Some(OutcomeUnknown));
+        assert_eq!(outcome(&[Some(LeaderUnavailable), Some(OutcomeUnknown)]).await, Some(OutcomeUnknown));
+        assert_eq!(outcome(&[Some(UnknownGroup), None]).await, None);
+        assert_eq!(outcome(&[Some(UnknownGroup); 2]).await, Some(UnknownGroup));
+    }
 }

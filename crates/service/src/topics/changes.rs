@@ -14,6 +14,7 @@ use highwater_types::{ErrorCode, Timestamp, TopicId, TopicName, TopicPartition};
 use super::{SettingEdit, TopicSetting, check_name, partitions_of};
 use crate::Service;
 use crate::error::{ApiError, Result};
+use crate::forward::done_in_part;
 
 /// The longest wait for this node to open its replicas of new partitions.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -193,9 +194,17 @@ impl Service {
     }
 
     async fn submit_change(&self, command: AlterTopic, resize: Option<Command>) -> Result<Arc<Topic>> {
+        let Some(resize) = resize else { return Ok(self.controller.alter_topic(command).await?) };
+        let has_two_parts = !command.set.is_empty() || !command.unset.is_empty() || command.partitions.is_some();
+        if has_two_parts && self.router.topic(&command.name).is_ok() {
+            // A refusal of the second part has to come before the first part is done.
+            self.validate(&resize)?;
+        }
         let topic = self.controller.alter_topic(command).await?;
-        let Some(resize) = resize else { return Ok(topic) };
-        self.controller.submit(resize).await?;
+        self.controller.submit(resize).await.map_err(|error| match has_two_parts {
+            true => done_in_part("the settings and partitions are changed", &error.into()),
+            false => error.into(),
+        })?;
         Ok(self.router.topic(&topic.name)?)
     }
 

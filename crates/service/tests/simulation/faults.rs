@@ -23,6 +23,8 @@ pub enum Kind {
     Isolate,
     CutOneWay,
     CutInARing,
+    BreakLink,
+    BlockDials,
     Delays,
     LostMessages,
     SlowDisk,
@@ -65,6 +67,8 @@ impl Kind {
         Self::Isolate,
         Self::CutOneWay,
         Self::CutInARing,
+        Self::BreakLink,
+        Self::BlockDials,
         Self::Delays,
         Self::LostMessages,
         Self::SlowDisk,
@@ -191,9 +195,13 @@ impl Faults {
                 }
                 return true;
             }
-            Kind::Isolate | Kind::CutOneWay | Kind::CutInARing | Kind::Delays | Kind::LostMessages => {
-                Some(disturb_network(kind, host.machine, &machines, network, dice))
-            }
+            Kind::Isolate
+            | Kind::CutOneWay
+            | Kind::CutInARing
+            | Kind::BreakLink
+            | Kind::BlockDials
+            | Kind::Delays
+            | Kind::LostMessages => Some(disturb_network(kind, host.machine, &machines, network, dice)),
             Kind::Hold if host.is_held() => return false,
             Kind::FullDisk if host.disk.space(DATA.as_ref()).is_err() => return false,
             // On a single node, the last appends before a crash look like a torn tail, and no other copy shows the
@@ -284,6 +292,12 @@ fn disturb_network(kind: Kind, machine: Machine, machines: &[Machine], network: 
             network.state().lost_percent = dice.between(1..=30);
             Undo::LostMessages
         }
+        Kind::BlockDials => {
+            let blocked = cuts(Kind::CutOneWay, machine, machines, dice);
+            note!("blocked: {blocked:?}");
+            network.state().blocked.extend(blocked);
+            Undo::Connect
+        }
         _ => {
             let cuts = cuts(kind, machine, machines, dice);
             note!("cut: {cuts:?}");
@@ -303,7 +317,7 @@ fn end(undo: Undo, now: u64, hosts: &mut [Host], network: &Network, starts: &mut
         Undo::Release(machine) => host::find(hosts, machine).release(now),
         Undo::Connect => {
             note!("connected");
-            network.state().cuts.clear();
+            network.state().connect_all();
         }
         Undo::Delays => network.state().delay_max = 2,
         Undo::LostMessages => network.state().lost_percent = 0,
@@ -330,6 +344,10 @@ fn cuts(kind: Kind, machine: Machine, machines: &[Machine], dice: &mut Dice) -> 
             for other in others().filter(|_| dice.percent(70)) {
                 cuts.push(if hears { (machine, other) } else { (other, machine) });
             }
+        }
+        Kind::BreakLink => {
+            let other = *dice.pick(&others().collect::<Vec<_>>());
+            cuts.extend([(machine, other), (other, machine)]);
         }
         // Each machine receives messages from one neighbour only.
         _ => {

@@ -22,7 +22,7 @@ use highwater_runtime::shutdown::Shutdown;
 use highwater_service::ApiError;
 use highwater_service::front::{Protocol, Resources, Throttling};
 use highwater_service::login::LoginOptions;
-use highwater_service::{Append, Client, Host, PendingBatch, ReaderMemory, Received, ServiceOptions};
+use highwater_service::{Append, Client, Guest, Host, PendingBatch, ReaderMemory, Received, ServiceOptions};
 use highwater_types::batch::{BatchHeader, records};
 use highwater_types::partitioner::partition_of;
 use highwater_types::{ErrorCode, NodeId, Offset, PartitionId, TopicId, TopicName};
@@ -145,6 +145,7 @@ type Pending = BoxFuture<'static, Result<Response, Response>>;
 #[derive(Clone)]
 pub struct Front {
     pub client: Client,
+    pub guest: Guest,
     router: Router,
     controller: ControllerHandle,
     budget: ByteBudget,
@@ -161,8 +162,9 @@ impl Front {
             shutdown: Shutdown::new(),
         };
         let options = ServiceOptions { login: LoginOptions::default(), audit_topic: None, clock, cores: 1, resources };
-        let client = Host::default().open(node, options).node_client(&PROTOCOL);
-        Self { client, router, controller, budget }
+        let host = Host::default();
+        let client = host.open(node, options).node_client(&PROTOCOL);
+        Self { client, guest: host.tunnel_guest(&PROTOCOL), router, controller, budget }
     }
 
     /// Answers calls until all clients are gone.

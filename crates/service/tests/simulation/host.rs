@@ -12,7 +12,7 @@ use highwater_broker::raft::Leadership;
 use highwater_broker::router::Router;
 use highwater_broker::transactions::Transactions;
 use highwater_runtime::clock::Clock;
-use highwater_service::Client;
+use highwater_service::{Client, Guest};
 use highwater_storage::disk::Disk;
 use highwater_storage::disk::sim::{CrashMode, SimDisk};
 use highwater_tests::Dice;
@@ -81,14 +81,22 @@ pub struct Entrance {
     pub router: Router,
     pub controller: ControllerHandle,
     pub client: Client,
+    pub guest: Guest,
     pub calls: Transactions,
 }
 
 impl Entrance {
-    fn to(node: &Node, client: Client) -> Self {
+    fn to(node: &Node, front: &Front) -> Self {
         let (router, controller, calls) =
             (node.router().clone(), node.controller().clone(), node.transactions().clone());
-        Self { runtime: Handle::current(), router, controller, client, calls }
+        Self {
+            runtime: Handle::current(),
+            router,
+            controller,
+            client: front.client.clone(),
+            guest: front.guest.clone(),
+            calls,
+        }
     }
 }
 
@@ -361,7 +369,7 @@ async fn live(
             note!("machine {machine} serves");
             let (listener, calls) = mpsc::channel(1_024);
             let front = Front::new(&node, clock);
-            *seen.entrance.lock().unwrap() = Some(Entrance::to(&node, front.client.clone()));
+            *seen.entrance.lock().unwrap() = Some(Entrance::to(&node, &front));
             *seen.router.lock().unwrap() = Some(node.router().clone());
             *seen.controller.lock().unwrap() = Some(node.controller_leadership());
             network.set_listener(machine, Some(listener));

@@ -17,6 +17,7 @@ mod faults;
 mod front;
 mod history;
 mod host;
+mod links;
 mod network;
 mod panics;
 mod peers;
@@ -86,6 +87,11 @@ fn three_nodes() {
 #[test]
 fn three_nodes_with_transactions_and_compaction() {
     run_seeds(THREE, transactions::live, 3);
+}
+
+#[test]
+fn three_nodes_with_broken_links() {
+    run_seeds(THREE, links::random, 2);
 }
 
 #[test]
@@ -255,6 +261,22 @@ mod planted_bugs_are_caught {
             };
             eprintln!("{bug:?} is caught by seed {seed}: {violation:?}");
             assert!(invariants.contains(&violation.invariant), "caught for another reason: {violation:?}");
+        }
+    }
+
+    #[test]
+    fn faults_with_broken_links() {
+        for (bug, schedule, invariant) in [
+            (InBroker::IsolatedNodeServes, links::isolated_leader as fn(&mut World), "clients_make_progress"),
+            (InBroker::NoRelay, links::one_broken_link, "clients_make_progress"),
+            (InBroker::OneWayIsContact, links::node_that_nobody_reaches, "no_stale_metadata"),
+            (InBroker::LostAnswerIsRefusal, links::lost_answer, "definite_errors_are_definite"),
+        ] {
+            let clean = run_life(1, Plan { shows: shows(), ..THREE }, schedule);
+            assert!(clean.violations.is_empty(), "without {bug:?}: {:#?}", clean.violations);
+            let report = run_life(1, Plan { bug: Some(Bug::Broker(bug)), shows: shows(), ..THREE }, schedule);
+            let found = &report.violations;
+            assert!(found.iter().any(|violation| violation.invariant == invariant), "{bug:?}: {found:#?}");
         }
     }
 

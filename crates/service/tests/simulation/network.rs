@@ -28,6 +28,9 @@ pub struct State {
     pub dice: Dice,
     /// The cut connections, as pairs of sender and receiver.
     pub cuts: BTreeSet<(Machine, Machine)>,
+    /// The pairs of which the first cannot open connections to the second, as behind a firewall. Those that it has opened
+    /// stand still; connections in the other direction work.
+    pub blocked: BTreeSet<(Machine, Machine)>,
     /// The longest delay of a message, in milliseconds.
     pub delay_max: u64,
     /// The percentage of client messages that are lost.
@@ -55,6 +58,7 @@ impl Network {
             now: 0,
             dice,
             cuts: BTreeSet::new(),
+            blocked: BTreeSet::new(),
             delay_max: 2,
             lost_percent: 0,
             lost: 0,
@@ -122,9 +126,14 @@ impl Network {
 impl State {
     /// Restores all connections, with short delays.
     pub fn heal(&mut self) {
-        self.cuts.clear();
+        self.connect_all();
         self.delay_max = 2;
         self.lost_percent = 0;
+    }
+
+    pub fn connect_all(&mut self) {
+        self.cuts.clear();
+        self.blocked.clear();
     }
 
     pub fn delay(&mut self) -> u64 {

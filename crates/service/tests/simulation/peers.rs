@@ -210,7 +210,7 @@ fn dials(state: &State, peers: &mut Links) {
         if dial.reply.is_closed() {
             continue;
         }
-        if dial.at > state.now || state.is_cut(dial.from, dial.to) {
+        if dial.at > state.now || state.is_cut(dial.from, dial.to) || state.blocked.contains(&(dial.from, dial.to)) {
             peers.dials.push(dial);
             continue;
         }
@@ -246,6 +246,8 @@ fn step(state: &mut State, link: &mut SimLink, frames: &mut u64) -> bool {
     if let Some((_, _, reply)) = &link.dialer {
         return !reply.is_closed();
     }
+    // The first direction leads from the machine that dialed.
+    let is_blocked = link.directions.first().is_some_and(|first| state.blocked.contains(&(first.from, first.to)));
     let mut gone = None;
     for direction in &mut link.directions {
         while direction.in_flight.len() < FRAMES_MAX {
@@ -265,7 +267,7 @@ fn step(state: &mut State, link: &mut SimLink, frames: &mut u64) -> bool {
         if direction.exit.is_closed() {
             gone = Some((direction.to, direction.from));
         }
-        if state.is_cut(direction.from, direction.to) {
+        if is_blocked || state.is_cut(direction.from, direction.to) {
             continue;
         }
         while let Some((_, frame)) = direction.in_flight.pop_front_if(|(at, _)| *at <= state.now) {
@@ -296,5 +298,5 @@ fn step(state: &mut State, link: &mut SimLink, frames: &mut u64) -> bool {
             ends_at
         }
     };
-    link.is_silent || state.is_cut(gone, left) || state.now < ends_at
+    link.is_silent || is_blocked || state.is_cut(gone, left) || state.now < ends_at
 }

@@ -52,10 +52,9 @@ fn partition_key() -> LogKey {
 fn reports() -> BTreeMap<NodeId, NodeReport> {
     let heartbeat = NodeHeartbeat { free_bytes: 50 << 30, total_bytes: 100 << 30, ..NodeHeartbeat::default() };
     let report = |on| NodeReport {
-        certificate_seconds_left: None,
         replicas: Some(vec![replica(METADATA_LOG, on), replica(partition_key(), on)]),
         heartbeat: Some(heartbeat.clone()),
-        is_leaving: false,
+        ..NodeReport::default()
     };
     (1..=3).map(|number| (node(number), report(number))).collect()
 }

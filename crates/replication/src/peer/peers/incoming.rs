@@ -10,10 +10,11 @@ use prost::Message as _;
 
 use super::{Peers, Shared};
 use crate::peer::frame::Frame;
-use crate::peer::hello::{Hello, Refusal};
+use crate::peer::hello::{Hello, Refusal, Route};
 use crate::peer::message::Kind;
 use crate::peer::serve::{self, Handling, Requests};
 use crate::peer::transport::{Accept, Link};
+use crate::peer::{relay, tunnel};
 
 /// A service that answers the requests of other nodes, except those of Raft.
 pub trait ControlService: Send + Sync + 'static {
@@ -38,17 +39,29 @@ impl Accept for Peers {
     fn accept(&self, link: Link) {
         let shared = Arc::clone(&self.0);
         let node = link.theirs.node;
-        let requests = Arc::new(LinkRequests { shared: Arc::clone(&shared), node });
         self.0.tasks.spawn(async move {
-            let (budget, clock, sent) = (shared.received.clone(), shared.clock.clone(), shared.sent.clone());
             tokio::select! {
                 biased;
                 () = shared.stop.cancelled() => {}
-                reason = serve::serve(link, requests, budget, clock, sent) => {
+                reason = run(&shared, link) => {
                     tracing::debug!(?node, reason, "a connection from a node ended");
                 }
             }
         });
+    }
+}
+
+/// Does what the greeting of a link asks for, until the link ends. Returns the reason.
+async fn run(shared: &Arc<Shared>, link: Link) -> String {
+    let (node, Route { to, is_tunnel, .. }) = (link.theirs.node, link.theirs.route.clone());
+    match to {
+        _ if node.is_none() && (to.is_some() || is_tunnel) => "only nodes of a cluster may use others".to_owned(),
+        Some(target) => relay::pass_on(shared, link, target).await,
+        None if is_tunnel => tunnel::accept(link, shared.tunnels.get()).await,
+        None => {
+            let requests = Arc::new(LinkRequests { shared: Arc::clone(shared), node });
+            serve::serve(link, requests, shared.received.clone(), shared.clock.clone(), shared.sent.clone()).await
+        }
     }
 }
 
@@ -77,13 +90,14 @@ impl Requests for LinkRequests {
                     }
                 }
             }
+            (Kind::Path, Some(_)) => Box::pin(std::future::ready(relay::answer(&self.shared, body))),
             _ => refuse("only nodes of a cluster have replicas"),
         }
     }
 
     fn heard(&self) {
         if let Some(node) = self.node {
-            self.shared.heard(node);
+            self.shared.heard_request(node);
         }
     }
 }

@@ -41,6 +41,8 @@ pub struct Attempt {
 pub struct Clients {
     pub nodes: RefCell<Vec<Entrance>>,
     pub is_ending: Cell<bool>,
+    /// An additional pause after each transaction, in milliseconds.
+    pub rest_ms: Cell<u64>,
     /// By number.
     pub attempts: RefCell<Vec<Attempt>>,
     /// The keys of the table that nobody has tried to delete, oldest first.
@@ -131,7 +133,7 @@ impl Clients {
                     true => self.work(&mut instance, &mut dice).await.is_some(),
                     false => self.transact(&mut instance, &mut dice).await.is_some(),
                 };
-                tokio::time::sleep(dice.millis(0, 150)).await;
+                tokio::time::sleep(dice.millis(0, 150) + Duration::from_millis(self.rest_ms.get())).await;
             }
         }
     }

@@ -1,0 +1,69 @@
+//! Decides whether this node is in contact with its cluster.
+//!
+//! Why: a node that is cut off cannot learn that others lead its partitions now, or that a user, a rule or a webhook is
+//! gone. Its clients would wait at it for as long as the links are down.
+//!
+//! A node is in contact if it is connected in both directions, directly or through other nodes, to a majority of the
+//! metadata voters or to a majority of all nodes. The second case keeps partitions available in a large cluster whose
+//! voters are down.
+//!
+//! Never: judges a node that is still starting. One that has a new address is not dialed until it has registered it, and
+//! may have to become the controller for that.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use highwater_metadata::Member;
+use highwater_types::NodeId;
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use super::LocalReplicas;
+use crate::peer::{Contact, Peers};
+use crate::planted::{Bug, is_planted};
+use crate::router::Router;
+
+/// The pause between two checks.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The number of consecutive checks without a majority after which the node is isolated. Checks are counted instead of
+/// time, so that a node that was paused has time to connect again.
+const CHECKS_MAX: u32 = 7;
+
+/// Keeps the contact in `peers` current, from the moment at which the node is ready.
+pub(super) async fn watch(router: Router, replicas: LocalReplicas, peers: Peers, mut is_ready: watch::Receiver<bool>) {
+    // The node holds the sender for longer than its tasks run.
+    let _ = is_ready.wait_for(|is_ready| *is_ready).await;
+    let mut failed_checks: u32 = 0;
+    loop {
+        sleep(CHECK_INTERVAL).await;
+        let nodes: BTreeSet<NodeId> = router.image().members().map(Member::node).collect();
+        let is_reached = |node: NodeId| node == router.node() || peers.is_connected_both_ways(node);
+        let has_majority = [nodes, replicas.metadata_members().voters].iter().any(|of| is_majority(of, is_reached));
+        failed_checks = if has_majority { 0 } else { failed_checks.saturating_add(1) };
+        let contact = match failed_checks {
+            0 => Contact::Majority,
+            CHECKS_MAX.. if !is_planted(Bug::IsolatedNodeServes) => Contact::Isolated,
+            _ => Contact::Lost,
+        };
+        log_change(peers.contact(), contact);
+        peers.set_contact(contact);
+    }
+}
+
+fn is_majority(nodes: &BTreeSet<NodeId>, is_reached: impl Fn(NodeId) -> bool) -> bool {
+    2 * nodes.iter().filter(|node| is_reached(**node)).count() > nodes.len()
+}
+
+fn log_change(old: Contact, new: Contact) {
+    match (old, new) {
+        (Contact::Majority | Contact::Lost, Contact::Isolated) => tracing::warn!(
+            "this node is cut off from its cluster, and refuses clients until it is connected to a majority again; \
+             check the other nodes, and the network in both directions"
+        ),
+        (Contact::Isolated, Contact::Majority) => {
+            tracing::info!("this node is connected to a majority again, and serves clients");
+        }
+        _ => {}
+    }
+}
