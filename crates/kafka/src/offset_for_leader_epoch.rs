@@ -1,5 +1,5 @@
 //! `OffsetForLeaderEpoch`: finds where the records of a leader epoch end, so that consumers notice when records that
-//! they have read were removed.
+//! they have read were replaced, as after a restore from a backup.
 
 use highwater_service::LedPartition;
 use highwater_types::{LeaderEpoch, Offset};

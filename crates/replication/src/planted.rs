@@ -40,6 +40,14 @@ pub enum Bug {
     TombstoneLost,
     /// A transaction that its producer has left stays open.
     TimeoutIgnored,
+    /// A node that is not the coordinator forwards the requests of a transactional producer to it.
+    EndForwarded,
+    /// A batch is acknowledged as a duplicate of one whose transaction has ended.
+    EndedDuplicate,
+    /// A duplicate in a transaction is acknowledged without a check that this replica still leads.
+    DuplicateByOldLeader,
+    /// Consumers are told that the log was truncated at the gap of a power loss.
+    GapTruncates,
     /// A replica that lost power before its sync votes at once.
     VoteAfterPowerLoss,
     /// The offsets of records that a power loss has taken are given again.

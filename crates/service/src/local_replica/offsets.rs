@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use highwater_broker::partition::{Position, ReadFrom, View};
+use highwater_broker::planted::{Bug, is_planted};
 use highwater_types::batch::BatchHeader;
 use highwater_types::{ErrorCode, LeaderEpoch, Offset, Timestamp};
 
@@ -68,6 +69,11 @@ impl LocalReplica {
 
     /// Returns the last leader epoch up to `epoch`, and the end of its records; `None` if this node does not know
     /// `epoch`. Epochs never decrease within a log, so the end is found by binary search.
+    ///
+    /// An epoch ends only where a record of a later one begins. A consumer whose position is beyond the end assumes that
+    /// the log was truncated, and librdkafka then drops the records that it has fetched and not yet delivered. But a
+    /// position in the gap of a power loss, or among batches that compaction has emptied, is valid: these offsets are
+    /// never reused.
     pub(crate) async fn end_of_epoch(&self, epoch: LeaderEpoch) -> Result<Option<(LeaderEpoch, Offset)>, ApiError> {
         let current = self.leader_epoch();
         if epoch > current || epoch.get() < 0 {
@@ -82,7 +88,7 @@ impl LocalReplica {
         // Batches below `low` have no later epoch; all batches from `high` on do.
         while low < high {
             let middle = low.saturating_add(high.records_since(low) / 2);
-            let header = self.header_at(middle).await?;
+            let header = self.first_header(View::Stored, middle).await?;
             match header.leader_epoch > epoch {
                 true => high = header.base_offset.max(low),
                 false => {
@@ -91,13 +97,18 @@ impl LocalReplica {
                 }
             }
         }
+        if low < end && !is_planted(Bug::GapTruncates) {
+            // This view has an empty batch only if no record follows.
+            let next = self.first_header(View::Uncommitted, low).await?;
+            low = if next.record_count == 0 { next.next_offset() } else { next.base_offset.max(low) };
+        }
         Ok(Some((last, low)))
     }
 
-    /// Returns the header of the batch that contains an offset.
-    async fn header_at(&self, offset: Offset) -> Result<BatchHeader, ApiError> {
-        let request = ReadFrom { from: offset, bytes_max: 1, bytes_min: 0, wait: Duration::ZERO, may_follow: true };
-        let result = self.handle.read_now(View::Stored, request).await?;
+    /// Returns the header of the first batch that a view has from an offset on.
+    async fn first_header(&self, view: View, from: Offset) -> Result<BatchHeader, ApiError> {
+        let request = ReadFrom { from, bytes_max: 1, bytes_min: 0, wait: Duration::ZERO, may_follow: true };
+        let result = self.handle.read_now(view, request).await?;
         let missing =
             || ApiError::new(ErrorCode::LeaderUnavailable, "the log changed while it was searched; try again");
         let batch = result.batches.first().ok_or_else(missing)?;
