@@ -138,6 +138,23 @@ impl KafkaCode {
         }
     }
 
+    /// Returns the code for a batch that was queued and not acknowledged. After `KAFKA_STORAGE_ERROR`, clients report
+    /// that the batch is not stored, but a failed sync leaves that open.
+    pub(super) fn in_produce(code: ErrorCode) -> Self {
+        match code {
+            ErrorCode::StorageFailed => Self::REQUEST_TIMED_OUT,
+            other => other.into(),
+        }
+    }
+
+    /// Returns the code for a failed search for a coordinator: only after this one do older clients retry.
+    pub(super) const fn in_find_coordinator(self) -> Self {
+        match self {
+            Self::NOT_COORDINATOR => Self::COORDINATOR_NOT_AVAILABLE,
+            other => other,
+        }
+    }
+
     /// Returns the code for a failed offset fetch: only after this one do older clients search for the coordinator and
     /// retry.
     pub(super) const fn in_offset_fetch(self) -> Self {
@@ -275,6 +292,21 @@ mod tests {
             assert!(!code.is_retryable() || [16, 27].contains(&offsets.number()), "OffsetFetch: {code} is {offsets:?}");
             let id = KafkaCode::in_init_producer_id(*code);
             assert!(!code.is_retryable() || id.number() == 14, "InitProducerId: {code} became {id:?}");
+            let search = KafkaCode::of_coordinator(*code).in_find_coordinator();
+            assert_ne!(search, KafkaCode::NOT_COORDINATOR, "FindCoordinator: {code}");
         }
+    }
+
+    #[test]
+    fn an_unknown_outcome_has_a_code_that_clients_take_for_one() {
+        for code in [ErrorCode::OutcomeUnknown, ErrorCode::StorageFailed] {
+            // librdkafka reports a batch as possibly persisted after this code.
+            assert_eq!(KafkaCode::in_produce(code), KafkaCode::REQUEST_TIMED_OUT, "{code}");
+            // Kafka's coordinators give this code when their own write has timed out.
+            assert_eq!(KafkaCode::of_coordinator(code), KafkaCode::COORDINATOR_NOT_AVAILABLE, "{code}");
+            let in_transaction = crate::transactions::refused(true)(ApiError::new(code, ""));
+            assert_eq!(in_transaction.code, KafkaCode::COORDINATOR_NOT_AVAILABLE, "{code}");
+        }
+        assert_eq!(KafkaCode::from(ErrorCode::OutcomeUnknown), KafkaCode::REQUEST_TIMED_OUT);
     }
 }

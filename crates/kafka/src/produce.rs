@@ -91,7 +91,7 @@ async fn answer(queued: ByTopic<Queued>, timeout: Duration, form: Form) -> Outco
             let result = match batch {
                 Ok(pending) => tokio::select! {
                     biased;
-                    stored = pending => stored.map_err(Refusal::from),
+                    stored = pending => stored.map_err(unacknowledged),
                     () = &mut deadline => Err(timed_out()),
                 },
                 Err(rejection) => Err(rejected(rejection)),
@@ -101,6 +101,11 @@ async fn answer(queued: ByTopic<Queued>, timeout: Duration, form: Form) -> Outco
         decided.push((topic, results));
     }
     form.envelope.seal(write(form.writer, form.version, form.throttle_ms, decided))
+}
+
+fn unacknowledged(failure: ApiError) -> Refusal {
+    let code = KafkaCode::in_produce(failure.code);
+    Refusal { code, ..Refusal::from(failure) }
 }
 
 fn timed_out() -> Refusal {

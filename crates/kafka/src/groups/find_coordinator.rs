@@ -16,6 +16,7 @@ pub(crate) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
     let mut results = Vec::with_capacity(keys.len());
     for key in keys {
         let found = find(kind, &key, call.listener.as_deref(), context).await;
+        let found = found.map_err(|refusal| Refusal { code: refusal.code.in_find_coordinator(), ..refusal });
         results.push((key, found));
     }
     let mut body = call.writer();
