@@ -62,6 +62,15 @@ oneof! {
 }
 oneof! { Reply { Decided(answer) = 1, Listed { statuses = 1 } = 2, Marked {} = 3, Acked { is_taken = 1 } = 4 } }
 
+impl Reply {
+    fn into_answer(self) -> Result<Answer, CallError> {
+        match self {
+            Self::Decided(answer) => Ok(answer),
+            other => Err(CallError::unexpected(&other)),
+        }
+    }
+}
+
 /// The reason why a call was refused, or has no answer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
@@ -98,10 +107,22 @@ impl Transactions {
     pub fn decide<'a>(&'a self, id: &'a TransactionalId, command: Command) -> BoxFuture<'a, Result<Answer, CallError>> {
         Box::pin(async move {
             let at = coordinator::of_name(&self.router.image(), id.as_str()).ok_or_else(CallError::no_leader)?;
-            match self.call(at, Call::Decide { id: id.clone(), command }).await? {
-                Reply::Decided(answer) => Ok(answer),
-                other => Err(CallError::unexpected(&other)),
-            }
+            self.call(at, Call::Decide { id: id.clone(), command }).await?.into_answer()
+        })
+    }
+
+    /// Does the same if this node leads the coordinator. The command is never sent to another node.
+    ///
+    /// # Errors
+    /// As [`Transactions::decide`], and when this node does not lead the coordinator.
+    pub fn decide_here<'a>(
+        &'a self,
+        id: &'a TransactionalId,
+        command: Command,
+    ) -> BoxFuture<'a, Result<Answer, CallError>> {
+        Box::pin(async move {
+            let at = coordinator::of_name(&self.router.image(), id.as_str()).ok_or_else(CallError::no_leader)?;
+            self.answer(at, Call::Decide { id: id.clone(), command }).await?.into_answer()
         })
     }
 

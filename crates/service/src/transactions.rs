@@ -1,4 +1,7 @@
-//! Transactions, for producers with a transactional id. Any node answers, and calls the coordinator.
+//! Transactions, for producers with a transactional id.
+//!
+//! Never: forwards what a producer asks of its coordinator. In version 1 of Kafka's protocol these requests do not name
+//! their transaction, so one that was delayed at another node would count for the producer's next transaction.
 //!
 //! `ack` has the transactions that the node runs for queue workers, and `admin` the view of operators.
 
@@ -8,6 +11,7 @@ mod admin;
 use std::sync::Arc;
 
 use highwater_broker::partition::AppendError;
+use highwater_broker::planted::{Bug, is_planted};
 use highwater_groups::stream::GroupId;
 use highwater_groups::transaction::{Answer, Command, Ending, TransactionalId};
 pub use highwater_groups::transaction::{ID_EXPIRY_MS, Producer, TIMEOUT_MS_MAX};
@@ -23,6 +27,16 @@ use super::{ApiError, Result, Service, coordinators};
 pub(crate) struct Admission {
     answer: Result<Transaction>,
     partitions: Arc<[TopicPartition]>,
+}
+
+/// The nodes at which a command may be decided.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Route {
+    /// Only this node; the command is refused unless it leads the coordinator.
+    Local,
+    /// Whichever node leads the coordinator. For commands that cannot tear a transaction when they arrive late: they
+    /// change nothing, fence the producer, or carry an epoch that belongs to one transaction.
+    Forward,
 }
 
 impl Admission {
@@ -52,11 +66,28 @@ impl Service {
             let message = format!("transaction timeout must be between 1 and {TIMEOUT_MS_MAX} ms");
             return Err(ApiError::new(ErrorCode::InvalidConfig, message));
         }
-        Ok(self.coordinate(&id, Command::Init { timeout_ms, current, spare: None }).await?.producer)
+        Ok(self.coordinate(Route::Local, &id, Command::Init { timeout_ms, current, spare: None }).await?.producer)
+    }
+
+    /// Adds partitions, which must exist, to the transaction of a producer at its request.
+    pub(crate) async fn add_to_transaction(
+        &self,
+        id: &str,
+        producer: Producer,
+        participants: Vec<TopicPartition>,
+    ) -> Result<()> {
+        let id = self.transactional_id(id)?;
+        self.coordinate(Route::Local, &id, Command::Join { producer, participants, may_add: true }).await.map(drop)
+    }
+
+    /// Does the same for the offsets of a stream group.
+    pub(crate) async fn add_offsets_to_transaction(&self, id: &str, producer: Producer, group: &GroupId) -> Result<()> {
+        let coordinator = coordinators::of_group(&self.router, &self.controller, group).await?;
+        self.add_to_transaction(id, producer, vec![coordinator]).await
     }
 
     /// Returns the open transaction once it includes these partitions, which must exist. Without `may_add` it only
-    /// checks that it does.
+    /// checks that it does. The nodes of the partitions ask this, wherever the coordinator is.
     pub(crate) async fn join_transaction(
         &self,
         id: &str,
@@ -65,7 +96,8 @@ impl Service {
         may_add: bool,
     ) -> Result<Transaction> {
         let id = self.transactional_id(id)?;
-        Ok(self.coordinate(&id, Command::Join { producer, participants, may_add }).await?.transaction.clone())
+        let join = Command::Join { producer, participants, may_add };
+        Ok(self.coordinate(Route::Forward, &id, join).await?.transaction.clone())
     }
 
     /// Does the same for the offsets of a stream group.
@@ -112,7 +144,7 @@ impl Service {
     ) -> Result<Producer> {
         let id = self.transactional_id(id)?;
         let ending = Ending { producer, is_commit, raises_epoch, ack: None, spare: None };
-        Ok(self.coordinate(&id, Command::End(ending)).await?.producer)
+        Ok(self.coordinate(Route::Local, &id, Command::End(ending)).await?.producer)
     }
 
     /// Checks the text of an id, and that the cluster has transactions.
@@ -122,10 +154,17 @@ impl Service {
     }
 
     /// Sends a command to the coordinator, with a new producer id if it needs one.
-    async fn coordinate(&self, id: &TransactionalId, mut command: Command) -> Result<Arc<Status>> {
-        coordinators::of_name(&self.router, &self.controller, id.as_str()).await?;
+    async fn coordinate(&self, route: Route, id: &TransactionalId, mut command: Command) -> Result<Arc<Status>> {
+        let at = coordinators::of_name(&self.router, &self.controller, id.as_str()).await?;
         loop {
-            match (self.transactions.decide(id, command.clone()).await?, &mut command) {
+            let answer = if route == Route::Forward || is_planted(Bug::EndForwarded) {
+                self.transactions.decide(id, command.clone()).await?
+            } else {
+                // Refused at once: the command must not wait for a term in which this node leads again.
+                coordinators::led_coordinator(&self.router, at.partition)?;
+                self.transactions.decide_here(id, command.clone()).await?
+            };
+            match (answer, &mut command) {
                 (Answer::Done(status), _) => return Ok(status),
                 (_, Command::Init { spare: spare @ None, .. } | Command::End(Ending { spare: spare @ None, .. })) => {
                     *spare = Some(self.controller.allocate_producer_id().await?.0);

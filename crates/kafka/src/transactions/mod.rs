@@ -31,6 +31,7 @@ pub(super) fn refused(knows_fenced: bool) -> impl Fn(ApiError) -> Refusal {
             ErrorCode::InvalidConfig => KafkaCode::INVALID_TRANSACTION_TIMEOUT,
             // Clients give up after this code; after most others they retry until their timeout.
             ErrorCode::PermissionDenied | ErrorCode::Unsupported => KafkaCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+            ErrorCode::NotLeader => KafkaCode::NOT_COORDINATOR,
             code if code.is_retryable() => KafkaCode::COORDINATOR_NOT_AVAILABLE,
             code => code.into(),
         };

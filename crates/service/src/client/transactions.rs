@@ -1,4 +1,5 @@
-//! The operations of transactional producers, and those of operators that `calls` does not have.
+//! The operations of transactional producers, and those of operators that `calls` does not have. Only the coordinator
+//! of a transactional id answers its producer; other nodes refuse with `NotLeader`.
 
 use futures_util::future::BoxFuture;
 use highwater_metadata::Access;
@@ -46,7 +47,7 @@ impl Client {
             let all = located.iter().flat_map(|(_, partitions)| partitions).map(|(_, at)| at.clone().ok()).collect();
             let joined = match all {
                 Some(all) => match self.check_transactional_id(ACTION, id) {
-                    Ok(()) => self.0.join_transaction(id, producer, all, true).await.map(drop).map_err(of_transaction),
+                    Ok(()) => self.0.add_to_transaction(id, producer, all).await.map_err(of_transaction),
                     Err(error) => Err(of_transaction(error)),
                 },
                 None => Err(Subject::OtherPartition.with(ApiError::invalid("another partition was refused"))),
@@ -67,7 +68,7 @@ impl Client {
             self.0.check(ACTION, &Access::group(Operation::Read, group)).map_err(of_group)?;
             let group = group_id(group)?;
             self.check_transactional_id(ACTION, id).map_err(of_transaction)?;
-            self.0.join_offsets(id, producer, &group, true).await.map(drop).map_err(of_transaction)
+            self.0.add_offsets_to_transaction(id, producer, &group).await.map_err(of_transaction)
         })
     }
 

@@ -1,5 +1,7 @@
 //! Acks a queue message and publishes its results in one step: the node writes them in a transaction of its own, which
 //! commits exactly if the queue takes the ack. The coordinator sends that ack, so this node may die at any point.
+//!
+//! Invariant: each of these transactions has its own epoch, so a command that arrives late cannot end the next one.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -9,6 +11,7 @@ use highwater_proto::v1;
 use highwater_types::ErrorCode;
 use tokio::sync::Semaphore;
 
+use super::Route;
 use crate::produce::Publications;
 use crate::{ApiError, Result, Service};
 
@@ -54,13 +57,19 @@ impl Service {
             let producer = match next {
                 Ok(Some(next)) => Some(next),
                 // Aborts whatever is open.
-                _ => node.init_transactions(&id, TIMEOUT_MS, None).await.ok(),
+                _ => node.start_own_producer(&id).await.ok(),
             };
             node.own_producers.idle().push((number, producer));
             drop(turn);
             next.map(|next| next.is_some())
         });
         task.await.map_err(|error| unknown(&error))?
+    }
+
+    /// Starts an instance of one of this node's producers, after the transaction of the last one has ended.
+    async fn start_own_producer(&self, id: &str) -> Result<Producer> {
+        let init = Command::Init { timeout_ms: TIMEOUT_MS, current: None, spare: None };
+        Ok(self.coordinate(Route::Forward, &self.transactional_id(id)?, init).await?.producer)
     }
 
     /// Returns the producer of the next transaction if this one is committed.
@@ -80,12 +89,12 @@ impl Service {
         };
         let transaction = match joined {
             Some(transaction) => transaction,
-            None => join(self.retried(|| self.init_transactions(id, TIMEOUT_MS, None)).await?).await?,
+            None => join(self.retried(|| self.start_own_producer(id)).await?).await?,
         };
         self.retried(|| publications.store(self, &transaction)).await?;
         let (id, producer) = (self.transactional_id(id)?, transaction.producer);
         let end = Command::End(Ending { producer, is_commit: true, raises_epoch: true, ack: Some(ack), spare: None });
-        match self.retried(|| self.coordinate(&id, end.clone())).await {
+        match self.retried(|| self.coordinate(Route::Forward, &id, end.clone())).await {
             Ok(status) => Ok(Some(status.producer)),
             Err(error) if error.code == ErrorCode::ProducerFenced => Ok(None),
             Err(error) => Err(unknown(&error)),

@@ -6,6 +6,7 @@ use highwater_metadata::Access;
 use highwater_proto::v1;
 use highwater_types::{FeatureLevel, Operation, TopicPartition};
 
+use super::Route;
 use crate::{Result, Service, coordinators};
 
 impl Service {
@@ -42,7 +43,8 @@ impl Service {
         &self,
         request: v1::DescribeTransactionRequest,
     ) -> Result<v1::DescribeTransactionResponse> {
-        let status = self.coordinate(&self.transactional_id(&request.transactional_id)?, Command::Describe).await?;
+        let id = self.transactional_id(&request.transactional_id)?;
+        let status = self.coordinate(Route::Forward, &id, Command::Describe).await?;
         Ok(v1::DescribeTransactionResponse { transaction: Some(self.message_of(&status)) })
     }
 
@@ -56,7 +58,7 @@ impl Service {
 
     /// Does the same, given the id alone.
     pub(crate) async fn force_abort(&self, id: &str) -> Result<()> {
-        self.coordinate(&self.transactional_id(id)?, Command::Abort).await.map(drop)
+        self.coordinate(Route::Forward, &self.transactional_id(id)?, Command::Abort).await.map(drop)
     }
 
     fn shown(&self, status: &Status) -> Option<v1::Transaction> {

@@ -166,7 +166,7 @@ impl Clients {
         let end = |node: Entrance| async move {
             node.client.end_transaction(id, producer, is_commit, raises_epoch).await.ok()
         };
-        instance.producer = self.ask(if raises_epoch { 6 } else { 1 }, end).await?;
+        instance.producer = self.ask(6, end).await?;
         self.attempts.borrow_mut()[index].is_committed = Some(is_commit);
         note!("transaction {number} has ended, committed: {is_commit}");
         self.keys.borrow_mut().extend(is_commit.then_some(number));
