@@ -10,7 +10,9 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 pub(crate) use highwater_broker::partition::{Acks, AppendAck, FirstSequence};
-use highwater_broker::partition::{AppendTicket, Conditions, IdempotencyKey, decode_batches};
+use highwater_broker::partition::{
+    AppendError, AppendTicket, Conditions, IdempotencyKey, SequenceError, decode_batches,
+};
 use highwater_groups::transaction::Producer;
 use highwater_runtime::admission::BytePermit;
 use highwater_types::batch::{BatchError, Compression, ValidBatch, each_key};
@@ -55,7 +57,12 @@ impl Future for PendingAppend {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let outcome = ready!(Pin::new(&mut self.ticket).poll(context));
-        let outcome = outcome.map_err(|error| self.refusal.take().map_or_else(|| error.into(), |refusal| *refusal));
+        let outcome = outcome.map_err(|error| {
+            // The producer must not retry such a batch while later ones are stored: it would take it for stored too.
+            let is_final = matches!(error, AppendError::Sequence(SequenceError::Ended { .. }));
+            let refusal = self.refusal.take().filter(|refusal| !(is_final && refusal.code.is_retryable()));
+            refusal.map_or_else(|| error.into(), |refusal| *refusal)
+        });
         self.span.end(&outcome);
         Poll::Ready(outcome)
     }

@@ -22,6 +22,7 @@ use super::writer::{Append, Conditions};
 use crate::admission::BytePermit;
 use crate::clock::Clock;
 use crate::disk_gate::DiskGate;
+use crate::planted::{Bug, is_planted};
 use crate::queues::QueueHandle;
 use crate::raft::{Leadership, Replica, ReplicaStatus};
 
@@ -73,7 +74,11 @@ impl PartitionHandle {
         }
         let epoch = led.epoch;
         let records = batch.header().record_count;
-        let (ticket, reply, on_append) = ticket::ticket(acks, self.clock.now(), records, epoch, permit);
+        let (mut ticket, reply, on_append) = ticket::ticket(acks, self.clock.now(), records, epoch, permit);
+        // A leader that was deposed without noticing takes a transaction for open that its successor has ended.
+        if batch.header().is_transactional && !batch.header().is_control && !is_planted(Bug::DuplicateByOldLeader) {
+            ticket = ticket.confirming_duplicate(self.reader.replica.clone(), led.term);
+        }
         self.queue.send(Append { batch, reply, on_append, conditions }).await.map_err(|_| AppendError::Stopped)?;
         Ok(ticket)
     }

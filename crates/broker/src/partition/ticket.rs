@@ -1,15 +1,18 @@
 //! The ticket of an append: resolves when the batch has the acknowledgement that the producer asked for.
 
+use std::fmt;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
-use highwater_types::{LeaderEpoch, Offset, Timestamp};
+use futures_util::future::BoxFuture;
+use highwater_types::{LeaderEpoch, Offset, Term, Timestamp};
 use tokio::sync::oneshot;
 
 use super::error::AppendError;
 use super::pending::{Answer, Placed};
 use crate::admission::BytePermit;
-use crate::raft::Appended;
+use crate::decisions::{Refusal, confirm_term};
+use crate::raft::{Appended, Replica};
 
 /// The condition on which an append is acknowledged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -45,12 +48,15 @@ pub struct AppendAck {
 /// Resolves when the batch is acknowledged according to its [`Acks`], or refused. Dropping the ticket does not cancel
 /// the append.
 ///
-/// Tickets of one partition with the same kind of acks resolve in the order of their appends.
+/// Tickets of one partition with the same kind of acks resolve in the order of their appends, except that a
+/// duplicate in a transaction takes a round trip longer.
 #[derive(Debug)]
 #[must_use = "a ticket says whether the batch was stored"]
 pub struct AppendTicket {
     ack: AppendAck,
     stage: Stage,
+    /// The replica that must still lead in this term before a duplicate is acknowledged.
+    leader: Option<(Replica, Term)>,
 }
 
 #[derive(Debug)]
@@ -61,6 +67,16 @@ enum Stage {
     Appended(oneshot::Receiver<Appended>, oneshot::Receiver<Answered>),
     /// Waits until the batch is committed, recognised as a repeat, or refused.
     Answered(oneshot::Receiver<Answered>),
+    /// The batch is a duplicate, and waits until a quorum confirms the leader that says so.
+    Confirmed(Confirmation),
+}
+
+struct Confirmation(BoxFuture<'static, Result<(), Refusal>>);
+
+impl fmt::Debug for Confirmation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Confirmation")
+    }
 }
 
 /// The answer of the partition's writer, and the leader epoch in which it was decided.
@@ -106,7 +122,14 @@ pub(super) fn ticket(
         Acks::Quorum => (Stage::Answered(is_answered), None),
     };
     let ack = AppendAck { base_offset: None, timestamp, record_count, duplicate: false, acks, leader_epoch: epoch };
-    (AppendTicket { ack, stage }, Reply { answered, permit }, on_append)
+    (AppendTicket { ack, stage, leader: None }, Reply { answered, permit }, on_append)
+}
+
+impl AppendTicket {
+    /// Lets the acknowledgement of a duplicate wait until a quorum confirms that `replica` still leads in `term`.
+    pub(super) fn confirming_duplicate(self, replica: Replica, term: Term) -> Self {
+        Self { leader: Some((replica, term)), ..self }
+    }
 }
 
 impl Future for AppendTicket {
@@ -124,18 +147,23 @@ impl Future for AppendTicket {
                 Err(_) => ticket.stage.fall_back(),
             }
         }
-        match &mut ticket.stage {
-            Stage::Taken => Poll::Ready(Ok(ticket.ack)),
-            Stage::Answered(answered) | Stage::Appended(_, answered) => {
-                Poll::Ready(match ready!(Pin::new(answered).poll(cx)) {
-                    Ok((Ok(Placed { base_offset, duplicate }), leader_epoch)) => {
-                        Ok(AppendAck { base_offset: Some(base_offset), duplicate, leader_epoch, ..ticket.ack })
-                    }
-                    Ok((Err(error), _)) => Err(error),
-                    Err(_) => Err(AppendError::OutcomeUnknown),
-                })
+        if let Stage::Answered(answered) = &mut ticket.stage {
+            let (answer, leader_epoch) =
+                ready!(Pin::new(answered).poll(cx)).map_err(|_| AppendError::OutcomeUnknown)?;
+            let Placed { base_offset, duplicate } = answer?;
+            ticket.ack = AppendAck { base_offset: Some(base_offset), duplicate, leader_epoch, ..ticket.ack };
+            if let Some((replica, term)) = ticket.leader.take().filter(|_| duplicate) {
+                let confirmed = Box::pin(async move { confirm_term(&replica, term).await });
+                ticket.stage = Stage::Confirmed(Confirmation(confirmed));
             }
         }
+        if let Stage::Confirmed(Confirmation(confirmed)) = &mut ticket.stage {
+            ready!(confirmed.as_mut().poll(cx)).map_err(|refusal| match refusal {
+                Refusal::NotLeader { leader } => AppendError::NotLeader { leader },
+                Refusal::Stopped | Refusal::DiskFull { .. } => AppendError::Stopped,
+            })?;
+        }
+        Poll::Ready(Ok(ticket.ack))
     }
 }
 

@@ -44,7 +44,7 @@ use super::error::AppendError;
 use super::idempotency_keys::{Digest, ENTRY_BYTES, IdempotencyKey};
 use super::in_flight::InFlightProducers;
 use super::pending::{Answer, Pending, Placed};
-use super::producers::{Place, Producers, Stamped};
+use super::producers::{Place, Producers, SequenceError, Stamped};
 use super::read::Reader;
 use super::retries::Retries;
 use super::space::{Space, Writes};
@@ -313,15 +313,19 @@ impl Writer {
     /// Judges one batch. Returns it if it is to be proposed.
     fn judge(&mut self, producers: &Producers, append: Append, refusal: Option<&AppendError>) -> Option<Append> {
         let stamped = Stamped::of(append.batch.header());
+        let is_transactional = append.batch.header().is_transactional;
         let earlier = match (stamped, append.conditions.key) {
+            (Some(batch), _) if is_transactional && self.reuses_sequence(producers, batch) => {
+                Err(SequenceError::Ended { producer: batch.stamp.id, first: batch.stamp.first_sequence }.into())
+            }
             // After the guard has closed it is unknown what is stored, so even a repeat cannot be recognised.
-            _ if !self.led.serves_writes || self.guard.is_closed() => Ok(None),
+            _ if !self.knows_in_flight() => Ok(None),
             (Some(stamped), _) => self.check_order(producers, stamped, append.conditions.first_sequence),
             (None, Some(key)) => self.check_key(key),
             (None, None) => Ok(None),
         };
         let earlier = match earlier {
-            Ok(None) if refusal.is_none() && append.batch.header().is_transactional => {
+            Ok(None) if refusal.is_none() && is_transactional => {
                 self.check_transaction(&append).inspect_err(|_| self.expect_again(stamped))
             }
             earlier => earlier,
@@ -368,6 +372,11 @@ impl Writer {
         let identity = Identity { number: self.pending.accept(Reply::to_nobody()), ..Identity::default() };
         let (bytes, term, guard) = (framed_bytes(payload.len()), Some(self.led.term), Some(self.guard.clone()));
         Accepted { proposal: Proposal { kind, payload, term, on_append: None, guard }, identity, bytes }
+    }
+
+    /// Returns whether batches can be judged on the assumption that everything in flight gets stored.
+    fn knows_in_flight(&self) -> bool {
+        self.led.serves_writes && !self.guard.is_closed()
     }
 
     fn is_unnumbered_paused(&self) -> bool {

@@ -11,12 +11,12 @@ use kafka_protocol::messages::txn_offset_commit_request::{
 use kafka_protocol::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
 use kafka_protocol::messages::{
     AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, DeleteTopicsRequest, DescribeQuorumRequest,
-    DescribeTransactionsRequest, EndTxnRequest, GroupId, InitProducerIdRequest, JoinGroupRequest,
-    ListTransactionsRequest, OffsetFetchRequest, ProducerId, TransactionalId, TxnOffsetCommitRequest,
+    DescribeTransactionsRequest, EndTxnRequest, FindCoordinatorRequest, GroupId, InitProducerIdRequest,
+    JoinGroupRequest, ListTransactionsRequest, OffsetFetchRequest, ProducerId, TransactionalId, TxnOffsetCommitRequest,
     WriteTxnMarkersRequest, describe_quorum_request,
 };
 
-use super::harness::{Client, text, until_some, with_client};
+use super::harness::{Client, Fixture, text, until_some, with_client};
 use super::requests::{fetch_request, name, produce_request};
 use crate::batches::sequenced;
 use crate::users::{GROUP, TOPIC};
@@ -176,4 +176,66 @@ fn a_transaction_whose_topic_was_deleted_ends() {
         assert_eq!(producer.end(client, 5, true), 0);
         assert!(Producer::start(client, 60_000).epoch > producer.epoch);
     });
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_the_coordinator_that_every_node_names_answers_a_producer() {
+    let nodes = Fixture::three().await;
+    let addresses = nodes.each_ref().map(Fixture::address);
+    let ask_all = move |mut first: Client| {
+        first.create_replicated(TOPIC, 1, 3);
+        let find = FindCoordinatorRequest::default().with_key(text(GROUP)).with_key_type(1);
+        let init = InitProducerIdRequest::default().with_transactional_id(Some(id()));
+        let init = init.with_transaction_timeout_ms(60_000);
+        // Starts over while the coordinator is elected, or moves to its preferred node.
+        until_some("the other nodes answer NOT_COORDINATOR", || {
+            let ports = addresses.map(|address| Client::connect(address).call(3, &find).port);
+            let named = addresses.into_iter().find(|address| ports == [i32::from(address.port()); 3])?;
+            let others = addresses.into_iter().filter(|address| *address != named);
+            let (mut coordinator, mut others) = (Client::connect(named), Vec::from_iter(others.map(Client::connect)));
+            let started = Some(coordinator.call(4, &init)).filter(|answer| answer.error_code == 0)?;
+            let producer = Producer { id: started.producer_id, epoch: started.producer_epoch };
+            for api in [Api::AddPartitionsToTxn, Api::AddOffsetsToTxn, Api::TxnOffsetCommit, Api::EndTxn] {
+                for other in &mut others {
+                    ([other.call(4, &init).error_code, producer.call(other, api, 3)] == [16, 16]).then_some(())?;
+                }
+                (producer.call(&mut coordinator, api, 3) == 0).then_some(())?;
+            }
+            Some(())
+        });
+    };
+    nodes[0].client(ask_all).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_batch_is_a_duplicate_only_within_its_transaction_also_after_a_restart() {
+    let add = |producer: Producer, client: &mut Client| {
+        until_some("it is added", || (producer.call(client, Api::AddPartitionsToTxn, 3) == 0).then_some(()));
+    };
+    let node = Fixture::new().await;
+    let abort_seven = move |mut client: Client| {
+        let client = &mut client;
+        client.create(TOPIC, 1);
+        let producer = Producer::start(client, 60_000);
+        add(producer, client);
+        assert_eq!([0, 1, 2, 3, 4, 5, 6, 6].map(|sequence| producer.produce(client, 11, sequence)), [0; 8]);
+        assert_eq!(producer.end(client, 3, false), 0);
+        until_some("the marker is written", || (stable(client).0 == 8).then_some(()));
+        assert_eq!(producer.produce(client, 11, 6), 48, "no transaction is open");
+        add(producer, client);
+        // The second batch is older than those that the partition remembers.
+        assert_eq!([6, 0, 7, 7, 6].map(|sequence| producer.produce(client, 11, sequence)), [59, 59, 0, 0, 59]);
+        producer
+    };
+    let producer = node.client(abort_seven).await;
+    let recover = move |mut client: Client| {
+        let client = &mut client;
+        until_some("the open transaction is known", || (producer.produce(client, 11, 7) == 0).then_some(()));
+        assert_eq!([6, 0].map(|sequence| producer.produce(client, 11, sequence)), [59, 59]);
+        let next = Producer::start(client, 60_000);
+        add(next, client);
+        assert_eq!([next.produce(client, 11, 0), next.end(client, 3, true)], [0, 0]);
+        until_some("each batch is stored once", || (stable(client) == (12, vec![0, 8])).then_some(()));
+    };
+    node.again().await.client(recover).await;
 }

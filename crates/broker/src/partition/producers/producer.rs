@@ -8,8 +8,8 @@ use super::WINDOW;
 use super::sequence::{Stamped, distance, is_before};
 use crate::planted::{Bug, is_planted};
 
-/// The position of a remembered batch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The position of a remembered batch. Places are ordered as in the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Place {
     /// Committed, with its first record at this offset.
     Stored(Offset),
@@ -86,6 +86,15 @@ impl Producer {
     #[must_use]
     pub fn next(&self) -> Sequence {
         self.batches.back().map_or(Sequence::new(0), |newest| newest.last.wrapping_add(1))
+    }
+
+    /// Returns whether a batch begins at a sequence that the producer has used, other than in its remembered batches from
+    /// `since` on. Without `since`, every used sequence counts.
+    #[must_use]
+    pub fn has_used_before(&self, batch: Stamped, since: Option<Place>) -> bool {
+        let oldest = since.and_then(|since| self.batches.iter().find(|recent| recent.place >= since));
+        let end = oldest.map_or_else(|| self.next(), |oldest| oldest.first);
+        batch.stamp.epoch == self.epoch && is_before(batch.stamp.first_sequence, end)
     }
 
     fn push(&mut self, batch: Stamped, place: Place) {

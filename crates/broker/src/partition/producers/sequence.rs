@@ -62,6 +62,17 @@ pub enum SequenceError {
         /// The first sequence of the batch.
         first: Sequence,
     },
+    /// The sequence belongs to a transaction that has ended. The batch may have other records than the stored one.
+    #[error(
+        "producer {producer} sent sequence {first}, which it used in a transaction that has ended: abort the current \
+         transaction, and restart at 0 with a new epoch"
+    )]
+    Ended {
+        /// The producer.
+        producer: ProducerId,
+        /// The first sequence of the batch.
+        first: Sequence,
+    },
 }
 
 impl SequenceError {
@@ -71,7 +82,7 @@ impl SequenceError {
         match *self {
             Self::Unknown { .. } => true,
             Self::OutOfOrder { first, expected, .. } => is_before(expected, first),
-            Self::Fenced { .. } | Self::Forgotten { .. } => false,
+            Self::Fenced { .. } | Self::Forgotten { .. } | Self::Ended { .. } => false,
         }
     }
 
@@ -80,7 +91,8 @@ impl SequenceError {
     pub const fn code(&self) -> ErrorCode {
         match self {
             Self::Fenced { .. } => ErrorCode::ProducerFenced,
-            Self::Unknown { .. } => ErrorCode::UnknownProducer,
+            // After this code, transactional clients abort and get a new epoch. Most others are fatal for them.
+            Self::Unknown { .. } | Self::Ended { .. } => ErrorCode::UnknownProducer,
             Self::OutOfOrder { .. } => ErrorCode::OutOfOrderSequence,
             Self::Forgotten { .. } => ErrorCode::DuplicateSequence,
         }

@@ -4,6 +4,8 @@
 //! - A batch enters the log only between the beginning and the marker of a transaction of its producer and epoch.
 //! - A transaction begins only if its number is above that of the producer's last marker. So a batch that the
 //!   coordinator allowed, and that the marker overtook, cannot hold back readers for ever.
+//! - A batch is acknowledged as a duplicate only of one in the open transaction. After an abort, librdkafka gives the
+//!   sequences of unacknowledged batches to other records.
 
 use highwater_groups::transaction::Transaction;
 use highwater_storage::EntryKind;
@@ -12,13 +14,29 @@ use highwater_types::{Offset, ProducerId, wire};
 
 use super::{Accepted, Append, Writer};
 use crate::partition::AppendError;
-use crate::partition::producers::Place;
+use crate::partition::producers::{Place, Producers, Stamped};
 use crate::partition::transactions::{FORMAT, Newest};
+use crate::planted::{Bug, is_planted};
 
 /// The most open transactions in a partition.
 const OPEN_MAX: usize = 4_096;
 
 impl Writer {
+    /// Returns whether a transactional batch reuses a sequence of a transaction that has ended. A batch that is older
+    /// than all remembered ones counts too, because its transaction is not known.
+    ///
+    /// What is committed stays true, so a replica that takes no batches can tell as well. It must not ask for a retry
+    /// instead: if the next batch were stored meanwhile, librdkafka would take this one for stored too.
+    pub(super) fn reuses_sequence(&self, producers: &Producers, batch: Stamped) -> bool {
+        let (id, knows_in_flight) = (batch.stamp.id, self.knows_in_flight());
+        let known = if knows_in_flight { self.in_flight_producers.known(producers, id) } else { producers.get(id) };
+        let begun = match self.in_flight_transactions.get(&id).filter(|_| knows_in_flight) {
+            Some((newest, number)) => newest.is_open.then_some(Place::InFlight(*number)),
+            None => self.transactions.lock().open().get(&id).map(|(_, first_offset)| Place::Stored(*first_offset)),
+        };
+        known.is_some_and(|known| known.has_used_before(batch, begun)) && !is_planted(Bug::EndedDuplicate)
+    }
+
     /// Returns `Ok(None)` to append the batch, or a place if it is a marker that is not needed any more.
     pub(super) fn check_transaction(&self, append: &Append) -> Result<Option<Place>, AppendError> {
         let stamp = append.batch.header().producer.ok_or(AppendError::NoTransaction)?;
