@@ -1,8 +1,11 @@
 //! Schedules that each aim at one bug. World, network and invariants are the same as in the random runs, but every step
 //! is chosen. They must pass without the bug.
 
+mod calls;
+pub mod gaps;
 pub mod producers;
 pub mod queues;
+pub mod transactions;
 
 use std::cell::RefCell;
 use std::rc::Rc;

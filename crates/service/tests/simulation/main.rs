@@ -298,6 +298,29 @@ mod planted_bugs_are_caught {
     }
 
     #[test]
+    fn a_gap_that_is_reported_as_a_truncation() {
+        let schedule = directed::gaps::consumer_that_fetched_ahead;
+        directed(Bug::Broker(InBroker::GapTruncates), schedule, &["nothing_is_skipped"]);
+    }
+
+    #[test]
+    fn a_stale_end_of_a_transaction_that_is_forwarded() {
+        directed(Bug::Broker(InBroker::EndForwarded), directed::transactions::stale_end, &["no_torn_transactions"]);
+    }
+
+    #[test]
+    fn a_duplicate_of_an_ended_transaction() {
+        let schedule = directed::transactions::sequence_after_abort;
+        directed(Bug::Broker(InBroker::EndedDuplicate), schedule, &["no_torn_transactions"]);
+    }
+
+    #[test]
+    fn a_duplicate_that_an_old_leader_acknowledges() {
+        let schedule = directed::transactions::sequence_at_old_leader;
+        directed(Bug::Broker(InBroker::DuplicateByOldLeader), schedule, &["no_torn_transactions"]);
+    }
+
+    #[test]
     fn a_vote_that_is_not_synced() {
         directed(Bug::Broker(InBroker::VoteNotSynced), directed::forgotten_vote, &["one_leader_a_term"]);
     }
