@@ -23,7 +23,7 @@ use highwater_service::front::Connection;
 use highwater_service::{Origin, RequestHead};
 use tokio::io::AsyncWriteExt;
 use tokio::sync::mpsc;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::api::Api;
 use super::call::{BadRequest, Call, ConnectionInfo, Outcome, Pending};
@@ -31,12 +31,14 @@ use super::context::Context;
 use super::frame::{Frame, FrameError, Frames};
 use super::front::Kafka;
 use super::sasl::Sasl;
-use super::{api_versions, dispatch};
+use super::{api_versions, dispatch, metadata};
 
 /// The maximum number of requests in flight on one connection.
 const REQUESTS_MAX: usize = 32;
 /// The connection is closed when the client reads nothing of its answers for this long.
 const SEND_TIMEOUT: Duration = Duration::from_secs(30);
+/// The time that a new connection to an isolated node has to log in and ask for the other nodes.
+const DIRECTIONS_TIME: Duration = Duration::from_secs(1);
 /// The maximum number of pieces per system call.
 const SLICES_MAX: usize = 64;
 
@@ -51,6 +53,10 @@ pub(super) async fn serve(front: Arc<Kafka>, connection: Connection) {
     let frames = Frames::new(receiving, front.budgets.clone());
     let info = ConnectionInfo { peer, listener: guest.listener() };
     let turned_away = guest.turned_away();
+    let turned_away = async {
+        sleep(DIRECTIONS_TIME).await;
+        turned_away.await;
+    };
     let mut accepting = pin!(accept_requests(frames, info, Sasl::new(guest), front, closing, answers));
     let mut answering = pin!(answer(sending, pending));
     let served = async {
@@ -129,6 +135,10 @@ async fn accept(
             let Ok(client) = session.request(head).await else { return Ok(None) };
             if call.api != Api::ApiVersions {
                 let context = Context { client, front: Arc::clone(front) };
+                if context.client.is_turned_away() {
+                    let body = if call.api == Api::Metadata { metadata::directions(call, &context)? } else { None };
+                    return Ok(body.map(|body| Pending::Ready(envelope.seal(body))));
+                }
                 let pending = dispatch::accept(call, frame.permit, &context).await?;
                 // Kafka has no code for a login that ends during a request, and clients take a denial for final.
                 return Ok(Some(pending).filter(|_| !context.client.has_lost_login()));

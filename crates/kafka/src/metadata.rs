@@ -47,6 +47,24 @@ pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
     Ok(page.write(call.writer(), &results))
 }
 
+/// Answers for a node that is cut off from its cluster: lists the other nodes, so that a client that knew only this one
+/// can go there, and says nothing about topics. A request for all topics gets no answer, because clients would take an
+/// empty list to mean that their topics were deleted.
+pub(super) fn directions(mut call: Call, context: &Context) -> Result<Option<Writer>, Malformed> {
+    let Some(keys) = read(&mut call.body, call.version)?.topics else { return Ok(None) };
+    let unknown = |key| TopicResult { key, found: Err(Refusal::new(KafkaCode::LEADER_NOT_AVAILABLE, "")) };
+    let results: Vec<TopicResult> = keys.into_iter().map(unknown).collect();
+    let mut cluster = context.client.cluster_view();
+    cluster.controller = None;
+    let mut brokers = Broker::all_of(&cluster, call.listener.as_deref());
+    brokers.retain(|broker| broker.node != cluster.own);
+    // Which nodes were fenced is out of date, too.
+    brokers.iter_mut().for_each(|broker| broker.is_fenced = false);
+    let view = View { brokers, cluster, leaders: Leaders::new() };
+    let page = Page { version: call.version, view, has_operations: (false, false), context };
+    Ok(Some(page.write(call.writer(), &results)))
+}
+
 fn partitions_of(results: &[TopicResult]) -> Vec<TopicPartition> {
     let topics = results.iter().filter_map(|result| result.found.as_ref().ok());
     topics.flat_map(TopicView::partitions).map(|(at, _)| at).collect()

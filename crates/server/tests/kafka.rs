@@ -7,7 +7,7 @@ mod deletions;
 mod described;
 mod documented;
 mod groups;
-mod harness;
+pub(crate) mod harness;
 mod interruptions;
 mod large;
 mod listeners;

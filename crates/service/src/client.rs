@@ -81,6 +81,12 @@ impl Client {
         self.0.request.has_lost_login.load(Ordering::Relaxed)
     }
 
+    /// Returns whether the node is cut off from its cluster, and so refuses this client's operations.
+    #[must_use]
+    pub fn is_turned_away(&self) -> bool {
+        self.0.check_contact("").is_err()
+    }
+
     /// Returns those operations on a resource that the rules allow the client, so that a tool can offer only these.
     #[must_use]
     pub fn allowed_operations(&self, resource: ResourceKind, name: &str) -> Vec<Operation> {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use highwater_client::{Client, Outcome};
 use highwater_tests::cluster::ports;
 use highwater_tests::http::{Http, Receiver};
+use kafka_protocol::messages::MetadataRequest;
 use serde_json::json;
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
@@ -12,6 +13,7 @@ use tokio::time::timeout;
 
 use super::harness::{Cluster, TIMEOUT, Wire, node, run, until, with_three};
 use super::http::http;
+use crate::kafka::harness::Client as KafkaClient;
 
 fn cut(cluster: &Cluster, one: usize, other: usize) {
     cluster.memory.cut(cluster.peer_address(one), cluster.peer_address(other));
@@ -85,9 +87,18 @@ fn an_isolated_node_says_so_and_sends_its_clients_away() {
         for path in ["/v1/topics", "/v1/topics/orders", "/v1/topics/orders/0/messages", "/v1/webhooks"] {
             assert_eq!(alone.get(path).await.is(503)["retryable"], true, "{path}");
         }
+        assert!(alone.get("/console").await.text.contains("is cut off"));
         let soon = Duration::from_secs(5);
         assert!(timeout(soon, Http::finish(events)).await.unwrap().text.contains("is cut off"));
         assert_eq!(timeout(soon, connection.read(&mut [0])).await.unwrap().unwrap(), 0);
+        let brokers = tokio::task::spawn_blocking(move || {
+            let request = MetadataRequest::default().with_topics(Some(Vec::new()));
+            let mut client = KafkaClient::connect(kafka);
+            let brokers = client.call(9, &request).brokers;
+            assert!(client.answer().is_none(), "the connection is closed");
+            brokers.iter().map(|broker| broker.node_id.0 as usize).collect::<Vec<_>>()
+        });
+        assert_eq!(brokers.await.unwrap(), (1..=3).filter(|other| *other != odd).collect::<Vec<_>>());
         // The partition has one replica, so it still takes records from below the service.
         cluster.append(&topic, 0, b"1").await;
         let other = cluster.server(odd % 3 + 1).node().router().clone();

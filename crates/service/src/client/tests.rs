@@ -49,7 +49,7 @@ const FOR_EVERYBODY: [&str; 13] = [
     "topic_views",
 ];
 /// The methods of [`Client`] that are about the request itself.
-const NO_OPERATIONS: [&str; 5] = ["address", "clock", "has_lost_login", "throttle_time", "user"];
+const NO_OPERATIONS: [&str; 6] = ["address", "clock", "has_lost_login", "is_turned_away", "throttle_time", "user"];
 
 /// The name of an operation, and a call of it that returns its whole result as text.
 pub(super) type Row = (&'static str, fn(Client, TopicId) -> BoxFuture<'static, String>);
