@@ -119,6 +119,12 @@ impl ControllerHandle {
         self.image.clone()
     }
 
+    /// Returns the defaults and limits by which this node decides and plans.
+    #[must_use]
+    pub const fn policy(&self) -> Policy {
+        self.policy
+    }
+
     /// Creates a topic, or with `is_validate_only` only returns the topic that would be created.
     ///
     /// # Errors

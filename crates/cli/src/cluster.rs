@@ -64,6 +64,8 @@ pub(crate) enum ClusterVerb {
         wait: WaitArgs,
     },
     /// Move all replicas of one node to another, then remove the first
+    ///
+    /// A replica goes to a third node if that spreads its partition better over racks.
     Replace {
         /// The node to empty and remove; it may already be lost
         node: u64,
@@ -76,7 +78,7 @@ pub(crate) enum ClusterVerb {
         #[command(flatten)]
         wait: WaitArgs,
     },
-    /// Spread replicas and leaders evenly over the nodes
+    /// Spread replicas over racks, and replicas and leaders evenly over the nodes
     Balance {
         /// Only show the first steps, and change nothing
         #[arg(long)]

@@ -22,6 +22,7 @@ pub mod node;
 pub mod placement;
 pub mod plan;
 pub mod quota;
+mod racks;
 pub mod record;
 pub mod settings;
 pub mod token;

@@ -52,7 +52,7 @@ pub enum NodeState {
     #[default]
     Active,
     /// It keeps its replicas, but leads no partition that another node can lead, and gets new replicas only when no
-    /// other node can take them.
+    /// other node can take them with as good a spread over racks.
     Draining,
     /// Its replicas move to other nodes. When none are left, it is removed from the cluster.
     Decommissioning,

@@ -7,16 +7,19 @@
 //! - while no node is full and racks have equal sizes, the numbers of leaders of one topic differ by at most one
 //!   between nodes, those of its replicas by at most two;
 //! - no node exceeds its cap;
-//! - no two replicas share a rack while another rack has room;
-//! - a node that does not answer, or is being drained, gets a replica only when the other nodes are too few, and a
-//!   majority of a partition's replicas is always on nodes that answer, so that it can elect a leader.
+//! - the replicas of a partition have the best spread over racks (`racks`) that the nodes allow which answer and have
+//!   room;
+//! - a node that is being drained gets a replica only when the other nodes are too few, or in too few racks;
+//! - a node that does not answer gets a replica only when the other nodes are too few, and a majority of a partition's
+//!   replicas is always on nodes that answer, so that it can elect a leader.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use highwater_types::NodeId;
 
 use crate::assignment::Assignment;
 use crate::node::{Member, NodeState};
+use crate::racks::rack_mates;
 
 /// A node that may get replicas.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -179,16 +182,16 @@ impl Placement {
             (load.rank(), load.topic_leaders, load.topic_replicas, load.leaders, chance(*node))
         })?;
         let mut replicas = vec![first];
-        let mut racks: BTreeSet<&str> = BTreeSet::from([load.place.rack.as_str()]);
+        let mut racks: Vec<&str> = vec![&load.place.rack];
         let mut alive = usize::from(load.place.is_alive);
         while replicas.len() < width {
             free.retain(|(node, _)| !replicas.contains(node));
-            let shares = |load: &Load| !load.place.rack.is_empty() && racks.contains(load.place.rack.as_str());
+            let mates = |load: &Load| rack_mates(&load.place.rack, racks.iter().copied());
             let (next, load) = free.iter().copied().min_by_key(|(node, load)| {
-                (load.rank(), shares(load), load.topic_replicas, load.replicas, chance(*node))
+                (!load.place.is_alive, mates(load), load.rank(), load.topic_replicas, load.replicas, chance(*node))
             })?;
             replicas.push(next);
-            racks.insert(&load.place.rack);
+            racks.push(&load.place.rack);
             alive += usize::from(load.place.is_alive);
         }
         (alive > width / 2).then(|| Assignment::new(replicas))
@@ -205,6 +208,8 @@ fn mix(value: u64) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use proptest::prelude::*;
 
     use super::*;

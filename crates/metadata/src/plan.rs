@@ -1,14 +1,16 @@
 //! Planning: selects the next commands that bring the cluster closer to the state that its operator wants.
 //!
 //! Owns: the moves of replicas off leaving nodes and to the wanted number of replicas (`repair`), the growth of
-//! internal topics with the cluster, the balance of replicas and leaders (`balance`), and the choice of the leader of a
-//! partition (`leaders`) and of the voters of the metadata group (`voters`).
+//! internal topics with the cluster, the balance of racks, replicas and leaders (`spread`, `balance`), and the choice
+//! of the leader of a partition (`leaders`) and of the voters of the metadata group (`voters`).
 //!
 //! Never: keeps any state. The wanted state is in the image, so a new leader of the metadata group continues where the
 //! old one stopped.
 //!
 //! Invariants (property-tested):
-//! - no step moves a partition to fewer nodes than its topic wants, or to fewer racks than it is in;
+//! - no step moves a partition to fewer nodes than its topic wants;
+//! - a partition that has the best spread over racks keeps it, and balancing gives it to the others;
+//! - the limits on concurrent moves may delay a move, but never choose its target;
 //! - a partition moves only when needed, so the plan of a healthy cluster is empty, and carrying out plans leads there;
 //! - the number of partitions that move at the same time is bounded, overall and for each node that receives them.
 
@@ -16,6 +18,7 @@ mod balance;
 mod leaders;
 mod loads;
 mod repair;
+mod spread;
 mod voters;
 
 #[cfg(test)]
@@ -30,6 +33,7 @@ use crate::image::MetadataImage;
 use crate::node::NodeState;
 
 pub use leaders::{Leading, better_leader};
+pub use spread::poorly_spread;
 pub use voters::metadata_voters;
 
 use loads::Loads;
@@ -44,6 +48,11 @@ pub struct PlanLimits {
     pub moves_max: usize,
     /// The most partitions that are copied to one node.
     pub moves_per_node_max: usize,
+}
+
+impl PlanLimits {
+    /// No limits, to see the moves that wait for others.
+    pub const NONE: Self = Self { moves_max: usize::MAX, moves_per_node_max: usize::MAX };
 }
 
 impl Default for PlanLimits {
@@ -81,7 +90,7 @@ struct Plan<'a> {
     loads: Loads,
     /// The number of partitions that move.
     moving: usize,
-    /// Partitions that already have a step.
+    /// Partitions that already have a step, or wait for one.
     touched: BTreeSet<TopicPartition>,
     steps: Vec<Command>,
 }
@@ -98,16 +107,22 @@ impl<'a> Plan<'a> {
         self.moving < self.limits.moves_max && self.steps.len() < STEPS_MAX
     }
 
-    /// Returns whether one more partition may be copied to the node.
+    /// Returns whether one more partition may be copied to the node now.
     fn may_receive(&self, node: NodeId) -> bool {
-        self.loads.of(node).receiving < self.limits.moves_per_node_max
+        let load = self.loads.of(node);
+        load.is_ready && !self.loads.is_full(node) && load.receiving < self.limits.moves_per_node_max
     }
 
-    fn begin_move(&mut self, partition: TopicPartition, from: &[NodeId], target: Vec<NodeId>) {
+    /// Begins a move, and returns whether it did. If a new node cannot receive it now, a later plan begins it.
+    fn begin_move(&mut self, partition: TopicPartition, from: &[NodeId], target: Vec<NodeId>) -> bool {
+        self.touched.insert(partition);
+        if !target.iter().all(|node| from.contains(node) || self.may_receive(*node)) {
+            return false;
+        }
         self.loads.count_move(from, &target);
         self.moving += 1;
-        self.touched.insert(partition);
         self.steps.push(Command::MoveReplicas { partition, target });
+        true
     }
 
     /// Gives internal topics the default number of replicas. They are created on first use, perhaps while the cluster

@@ -7,6 +7,7 @@
 
 mod links;
 mod moves;
+mod racks;
 mod stop;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,6 +25,7 @@ use crate::partition::log_key;
 pub use self::links::Links;
 pub use self::moves::MoveAges;
 pub(crate) use self::moves::Moves;
+pub use self::racks::problems_of_racks;
 pub use self::stop::problems_without;
 
 /// The number of entries that a replica in sync may lack.
@@ -200,7 +202,8 @@ impl<'a> Checks<'a> {
             self.note(Notice, "node-decommissioning", text, "wait until it is done");
         } else {
             let text = format!("{text}, none of which is moving: no other node can take them now");
-            let advice = "add a node, or bring back one that does not answer";
+            let advice = "add a node; if one is drained or does not answer, bring it back or decommission it too: \
+                          replicas wait for a successor, and for a node that keeps them spread over racks";
             self.note(Warning, "decommission-stuck", text, advice);
         }
     }

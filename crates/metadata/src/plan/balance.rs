@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use highwater_types::{NodeId, TopicPartition};
 
+use super::spread::{best_spread, swapped};
 use super::{Plan, STEPS_MAX};
 use crate::assignment::Assignment;
 use crate::command::Command;
@@ -27,22 +28,13 @@ fn not_moving<'a>(plan: &Plan<'a>) -> Vec<(TopicPartition, &'a Assignment)> {
     partitions.map(|(id, _, assignment)| (id, assignment)).collect()
 }
 
-/// Moves a replica that shares its rack with another replica to an unused rack.
+/// Moves replicas that share their rack to racks with fewer replicas of their partition.
 fn spread_over_racks(plan: &mut Plan<'_>) {
     for (partition, assignment) in not_moving(plan) {
         if !plan.has_room() {
             return;
         }
-        let now = plan.loads.racks(&assignment.replicas);
-        if now == assignment.replicas.len() {
-            continue;
-        }
-        let mut better: Vec<Vec<NodeId>> = Vec::new();
-        for from in assignment.replicas.iter().rev() {
-            let takers = plan.loads.ready().into_iter().filter(|node| can_take(plan, assignment, *node));
-            better.extend(takers.map(|to| swapped(&assignment.replicas, *from, to)));
-        }
-        if let Some(target) = better.into_iter().find(|target| plan.loads.racks(target) > now) {
+        if let Some(target) = best_spread(&plan.loads, &assignment.replicas) {
             plan.begin_move(partition, &assignment.replicas, target);
         }
     }
@@ -53,7 +45,9 @@ fn spread_over_racks(plan: &mut Plan<'_>) {
 fn balance_replicas(plan: &mut Plan<'_>) {
     while plan.has_room() {
         let Some((partition, from, target)) = next_move(plan) else { return };
-        plan.begin_move(partition, &from, target);
+        if !plan.begin_move(partition, &from, target) {
+            return;
+        }
     }
 }
 
@@ -65,11 +59,16 @@ fn next_move(plan: &Plan<'_>) -> Option<(TopicPartition, Vec<NodeId>, Vec<NodeId
             if plan.loads.of(*donor).replicas < plan.loads.of(*taker).replicas + 2 {
                 break;
             }
-            for (partition, assignment) in &movable {
-                let target = swapped(&assignment.replicas, *donor, *taker);
-                let keeps_racks = plan.loads.racks(&target) >= plan.loads.racks(&assignment.replicas);
-                if assignment.replicas.contains(donor) && can_take(plan, assignment, *taker) && keeps_racks {
-                    return Some((*partition, assignment.replicas.clone(), target));
+            if !plan.loads.has_room(*taker) {
+                continue;
+            }
+            for (partition, Assignment { replicas, .. }) in &movable {
+                if !replicas.contains(donor) || replicas.contains(taker) {
+                    continue;
+                }
+                let target = swapped(replicas, *donor, *taker);
+                if plan.loads.rack_mates(*taker, &target) <= plan.loads.rack_mates(*donor, replicas) {
+                    return Some((*partition, replicas.clone(), target));
                 }
             }
         }
@@ -145,12 +144,4 @@ fn chain_to(
         node = before;
     }
     chain
-}
-
-fn can_take(plan: &Plan<'_>, assignment: &Assignment, node: NodeId) -> bool {
-    !assignment.replicas.contains(&node) && !plan.loads.is_full(node) && plan.may_receive(node)
-}
-
-fn swapped(replicas: &[NodeId], from: NodeId, to: NodeId) -> Vec<NodeId> {
-    replicas.iter().map(|node| if *node == from { to } else { *node }).collect()
 }

@@ -1,11 +1,12 @@
 //! The replicas, leaders and incoming copies of each node, including the steps of the plan.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use highwater_types::NodeId;
 
 use crate::image::MetadataImage;
 use crate::node::Member;
+use crate::racks::rack_mates;
 
 /// The load of one node.
 #[derive(Clone, Debug, Default)]
@@ -22,10 +23,13 @@ pub(super) struct Load {
     rack: String,
     /// `true` if it may get more replicas.
     pub(super) is_ready: bool,
+    /// `true` if it answers.
+    is_alive: bool,
 }
 
 /// The load of a node that is not in the cluster.
-static ABSENT: Load = Load { replicas: 0, occupied: 0, leads: 0, receiving: 0, rack: String::new(), is_ready: false };
+static ABSENT: Load =
+    Load { replicas: 0, occupied: 0, leads: 0, receiving: 0, rack: String::new(), is_ready: false, is_alive: false };
 
 /// The loads of all nodes.
 pub(super) struct Loads {
@@ -37,7 +41,7 @@ impl Loads {
     pub(super) fn new(image: &MetadataImage, replicas_per_node_max: usize) -> Self {
         let load = |member: &Member| {
             let (rack, is_ready) = (member.registration.rack.clone(), member.is_ready());
-            (member.node(), Load { rack, is_ready, ..Load::default() })
+            (member.node(), Load { rack, is_ready, is_alive: !member.is_fenced, ..Load::default() })
         };
         let mut loads = Self { nodes: image.members().map(load).collect(), replicas_per_node_max };
         for (_, _, assignment) in image.partitions() {
@@ -81,15 +85,30 @@ impl Loads {
         self.nodes.get(&node).unwrap_or(&ABSENT)
     }
 
+    /// Returns whether the node has room for another replica when all moves are done.
+    pub(super) fn has_room(&self, node: NodeId) -> bool {
+        self.of(node).replicas < self.replicas_per_node_max
+    }
+
+    /// Returns whether the node has no room for another replica now.
     pub(super) fn is_full(&self, node: NodeId) -> bool {
         self.nodes.get(&node).is_none_or(|load| load.occupied >= self.replicas_per_node_max)
     }
 
-    /// Returns the number of racks of these nodes. A node without a rack counts as a rack of its own.
-    pub(super) fn racks(&self, nodes: &[NodeId]) -> usize {
-        let rack = |node: &NodeId| self.of(*node).rack.as_str();
-        let (alone, shared): (Vec<&str>, Vec<&str>) = nodes.iter().map(rack).partition(|rack| rack.is_empty());
-        alone.len() + shared.into_iter().collect::<BTreeSet<_>>().len()
+    /// Returns how many of these nodes, apart from the node itself, are in its rack.
+    pub(super) fn rack_mates(&self, node: NodeId, nodes: &[NodeId]) -> usize {
+        let others = nodes.iter().filter(|other| **other != node);
+        rack_mates(&self.of(node).rack, others.map(|other| self.of(*other).rack.as_str()))
+    }
+
+    /// Returns the replica that a partition misses least: the one with the most rack mates, then one that does not answer
+    /// or is not ready, then the follower whose node has the most replicas.
+    pub(super) fn most_dispensable(&self, replicas: &[NodeId]) -> Option<NodeId> {
+        let most = replicas.iter().copied().enumerate().max_by_key(|(place, node)| {
+            let load = self.of(*node);
+            (self.rack_mates(*node, replicas), !load.is_alive, !load.is_ready, *place > 0, load.replicas, *place)
+        });
+        most.map(|(_, node)| node)
     }
 
     fn change(&mut self, node: NodeId, change: impl FnOnce(&mut Load)) {

@@ -1,5 +1,7 @@
 //! Carries out plans on random clusters until they are empty, and checks the resulting state.
 
+mod racks;
+
 use std::collections::BTreeMap;
 
 use highwater_types::{ClusterId, FeatureLevel, LogIndex, NodeUuid, Timestamp, TopicId, TopicName};
@@ -114,8 +116,12 @@ impl Cluster {
     }
 
     fn racks(&self) -> usize {
-        let loads = Loads::new(&self.image, 1_000);
-        self.image.partitions().map(|(_, _, held)| loads.racks(held.target_replicas())).sum()
+        let rack = |node: &NodeId| match self.image.node(*node).unwrap().rack.as_str() {
+            "" => node.to_string(),
+            rack => rack.to_owned(),
+        };
+        let racks = |held: &crate::Assignment| held.target_replicas().iter().map(rack).collect::<BTreeSet<_>>().len();
+        self.image.partitions().map(|(_, _, held)| racks(held)).sum()
     }
 }
 

@@ -6,6 +6,7 @@ use highwater_types::NodeId;
 
 use crate::image::MetadataImage;
 use crate::node::{Member, NodeState};
+use crate::racks::rack_mates;
 
 /// Returns the nodes that should vote, given the current voters.
 ///
@@ -21,17 +22,14 @@ pub fn metadata_voters(image: &MetadataImage, voters: &BTreeSet<NodeId>) -> BTre
         3.. => 3,
         _ => chosen.len().max(1),
     };
-    chosen.sort_by_key(|member| (member.is_fenced, member.node()));
-    chosen.truncate(count);
+    while chosen.len() > count {
+        let gone = chosen.iter().map(|member| (member.is_fenced, mates(member, &chosen), member.node())).max();
+        chosen.retain(|member| gone.is_none_or(|(_, _, gone)| member.node() != gone));
+    }
     while chosen.len() < count {
-        let racks: BTreeSet<&str> = chosen.iter().map(|member| member.registration.rack.as_str()).collect();
-        let shares = |member: &Member| {
-            let rack = member.registration.rack.as_str();
-            !rack.is_empty() && racks.contains(rack)
-        };
         let is_new =
             |member: &&Member| member.is_ready() && !chosen.iter().any(|chosen| chosen.node() == member.node());
-        let next = may.iter().copied().filter(is_new).min_by_key(|member| (shares(member), member.node()));
+        let next = may.iter().copied().filter(is_new).min_by_key(|member| (mates(member, &chosen), member.node()));
         match next {
             Some(next) => chosen.push(next),
             None => break,
@@ -41,4 +39,10 @@ pub fn metadata_voters(image: &MetadataImage, voters: &BTreeSet<NodeId>) -> BTre
         true => voters.clone(),
         false => chosen.into_iter().map(Member::node).collect(),
     }
+}
+
+/// Returns how many other voters are in the rack of a node.
+fn mates(member: &Member, voters: &[&Member]) -> usize {
+    let others = voters.iter().filter(|other| other.node() != member.node());
+    rack_mates(&member.registration.rack, others.map(|other| other.registration.rack.as_str()))
 }

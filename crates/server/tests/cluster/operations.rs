@@ -8,7 +8,7 @@ use bytes::Bytes;
 use highwater_metadata::{Command, Member, NodeState, Reply, Topic};
 use highwater_types::{NodeId, PartitionId, TopicPartition};
 
-use super::harness::{Cluster, Wire, node, until, with_three};
+use super::harness::{Cluster, Wire, node, run, until, with_three};
 
 fn nodes(numbers: &[u64]) -> BTreeSet<NodeId> {
     numbers.iter().copied().map(NodeId::new).collect()
@@ -252,5 +252,32 @@ fn a_controller_that_is_cut_off_decides_nothing() {
         })
         .await;
         assert_eq!(cluster.image(old).topic(&"early".parse().unwrap()).unwrap().replicas, 2);
+    });
+}
+
+#[test]
+fn health_reports_a_poor_spread_over_racks_until_the_cluster_is_balanced() {
+    run(async {
+        let mut cluster = Cluster::of(3, Wire::Memory);
+        cluster.set("cluster.rack", "a");
+        cluster.start_all().await;
+        let topic = cluster.create_topic("orders", 6, 3).await;
+        cluster.set("cluster.rack", "b");
+        cluster.join(4).await;
+        let admin = cluster.client().await.admin();
+        let reported = async || {
+            let problems = admin.cluster_health().await.unwrap();
+            problems.iter().filter(|problem| problem.advice.contains("highwater cluster balance")).count()
+        };
+        until("every partition is reported", async || reported().await == 6).await;
+        admin.balance(false).await.unwrap();
+        cluster
+            .until_image(1, "every partition is in both racks", |image| {
+                let partitions = &image.topic_by_id(topic.id).unwrap().partitions;
+                partitions.iter().all(|held| held.replicas.contains(&node(4)) && !held.is_moving())
+            })
+            .await;
+        until("nothing is reported", async || reported().await == 0).await;
+        cluster.stop_all().await;
     });
 }

@@ -4,9 +4,11 @@
 //! the metadata image; the current controller acts on it.
 
 use highwater_broker::cluster_description::NodeReport;
-use highwater_broker::controller::health::{Links, NodeReport as Report, Severity, problems, problems_without};
+use highwater_broker::controller::health::{
+    Links, NodeReport as Report, Severity, problems, problems_of_racks, problems_without,
+};
 use highwater_metadata::plan::{PlanLimits, next_steps};
-use highwater_metadata::{Assignment, Command, Member, MetadataImage, NodeState, Policy, decide};
+use highwater_metadata::{Assignment, Command, Member, MetadataImage, NodeState, decide};
 use highwater_proto::internal::v1::{NodeHeartbeat, ReplicasDescribed};
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, NodeId, PartitionId, TopicId, TopicName, TopicPartition};
@@ -68,10 +70,13 @@ impl Service {
             }
         };
         let reports = described.into_iter().map(|(node, described)| (node, report(described))).collect();
-        let found = match without {
+        let mut found = match without {
             Some(node) => problems_without(node, &image, &reports),
             None => problems(&image, &reports, &self.cluster_description.move_ages(), self.listener()),
         };
+        if without.is_none() {
+            found.extend(problems_of_racks(&image, &self.controller.policy()));
+        }
         if asks_for_itself && !found.is_empty() {
             self.cluster_description.withdraw_stop();
         }
@@ -139,7 +144,8 @@ impl Service {
     /// Starts to balance replicas and leaders over the nodes, and returns the first steps.
     pub(crate) async fn balance(&self, request: v1::BalanceRequest) -> Result<v1::BalanceResponse> {
         let moves = self.planned_moves();
-        if !request.validate_only && !moves.is_empty() {
+        // Also without steps: there may be some when the moves in progress are done.
+        if !request.validate_only {
             self.submit(Command::SetBalancing { is_on: true }).await?;
         }
         Ok(v1::BalanceResponse { moves })
@@ -167,7 +173,7 @@ impl Service {
     fn planned_moves(&self) -> Vec<v1::PlannedMove> {
         let image = self.router.image();
         let mut balancing = MetadataImage::clone(&image);
-        let policy = Policy::default();
+        let policy = self.controller.policy();
         // Balancing creates no topic and places nothing at random, so the id and the seed do not matter.
         let topic_id = TopicId::new(uuid::Uuid::nil());
         let (now, levels) = (self.clock.now(), Default::default());
@@ -176,8 +182,13 @@ impl Service {
             decision.records.iter().for_each(|record| balancing.replay(record));
         }
         let voters = self.cluster_description.metadata_members().voters;
-        let steps = next_steps(&balancing, &voters, &policy, &PlanLimits::default());
-        steps.into_iter().filter_map(|step| planned(&image, step)).collect()
+        let moves = |limits: PlanLimits| -> Vec<v1::PlannedMove> {
+            let steps = next_steps(&balancing, &voters, &policy, &limits);
+            steps.into_iter().filter_map(|step| planned(&image, step)).collect()
+        };
+        // A client takes an empty plan for the end, so moves that only wait for others are shown too.
+        let first = moves(PlanLimits::default());
+        if first.is_empty() { moves(PlanLimits::NONE) } else { first }
     }
 
     fn existing_partition(&self, topic: &str, partition: u32) -> Result<TopicPartition> {

@@ -183,6 +183,24 @@ fn a_decommission_that_cannot_go_on_is_told_from_one_that_does() {
 }
 
 #[test]
+fn replicas_that_need_not_share_a_rack_are_warned_of() {
+    let (mut image, policy) = (image(), highwater_metadata::Policy::default());
+    let register = |image: &mut MetadataImage, number, rack: &str| {
+        let known = NodeRegistration::new(node(number), NodeUuid::from_bytes([1; 16]));
+        image.replay(&MetadataRecord::NodeRegistered(NodeRegistration { rack: rack.to_owned(), ..known }));
+    };
+    [(1, "a"), (2, "b"), (3, "b")].into_iter().for_each(|(number, rack)| register(&mut image, number, rack));
+    assert_eq!(problems_of_racks(&image, &policy), [], "there is no third rack");
+    register(&mut image, 4, "c");
+    let [problem] = &problems_of_racks(&image, &policy)[..] else { panic!("one problem is expected") };
+    assert_eq!((problem.severity, problem.kind), (Warning, "rack-shared"));
+    let text = "partition 0 of topic 'orders' has replicas that share a rack: nodes [1,2,3] are in racks [a,b,b], and \
+                [a,b,c] is possible";
+    assert_eq!(problem.text, text);
+    assert!(problem.advice.contains("`highwater cluster balance`"));
+}
+
+#[test]
 fn disks_and_damage_are_told() {
     let (image, mut reports) = (image(), reports());
     reports.get_mut(&node(2)).unwrap().heartbeat.as_mut().unwrap().free_bytes = 5 << 30;
