@@ -38,6 +38,7 @@ mod partition_lifecycle;
 mod partitions;
 mod peer_requests;
 mod reassignment;
+mod replica_generation;
 mod start;
 mod supervise;
 

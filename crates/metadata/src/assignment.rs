@@ -3,9 +3,9 @@
 //! Invariant: every node that may be a member of the partition's Raft group is in `replicas` or in `target`. A node
 //! that is in neither may delete its data of the partition.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use highwater_types::{NodeId, message};
+use highwater_types::{FeatureLevel, NodeId, message};
 
 /// The nodes that hold one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,15 +17,18 @@ pub struct Assignment {
     pub target: Option<Vec<NodeId>>,
     /// Counts the changes, so that a late report about one move is not applied to the next.
     pub generation: u32,
+    /// For each node that a move has added, the generation in which that move began. It tells the node's replica from
+    /// one that the node had before. Moves that began below feature level 7 have left no entry.
+    pub added_in: BTreeMap<NodeId, u32>,
 }
 
-message! { Assignment { replicas = 1, target = 2, generation = 3 }.check() }
+message! { Assignment { replicas = 1, target = 2, generation = 3, added_in = 4 }.check() }
 
 impl Assignment {
     /// Creates an assignment to these nodes, the preferred leader first.
     #[must_use]
     pub const fn new(replicas: Vec<NodeId>) -> Self {
-        Self { replicas, target: None, generation: 0 }
+        Self { replicas, target: None, generation: 0, added_in: BTreeMap::new() }
     }
 
     /// Returns the nodes that are to be the members of the partition's Raft group.
@@ -63,18 +66,38 @@ impl Assignment {
         self.target_replicas().iter().copied().filter(|node| !self.replicas.contains(node))
     }
 
+    /// Returns the generation of a node's replica; 0 if no move has added it.
+    #[must_use]
+    pub fn replica_generation(&self, node: NodeId) -> u32 {
+        self.added_in.get(&node).copied().unwrap_or(0)
+    }
+
+    /// Returns whether the node's replica has a generation from the move in progress, which may have been cancelled.
+    #[must_use]
+    pub fn is_joining(&self, node: NodeId) -> bool {
+        // A cancellation is the only change between the beginning and the end of a move.
+        self.is_moving() && self.added_in.get(&node).is_some_and(|added| self.generation.wrapping_sub(*added) <= 1)
+    }
+
     fn check(&self) -> Result<(), &'static str> {
         if self.replicas.is_empty() { Err("a partition has no replicas") } else { Ok(()) }
     }
 
-    /// Returns the assignment with a move to `target`.
-    pub(crate) fn moving_to(&self, target: Vec<NodeId>) -> Self {
-        Self { replicas: self.replicas.clone(), target: Some(target), generation: self.generation.wrapping_add(1) }
+    /// Returns the assignment with a move to `target`, as a cluster of this feature level may store it.
+    pub(crate) fn moving_to(&self, target: Vec<NodeId>, level: FeatureLevel) -> Self {
+        let mut moving = Self { target: Some(target), ..self.next() };
+        if level >= FeatureLevel::SEVEN {
+            let added: Vec<(NodeId, u32)> = moving.added().map(|node| (node, moving.generation)).collect();
+            moving.added_in.extend(added);
+        }
+        moving
     }
 
     /// Returns the assignment after it has settled on exactly these nodes.
     pub(crate) fn settled_on(&self, replicas: Vec<NodeId>) -> Self {
-        Self { replicas, target: None, generation: self.generation.wrapping_add(1) }
+        let mut next = self.next();
+        next.added_in.retain(|node, _| replicas.contains(node));
+        Self { replicas, target: None, ..next }
     }
 
     /// Returns the assignment with a move back to its original nodes. The nodes that the move had begun to add may be
@@ -82,7 +105,11 @@ impl Assignment {
     pub(crate) fn moving_back(&self) -> Self {
         let mut replicas = self.replicas.clone();
         replicas.extend(self.added());
-        Self { replicas, target: Some(self.replicas.clone()), generation: self.generation.wrapping_add(1) }
+        Self { replicas, target: Some(self.replicas.clone()), ..self.next() }
+    }
+
+    fn next(&self) -> Self {
+        Self { generation: self.generation.wrapping_add(1), ..self.clone() }
     }
 }
 

@@ -255,7 +255,8 @@ impl fmt::Display for MetadataRecord {
                 write!(
                     f,
                     "partition-assigned topic={topic} partition={partition} nodes={assignment} generation={generation}"
-                )
+                )?;
+                assignment.added_in.iter().try_for_each(|(node, added_in)| write!(f, " added.{node}={added_in}"))
             }
             Self::TopicReplicasSet { topic, replicas } => {
                 write!(f, "topic-replicas-set topic={topic} replicas={replicas}")

@@ -22,6 +22,12 @@ pub enum Bug {
     ReusedNodeId,
     /// A node that comes back with an older copy of its data directory is accepted.
     OlderCopyTaken,
+    /// A node that gets a replica again continues with the log of the one that it had lost.
+    EarlierLogContinued,
+    /// A new replica votes and acknowledges for the members of a time when its node had an earlier one.
+    NewReplicaTakenForOld,
+    /// A leader reports a move as done without a check that it still leads.
+    MoveReportedByOldLeader,
     /// Fewer batches of a producer are remembered than it may have in flight.
     SmallWindow,
     /// The batches behind an undecided one are validated without it.

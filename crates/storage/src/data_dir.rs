@@ -9,6 +9,7 @@
 //!   DATA/starts      how often the node was started, and what it stores about other nodes (see `starts`)
 //!   DATA/reserve     space for what must be written when the disk is full
 //!   DATA/logs/KEY/   one folder per log
+//!   DATA/generations marks that tell a log from an earlier one with its key (see `generations`)
 //!   DATA/recovering  marks of logs that may lack what they acknowledged (see `quarantine` and `power_loss`)
 //!   DATA/quarantine  damaged logs, unchanged
 //! ```
@@ -46,11 +47,13 @@ use crate::sealed_file::{self, FileKind};
 use crate::starts::{STARTS, StartFile};
 use crate::votes::VoteFile;
 
+pub(crate) mod generations;
 pub(crate) mod power_loss;
 pub(crate) mod quarantine;
 #[cfg(test)]
 mod tests;
 
+use self::generations::{GENERATIONS, Generation};
 use self::quarantine::{Mark, Marks, QUARANTINE, RECOVERING};
 
 const LOCK: &str = "LOCK";
@@ -157,7 +160,7 @@ impl DataDir {
         let votes = VoteFile::open(Arc::clone(&disk), &path.join(VOTES), Arc::clone(&flusher))?;
         let marks = Arc::new(Marks::read(&disk, path, &flusher)?);
         let identity = Identity::read(&*disk, &path.join(IDENTITY))?;
-        let ours = [LOCK, FORMAT, IDENTITY, JOINING, VOTES, STARTS, LOGS, RESERVE, RECOVERING, QUARANTINE];
+        let ours = [LOCK, FORMAT, IDENTITY, JOINING, VOTES, STARTS, LOGS, RESERVE, GENERATIONS, RECOVERING, QUARANTINE];
         let of_the_node = [LOCAL_SOCKET, FIRST_PASSWORD];
         let is_known = |name: &str| ours.contains(&name) || of_the_node.contains(&name);
         let foreign = foreign_names(&*disk, path, |entry| is_known(&entry.name))?;
@@ -355,6 +358,7 @@ impl DataDir {
         self.clear_mark(Mark::Recovering, key)?;
         self.clear_mark(Mark::Damaged, key)?;
         self.marks.offsets.set(key, None)?;
+        self.marks.generations.update(key, |_| Generation::default())?;
         self.finish_deletes()
     }
 

@@ -19,7 +19,7 @@
 //! - A replica that has voted for the first one is no fallback any more, because openraft takes a vote for a bootstrap.
 //!   If the first one were lost forever between its call for votes and its election, the group would never begin;
 //!   nothing was acknowledged in it.
-//! - A replica that was added later bootstraps nothing: it waits for a leader, which sends it the log.
+//! - A replica that was added later bootstraps nothing: it waits for a leader, which admits it and sends it the log.
 //!
 //! A replica that lost its log is none of these: it is being rebuilt, and does not bootstrap its group (see `raft`).
 

@@ -4,12 +4,13 @@
 //!
 //! A node starts with the image on its disk, which may be older than its logs, because the newest changes may not have
 //! reached the disk. So until the controller has confirmed that the image is current ([`Partitions::confirm`]),
-//! existing logs are opened, but none is created or deleted.
+//! existing logs of the right generation are opened, but none is created or deleted.
 //!
 //! Invariants:
 //! - A partition is in the table only while it runs: it is added after it was opened, and removed before it is closed.
 //! - A log is deleted only when a current image no longer places it on this node: its topic was deleted, or the
-//!   partition has moved away. A later topic with the same name has another ID, and so another log.
+//!   partition has moved away, even if it has come back since (`replica_generation`). A later topic with the same name
+//!   has another ID, and so another log.
 //! - If this node has voted with a log and its folder is gone, that is a loss, not a new log.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,7 +31,7 @@ use super::desired_partitions::{Bootstrap, DesiredPartition, desired_partitions}
 use super::error::{GroupName, StartError};
 use super::partition_lifecycle::{FallbackBootstrap, OpenGroup, PartitionLifecycle};
 use super::supervise::Failures;
-use super::{on_disk, open_log};
+use super::{on_disk, open_log, replica_generation};
 use crate::clock::Clock;
 use crate::controller::METADATA_LOG;
 use crate::coordinator::{Coordinator, CoordinatorSpec};
@@ -194,19 +195,27 @@ impl Partitions {
         };
         let mut to_open = desired_partitions(image, self.spec.node);
         let desired: BTreeSet<LogKey> = to_open.keys().map(|id| log_key(*id)).collect();
-        let mut gone = Vec::new();
+        let is_prepared =
+            |partition: &DesiredPartition| replica_generation::is_prepared(&self.spec.data, partition, self.spec.node);
+        let (mut gone, mut outdated) = (Vec::new(), Vec::new());
         for (id, running) in &mut *self.running() {
-            match to_open.remove(id) {
+            match to_open.get(id) {
                 None => gone.push(*id),
-                Some(desired) => self.set_options(*id, running, desired.log_options()),
+                Some(desired) if !is_prepared(desired) => outdated.push(*id),
+                Some(desired) => {
+                    self.set_options(*id, running, desired.log_options());
+                    to_open.remove(id);
+                }
             }
         }
+        stream::iter(outdated).for_each_concurrent(CONCURRENT_MAX, |id| self.close(id)).await;
         if is_current {
             stream::iter(gone).for_each_concurrent(CONCURRENT_MAX, |id| self.close(id)).await;
-            let obsolete = logs.difference(&desired).copied();
+            let stored: BTreeSet<LogKey> = logs.iter().copied().chain(self.spec.data.keys_with_generations()).collect();
+            let obsolete = stored.difference(&desired).copied();
             stream::iter(obsolete).for_each_concurrent(CONCURRENT_MAX, |key| self.delete_log(key)).await;
         } else {
-            to_open.retain(|id, _| logs.contains(&log_key(*id)));
+            to_open.retain(|id, partition| logs.contains(&log_key(*id)) && is_prepared(partition));
         }
         // If the partition has other replicas, they have the lost data.
         let is_lost = |partition: &&DesiredPartition| {
@@ -261,6 +270,7 @@ impl Partitions {
     /// is set aside, and the partition is filled again by its other replicas.
     async fn open(&self, desired: DesiredPartition) -> Result<(), StartError> {
         let (name, key, is_alone) = (desired.name(), desired.key(), desired.is_alone());
+        replica_generation::prepare(&self.spec.data, &desired, self.spec.node).await?;
         match self.try_open(desired.clone()).await {
             Err(error) if !is_alone && self.spec.data.is_marked_damaged(key) => {
                 tracing::error!(partition = %name, error = &error as &dyn Error, "its log is damaged; using a new one");

@@ -8,12 +8,14 @@
 //! node may by now have deleted what an older image assigned to it.
 //!
 //! ```text
-//!   image: 1,2,3 > 1,2,4     members 1,2,3 ─► fill 4 ─► joint change ─► members 1,2,4 ─► FinishMove ─► image: 1,2,4
+//!   image: 1,2,3 > 1,2,4     members 1,2,3 ─► admit and fill 4 ─► joint change ─► members 1,2,4 ─► FinishMove
 //! ```
 //!
 //! Invariants:
 //! - `FinishMove` is sent only after the members were committed as exactly the target, and names the generation of the
-//!   assignment that was carried out.
+//!   assignment that was carried out. A majority has confirmed the leadership since the move began: a deposed leader
+//!   may have the target as its members because the partition is moving back to where it was.
+//! - A node becomes a member only after it has confirmed the generation of its new replica.
 //! - The number of concurrent steps is limited, and each Raft group has at most one.
 
 mod disk_space;
@@ -35,7 +37,8 @@ use crate::controller::ControllerHandle;
 use crate::controller::health::node_list;
 use crate::disk_gate::DiskGate;
 use crate::peer::Peers;
-use crate::raft::{Replica, ReplicaStatus};
+use crate::planted::{Bug, is_planted};
+use crate::raft::{MembershipError, Replica, ReplicaStatus};
 use crate::router::OpenPartitions;
 
 use disk_space::DiskSpace;
@@ -207,35 +210,35 @@ impl ReassignmentExecutor {
                 Ok(()) => tracing::info!(group, %to, "transferred leadership"),
                 Err(error) => tracing::debug!(group, %to, %error, "leadership transfer failed; trying again"),
             },
-            Action::ChangeMembers { voters, is_move } => {
-                if !self.controller.has_newest_image(CONFIRM_TIMEOUT).await {
-                    tracing::debug!(
-                        group,
-                        "the controller has not confirmed that this node's metadata is current; trying again"
-                    );
-                    return partition;
-                }
-                let mut images = self.controller.image();
-                let generation_in =
-                    |image: &MetadataImage| image.assignment(partition).map(|assignment| assignment.generation);
-                if generation_in(&images.borrow()) != Some(generation) {
-                    return partition;
-                }
-                let changed = tokio::select! {
-                    changed = replica.change_members(&voters) => changed,
-                    _ = images.wait_for(|image| generation_in(image) != Some(generation)) => return partition,
-                };
-                match changed {
-                    Ok(()) if is_move => self.report_moved(partition, generation, &group).await,
-                    Ok(()) => tracing::info!(group, voters = node_list(&voters), "changed the membership"),
-                    Err(error) => {
-                        tracing::info!(group, voters = node_list(&voters), %error, "the membership is not changed yet");
-                    }
-                }
-            }
-            Action::ReportMoved => self.report_moved(partition, generation, &group).await,
+            Action::MatchMembers => self.match_members(partition, &replica, generation).await,
         }
         partition
+    }
+
+    /// Gives the Raft group the members that this generation of its assignment requires, and reports a finished move.
+    async fn match_members(&self, partition: TopicPartition, replica: &Replica, generation: u32) {
+        let group = replica.group();
+        if !self.controller.has_newest_image(CONFIRM_TIMEOUT).await {
+            tracing::debug!(
+                group,
+                "the controller has not confirmed that this node's metadata is current; trying again"
+            );
+            return;
+        }
+        let mut images = self.controller.image();
+        let assignment_in =
+            |image: &MetadataImage| image.assignment(partition).filter(|found| found.generation == generation).cloned();
+        let Some(assignment) = assignment_in(&images.borrow()) else { return };
+        let changed = tokio::select! {
+            changed = change_members(replica, &assignment) => changed,
+            _ = images.wait_for(|image| assignment_in(image).is_none()) => return,
+        };
+        let voters = node_list(assignment.target_replicas());
+        match changed {
+            Ok(()) if assignment.is_moving() => self.report_moved(partition, generation, group).await,
+            Ok(()) => tracing::info!(group, voters, "changed the membership"),
+            Err(error) => tracing::info!(group, voters, %error, "the membership is not changed yet"),
+        }
     }
 
     async fn report_moved(&self, partition: TopicPartition, generation: u32, group: &str) {
@@ -244,6 +247,18 @@ impl ReassignmentExecutor {
             Err(error) => tracing::info!(group, %error, "the controller does not know yet that the move is done"),
         }
     }
+}
+
+/// Makes the target of the assignment the committed members of the Raft group, unless it is already.
+async fn change_members(replica: &Replica, assignment: &Assignment) -> Result<(), MembershipError> {
+    if !is_planted(Bug::MoveReportedByOldLeader) {
+        replica.read_barrier().await?;
+    }
+    let voters = replica.status().members.all_voters();
+    for node in assignment.added().filter(|node| assignment.is_joining(*node) && !voters.contains(node)) {
+        replica.admit(node, assignment.replica_generation(node)).await?;
+    }
+    replica.change_members(&assignment.target_replicas().iter().copied().collect()).await
 }
 
 /// Returns the voters that lack few entries and answered recently, without the leader itself.

@@ -37,7 +37,7 @@ pub(super) fn begin(
     }
     let assignment = match nodes == assignment.replicas.iter().copied().collect() {
         true => assignment.settled_on(target.to_vec()),
-        false => assignment.moving_to(target.to_vec()),
+        false => assignment.moving_to(target.to_vec(), image.feature_level()),
     };
     assigned(partition, assignment)
 }

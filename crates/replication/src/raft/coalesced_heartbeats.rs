@@ -111,8 +111,7 @@ fn check_all(groups: &RaftGroups, now: Instant) -> (DueActions, BTreeMap<NodeId,
     let (mut actions, mut to_report) = (Vec::new(), BTreeMap::<_, IdleGroups>::new());
     groups.for_each(|key, group| {
         let (action, idle) = group.timer.check(now);
-        // A replica on a full disk does not campaign, but votes for others, which can write.
-        let is_able = action != Action::Campaign || group.make_room_for_own().is_ok();
+        let is_able = action != Action::Campaign || group.is_able_to_lead();
         if action != Action::Nothing && is_able {
             actions.push((Arc::clone(&group.timer), action));
         }

@@ -20,6 +20,7 @@ use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, RaftError};
 
+use super::read_barrier::ReadBarrierError;
 use super::replica::Replica;
 use super::status::{Matched, Members};
 use super::types::{TypeConfig, raft_node};
@@ -45,6 +46,9 @@ pub enum MembershipError {
         /// The current leader, if known.
         leader: Option<NodeId>,
     },
+    /// A majority did not confirm the leadership in time.
+    #[error("a majority of the replicas did not confirm that this node still leads the group")]
+    NoQuorum,
     /// A Raft group needs at least one voter.
     #[error("a group cannot be left without voters")]
     NoVoters,
@@ -57,6 +61,16 @@ pub enum MembershipError {
         matched: Option<LogIndex>,
         /// The last entry of the log.
         end: LogIndex,
+    },
+    /// A newcomer has not opened its new replica, most likely because its metadata is behind. Try again.
+    #[error("node {node} has not confirmed its replica of generation {generation}: {reason}")]
+    NotAdmitted {
+        /// The newcomer.
+        node: NodeId,
+        /// The generation that its replica should have.
+        generation: u32,
+        /// Its last answer, or why there was none.
+        reason: String,
     },
     /// Another membership change is in progress.
     #[error("another membership change is in progress")]
@@ -80,6 +94,16 @@ pub enum MembershipError {
     /// The replica has stopped.
     #[error("the replica has stopped")]
     Stopped,
+}
+
+impl From<ReadBarrierError> for MembershipError {
+    fn from(error: ReadBarrierError) -> Self {
+        match error {
+            ReadBarrierError::NotLeader { leader } => Self::NotLeader { leader },
+            ReadBarrierError::NoQuorum => Self::NoQuorum,
+            ReadBarrierError::Stopped => Self::Stopped,
+        }
+    }
 }
 
 fn at(matched: Option<LogIndex>) -> String {
@@ -174,7 +198,7 @@ impl Replica {
                         metrics.changed().await.map_err(|_| MembershipError::Stopped)?;
                         now = progress()?;
                     }
-                    Ok(())
+                    Ok::<(), MembershipError>(())
                 };
                 match tokio::time::timeout(PROGRESS_TIMEOUT, advancing).await {
                     Ok(advanced) => advanced?,

@@ -13,7 +13,7 @@
 //! | files | |
 //! |---|---|
 //! | `replica`, `proposal`, `proposal_guard`, `in_flight` | what the rest of the node uses: propose an entry, and learn its outcome |
-//! | `read_barrier`, `leadership_transfer`, `membership`, `status`, `supervisor` | further operations on a replica |
+//! | `read_barrier`, `leadership_transfer`, `membership`, `admission`, `status`, `supervisor` | further operations on a replica |
 //! | `log_store`, `sync_timer`, `state_machine`, `checkpoint`, `codec`, `fields` | openraft's storage on ours |
 //! | `network`, `wire`, `catch_up` | requests to the other replicas |
 //! | `raft_groups`, `raft_group`, `incoming_snapshot` | the answers to their requests |
@@ -21,6 +21,7 @@
 //! | `damage`, `recovery`, `power_loss` | replicas that lack what they acknowledged |
 //! | `types`, `config`, `runtime` | how openraft is configured |
 
+mod admission;
 mod catch_up;
 mod checkpoint;
 mod coalesced_heartbeats;

@@ -13,13 +13,13 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest};
 use tokio::sync::watch;
 
-use super::codec;
 use super::damage::{DamageHandler, contradicts};
 use super::incoming_snapshot::IncomingSnapshot;
 use super::recovery::Recovery;
 use super::replica_timer::ReplicaTimer;
 use super::types::{Command, Raft, RaftEntry, Snapshot, TypeConfig, entry_id};
 use super::wire::{Reply, Request, SnapshotPart};
+use super::{admission, codec};
 use crate::disk_gate::DiskGate;
 
 /// More than what openraft writes by itself between two reservations: the members of a Raft group and their changes, and
@@ -73,14 +73,15 @@ impl RaftGroup {
                 self.recovery.election_ban(vote.last_log_id.as_ref().map(entry_id))
             }
             Request::TransferLeader(_) => self.recovery.election_ban(None),
-            Request::Append(_) | Request::Snapshot(_) | Request::LogEnd => None,
+            Request::Append(_) | Request::Snapshot(_) | Request::LogEnd | Request::Admit { .. } => None,
         };
-        if let Some(reason) = ban {
+        if let Some(reason) = admission::refusal(&self.log, &request).or(ban) {
             return Err(reason.to_owned());
         }
         match request {
             Request::Append(append) => self.append(from, append).await.map(Reply::Append),
             Request::LogEnd => Ok(Reply::LogEnd(self.recovery.log_end(&self.log))),
+            Request::Admit { generation, committed } => admission::answer(&self.log, generation, committed).await,
             Request::Vote(vote) => {
                 let lost_below = self.log.lost_below();
                 let response = self.raft.vote(vote).await.map_err(|fatal| fatal.to_string())?;
@@ -148,10 +149,16 @@ impl RaftGroup {
     }
 
     /// Returns the last entry that is known here to be committed.
-    fn committed(&self) -> Option<EntryId> {
+    pub(super) fn committed(&self) -> Option<EntryId> {
         let committed = self.raft.metrics().borrow_watched().local_committed.as_ref().map(entry_id);
         // openraft's metrics are empty until its core runs, and it may receive an append before.
         committed.max(*self.applied.borrow())
+    }
+
+    /// Returns whether the log allows a campaign. A replica on a full disk does not campaign, but votes for others,
+    /// which can write.
+    pub(super) fn is_able_to_lead(&self) -> bool {
+        admission::may_campaign(&self.log) && self.make_room_for_own().is_ok()
     }
 
     /// Makes sure that the log has space for entries that openraft writes by itself, such as the one with which a leader

@@ -25,7 +25,7 @@ use tokio_util::task::TaskTracker;
 
 pub use self::error::ReplicaError;
 pub use self::open::ReplicaSpec;
-use super::network::PeerNetwork;
+use super::network::{GroupNetwork, PeerNetwork};
 use super::proposal::{AnswerReceiver, Committed, Proposal, ProposeError, ProposeTicket};
 use super::proposal_guard::GuardedResponder;
 use super::raft_group::RaftGroup;
@@ -169,6 +169,11 @@ impl Replica {
     /// Makes sure that the log has space for the entries that openraft writes by itself.
     pub(super) fn make_room_for_own(&self) -> Result<(), ReserveError> {
         self.raft_group().make_room_for_own()
+    }
+
+    /// Returns the way to the other replicas, for requests that do not come from openraft.
+    pub(super) fn group_network(&self) -> GroupNetwork {
+        self.0.network.of_group(self.0.key)
     }
 
     pub(super) fn raft(&self) -> &Raft {

@@ -2,6 +2,7 @@
 //! Runs openraft's own test suite on the log store and the state machine, and tests each rule whose violation loses
 //! data.
 
+mod admission;
 mod cluster;
 mod damage;
 mod members;

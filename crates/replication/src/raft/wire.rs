@@ -51,6 +51,12 @@ pub(crate) enum Request {
     Snapshot(SnapshotPart),
     /// 7: asks for the end of the log, after a power loss.
     LogEnd,
+    /// 9: admits the replica if it has this generation, from feature level 7 on.
+    Admit {
+        generation: u32,
+        /// The last entry that the leader has committed.
+        committed: EntryId,
+    },
 }
 
 /// A part of a snapshot in transit.
@@ -126,6 +132,13 @@ pub(crate) fn encode_request(key: LogKey, request: &Request) -> Frame {
         }
         Request::Vote(vote) => put_vote_request(to_group(2), vote),
         Request::LogEnd => to_group(7),
+        Request::Admit { generation, committed } => {
+            let mut head = to_group(9);
+            head.put_u32(*generation);
+            head.put_u64(committed.term.get());
+            head.put_u64(committed.index.get());
+            head
+        }
         Request::PreVote(vote) => put_vote_request(to_group(3), vote),
         Request::TransferLeader(transfer) => {
             let mut head = to_group(4);
@@ -177,6 +190,7 @@ fn read_request(kind: u8, head: &mut FrameReader, payloads: &mut FrameReader) ->
             Request::Snapshot(SnapshotPart { vote, meta, position, total_bytes, bytes: payloads.rest()? })
         }
         7 => Request::LogEnd,
+        9 => Request::Admit { generation: head.u32()?, committed: EntryId::new(head.u64()?, head.u64()?) },
         _ => return Err(head.malformed().into()),
     })
 }

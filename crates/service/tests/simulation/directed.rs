@@ -3,6 +3,7 @@
 
 mod calls;
 pub mod gaps;
+pub mod moves;
 pub mod producers;
 pub mod queues;
 pub mod transactions;

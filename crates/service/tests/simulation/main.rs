@@ -337,6 +337,34 @@ mod planted_bugs_are_caught {
         directed(Bug::Broker(InBroker::OlderCopyTaken), directed::older_copy, &invariants);
     }
 
+    /// Runs a schedule with moves. Only some seeds catch the bug, because a node may hear of a change a moment too early.
+    fn with_moves(bug: InBroker, schedule: fn(&mut World), invariants: &[&str]) {
+        let plan = Plan { nodes: 5, ..THREE };
+        run_seeds(plan, schedule, 1);
+        caught_in(|seed, plan| run_life(seed, plan, schedule), Bug::Broker(bug), plan, invariants);
+    }
+
+    #[test]
+    fn the_log_of_an_earlier_replica_that_is_continued() {
+        use directed::moves::*;
+        for schedule in [back_to_a_node_that_was_down, back_to_a_node_that_was_cut_off, back_to_a_node_that_was_paused]
+        {
+            with_moves(InBroker::EarlierLogContinued, schedule, &["no_lost_tombstones"]);
+        }
+    }
+
+    #[test]
+    fn a_new_replica_that_is_taken_for_the_earlier_one() {
+        let invariants = ["one_value_an_offset", "one_leader_a_term", "acked_is_kept"];
+        with_moves(InBroker::NewReplicaTakenForOld, directed::moves::back_with_a_member_that_missed_it, &invariants);
+    }
+
+    #[test]
+    fn a_move_that_a_deposed_leader_reports() {
+        let schedule = directed::moves::back_with_a_leader_that_missed_it;
+        with_moves(InBroker::MoveReportedByOldLeader, schedule, &["moves_are_carried_out"]);
+    }
+
     #[test]
     fn a_stale_end_after_a_pause() {
         directed(Bug::Broker(InBroker::StaleEnd), directed::leader_that_was_held, &["no_stale_end"]);

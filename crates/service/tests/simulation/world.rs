@@ -85,7 +85,7 @@ pub struct World {
     false_alarms: u64,
 }
 
-/// The state of a replica; `life` counts the starts of its machine, and its logs that were set aside.
+/// The state of a replica; `life` grows with each start of its machine, and with each new log.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Replica {
     life: u64,

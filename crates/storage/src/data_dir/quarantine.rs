@@ -17,6 +17,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
+use super::generations::Generations;
 use super::power_loss::OffsetMarks;
 use super::{DataDir, LOGS};
 use crate::disk::Disk;
@@ -59,6 +60,7 @@ pub(crate) struct Marks {
     flusher: Arc<Flusher>,
     present: Mutex<BTreeSet<(Mark, LogKey)>>,
     pub(crate) offsets: OffsetMarks,
+    pub(crate) generations: Generations,
 }
 
 impl Marks {
@@ -71,7 +73,9 @@ impl Marks {
         let names = files::list(&**disk, &data.join(RECOVERING))?;
         let present = Mutex::new(names.iter().filter_map(|entry| parse(&entry.name)).collect());
         let offsets = OffsetMarks::open(disk, data, flusher)?;
-        Ok(Self { disk: Arc::clone(disk), data: data.to_owned(), flusher: Arc::clone(flusher), present, offsets })
+        let generations = Generations::open(disk, data, flusher)?;
+        let (disk, flusher) = (Arc::clone(disk), Arc::clone(flusher));
+        Ok(Self { disk, data: data.to_owned(), flusher, present, offsets, generations })
     }
 
     pub(crate) fn has(&self, mark: Mark, key: LogKey) -> bool {

@@ -16,6 +16,7 @@ use super::segment::read;
 use super::writer::Flushed;
 use super::{Inner, View};
 use crate::background::Background;
+use crate::data_dir::generations::Generation;
 use crate::data_dir::quarantine::{Mark, Marks};
 use crate::disk::Disk;
 use crate::entry::Boundary;
@@ -119,6 +120,25 @@ impl Log {
     /// When the mark cannot be written.
     pub fn mark_damaged(&self, reason: &str) -> Result<(), FileError> {
         self.inner.marks.get().map_or(Ok(()), |marks| marks.set(Mark::Damaged, self.inner.key, reason))
+    }
+
+    /// Returns the generation of the log.
+    #[must_use]
+    pub fn generation(&self) -> Generation {
+        self.inner.marks.get().map(|marks| marks.generations.get(self.inner.key)).unwrap_or_default()
+    }
+
+    /// Records durably that the replica was admitted at this entry, if the log has the generation `number` and awaits
+    /// that. Returns the generation that the log has afterwards. Blocks.
+    ///
+    /// # Errors
+    /// When the mark cannot be changed.
+    pub fn admit(&self, number: u32, at: EntryId) -> Result<Generation, FileError> {
+        let Some(marks) = self.inner.marks.get() else { return Ok(Generation::default()) };
+        marks.generations.update(self.inner.key, |now| match now.number == number && now.awaits_admission() {
+            true => Generation { number, admitted_at: Some(at) },
+            false => now,
+        })
     }
 
     pub(crate) fn watch(&self) -> LogWatch {

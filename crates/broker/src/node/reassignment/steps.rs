@@ -31,10 +31,8 @@ pub(super) struct Step {
 pub(super) enum Action {
     /// Hand the leadership to another node.
     TransferLeadership { to: NodeId },
-    /// Change the members.
-    ChangeMembers { voters: BTreeSet<NodeId>, is_move: bool },
-    /// Report to the controller that the members are as required.
-    ReportMoved,
+    /// Make the members those of the assignment, and report to the controller if that finishes a move.
+    MatchMembers,
 }
 
 /// The results of earlier checks, for the Raft groups that this node leads.
@@ -94,10 +92,9 @@ fn membership_action(assignment: &Assignment, status: &ReplicaStatus) -> Option<
     let voters: BTreeSet<NodeId> = assignment.target_replicas().iter().copied().collect();
     let members = &status.members;
     let is_done = members.incoming.is_none() && members.voters == voters && members.learners.is_empty();
-    match (is_done, assignment.is_moving()) {
-        (true, false) => None,
-        (true, true) if status.members_are_committed => Some(Action::ReportMoved),
-        (_, is_move) => Some(Action::ChangeMembers { voters, is_move }),
+    match is_done {
+        true => (assignment.is_moving() && status.members_are_committed).then_some(Action::MatchMembers),
+        false => Some(Action::MatchMembers),
     }
 }
 

@@ -12,7 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 use highwater_storage::LogKey;
-use highwater_types::{NodeId, Term};
+use highwater_types::{EntryId, NodeId, Term};
 use openraft::OptionalSend;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2};
@@ -66,6 +66,16 @@ impl GroupNetwork {
         match client.call(Lane::Urgent, Timing::Soon, &Request::LogEnd, LINK_TIMEOUT).await {
             Ok(Reply::LogEnd(end)) => Some(end),
             _ => None,
+        }
+    }
+
+    /// Asks a node to confirm that its replica has this generation. The error is a text.
+    pub(crate) async fn admit(&self, node: NodeId, generation: u32, committed: EntryId) -> Result<(), String> {
+        let (client, request) = (self.client(node.get(), Lane::Urgent), Request::Admit { generation, committed });
+        match client.call(Lane::Urgent, Timing::Now, &request, LINK_TIMEOUT).await {
+            Ok(Reply::Admitted) => Ok(()),
+            Ok(_) => Err(unexpected().to_string()),
+            Err(error) => Err(error.to_string()),
         }
     }
 

@@ -135,7 +135,7 @@ impl Replica {
             let RaftGroup { recovery, log, .. } = self.raft_group();
             recovery.allow_early_vote(log, log.state().last);
             // On a full disk, the timer repeats the election until it succeeds.
-            if recovery.may_campaign() && self.make_room_for_own().is_ok() {
+            if recovery.may_campaign() && self.raft_group().is_able_to_lead() {
                 self.raft().trigger().elect(false).await.map_err(|fatal| self.raft_error(&fatal))?;
             }
             Ok(())

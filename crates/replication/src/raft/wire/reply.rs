@@ -35,6 +35,8 @@ pub(crate) enum Reply {
     LogEnd(LogEnd),
     /// 8: a vote of a replica that may have lost records below this offset.
     VoteAfterLoss(VoteResponse<TypeConfig>, Offset),
+    /// 9: the replica has the expected generation, and its admission is durable.
+    Admitted,
 }
 
 /// Encodes a reply.
@@ -55,6 +57,7 @@ pub(crate) fn encode_reply(reply: &Reply) -> Frame {
         }
         Reply::TransferLeader(response) => put_transfer_response(begin(3), response),
         Reply::SnapshotPart => begin(4),
+        Reply::Admitted => begin(9),
         Reply::Snapshot(response) => {
             let mut head = begin(5);
             put_vote(&mut head, &response.vote);
@@ -85,6 +88,7 @@ pub(crate) fn decode_reply(frame: Frame) -> Result<Reply, WireError> {
         }
         7 => Reply::LogEnd(LogEnd { last: read_id(&mut head)?, is_intact: head.flag()? }),
         8 => Reply::VoteAfterLoss(read_vote_response(&mut head)?, Offset::new(head.u64()?).ok_or(head.malformed())?),
+        9 => Reply::Admitted,
         _ => return Err(head.malformed().into()),
     };
     head.end()?;

@@ -85,6 +85,8 @@ fn the_form_is_as_it_was() {
     let vote = Request::Vote(VoteRequest::new(Vote::new(4, 2), None));
     let vote = hex(&whole(encode_request(KEY, &vote)));
     assert!(vote.ends_with(&format!("0102{key}00040000000000000002000000000000000000")), "{vote}");
+    let admit = hex(&whole(encode_request(KEY, &Request::Admit { generation: 5, committed: EntryId::new(3, 9) })));
+    assert!(admit.ends_with(&format!("0109{key}0500000003000000000000000900000000000000")), "{admit}");
     let reply = hex(&whole(encode_reply(&Reply::Append(AppendEntriesResponse::Success))));
     assert_eq!(reply, "03000000648298e7010100");
 }
@@ -148,6 +150,7 @@ fn replies_are_read_as_written() {
         })),
         Reply::TransferLeader(Err(TransferLeaderError::LogNotFlushed { expected: Some(at(2, 3)), actual: None })),
         Reply::SnapshotPart,
+        Reply::Admitted,
         Reply::Snapshot(SnapshotResponse::new(Vote::new(7, 1))),
     ];
     for reply in replies {

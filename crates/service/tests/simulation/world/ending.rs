@@ -88,6 +88,8 @@ pub(super) fn replicas(host: &Host) -> Vec<(Partition, Replica)> {
         let (leadership, marks) = (handle.leadership(), handle.watermarks());
         let key = || LogKey::new(id.topic.to_bytes(), id.partition.get()).to_string();
         let life = host.life + set_aside.iter().filter(|folder| folder.name.starts_with(&key())).count() as u64;
+        let generation = router.image().assignment(id).map_or(0, |held| held.replica_generation(router.node()));
+        let life = life + u64::from(generation);
         found.push((named(id), Replica { life, ..replica(leadership, marks.log_start.get(), marks.committed.get()) }));
     }
     for id in coordinators(&router) {
