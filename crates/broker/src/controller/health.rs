@@ -304,14 +304,14 @@ impl<'a> Checks<'a> {
         if !dead.is_empty() {
             let text =
                 format!("{name} is moving ({assignment}), and cannot continue: [{}] do not answer", node_list(dead));
-            let advice = "bring them back, or cancel the move with `highwater cluster move --cancel`";
+            let advice = "bring them back, or cancel the move with `kafka-reassign-partitions.sh --cancel`";
             return self.note(Warning, "move-stuck", text, advice);
         }
         let age = age.filter(|age| *age >= MOVE_AGE_MAX);
         match age.and_then(|age| Some((stall_reason(assignment, leader)?, age.as_secs()))) {
             Some((reason, age)) => {
                 let text = format!("{name} has been moving for {age} s ({assignment}) and makes no progress: {reason}");
-                let advice = "check the logs of its leader and of the new nodes; `highwater cluster move --cancel` \
+                let advice = "check the logs of its leader and of the new nodes; `kafka-reassign-partitions.sh --cancel` \
                               cancels it";
                 self.note(Warning, "move-stuck", text, advice);
             }
