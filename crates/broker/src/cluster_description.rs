@@ -39,6 +39,7 @@ use highwater_net::Tls;
 
 pub use counts::PartitionCounts;
 pub use replicas::{ReplicaHealth, ReplicaReport, Replicas, Role};
+pub use wire::open_transactions;
 
 /// The time in which a node has to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -169,13 +170,20 @@ impl ClusterDescription {
 
     /// Answers the request of another node.
     pub(crate) fn answer(&self, request: &DescribeReplicas) -> ReplicasDescribed {
-        let replicas = if request.only_node { Vec::new() } else { self.local.describe(&request.keys).replicas };
+        let mut replicas = if request.only_node { Vec::new() } else { self.local.describe(&request.keys).replicas };
+        if request.with_holes {
+            self.add_holes(&mut replicas);
+        }
         let is_leaving = self.departure.is_near(self.clock.instant());
         ReplicasDescribed {
             replicas,
             node: self.own().ok().as_ref().map(wire::node),
             is_leaving,
-            led_partitions: if request.with_led_partitions { self.led_partitions() } else { Vec::new() },
+            led_partitions: if request.with_led_partitions {
+                self.led_partitions(request.with_holes)
+            } else {
+                Vec::new()
+            },
             led_groups: if request.with_led_groups { self.led_groups(&request.partitions) } else { Vec::new() },
         }
     }

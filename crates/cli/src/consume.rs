@@ -6,6 +6,7 @@
 //! Invariant: all records that were read are written to standard output before the command waits for more.
 
 mod group;
+mod held_back;
 mod latest;
 mod plain;
 
@@ -14,7 +15,7 @@ use std::time::Duration;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, ValueEnum};
-use highwater_client::{Position, ReadError, ReadRecord};
+use highwater_client::{Client, PartitionId, Position, ReadError, ReadRecord};
 use highwater_types::TopicName;
 
 use crate::args::ConnectArgs;
@@ -126,6 +127,15 @@ pub(crate) async fn run(args: ConsumeArgs) -> Result<(), CliError> {
     match args.group.clone() {
         Some(group) => group::run(args, group).await,
         None => plain::run(args).await,
+    }
+}
+
+/// Runs `reading`, and meanwhile names the open transactions at which it has to wait.
+async fn watching_transactions<T>(client: &Client, args: &ConsumeArgs, reading: impl Future<Output = T>) -> T {
+    let only = args.partition.map(PartitionId::new);
+    tokio::select! {
+        result = reading => result,
+        never = held_back::tell_of_transactions(client.admin(), args.topic.clone(), only) => match never {},
     }
 }
 

@@ -16,7 +16,7 @@ use highwater_proto::v1;
 use highwater_types::{ErrorCode, PartitionId};
 
 use crate::client::Client;
-use crate::offset_lookup::look_up_offsets;
+use crate::offset_lookup::{look_up_before, look_up_offsets};
 use crate::position::Position;
 use crate::request::{RequestError, RetryPolicy, UnaryRequest, request, topic_name};
 use crate::unknown_topic;
@@ -167,5 +167,21 @@ impl Admin {
     ) -> Result<Vec<PartitionOffset>, RequestError> {
         topic_name(topic)?;
         look_up_offsets(&self.client.shared, topic, positions).await
+    }
+
+    /// Returns the offset at which the last `count` readable records of each partition begin, or its first offset if it
+    /// has fewer. Markers, aborted and compacted records are not counted, nor records behind an open transaction.
+    ///
+    /// # Errors
+    /// Fails if the topic or a partition does not exist, or if the request fails.
+    pub async fn lookup_last_records(
+        &self,
+        topic: &str,
+        partitions: &[PartitionId],
+        count: u64,
+    ) -> Result<Vec<PartitionOffset>, RequestError> {
+        topic_name(topic)?;
+        let ends: Vec<_> = partitions.iter().map(|partition| (*partition, Position::End)).collect();
+        look_up_before(&self.client.shared, topic, &ends, count).await
     }
 }

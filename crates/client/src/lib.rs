@@ -81,6 +81,7 @@ pub use consumer::{
 pub use error::{ConnectionError, Outcome, ServerError};
 pub use event::ClientEvent;
 pub use health::{HealthError, check_health, check_health_with_tls};
+pub use highwater_types::open_transaction::OpenTransaction;
 pub use position::Position;
 pub use producer::{
     Acks, Delivery, ProduceError, Producer, ProducerBuilder, RecordMetadata, SendAndWaitError, SendError,

@@ -22,14 +22,30 @@ pub(crate) async fn look_up_offsets(
     topic: &str,
     positions: &[(PartitionId, Position)],
 ) -> Result<Vec<PartitionOffset>, RequestError> {
+    look_up_before(shared, topic, positions, 0).await
+}
+
+/// Returns the offset that lies a number of records before each position, in the same order.
+pub(crate) async fn look_up_before(
+    shared: &Arc<Shared>,
+    topic: &str,
+    positions: &[(PartitionId, Position)],
+    records: u64,
+) -> Result<Vec<PartitionOffset>, RequestError> {
+    let shift = 0_i64.saturating_sub_unsigned(records);
     let requested = positions.iter().map(|(partition, position)| v1::PartitionPosition {
         partition: partition.get(),
         position: Some(position.to_wire()),
+        shift,
     });
     let message = v1::LookupOffsetsRequest { topic: topic.to_owned(), positions: requested.collect() };
     let (timeout, retry) = (shared.request_timeout, RetryPolicy::Idempotent);
     let answer = request_within(shared, timeout, LEADER_SEARCH_TIMEOUT, retry, message);
-    let answer = leaderless::report_during(shared, topic, answer).await?;
+    let mut answer = leaderless::report_during(shared, topic, answer).await?;
+    for found in answer.offsets.iter_mut().filter(|found| shift != 0 && found.until_offset.is_none()) {
+        // An older server ignores the shift, so offsets have to stand in for records.
+        found.offset = found.offset.saturating_add(shift).max(found.log_start);
+    }
     let incomplete = |missing| RequestError::Incomplete { request: "lookup_offsets", missing };
     let offsets: Vec<PartitionOffset> = FromWire::from_wire(answer.offsets).map_err(incomplete)?;
     let is_complete =

@@ -8,11 +8,12 @@ use highwater_types::{Offset, Timestamp};
 pub enum Position {
     /// The first record that is still stored.
     Start,
-    /// The end, after the last committed record: only new records follow.
+    /// The end, after the last committed record: only new records follow. While a transaction is open, a reader starts
+    /// before it and before the committed transactions that overlap it, so that it gets each of them whole.
     End,
     /// The record with this offset.
     Offset(Offset),
-    /// The first record with this timestamp or a later one; the end if no such record exists.
+    /// The first record with this timestamp or a later one; a reader starts at the end at the latest.
     Timestamp(Timestamp),
 }
 

@@ -30,7 +30,7 @@ use highwater_types::{Offset, PartitionId, TopicName};
 
 use self::partition::{Fetched, PartitionReader};
 use self::partition_discovery::PartitionDiscovery;
-use self::start::{followers_of, resolve, start_after_end};
+use self::start::{followers_of, resolve, resolve_ends, start_after_end};
 use crate::connection::Purpose;
 use crate::credit::{CREDIT_BYTES_MIN, Credit};
 use crate::leader_locator::LeaderLocator;
@@ -132,7 +132,7 @@ impl Reader {
         let starts = resolve(client, &topic, &all(settings.from).collect::<Vec<_>>()).await?;
         let ends = match settings.until {
             Some(until) => {
-                resolve(client, &topic, &all(until).collect::<Vec<_>>()).await?.into_iter().map(Some).collect()
+                resolve_ends(client, &topic, &all(until).collect::<Vec<_>>()).await?.into_iter().map(Some).collect()
             }
             None => vec![None; partitions.len()],
         };

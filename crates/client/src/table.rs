@@ -40,7 +40,7 @@ impl Client {
         let ends = ends.map_err(|source| ReadError::Topic { topic: topic.to_owned(), source })?;
         let (contents, table) = watch::channel(Ok(HashMap::new()));
         for end in ends {
-            while reader.position(end.partition).is_some_and(|position| position < end.offset)
+            while reader.position(end.partition).is_some_and(|position| position < end.until)
                 && let Some(batch) = reader.next_batch().await
             {
                 apply(&contents, &batch?)?;

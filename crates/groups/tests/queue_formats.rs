@@ -125,7 +125,16 @@ fn image() -> QueuesImage {
 #[test]
 fn records_and_images_have_the_bytes_of_format_1() {
     check_bytes(("queue_records", RECORDS), records(), &record::encode(&records()), record::decode);
-    check_bytes(("queue_image", IMAGE), image(), &image().to_bytes(), QueuesImage::from_bytes);
+    // The release that wrote the image counted absent offsets as dropped messages.
+    let mut counted = records();
+    for record in &mut counted {
+        if let Change::Dropped { cause: cause @ DropCause::Absent, .. } = &mut record.change {
+            *cause = DropCause::Cancelled;
+        }
+    }
+    let mut image = QueuesImage::default();
+    image.replay_entry(LogIndex::new(7), &counted);
+    check_bytes(("queue_image", IMAGE), image.clone(), &image.to_bytes(), QueuesImage::from_bytes);
 }
 
 #[test]

@@ -16,7 +16,7 @@ use highwater_groups::queue::{
     AckToken, Answer, Change, Command, Decision, Entry, EntryState, KeyHash, Message, Moment, Order, Outcome, PausedBy,
     Priority, QueueConfig, QueueRecord, Reply, Settled, Tenant, Ticket, WorkerId,
 };
-use highwater_types::{Offset, OffsetRange, Timestamp};
+use highwater_types::{Holes, Offset, OffsetRange, Timestamp};
 use proptest::prelude::*;
 
 /// A lease as its worker sees it.
@@ -294,7 +294,7 @@ impl World {
         assert_eq!(queue.dead(everything).count(), queue.dead_count());
         let open = queue.first_open();
         assert!(!queue.is_done(open) && !queue.entry(open).is_some_and(Entry::is_dead));
-        let stats = self.leader.leases().stats(queue, &self.leader.context(), &[]);
+        let stats = self.leader.leases().stats(queue, &self.leader.context(), &Holes::default());
         let done = queue.start().get() + queue.done().iter().map(|range| range.len()).sum::<u64>();
         assert_eq!(stats.acked + stats.dropped + stats.trimmed, done);
         if self.leader.next_records().is_none() {
@@ -338,7 +338,7 @@ impl World {
             self.commit_all();
         }
         self.check_image();
-        let stats = self.leader.leases().stats(self.leader.queue(), &self.leader.context(), &[]);
+        let stats = self.leader.leases().stats(self.leader.queue(), &self.leader.context(), &Holes::default());
         assert_eq!(
             (stats.ready, stats.blocked, stats.delayed, stats.resting, stats.leased, stats.settling),
             Default::default()

@@ -11,6 +11,7 @@ mod chart;
 mod command;
 mod cookies;
 mod export;
+mod held_back;
 mod layout;
 mod login;
 mod page;

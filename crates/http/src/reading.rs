@@ -33,8 +33,11 @@ impl Client {
         topic: &str,
         positions: Vec<(u32, v1::Position)>,
     ) -> Result<Vec<v1::PartitionOffset>> {
-        let positions =
-            positions.into_iter().map(|(partition, at)| v1::PartitionPosition { partition, position: Some(at) });
+        let positions = positions.into_iter().map(|(partition, at)| v1::PartitionPosition {
+            partition,
+            position: Some(at),
+            shift: 0,
+        });
         let request = v1::LookupOffsetsRequest { topic: topic.to_owned(), positions: positions.collect() };
         Ok(self.lookup_offsets(request).await?.offsets)
     }

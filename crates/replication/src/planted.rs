@@ -40,6 +40,10 @@ pub enum Bug {
     GivenByOldLeader,
     /// Readers get the records of aborted transactions.
     AbortedRead,
+    /// A reader of new records starts at the high watermark, also while a transaction is open.
+    StartAtHighWatermark,
+    /// A reader of new records starts at the last stable offset, also if that lies inside a committed transaction.
+    StartInsideCommitted,
     /// A transaction is over although one participant lacks its marker.
     MarkerLost,
     /// A tombstone is removed before every replica has compacted the older records of its key.

@@ -2,6 +2,7 @@
 //! generated code that knows the protocol's schemas (see `docs/adr/095`).
 
 mod bad_input;
+mod committed_readers;
 mod configs;
 mod deletions;
 mod described;

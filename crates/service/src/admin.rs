@@ -2,6 +2,7 @@
 
 mod cluster;
 mod describe;
+mod open_transactions;
 
 use highwater_broker::cluster_description::Replicas;
 use highwater_metadata::settings::Unit;
@@ -18,7 +19,7 @@ impl Service {
     /// Lists all topics that the client may see.
     pub(crate) async fn list_topics(&self, _: v1::ListTopicsRequest) -> Result<v1::ListTopicsResponse> {
         let replicas = self.cluster_description.replicas(None).await;
-        let topics = self.visible_topics().iter().map(|topic| topic_of(topic, &replicas, false)).collect();
+        let topics = self.visible_topics().iter().map(|topic| topic_of(self, topic, &replicas, false)).collect();
         Ok(v1::ListTopicsResponse { topics })
     }
 
@@ -30,7 +31,7 @@ impl Service {
         let matters = |one: &TopicSetting| one.setting.definition().unit != Unit::Unused || !one.is_default;
         let config = settings.into_iter().filter(matters).map(config_value).collect();
         let replicas = self.cluster_description.replicas(Some(partitions_of(&topic))).await;
-        Ok(v1::DescribeTopicResponse { topic: Some(topic_of(&topic, &replicas, true)), config })
+        Ok(v1::DescribeTopicResponse { topic: Some(topic_of(self, &topic, &replicas, true)), config })
     }
 
     /// Describes a topic for the answer to a change. One that was only validated has no replicas to ask.
@@ -39,7 +40,7 @@ impl Service {
             true => Replicas::default(),
             false => self.cluster_description.replicas(Some(partitions_of(topic))).await,
         };
-        topic_of(topic, &replicas, false)
+        topic_of(self, topic, &replicas, false)
     }
 }
 

@@ -149,7 +149,7 @@ async fn resolve(handle: &PartitionHandle, position: Option<v1::Position>) -> Re
     match checked(handle, position)? {
         // The read itself checks whether the offset is in range.
         Position::Offset(offset) => Ok(offset),
-        position => Ok(handle.resolve(position).await?.offset),
+        position => Ok(handle.start_of(position).await?.offset),
     }
 }
 

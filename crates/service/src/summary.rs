@@ -1,13 +1,11 @@
-//! The counts of all topics and groups that a client may see. No count includes the offsets that a partition skipped
-//! after a power loss.
+//! The counts of all topics and groups that a client may see. They count committed records, not offsets.
 
 use std::collections::BTreeMap;
 
 use highwater_broker::cluster_description::PartitionCounts;
 use highwater_metadata::Access;
 use highwater_proto::internal::v1::{LedGroup, LedQueue};
-use highwater_proto::v1;
-use highwater_types::{Offset, OffsetRange, Operation, TopicName, TopicPartition};
+use highwater_types::{Operation, TopicName, TopicPartition};
 
 use super::Service;
 
@@ -75,8 +73,8 @@ impl GroupSummary {
 
 impl TopicSummary {
     fn add(&mut self, partition: &PartitionCounts) {
-        self.records += partition.held.records(&partition.gaps);
-        self.written += OffsetRange::new(Offset::ZERO, partition.held.end).records(&partition.gaps);
+        self.records += partition.records;
+        self.written += partition.written;
         self.size_bytes += partition.size_bytes;
     }
 }
@@ -90,20 +88,12 @@ impl QueueSummary {
     }
 }
 
-/// Returns the number of records of a described partition from one offset up to another.
-#[must_use]
-pub fn records_between(partition: &v1::Partition, start: i64, end: i64) -> u64 {
-    let range = |start: i64, end: i64| Some(OffsetRange::new(Offset::from_wire(start)?, Offset::from_wire(end)?));
-    let gaps: Vec<_> = partition.gaps.iter().filter_map(|gap| range(gap.missing_from, gap.continues_at)).collect();
-    range(start, end).map_or(0, |range| range.records(&gaps))
-}
-
 impl Service {
     /// Returns the counts of topics and queue groups, and on request those of stream groups, which take a second
     /// request to each node.
     pub(crate) async fn summary(&self, with_groups: bool) -> Summary {
         let image = self.router.image();
-        let (nodes_answering, partitions) = self.cluster_description.count_partitions().await;
+        let (nodes_answering, partitions) = self.cluster_description.count_partitions(with_groups).await;
         let mut summary = Summary { nodes: image.nodes().count(), nodes_answering, ..Summary::default() };
         let topics = image.topics().filter(|topic| !topic.is_internal());
         for topic in topics.filter(|topic| self.may(&Access::topic(Operation::Describe, topic.name.as_str()))) {
@@ -129,28 +119,5 @@ impl Service {
             }
         }
         summary
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_gap_adds_no_records_and_no_rate_even_when_retention_passes_it() {
-        let range = |start, end| OffsetRange::new(Offset::new(start).unwrap(), Offset::new(end).unwrap());
-        let counted = |start| {
-            let (held, gaps) = (range(start, 4_000_100), vec![range(400, 4_000_000)]);
-            let mut topic = TopicSummary::default();
-            topic.add(&PartitionCounts { held, gaps, ..Default::default() });
-            (topic.records, topic.written)
-        };
-        assert_eq!([0, 300, 4_000_050].map(counted), [(500, 500), (200, 500), (50, 500)]);
-    }
-
-    #[test]
-    fn a_described_gap_has_no_records() {
-        let gaps = vec![v1::Gap { missing_from: 400, continues_at: 4_000_000 }];
-        assert_eq!(records_between(&v1::Partition { gaps, ..Default::default() }, 300, 4_000_100), 200);
     }
 }

@@ -18,9 +18,11 @@ pub mod access;
 pub mod batch;
 pub mod error_code;
 pub mod feature_level;
+pub mod holes;
 pub mod ids;
 pub mod limits;
 pub mod offset;
+pub mod open_transaction;
 pub mod partitioner;
 pub mod position;
 pub mod queue;
@@ -33,6 +35,7 @@ pub mod wire;
 pub use access::{AccessRule, Operation, ResourceKind};
 pub use error_code::ErrorCode;
 pub use feature_level::FeatureLevel;
+pub use holes::Holes;
 pub use ids::{
     ClusterId, NodeId, NodeUuid, PartitionId, ProducerEpoch, ProducerId, Sequence, TopicId, TopicName, TopicNameError,
     TopicPartition,

@@ -6,8 +6,10 @@
 use std::collections::{BTreeMap, HashMap};
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use highwater_proto::internal::v1::{DescribeReplicas, LedGroup, LedPartition, LedQueue, ReplicasDescribed};
-use highwater_types::{Offset, OffsetRange, TopicId, TopicPartition};
+use highwater_proto::internal::v1::{
+    DescribeReplicas, LedGroup, LedPartition, LedQueue, ReplicaDescription, ReplicasDescribed,
+};
+use highwater_types::{Holes, Offset, OffsetRange, TopicId, TopicPartition};
 
 use super::{ClusterDescription, wire};
 use crate::partition::PartitionHandle;
@@ -17,8 +19,14 @@ use crate::partition::PartitionHandle;
 pub struct PartitionCounts {
     /// The committed offsets that it holds.
     pub held: OffsetRange,
-    /// The gaps that it remembers, including those that retention has passed.
+    /// The gaps that it remembers, including those that retention has passed. Older nodes count with these alone.
     pub gaps: Vec<OffsetRange>,
+    /// The offsets without a committed record; only the gaps unless the holes were requested.
+    pub holes: Holes,
+    /// The committed records that it holds.
+    pub records: u64,
+    /// The records that were ever committed.
+    pub written: u64,
     /// The size of the leader's replica.
     pub size_bytes: u64,
     /// The counts of its queue groups.
@@ -26,7 +34,7 @@ pub struct PartitionCounts {
 }
 
 impl PartitionCounts {
-    fn of(handle: &PartitionHandle) -> Self {
+    fn of(handle: &PartitionHandle, with_holes: bool) -> Self {
         let (marks, image) = (handle.watermarks(), handle.queues().image());
         let queues = image.queues().map(|(group, queue)| LedQueue {
             group: group.to_string(),
@@ -35,8 +43,12 @@ impl PartitionCounts {
             acked: queue.counts().0,
             pause: queue.pause().map(|pause| pause.reason.to_string()),
         });
+        let (held, holes) = (OffsetRange::new(marks.log_start, marks.committed), handle.holes());
         Self {
-            held: OffsetRange::new(marks.log_start, marks.committed),
+            held,
+            records: holes.records(held),
+            written: handle.written_count(),
+            holes: if with_holes { holes.within(held) } else { Holes::default() },
             gaps: handle.remembered_gaps(),
             size_bytes: handle.size_bytes(),
             queues: queues.collect(),
@@ -45,7 +57,16 @@ impl PartitionCounts {
 
     fn from_wire(led: LedPartition) -> Option<(TopicPartition, Self)> {
         let held = OffsetRange::new(Offset::new(led.log_start)?, Offset::new(led.high_watermark)?);
-        let counts = Self { held, gaps: wire::gaps(&led.gaps), size_bytes: led.size_bytes, queues: led.queues };
+        let gaps = wire::gaps(&led.gaps);
+        let counts = Self {
+            held,
+            holes: wire::holes(&led.holes, &led.gaps),
+            records: led.records.unwrap_or_else(|| held.records(&gaps)),
+            written: led.written.unwrap_or_else(|| OffsetRange::new(Offset::ZERO, held.end).records(&gaps)),
+            gaps,
+            size_bytes: led.size_bytes,
+            queues: led.queues,
+        };
         Some((wire::partition(&led.key)?, counts))
     }
 
@@ -56,15 +77,20 @@ impl PartitionCounts {
             high_watermark: self.held.end.get(),
             size_bytes: self.size_bytes,
             queues: self.queues,
+            records: Some(self.records),
+            written: Some(self.written),
+            holes: self.holes.to_numbers(),
             gaps: self.gaps.iter().flat_map(|gap| [gap.start.get(), gap.end.get()]).collect(),
         }
     }
 }
 
 impl ClusterDescription {
-    /// Returns the number of nodes that answered, and the counts of the partitions that they lead.
-    pub async fn count_partitions(&self) -> (usize, HashMap<TopicPartition, PartitionCounts>) {
-        let reports = self.ask_all(DescribeReplicas { with_led_partitions: true, ..Default::default() }).await;
+    /// Returns the number of nodes that answered, and the counts of the partitions that they lead. The lag of groups needs
+    /// their holes.
+    pub async fn count_partitions(&self, with_holes: bool) -> (usize, HashMap<TopicPartition, PartitionCounts>) {
+        let request = DescribeReplicas { with_led_partitions: true, with_holes, ..Default::default() };
+        let reports = self.ask_all(request).await;
         let nodes = reports.len();
         // By partition, because an old leader and a new one may both report.
         (nodes, reports.into_iter().flat_map(|it| it.led_partitions).filter_map(PartitionCounts::from_wire).collect())
@@ -78,23 +104,44 @@ impl ClusterDescription {
         reports.into_iter().flat_map(|report| report.led_groups).collect()
     }
 
-    /// Returns the gaps of a partition from the first replica that has committed up to `end`, and so knows all gaps
-    /// before it. Returns `None` if no such replica answers.
-    pub async fn gaps(&self, id: TopicPartition, end: Offset) -> Option<Vec<OffsetRange>> {
-        if let Some(local) = self.router.open_partition(id).filter(|local| local.watermarks().committed >= end) {
-            return Some(local.gaps());
+    /// Returns the holes of partitions, each from the first replica that has committed up to the given end, and so knows all
+    /// holes before it. A partition is left out if no such replica answers.
+    pub async fn holes(&self, mut ends: HashMap<TopicPartition, Offset>) -> HashMap<TopicPartition, Holes> {
+        let local = |(id, end): (&TopicPartition, &Offset)| {
+            let handle = self.router.open_partition(*id).filter(|local| local.watermarks().committed >= *end)?;
+            Some((*id, handle.holes()))
+        };
+        let mut found: HashMap<TopicPartition, Holes> = ends.iter().filter_map(local).collect();
+        ends.retain(|id, _| !found.contains_key(id));
+        if ends.is_empty() {
+            return found;
         }
-        let holders = self.other_holders(&[id]);
-        let request = DescribeReplicas { keys: vec![wire::key(id)], ..Default::default() };
+        let ids: Vec<TopicPartition> = ends.keys().copied().collect();
+        let keys = ids.iter().copied().map(wire::key).collect();
+        let request = DescribeReplicas { keys, with_holes: true, ..Default::default() };
         let mut answers: FuturesUnordered<_> =
-            holders.into_iter().map(|node| self.ask([node].into(), &request)).collect();
-        while let Some(answer) = answers.next().await {
-            let mut replicas = answer.into_iter().flat_map(|(_, described)| described.replicas);
-            if let Some(replica) = replicas.find(|replica| replica.high_watermark >= end.get()) {
-                return Some(wire::gaps(&replica.gaps));
+            self.other_holders(&ids).into_iter().map(|node| self.ask([node].into(), &request)).collect();
+        while !ends.is_empty()
+            && let Some(answer) = answers.next().await
+        {
+            for replica in answer.into_iter().flat_map(|(_, described)| described.replicas) {
+                let is_far_enough =
+                    |id: &TopicPartition| ends.get(id).is_some_and(|end| end.get() <= replica.high_watermark);
+                if let Some(id) = wire::partition(&replica.key).filter(is_far_enough) {
+                    ends.remove(&id);
+                    found.insert(id, wire::holes(&replica.holes, &replica.gaps));
+                }
             }
         }
-        None
+        found
+    }
+
+    /// Adds the holes to the descriptions of this node's replicas.
+    pub(super) fn add_holes(&self, replicas: &mut [ReplicaDescription]) {
+        for replica in replicas {
+            let handle = wire::partition(&replica.key).and_then(|id| self.router.open_partition(id));
+            replica.holes = handle.map(|handle| handle.holes().to_numbers()).unwrap_or_default();
+        }
     }
 
     async fn ask_all(&self, request: DescribeReplicas) -> Vec<ReplicasDescribed> {
@@ -103,10 +150,10 @@ impl ClusterDescription {
         others.into_iter().map(|(_, report)| report).chain([self.answer(&request)]).collect()
     }
 
-    pub(super) fn led_partitions(&self) -> Vec<LedPartition> {
+    pub(super) fn led_partitions(&self, with_holes: bool) -> Vec<LedPartition> {
         let partitions = self.router.open_partitions();
         let led = partitions.iter().filter(|(_, handle)| handle.leadership().serves_writes);
-        led.map(|(id, handle)| PartitionCounts::of(handle).into_wire(*id)).collect()
+        led.map(|(id, handle)| PartitionCounts::of(handle, with_holes).into_wire(*id)).collect()
     }
 
     pub(super) fn led_groups(&self, partitions: &[LedPartition]) -> Vec<LedGroup> {
@@ -117,7 +164,7 @@ impl ClusterDescription {
                 let mut lags = BTreeMap::<TopicId, u64>::new();
                 for (at, committed) in group.offsets.iter() {
                     let Some(led) = ends.get(&at) else { continue };
-                    *lags.entry(at.topic).or_default() += led.held.records_from(committed.offset, &led.gaps);
+                    *lags.entry(at.topic).or_default() += led.holes.records_from(led.held, committed.offset);
                 }
                 let named = |(topic, lag)| Some((metadata.topic_by_id(topic)?.name.to_string(), lag));
                 groups.push(LedGroup {
@@ -158,11 +205,17 @@ mod tests {
         let range = |start, end| OffsetRange::new(Offset::new(start).unwrap(), Offset::new(end).unwrap());
         let id = TopicPartition { topic: TopicId::new(uuid::Uuid::from_u128(7)), partition: PartitionId::new(2) };
         let queues = vec![LedQueue { group: "billing".to_owned(), open: 3, ..Default::default() }];
-        let counts = PartitionCounts { held: range(5, 900), gaps: vec![range(10, 800)], size_bytes: 64, queues };
+        let (held, gaps, holes) = (range(5, 900), vec![range(10, 800)], Holes::from_iter([range(10, 801)]));
+        let counts = PartitionCounts { held, gaps, holes, records: 104, written: 109, size_bytes: 64, queues };
         let decode = |bytes: &[u8]| PartitionCounts::from_wire(LedPartition::decode(bytes).unwrap());
         let sent = counts.clone().into_wire(id).encode_to_vec();
         assert_eq!(decode(&sent), Some((id, counts.clone())));
         let returned = WithoutGaps::decode(sent.as_slice()).unwrap().encode_to_vec();
-        assert_eq!(decode(&returned), Some((id, PartitionCounts { gaps: Vec::new(), ..counts })));
+        let (gaps, holes) = Default::default();
+        let by_offsets = PartitionCounts { gaps, holes, records: 895, written: 900, ..counts.clone() };
+        assert_eq!(decode(&returned), Some((id, by_offsets)));
+        let with_gaps = LedPartition { records: None, written: None, holes: Vec::new(), ..counts.into_wire(id) };
+        let (_, counts) = decode(&with_gaps.encode_to_vec()).unwrap();
+        assert_eq!((counts.records, counts.written, counts.holes.records(held)), (105, 110, 105));
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use highwater_types::open_transaction::OpenTransaction;
 use highwater_types::{LeaderEpoch, LogIndex, NodeId, Offset, OffsetRange, Term, TopicPartition};
 
 use crate::raft::{Members, PeerProgress};
@@ -32,6 +33,10 @@ pub struct ReplicaReport {
     pub log_end: Offset,
     /// The offsets that it skipped after power losses.
     pub gaps: Vec<OffsetRange>,
+    /// The number of committed records that it holds.
+    pub records: u64,
+    /// The transaction at which its readers wait.
+    pub oldest_transaction: Option<OpenTransaction>,
     /// Its size on disk.
     pub size_bytes: u64,
     /// Set while it is being rebuilt after damage.
@@ -66,7 +71,7 @@ pub struct ReplicaHealth {
     pub is_in_sync: Option<bool>,
     /// The number of entries that it lacks.
     pub lag_entries: Option<u64>,
-    /// The number of records that it lacks.
+    /// The number of records that it lacks, including markers and aborted records, which are replicated too.
     pub lag_records: Option<u64>,
     /// Its size on disk.
     pub size_bytes: Option<u64>,
@@ -136,7 +141,7 @@ impl Replicas {
         if report.members.all().contains(&node) {
             health.role = Some(if is_voter { Role::Follower } else { Role::Learner });
         }
-        health.lag_records = own.map(|own| report.log_end.get().saturating_sub(own.log_end.get()));
+        health.lag_records = own.map(|own| OffsetRange::new(own.log_end, report.log_end).records(&report.gaps));
         let Some(progress) = report.peers.iter().find(|peer| peer.node == node) else {
             health.is_in_sync = Some(false);
             return health;
@@ -178,6 +183,8 @@ mod tests {
             size_bytes: 10,
             is_recovering: false,
             gaps: Vec::new(),
+            records: end,
+            oldest_transaction: None,
             peers: Vec::new(),
         }
     }

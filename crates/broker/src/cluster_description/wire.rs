@@ -2,12 +2,17 @@
 //!
 //! Never: fails. A part that cannot be decoded is left out, as if the node had not reported it.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
-use highwater_proto::internal::v1::{NodeDescription, PeerDescription, ReplicaDescription};
+use highwater_proto::internal::v1::{
+    NodeDescription, OldestTransaction, PeerDescription, ReplicaDescription, ReplicasDescribed,
+};
 use highwater_storage::LogKey;
 use highwater_storage::log_key::LOG_KEY_BYTES;
+use highwater_types::open_transaction::OpenTransaction;
 use highwater_types::{
-    FeatureLevel, LogIndex, NodeId, Offset, OffsetRange, PartitionId, Term, TopicId, TopicPartition,
+    FeatureLevel, Holes, LogIndex, NodeId, Offset, OffsetRange, PartitionId, Term, TopicId, TopicPartition,
 };
 
 use super::{NodeReport, ReplicaReport};
@@ -76,6 +81,7 @@ pub(super) fn replica_report(described: ReplicaDescription) -> Option<(TopicPart
         heard_ms: peer.heard_ms,
     };
     let incoming = &described.incoming;
+    let held = OffsetRange::new(offset(described.log_start), offset(described.high_watermark));
     let report = ReplicaReport {
         leader: (described.leader != 0).then(|| NodeId::new(described.leader)),
         term: Term::new(described.term),
@@ -90,11 +96,32 @@ pub(super) fn replica_report(described: ReplicaDescription) -> Option<(TopicPart
         high_watermark: offset(described.high_watermark),
         log_end: offset(described.log_end),
         gaps: gaps(&described.gaps),
+        records: described.records.unwrap_or_else(|| holes(&[], &described.gaps).records(held)),
+        oldest_transaction: described.oldest_transaction.map(open_transaction),
         size_bytes: described.size_bytes,
         is_recovering: described.is_recovering,
         peers: described.peers.into_iter().map(peer).collect(),
     };
     Some((partition(&described.key)?, report))
+}
+
+fn open_transaction(oldest: OldestTransaction) -> OpenTransaction {
+    OpenTransaction::new(oldest.transactional_id, Offset::ZERO.saturating_add(oldest.first_offset), oldest.open_ms)
+}
+
+/// Returns the transactions at which the readers of partitions wait, as their leaders report them.
+#[must_use]
+pub fn open_transactions(described: &[(NodeId, ReplicasDescribed)]) -> BTreeMap<TopicPartition, OpenTransaction> {
+    let leaders = described.iter().flat_map(|(_, node)| &node.replicas).filter(|replica| replica.serves);
+    let open = |replica: &ReplicaDescription| {
+        Some((partition(&replica.key)?, open_transaction(replica.oldest_transaction.clone()?)))
+    };
+    leaders.filter_map(open).collect()
+}
+
+/// Decodes the holes of a partition. An older node reports only its gaps.
+pub(super) fn holes(numbers: &[u64], gap_ends: &[u64]) -> Holes {
+    if numbers.is_empty() { gaps(gap_ends).into_iter().collect() } else { Holes::from_numbers(numbers) }
 }
 
 /// Decodes the start and the end of each gap.

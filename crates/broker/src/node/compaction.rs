@@ -25,7 +25,13 @@ pub(super) async fn run(router: Router, cluster: ClusterDescription, failures: F
                 false => Offset::ZERO,
             };
             match handle.compact(policy, everywhere_below).await {
-                Ok(was_due) => has_worked |= was_due,
+                Ok(false) => {}
+                Ok(true) => {
+                    has_worked = true;
+                    if let Err(error) = handle.recount().await {
+                        tracing::debug!(%error, "cannot count the records after compaction; the counts stay too high");
+                    }
+                }
                 Err(LogError::Closed) => {}
                 Err(error) => {
                     if let LogError::Read(ReadError::Corrupt(damage)) = &error {

@@ -2,9 +2,9 @@
 //!
 //! Never: contacts other nodes. Only the answer of a leader has the progress of its followers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use highwater_proto::internal::v1::{PeerDescription, ReplicaDescription, ReplicasDescribed};
+use highwater_proto::internal::v1::{OldestTransaction, PeerDescription, ReplicaDescription, ReplicasDescribed};
 use highwater_storage::log_key::LOG_KEY_BYTES;
 use highwater_types::{LogIndex, NodeId};
 use tokio::sync::watch;
@@ -28,7 +28,8 @@ impl LocalReplicas {
 
     /// Describes the replicas of this node with these keys; without keys, all of them.
     pub(crate) fn describe(&self, keys: &[bytes::Bytes]) -> ReplicasDescribed {
-        let is_requested = |key: &[u8]| keys.is_empty() || keys.iter().any(|requested| requested[..] == *key);
+        let keys: BTreeSet<&[u8]> = keys.iter().map(|key| &key[..]).collect();
+        let is_requested = |key: &[u8]| keys.is_empty() || keys.contains(key);
         let mut replicas = BTreeMap::new();
         let key = METADATA_LOG.to_bytes();
         if is_requested(&key) {
@@ -58,7 +59,7 @@ impl LocalReplicas {
 }
 
 fn describe(key: [u8; LOG_KEY_BYTES], status: &ReplicaStatus) -> ReplicaDescription {
-    let nodes = |nodes: &std::collections::BTreeSet<NodeId>| nodes.iter().map(|node| node.get()).collect();
+    let nodes = |nodes: &BTreeSet<NodeId>| nodes.iter().map(|node| node.get()).collect();
     let end = |index: Option<LogIndex>| index.map_or(0, LogIndex::get);
     let led = status.leadership;
     ReplicaDescription {
@@ -98,6 +99,12 @@ fn with_records(description: ReplicaDescription, open: &Open) -> ReplicaDescript
         high_watermark: watermarks.committed.get(),
         log_end: watermarks.log_end.get(),
         gaps: handle.gaps().iter().flat_map(|gap| [gap.start.get(), gap.end.get()]).collect(),
+        records: Some(handle.record_count()),
+        oldest_transaction: handle.oldest_transaction().map(|open| OldestTransaction {
+            transactional_id: open.transactional_id.unwrap_or_default(),
+            first_offset: open.first_offset.get(),
+            open_ms: open.open_ms,
+        }),
         compacted_below: handle.compacted_below().get(),
         size_bytes,
         ..description

@@ -1,6 +1,5 @@
 //! The handle through which fronts append to a partition, read it and inspect it.
 
-use highwater_groups::queue::Queue;
 use highwater_groups::transaction::Transaction;
 use highwater_storage::Log;
 use highwater_types::batch::{Marker, Record, ValidBatch};
@@ -8,10 +7,12 @@ use highwater_types::{Offset, OffsetRange, ProducerId, Timestamp, Watermarks};
 use tokio::sync::{mpsc, watch};
 
 use super::compaction::SharedProgress;
+use super::counts::SharedRecount;
 use super::deletions::Deleter;
 use super::error::{AppendError, DeleteError, ReadError};
 use super::future_timestamps::FutureTimestampLimit;
 use super::gaps::SharedGaps;
+use super::open_since::OpenSince;
 use super::producers::ProducerSummary;
 use super::read::{Position, ReadFrom, ReadResult, Reader, ResolvedOffset};
 use super::records::RecordsError;
@@ -39,6 +40,8 @@ pub struct PartitionHandle {
     pub(super) future_limit: FutureTimestampLimit,
     pub(super) gaps: SharedGaps,
     pub(super) compaction: SharedProgress,
+    pub(super) recount: SharedRecount,
+    pub(super) open_since: OpenSince,
 }
 
 impl PartitionHandle {
@@ -130,8 +133,9 @@ impl PartitionHandle {
         self.reader.records_within(requested, bytes_max).await
     }
 
-    /// Finds the offset of a position. A lookup by time skips records that are dated further ahead than the topic
-    /// accepts, because older releases may have stored such records.
+    /// Finds the offset of a position, regardless of transactions; readers start at [`PartitionHandle::start_of`]. A lookup
+    /// by time skips records that are dated further ahead than the topic accepts, because older releases may have stored
+    /// such records.
     ///
     /// # Errors
     /// As [`PartitionHandle::read`].
@@ -173,14 +177,6 @@ impl PartitionHandle {
     /// Returns all gaps that the partition remembers, including those that retention has passed.
     pub(crate) fn remembered_gaps(&self) -> Vec<OffsetRange> {
         self.gaps.lock().all().to_vec()
-    }
-
-    /// Returns how many messages of a queue of this partition are neither done nor dead. Like its workers, the count
-    /// does not go beyond the first undecided transaction.
-    #[must_use]
-    pub fn open_messages(&self, queue: &Queue) -> u64 {
-        let end = self.reader.last_stable();
-        queue.open_count(end, &self.gaps())
     }
 
     /// Returns a watch on the high watermark: the first offset that is not committed.

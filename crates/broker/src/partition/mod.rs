@@ -11,6 +11,7 @@
 //! ```
 
 mod compaction;
+mod counts;
 mod decode_batches;
 mod deletions;
 mod error;
@@ -19,14 +20,18 @@ mod gaps;
 mod handle;
 mod idempotency_keys;
 mod in_flight;
+mod open_since;
 mod pending;
 pub mod producers;
 mod read;
 mod records;
 mod retention;
 mod retries;
+mod shift;
 mod space;
+mod start;
 mod state;
+mod tally;
 #[cfg(test)]
 mod tests;
 mod ticket;
@@ -45,17 +50,20 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use self::compaction::SharedProgress;
+use self::counts::SharedRecount;
 pub use self::decode_batches::decode_batches;
 use self::deletions::{DeletedBelow, Deleter};
 pub use self::error::{AppendError, DeleteError, ReadError};
 use self::future_timestamps::FutureTimestampLimit;
 pub use self::handle::PartitionHandle;
 pub use self::idempotency_keys::IdempotencyKey;
+use self::open_since::OpenSince;
 pub use self::producers::{ProducerLimits, ProducerSummary, SequenceError};
 pub(crate) use self::read::Reader;
 pub use self::read::{ColdReads, Position, ReadFrom, ReadResult, ResolvedOffset};
 pub use self::records::RecordsError;
 pub(crate) use self::space::{Space, Writes};
+pub use self::start::Start;
 use self::state::{PartitionState, SharedProducers};
 pub use self::ticket::{Acks, AppendAck, AppendTicket};
 pub use self::transactions::Aborted;
@@ -121,7 +129,8 @@ impl Partition {
         let (producers, queues) = (SharedProducers::new(limits), SharedQueues::default());
         let deleted_below = DeletedBelow::default();
         let state = PartitionState::new(producers.clone(), queues.clone(), deleted_below.clone(), limits);
-        let state = state.named(&name);
+        let open_since = OpenSince::new(clock.clone());
+        let state = state.named(&name).timed(open_since.clone());
         let (keys, transactions, gaps) = (state.keys(), state.transactions(), state.gaps());
         let replica = Replica::open(ReplicaSpec {
             group: name,
@@ -164,6 +173,8 @@ impl Partition {
             future_limit,
             gaps,
             compaction: SharedProgress::default(),
+            recount: SharedRecount::default(),
+            open_since,
         };
         let task_ended = CancellationToken::new();
         let writer = spawn_watched(&task_ended, writer.run());

@@ -27,6 +27,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use highwater_groups::queue::{QueuesImage, record};
+use highwater_groups::transaction::Transaction;
 use highwater_storage::{Entry, EntryKind};
 use highwater_types::OffsetRange;
 use highwater_types::batch::{BatchHeader, Marker};
@@ -35,6 +36,7 @@ use highwater_types::{Offset, wire};
 use super::deletions::{self, DeletedBelow};
 use super::gaps::{Gaps, SharedGaps};
 use super::idempotency_keys::{IdempotencyKeys, KeyEntry};
+use super::open_since::OpenSince;
 use super::producers::{ProducerLimits, Producers, codec};
 use super::transactions::{self, SharedTransactions, Transactions};
 use crate::decisions::SharedImage;
@@ -82,6 +84,8 @@ pub(super) struct PartitionState {
     keys: SharedKeys,
     transactions: SharedTransactions,
     gaps: SharedGaps,
+    /// `None` where the state is only decoded.
+    open_since: Option<OpenSince>,
     /// The partition's name in log messages.
     name: String,
     limits: ProducerLimits,
@@ -101,6 +105,7 @@ impl PartitionState {
             keys: SharedKeys::default(),
             transactions: SharedTransactions::default(),
             gaps: SharedGaps::default(),
+            open_since: None,
             name: String::new(),
             limits,
         }
@@ -120,6 +125,10 @@ impl PartitionState {
 
     pub(super) fn named(self, name: &str) -> Self {
         Self { name: name.to_owned(), ..self }
+    }
+
+    pub(super) fn timed(self, open_since: OpenSince) -> Self {
+        Self { open_since: Some(open_since), ..self }
     }
 
     /// Splits off the gaps.
@@ -198,6 +207,7 @@ impl GroupState for PartitionState {
                 self.producers.lock().apply(entry.base_offset, &header);
                 let crc = (!header.is_compacted()).then_some(header.crc);
                 self.keys.lock().apply_batch(entry.id.term, crc, entry.base_offset);
+                self.transactions.lock().add_batch(OffsetRange::new(entry.base_offset, entry.next_offset()), &header);
                 if header.is_gap() {
                     let gap = OffsetRange::new(entry.base_offset, entry.next_offset());
                     tracing::warn!(partition = self.name, missing_from = %gap.start, continues_at = %gap.end,
@@ -205,12 +215,15 @@ impl GroupState for PartitionState {
                     self.gaps.lock().add(gap);
                 } else if header.is_control {
                     let unknown = || fails("unknown format of a marker; upgrade highwater".to_owned());
-                    self.transactions.lock().end(Marker::read(&entry.payload).ok_or_else(unknown)?, entry.base_offset);
+                    let marker = Marker::read(&entry.payload).ok_or_else(unknown)?;
+                    self.transactions.lock().end(marker, entry.base_offset);
+                    self.open_since.iter().for_each(|since| since.end(marker.producer));
                 }
             }
             EntryKind::TransactionBegun => {
-                let begun =
+                let begun: Transaction =
                     wire::decode(transactions::FORMAT, &entry.payload).map_err(|error| fails(error.to_string()))?;
+                self.open_since.iter().for_each(|since| since.begin(begun.producer.id));
                 self.transactions.lock().begin(begun, entry.base_offset);
             }
             EntryKind::IdempotencyKey => {
@@ -275,6 +288,7 @@ impl GroupState for PartitionState {
         *self.queues.lock() = queues;
         *self.keys.lock() = keys;
         *self.gaps.lock() = gaps;
+        self.open_since.iter().for_each(|since| since.restore(transactions.open().keys().copied()));
         *self.transactions.lock() = transactions;
         // The restored offset is never behind the one applied so far.
         self.deleted_below.advance(deleted_below);

@@ -9,8 +9,9 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use highwater_groups::transaction::Transaction;
 use highwater_types::batch::{BatchHeader, Marker};
-use highwater_types::{Offset, ProducerId, message, wire};
+use highwater_types::{Offset, OffsetRange, ProducerId, message, wire};
 
+use super::tally::Tally;
 use crate::decisions::SharedImage;
 
 /// The format of the entry that begins a transaction, and of the table.
@@ -29,9 +30,10 @@ pub(crate) struct Transactions {
     /// The first offsets of aborted transactions, by their producer and the offset of their marker.
     aborted: BTreeMap<(ProducerId, Offset), Offset>,
     forgotten_below: Offset,
+    tally: Tally,
 }
 
-message! { Transactions { open = 1, ended = 2, aborted = 3, forgotten_below = 4 } }
+message! { Transactions { open = 1, ended = 2, aborted = 3, forgotten_below = 4, tally = 8 } }
 
 /// The newest transaction of a producer in a partition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -52,10 +54,18 @@ pub struct Aborted {
 
 impl Transactions {
     pub(super) fn begin(&mut self, transaction: Transaction, first_offset: Offset) {
+        self.tally.begin(transaction.producer.id, first_offset);
         self.open.insert(transaction.producer.id, (transaction, first_offset));
     }
 
+    /// Notes the offsets of any batch.
+    pub(super) fn add_batch(&mut self, offsets: OffsetRange, header: &BatchHeader) {
+        let open = header.producer.filter(|_| header.is_transactional).and_then(|stamp| self.open.get(&stamp.id));
+        self.tally.add(offsets, header, open.map(|(_, first_offset)| *first_offset));
+    }
+
     pub(super) fn end(&mut self, marker: Marker, offset: Offset) {
+        self.tally.end(marker, offset, self.open.get(&marker.producer).map(|(_, first_offset)| *first_offset));
         if let Some((_, first_offset)) = self.open.remove(&marker.producer).filter(|_| !marker.is_commit) {
             self.aborted.insert((marker.producer, offset), first_offset);
         }
@@ -83,6 +93,26 @@ impl Transactions {
         self.open.values().map(|(_, first_offset)| *first_offset).fold(high_watermark, Offset::min)
     }
 
+    /// Returns the open transaction that began first, with its first offset.
+    pub(super) fn oldest(&self) -> Option<&(Transaction, Offset)> {
+        self.open.values().min_by_key(|(_, first_offset)| *first_offset)
+    }
+
+    /// Returns where a reader of new records starts. The high watermark must have been read before the table.
+    pub(super) fn start_at_end(&self, high_watermark: Offset) -> Offset {
+        let oldest = self.oldest().map(|(transaction, first_offset)| (transaction.producer.id, *first_offset));
+        self.tally.start_at_end(oldest, high_watermark)
+    }
+
+    pub(super) const fn tally(&self) -> &Tally {
+        &self.tally
+    }
+
+    /// Returns whether the partition ever had a transaction.
+    pub(super) fn is_used(&self) -> bool {
+        !self.open.is_empty() || !self.ended.is_empty()
+    }
+
     /// Returns the aborted transaction to which a batch or a marker belongs.
     pub(super) fn aborted(&self, batch: &BatchHeader) -> Option<Aborted> {
         let producer = batch.producer.filter(|_| batch.is_transactional)?.id;
@@ -108,6 +138,6 @@ impl Transactions {
 
     /// Encodes the table; `None` if the partition never had a transaction.
     pub(super) fn to_bytes(&self) -> Option<Bytes> {
-        (!self.open.is_empty() || !self.ended.is_empty()).then(|| wire::encode(FORMAT, self))
+        self.is_used().then(|| wire::encode(FORMAT, self))
     }
 }

@@ -132,7 +132,8 @@ impl Decider for QueueGroups {
         match request {
             Request::Group(group, request) => self.decide_for(state, batch, group, request),
             Request::Create { group, config, from_end, reply } => {
-                let start = if from_end { *self.committed.borrow() } else { self.reader.log_start() };
+                let high_watermark = *self.committed.borrow();
+                let start = if from_end { self.reader.start_at_end(high_watermark) } else { self.reader.log_start() };
                 match self.create(group, config, start) {
                     Ok(Some(record)) => {
                         batch.add(vec![record]);

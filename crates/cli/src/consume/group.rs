@@ -16,7 +16,7 @@ use highwater_types::TopicName;
 
 use self::end_offsets::EndOffsets;
 use self::offset_reset::offset_reset;
-use super::{ConsumeArgs, Printer, Start, tell_of_waiting};
+use super::{ConsumeArgs, Printer, Start, tell_of_waiting, watching_transactions};
 use crate::args::report_missing_quorum;
 use crate::clock;
 use crate::error::{About as _, CliError};
@@ -45,7 +45,7 @@ pub(super) async fn run(mut args: ConsumeArgs, group: String) -> Result<(), CliE
         unwritten: None,
     };
     let printed = tokio::select! {
-        printed = session.print_all() => printed,
+        printed = watching_transactions(&client, &args, session.print_all()) => printed,
         () = signals.next() => Ok(()),
     };
     // Committing and leaving may take a while; a second Ctrl-C skips it.

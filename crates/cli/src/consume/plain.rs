@@ -4,7 +4,7 @@ use futures_util::FutureExt as _;
 use highwater_client::{Client, Position, ReadError, Reader};
 use highwater_types::PartitionId;
 
-use super::{ConsumeArgs, Printer, Start, latest, tell_of_waiting};
+use super::{ConsumeArgs, Printer, Start, latest, tell_of_waiting, watching_transactions};
 use crate::args::report_missing_quorum;
 use crate::error::{About as _, CliError};
 
@@ -28,23 +28,24 @@ pub(super) async fn run(mut args: ConsumeArgs) -> Result<(), CliError> {
         go_back(&client, &mut reader, count).await.about(&args.topic)?;
     }
     let mut printer = Printer::new(&mut args);
-    let printed = match args.latest_by_key {
-        true => latest::print(&mut reader, &mut printer).await,
-        false => print_all(&mut reader, &mut printer).await,
+    let printing = async {
+        match args.latest_by_key {
+            true => latest::print(&mut reader, &mut printer).await,
+            false => print_all(&mut reader, &mut printer).await,
+        }
     };
+    let printed = watching_transactions(&client, &args, printing).await;
     printer.sink.write().await;
     printer.finish().await?;
     printed.about(&args.topic)
 }
 
-/// Seeks each partition back by `count` records from the end, where the reader is.
+/// Seeks to the last `count` records of each partition.
 async fn go_back(client: &Client, reader: &mut Reader, count: u64) -> Result<(), ReadError> {
-    let topic = reader.topic().clone();
-    let partitions: Vec<_> = reader.partitions().map(|partition| (partition, Position::Start)).collect();
-    let found = client.admin().lookup_offsets(topic.as_str(), &partitions).await;
+    let (topic, partitions) = (reader.topic().clone(), reader.partitions().collect::<Vec<_>>());
+    let found = client.admin().lookup_last_records(topic.as_str(), &partitions, count).await;
     for first in found.map_err(|source| ReadError::Topic { topic: topic.as_str().to_owned(), source })? {
-        let end = reader.position(first.partition).unwrap_or(first.offset);
-        reader.seek(first.partition, end.saturating_sub(count).max(first.offset)).await?;
+        reader.seek(first.partition, first.offset).await?;
     }
     Ok(())
 }

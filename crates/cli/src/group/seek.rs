@@ -88,15 +88,17 @@ row! {
         change: Option<i64> = change.from.map(|from| change.to.to_wire().saturating_sub(from.to_wire())),
         log_start: u64 = change.log_start.get(),
         log_end: u64 = change.log_end.get(),
+        /// The records that the group skips; negative for those that it reads again.
+        records: Option<i64> = change.records,
     }
 }
 
 impl Report for Changes {
     fn table(&self, page: Page) -> String {
-        let mut table = Table::new(["TOPIC", "PARTITION", "FROM", "TO", "CHANGE"]).keys(2).wrap(["TOPIC"]);
+        let mut table = Table::new(["TOPIC", "PARTITION", "FROM", "TO", "CHANGE", "RECORDS"]).keys(2).wrap(["TOPIC"]);
         for row in &self.partitions {
-            let change = row.change.map(|change| if change == 0 { "0".to_owned() } else { format!("{change:+}") });
-            table.row((&row.topic, row.partition, row.from, row.to, change));
+            let signed = |number: i64| if number == 0 { "0".to_owned() } else { format!("{number:+}") };
+            table.row((&row.topic, row.partition, row.from, row.to, row.change.map(signed), row.records.map(signed)));
         }
         let changed = self.partitions.iter().filter(|row| row.change != Some(0)).count();
         let changed = format!("{changed} of {}", count(self.partitions.len(), "partition"));
@@ -150,6 +152,7 @@ mod tests {
             change,
             log_start: 0,
             log_end: 1_500,
+            records: Option::map(change, |change: i64| change / 2),
         };
         vec![row(0, Some(1_200), 100, Some(-1_100)), row(1, None, 100, None), row(2, Some(100), 100, Some(0))]
     }
@@ -158,17 +161,17 @@ mod tests {
     fn what_changed_is_counted_and_shown() {
         let mut changes = Changes { group: "billing".into(), done: true, partitions: rows() };
         let table = "\
-TOPIC   PARTITION  FROM  TO   CHANGE
-orders  0          1200  100  -1100
-orders  1          -     100  -
-orders  2          100   100  0
+TOPIC   PARTITION  FROM  TO   CHANGE  RECORDS
+orders  0          1200  100  -1100   -550
+orders  1          -     100  -       -
+orders  2          100   100  0       0
 ";
         assert_eq!(changes.table(Page::PLAIN), format!("group billing: changed 2 of 3 partitions\n\n{table}"));
         changes.done = false;
         let said = "group billing: would change 2 of 3 partitions; nothing is changed by a dry run";
         assert_eq!(changes.table(Page::PLAIN), format!("{said}\n\n{table}"));
         changes.partitions.truncate(1);
-        let json = r#"{"group":"billing","done":false,"partitions":[{"topic":"orders","partition":0,"from":1200,"to":100,"change":-1100,"log_start":0,"log_end":1500}]}"#;
+        let json = r#"{"group":"billing","done":false,"partitions":[{"topic":"orders","partition":0,"from":1200,"to":100,"change":-1100,"log_start":0,"log_end":1500,"records":-550}]}"#;
         assert_eq!(serde_json::to_string(&changes).unwrap(), json);
     }
 }

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use highwater_client::{
-    ConfigValue, Gap, NodeId, Offset, Partition, ReplicaRole, ReplicaStatus, Topic, TopicDescription,
+    ConfigValue, Gap, NodeId, Offset, OpenTransaction, Partition, PartitionId, ReplicaRole, ReplicaStatus, Topic,
+    TopicDescription,
 };
-use highwater_types::OffsetRange;
+use highwater_types::{OffsetRange, open_transaction};
 
 use crate::output::{Page, Report, Table, numbers, row};
 use crate::text::{count, exact_duration, list, size};
@@ -22,12 +23,13 @@ row! {
 
 /// Returns the number of records that a topic holds.
 pub(crate) fn record_count(topic: &Topic) -> u64 {
-    let count = |partition: &Partition| {
+    // An older server does not count them.
+    let by_offsets = |partition: &Partition| {
         let gaps = partition.gaps.iter().map(|gap| OffsetRange::new(gap.missing_from, gap.continues_at));
         let (start, end) = (partition.log_start.unwrap_or_default(), partition.high_watermark.unwrap_or_default());
         OffsetRange::new(start, end).records(&gaps.collect::<Vec<_>>())
     };
-    topic.partitions.iter().map(count).sum()
+    topic.partitions.iter().map(|partition| partition.records.unwrap_or_else(|| by_offsets(partition))).sum()
 }
 
 impl Report for Vec<TopicRow> {
@@ -78,6 +80,29 @@ row! {
         },
         replica_status: Vec<ReplicaRow> = partition.replica_status.iter().map(ReplicaRow::new).collect(),
         gaps: Vec<GapRow> = partition.gaps.iter().map(GapRow::new).collect(),
+        records: Option<u64> = partition.records,
+        open_transaction: Option<TransactionRow> = partition.open_transaction.clone().map(TransactionRow::new),
+    }
+}
+
+row! {
+    struct TransactionRow(open: OpenTransaction) {
+        /// Absent if the user may not describe it.
+        transactional_id: Option<String> = open.transactional_id,
+        first_offset: u64 = open.first_offset.get(),
+        open_ms: u64 = open.open_ms,
+    }
+}
+
+impl Description {
+    /// Returns a line for each transaction at which readers wait.
+    fn transaction_remarks(&self) -> String {
+        let held = self.partitions.iter().filter_map(|row| {
+            let TransactionRow { transactional_id, first_offset, open_ms } = row.open_transaction.as_ref()?;
+            let id = transactional_id.clone().unwrap_or_default();
+            Some((PartitionId::new(row.partition), OpenTransaction::new(id, Offset::new(*first_offset)?, *open_ms)))
+        });
+        open_transaction::describe(&self.topic, held).into_iter().map(|line| line + "\n").collect()
     }
 }
 
@@ -135,7 +160,7 @@ impl Report for Description {
     fn table(&self, page: Page) -> String {
         let mut partitions =
             Table::new(["PARTITION", "LEADER", "REPLICAS", "IN SYNC", "LAG", "LOG START", "HIGH WATERMARK", "SIZE"]);
-        let mut remarks = String::new();
+        let mut remarks = self.transaction_remarks();
         for row in &self.partitions {
             let (lag, start, end, size) =
                 (row.lag_records, row.log_start, row.high_watermark, row.size_bytes.map(size));

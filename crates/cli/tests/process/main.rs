@@ -17,6 +17,7 @@ mod records;
 mod shells;
 mod terminal;
 mod topics;
+mod transactions;
 mod unreachable;
 mod usage;
 

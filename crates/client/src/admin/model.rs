@@ -1,6 +1,7 @@
 //! The parameters and results of the admin calls, and their conversion from and to the wire format.
 
 use highwater_proto::v1;
+use highwater_types::open_transaction::OpenTransaction;
 use highwater_types::{LeaderEpoch, NodeId, Offset, PartitionId, Timestamp};
 
 use crate::wire::{FromWire, Missing, Required, wire_enums, wire_structs};
@@ -128,6 +129,11 @@ pub struct Partition {
     pub target: Vec<NodeId>,
     /// The latest gaps that are still within retention, oldest first.
     pub gaps: Vec<Gap>,
+    /// The number of committed records, or an upper bound of it; `None` if no replica could be reached, or the server is
+    /// too old to count them.
+    pub records: Option<u64>,
+    /// The transaction at which readers wait, if one is open.
+    pub open_transaction: Option<OpenTransaction>,
 }
 
 /// Offsets that a partition skipped because too many of its replicas lost power before their sync. Only topics with
@@ -213,20 +219,42 @@ pub struct PartitionOffset {
     pub log_start: Offset,
     /// The high watermark, which is the first offset that is not committed.
     pub high_watermark: Offset,
+    /// The offset at which reading up to the position stops. It is later than `offset` while an open transaction makes
+    /// readers start earlier.
+    pub until: Offset,
 }
 
 wire_structs! {
     Topic => Topic { name, id, replicas, partitions }
     Partition => Partition {
         partition, leader, leader_epoch, replicas, log_start, high_watermark, size_bytes, replica_status,
-        preferred_leader, target, gaps,
+        preferred_leader, target, gaps, records, open_transaction,
     }
     Gap => Gap { missing_from, continues_at }
     ReplicaStatus => ReplicaStatus {
         node, role, is_voter, is_in_sync = in_sync, lag_entries, lag_records, size_bytes, is_recovering,
     }
     ConfigValue => ConfigValue { name, value, is_default, description }
-    PartitionOffset => PartitionOffset { partition, offset, timestamp = timestamp_ms, log_start, high_watermark }
+}
+
+impl FromWire<v1::OpenTransaction> for OpenTransaction {
+    fn from_wire(open: v1::OpenTransaction) -> Result<Self, Missing> {
+        Ok(Self::new(open.transactional_id, FromWire::from_wire(open.first_offset)?, open.open_ms))
+    }
+}
+
+impl FromWire<v1::PartitionOffset> for PartitionOffset {
+    fn from_wire(found: v1::PartitionOffset) -> Result<Self, Missing> {
+        Ok(Self {
+            partition: PartitionId::new(found.partition),
+            offset: FromWire::from_wire(found.offset)?,
+            timestamp: FromWire::from_wire(found.timestamp_ms)?,
+            log_start: FromWire::from_wire(found.log_start)?,
+            high_watermark: FromWire::from_wire(found.high_watermark)?,
+            // An older server starts and stops at the same offset.
+            until: FromWire::from_wire(found.until_offset.unwrap_or(found.offset))?,
+        })
+    }
 }
 
 wire_enums! {

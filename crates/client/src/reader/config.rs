@@ -85,7 +85,8 @@ impl ReaderBuilder {
         Self { until: Some(position.into()), ..self }
     }
 
-    /// Stops after the last record that is committed when the reader is opened.
+    /// Stops after the last record that is committed when the reader is opened. If a transaction is open then, the reader
+    /// waits for its end, and returns those of its records that were stored by then.
     pub fn stop_at_end(self) -> Self {
         self.until(Position::End)
     }

@@ -15,6 +15,7 @@ use highwater_types::{ErrorCode, Offset, limits};
 use super::batch::{CheckedBatches, ReadBatch, batch_bytes};
 use super::config::ReaderBuilder;
 use super::error::ReadError;
+use super::start::resolve;
 use crate::clock;
 use crate::connection::StreamSlot;
 use crate::credit::Credit;
@@ -154,7 +155,7 @@ impl PartitionReader {
         if let Failure::Server(error) = &failure
             && error.code == ErrorCode::OffsetOutOfRange
         {
-            return self.reposition(error);
+            return self.reposition(error).await;
         }
         let failure = explain_failure(&self.settings.client, self.name.topic.as_str(), failure).await;
         if !failure.is_retryable() {
@@ -170,10 +171,13 @@ impl PartitionReader {
     }
 
     /// Applies the [`OutOfRange`] setting after the server refused the position.
-    fn reposition(&mut self, error: &ServerError) -> Result<(), ReadError> {
+    async fn reposition(&mut self, error: &ServerError) -> Result<(), ReadError> {
         let target = match (self.settings.out_of_range, error.valid_range) {
             (OutOfRange::Earliest, Some(valid)) => Some(valid.start),
-            (OutOfRange::Latest, Some(valid)) => Some(valid.end),
+            // The end of the valid range may lie inside a transaction.
+            (OutOfRange::Latest, Some(_)) => {
+                resolve(&self.settings.client, &self.name.topic, &[(self.name.partition, Position::End)]).await?.pop()
+            }
             (OutOfRange::Error, _) | (_, None) => None,
         };
         let TopicPartitionName { topic, partition } = self.name.clone();

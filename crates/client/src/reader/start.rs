@@ -7,18 +7,37 @@ use highwater_types::{Offset, OffsetRange, PartitionId, TopicName};
 
 use super::error::ReadError;
 use super::partition::OutOfRange;
-use crate::admin::{Cluster, Partition, Topic};
+use crate::admin::{Cluster, Partition, PartitionOffset, Topic};
 use crate::client::Client;
 use crate::offset_lookup::look_up_offsets;
 use crate::position::Position;
 
-/// Returns the offsets of positions, in their order. Sends a request only for positions that are not offsets.
+/// Returns the offsets at which to start for positions, in their order.
 ///
 /// A free function, because a future that holds a shared reference to a [`Reader`] is not `Send`.
 pub(super) async fn resolve(
     client: &Client,
     topic: &TopicName,
     positions: &[(PartitionId, Position)],
+) -> Result<Vec<Offset>, ReadError> {
+    look_up(client, topic, positions, |found| found.offset).await
+}
+
+/// Returns the offsets at which to stop for positions, in their order.
+pub(super) async fn resolve_ends(
+    client: &Client,
+    topic: &TopicName,
+    positions: &[(PartitionId, Position)],
+) -> Result<Vec<Offset>, ReadError> {
+    look_up(client, topic, positions, |found| found.until).await
+}
+
+/// Sends a request only for positions that are not offsets.
+async fn look_up(
+    client: &Client,
+    topic: &TopicName,
+    positions: &[(PartitionId, Position)],
+    offset_of: fn(&PartitionOffset) -> Offset,
 ) -> Result<Vec<Offset>, ReadError> {
     let failed = |source| ReadError::Topic { topic: topic.as_str().to_owned(), source };
     let is_unknown = |position: &Position| !matches!(position, Position::Offset(_));
@@ -27,7 +46,7 @@ pub(super) async fn resolve(
         [] => Vec::new(),
         unknown => look_up_offsets(&client.shared, topic.as_str(), unknown).await.map_err(failed)?,
     };
-    let mut found = found.iter().map(|found| found.offset);
+    let mut found = found.iter().map(offset_of);
     let offset = |(_, position): &(PartitionId, Position)| match position {
         Position::Offset(offset) => Some(*offset),
         _ => found.next(),

@@ -78,6 +78,7 @@ impl ReadService for Service {
                 timestamp_ms: None,
                 log_start: log.start.cast_signed(),
                 high_watermark: log.end.cast_signed(),
+                ..Default::default()
             })
         });
         Ok(Response::new(v1::LookupOffsetsResponse { offsets: offsets.collect::<Result<_, Status>>()? }))

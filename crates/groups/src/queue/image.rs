@@ -20,10 +20,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use highwater_types::{LogIndex, Offset, OffsetRange, Timestamp};
+use highwater_types::{Holes, LogIndex, Offset, OffsetRange, Timestamp};
 
 use super::config::{ConfigError, QueueConfig};
-use super::entry::{Attempt, Entry, EntryState};
+use super::entry::{Attempt, DropCause, Entry, EntryState};
 use super::ranges::RangeSet;
 use super::record::{Change, Pause, QueueRecord};
 use super::results::{MessageResult, Results};
@@ -155,23 +155,37 @@ impl Queue {
         self.entries.dead
     }
 
-    /// Returns how many messages before the end of the log are neither done nor dead. The `gaps` are the offsets that
-    /// the partition skipped after power losses; they are not messages.
+    /// Returns how many messages before the end of the log are neither done nor dead. The `holes` of the partition are not
+    /// messages.
     #[must_use]
-    pub fn open_count(&self, log_end: Offset, gaps: &[OffsetRange]) -> u64 {
-        self.open_between(self.start, log_end, gaps)
+    pub fn open_count(&self, log_end: Offset, holes: &Holes) -> u64 {
+        self.open_between(self.start, log_end, holes)
     }
 
     /// Returns how many messages between two offsets are neither done nor dead.
     #[must_use]
-    pub fn open_between(&self, from: Offset, end: Offset, gaps: &[OffsetRange]) -> u64 {
+    pub fn open_between(&self, from: Offset, end: Offset, holes: &Holes) -> u64 {
         let range = OffsetRange::new(from.max(self.start), end);
-        let from = range.start;
-        let inside = self.done.from(from.saturating_add(1)).take_while(|done| done.start < range.end);
-        let done = self.done.range_of(from).into_iter().chain(inside);
-        let done: u64 = done.map(|done| done.intersection(range).records(gaps)).sum();
-        let dead = if from == self.start { self.dead_count() } else { self.dead(range).count() };
-        range.records(gaps).saturating_sub(done).saturating_sub(u64::try_from(dead).unwrap_or(u64::MAX))
+        let inside = self.done.from(range.start.saturating_add(1)).take_while(|done| done.start < range.end);
+        let done = self.done.range_of(range.start).into_iter().chain(inside);
+        if holes.is_empty() {
+            let done: u64 = done.map(|done| done.intersection(range).len()).sum();
+            let dead = if range.start == self.start { self.dead_count() } else { self.dead(range).count() };
+            return range.len().saturating_sub(done).saturating_sub(u64::try_from(dead).unwrap_or(u64::MAX));
+        }
+        // The open parts are added up. Subtracting the others could hide messages: counts of records are upper bounds, and
+        // compaction may have removed the record of a dead message.
+        let (mut open, mut next) = (0, range.start);
+        for done in done.chain([OffsetRange::new(range.end, range.end)]) {
+            let part = OffsetRange::new(next, done.start);
+            for (dead, _) in self.dead(part) {
+                open += holes.records(OffsetRange::new(next, dead));
+                next = dead.saturating_add(1);
+            }
+            open += holes.records(OffsetRange::new(next, part.end));
+            next = done.end;
+        }
+        open
     }
 
     /// Returns the number of entries, including the dead ones.
@@ -196,6 +210,8 @@ impl Queue {
         match change {
             Change::Configured { config, .. } => self.config = *config,
             Change::Acked { ranges } => self.acked = self.acked.saturating_add(self.finish(ranges)),
+            // Markers, aborted and compacted records, and gaps are no messages.
+            Change::Dropped { cause: DropCause::Absent, ranges } => _ = self.finish(ranges),
             Change::Dropped { ranges, .. } => self.dropped = self.dropped.saturating_add(self.finish(ranges)),
             Change::Failed { offset, attempts, retry_at, attempt } => {
                 self.fail(*offset, EntryState::Retry(*retry_at), *attempts, Some(attempt));
@@ -382,21 +398,32 @@ impl QueueRecord {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::queue::DropCause;
+    use crate::queue::DeathCause;
 
     #[test]
     fn a_gap_is_not_open_before_or_after_the_queue_has_passed_it() {
         let offset = |value| Offset::new(value).unwrap();
         let range = |start, end| OffsetRange::new(offset(start), offset(end));
-        let (gaps, end) = ([range(10, 4_000_000)], offset(4_000_005));
+        let (gaps, end) = (Holes::from_iter([range(10, 4_000_000)]), offset(4_000_005));
         let mut queue = Queue::new(QueueConfig::default(), Offset::ZERO);
         assert_eq!(queue.open_count(end, &gaps), 15);
         queue.replay(&Change::Dropped { cause: DropCause::Absent, ranges: vec![range(10, 4_096)] });
         assert_eq!(queue.open_count(end, &gaps), 15);
-        queue.replay(&Change::Dropped { cause: DropCause::Absent, ranges: gaps.to_vec() });
+        queue.replay(&Change::Dropped { cause: DropCause::Absent, ranges: vec![range(10, 4_000_000)] });
         queue.replay(&Change::Acked { ranges: vec![range(8, 10), range(4_000_000, 4_000_001)] });
         assert_eq!((queue.open_count(end, &gaps), queue.open_between(offset(9), end, &gaps)), (12, 4));
         queue.replay(&Change::Acked { ranges: vec![range(0, 8)] });
         assert_eq!(queue.open_count(end, &gaps), 4);
+        assert_eq!(queue.counts(), (11, 0, 0), "the gap is not counted as dropped messages");
+    }
+
+    #[test]
+    fn a_dead_message_that_compaction_has_removed_hides_no_open_one() {
+        let offset = |value| Offset::new(value).unwrap();
+        let mut queue = Queue::new(QueueConfig::default(), Offset::ZERO);
+        let (cause, at) = (DeathCause::Rejected, Timestamp::default());
+        queue.replay(&Change::Died { offset: offset(0), attempts: 1, cause, at, attempt: None });
+        let holes = Holes::from_iter([OffsetRange::new(offset(0), offset(5))]);
+        assert_eq!([5, 6].map(|end| queue.open_count(offset(end), &holes)), [0, 1]);
     }
 }

@@ -10,7 +10,7 @@ use highwater_groups::queue::{
     AckToken, Answer, Backoff, BreakerConfig, Command, Decision, KeyHash, Message, Nonce, OnExpiry, Order, Outcome,
     Priority, QueueConfig, QueueRecord, Reason, Reply, Serial, Tenant, WorkerId,
 };
-use highwater_types::{Offset, OffsetRange, Timestamp};
+use highwater_types::{Holes, Offset, OffsetRange, Timestamp};
 
 use crate::queue_leader::{Leader, group, offset, read};
 
@@ -97,7 +97,11 @@ impl Script {
             "commit-log" => self.commit(),
             "crash" => self.crash(),
             "where" => self.state(words.offset()),
-            "stats" => print::stats(&self.leader.leases().stats(self.leader.queue(), &self.leader.context(), &[])),
+            "stats" => print::stats(&self.leader.leases().stats(
+                self.leader.queue(),
+                &self.leader.context(),
+                &Holes::default(),
+            )),
             "image" => print::image(&self.leader.image),
             "deadline" => {
                 let deadline = self.leader.leases().next_deadline(self.leader.queue(), &self.leader.context());

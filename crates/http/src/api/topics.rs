@@ -69,15 +69,31 @@ struct Partition {
     log_start: Option<i64>,
     high_watermark: Option<i64>,
     size_bytes: Option<u64>,
+    /// The oldest open transaction, at which readers wait.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    open_transaction: Option<OpenTransaction>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct OpenTransaction {
+    /// Null if the user may not describe it.
+    transactional_id: Option<String>,
+    first_offset: i64,
+    open_ms: u64,
 }
 
 impl Topic {
     fn new(topic: Option<v1::Topic>, settings: Vec<v1::ConfigValue>) -> Self {
         let v1::Topic { name, partitions, .. } = topic.unwrap_or_default();
-        let partition = |v1::Partition {
-                             partition, leader, replicas, log_start, high_watermark, size_bytes, ..
-                         }| {
-            Partition { partition, leader, replicas, log_start, high_watermark, size_bytes }
+        let open = |v1::OpenTransaction { transactional_id, first_offset, open_ms }| OpenTransaction {
+            transactional_id: Some(transactional_id).filter(|id| !id.is_empty()),
+            first_offset,
+            open_ms,
+        };
+        let partition = |described: v1::Partition| {
+            let v1::Partition { partition, leader, replicas, log_start, high_watermark, size_bytes, .. } = described;
+            let open_transaction = described.open_transaction.map(open);
+            Partition { partition, leader, replicas, log_start, high_watermark, size_bytes, open_transaction }
         };
         let settings = settings.into_iter().map(|setting| (setting.name, setting.value)).collect();
         Self { name, partitions: partitions.into_iter().map(partition).collect(), settings }

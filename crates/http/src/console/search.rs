@@ -46,6 +46,8 @@ pub(super) struct Found {
     pub(super) scanned: u64,
     /// Continues the search; empty if it has reached the end.
     pub(super) cursor: String,
+    /// True if an open transaction hides the end of a partition.
+    pub(super) is_held_back: bool,
 }
 
 /// Reads one partition in the direction of the search.
@@ -63,7 +65,7 @@ struct Reader {
 impl Search {
     pub(super) async fn run(&self, client: &Client, count: usize, time_limit: Duration) -> Result<Found> {
         let (mut readers, mut scanned_bytes) = (Vec::new(), 0);
-        let unread = self.readers(client, count).await?;
+        let (unread, is_held_back) = self.readers(client, count).await?;
         let _turn = client.context.searches.acquire().await;
         let deadline = client.clock().instant() + time_limit;
         let first = |mut reader: Reader| async { (reader.fill(client, &self.topic).await, reader) };
@@ -77,7 +79,8 @@ impl Search {
         }
         let mut turns: BinaryHeap<_> =
             readers.iter().zip(0..).filter_map(|(reader, place)| Some((reader.rank()?, place))).collect();
-        let (wanted, mut found, mut found_bytes) = (self.search.to_ascii_lowercase(), Found::default(), 0);
+        let (wanted, mut found, mut found_bytes) =
+            (self.search.to_ascii_lowercase(), Found { is_held_back, ..Found::default() }, 0);
         let finder = Finder::new(&wanted);
         while found.messages.len() < count
             && found_bytes < FOUND_BYTES_MAX
@@ -105,8 +108,8 @@ impl Search {
         Ok(found)
     }
 
-    /// Returns a reader for each partition that has something to read.
-    async fn readers(&self, client: &Client, count: usize) -> Result<Vec<Reader>> {
+    /// Returns a reader for each partition that has something to read, and whether a transaction hides the end of one.
+    async fn readers(&self, client: &Client, count: usize) -> Result<(Vec<Reader>, bool)> {
         let (partitions, from) = (client.readable_partitions(&self.topic)?, self.from.trim());
         let cursor: Option<BTreeMap<u32, i64>> = parse_offsets(&self.cursor);
         let (is_backward, start) = (from.is_empty(), client.position("start")?);
@@ -116,9 +119,11 @@ impl Search {
             position => (position, 0),
         };
         let chosen = self.partition.map_or(0..=partitions - 1, |partition| partition..=partition);
-        let mut ranges = Vec::new();
+        let (mut ranges, mut is_held_back) = (Vec::new(), false);
         for found in client.offsets(&self.topic, chosen.map(|partition| (partition, position)).collect()).await? {
-            let (start, end) = (found.offset.max(offset), found.high_watermark);
+            let start = found.until_offset.unwrap_or(found.offset).max(offset);
+            let end = found.last_stable_offset.unwrap_or(found.high_watermark);
+            is_held_back |= end < found.high_watermark;
             let unread = match cursor.as_ref().map(|cursor| cursor.get(&found.partition)) {
                 None => start..end,
                 Some(None) => continue,
@@ -133,7 +138,7 @@ impl Search {
         let (step, bytes_max) = (count.min(100) / ranges.len().max(1) + 1, AHEAD_BYTES / ranges.len().max(4));
         let reader =
             |(partition, unread)| Reader { partition, is_backward, unread, ahead: VecDeque::new(), step, bytes_max };
-        Ok(ranges.into_iter().map(reader).collect())
+        Ok((ranges.into_iter().map(reader).collect(), is_held_back))
     }
 }
 

@@ -82,7 +82,8 @@ fn a_thin_client_may_talk_to_any_node() {
                     let offset = (number - 1) as i64;
                     assert_eq!((answer.correlation, ack.partition, ack.base_offset), (7, partition, offset));
                 }
-                let positions = (0..3).map(|partition| v1::PartitionPosition { partition, position: start() });
+                let positions =
+                    (0..3).map(|partition| v1::PartitionPosition { partition, position: start(), shift: 0 });
                 let lookup = v1::LookupOffsetsRequest { topic: topic.to_owned(), positions: positions.collect() };
                 let mut reader = ReadServiceClient::new(channel.clone());
                 let found = reader.lookup_offsets(lookup).await.unwrap().into_inner().offsets;

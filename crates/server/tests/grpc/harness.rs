@@ -111,7 +111,7 @@ impl Fixture {
 
     /// Returns the offset after the last committed record of a partition.
     pub(crate) async fn end(&self, partition: u32) -> i64 {
-        let position = v1::PartitionPosition { partition, position: Some(at_end()) };
+        let position = v1::PartitionPosition { partition, position: Some(at_end()), shift: 0 };
         let request = v1::LookupOffsetsRequest { topic: TOPIC.to_owned(), positions: vec![position] };
         self.reader().lookup_offsets(request).await.unwrap().into_inner().offsets[0].offset
     }

@@ -203,7 +203,8 @@ async fn records_come_one_by_one_whatever_the_batch_was() {
 async fn positions_become_offsets() {
     let fixture = filled().await;
     let positions = [at_start(), at_end(), at(7), at_time(0), at_time(1_001), at_time(i64::MAX)];
-    let positions = positions.map(|position| v1::PartitionPosition { partition: 0, position: Some(position) }).to_vec();
+    let positions =
+        positions.map(|position| v1::PartitionPosition { partition: 0, position: Some(position), shift: 0 }).to_vec();
     let request = v1::LookupOffsetsRequest { topic: TOPIC.to_owned(), positions };
     let found = fixture.reader().lookup_offsets(request).await.unwrap().into_inner().offsets;
     assert_eq!(found.iter().map(|found| found.offset).collect::<Vec<_>>(), [0, 30, 7, 0, 1, 30]);

@@ -52,6 +52,7 @@ impl Service {
         }
         let image = self.router.image();
         let described = self.cluster_description.described(None).await;
+        let transactions = if without.is_none() { self.transaction_problems(&described) } else { Vec::new() };
         let report = |described: ReplicasDescribed| {
             let certificate_seconds_left = described.node.as_ref().and_then(|node| node.certificate_seconds_left);
             let links = described.node.as_ref().map(Links::of).unwrap_or_default();
@@ -90,7 +91,7 @@ impl Service {
             let advice = problem.advice.to_owned();
             Some(v1::Problem { severity: severity.into(), text: problem.text, advice })
         });
-        Ok(v1::ClusterHealthResponse { problems: found.collect() })
+        Ok(v1::ClusterHealthResponse { problems: found.chain(transactions).collect() })
     }
 
     /// Returns the resource usage of a node.

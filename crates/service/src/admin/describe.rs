@@ -5,11 +5,13 @@ use highwater_metadata::{Assignment, Topic};
 use highwater_proto::v1;
 use highwater_types::{NodeId, PartitionId, TopicPartition};
 
+use crate::Service;
+
 /// Describes a topic with what is known of its partitions; with `has_status`, also the status of each replica.
-pub(super) fn topic_of(topic: &Topic, replicas: &Replicas, has_status: bool) -> v1::Topic {
+pub(super) fn topic_of(service: &Service, topic: &Topic, replicas: &Replicas, has_status: bool) -> v1::Topic {
     let partition = |(partition, assignment): (PartitionId, &Assignment)| {
         let key = TopicPartition { topic: topic.id, partition };
-        partition_of(key, assignment, replicas, has_status)
+        partition_of(service, key, assignment, replicas, has_status)
     };
     v1::Topic {
         name: topic.name.to_string(),
@@ -19,12 +21,19 @@ pub(super) fn topic_of(topic: &Topic, replicas: &Replicas, has_status: bool) -> 
     }
 }
 
-fn partition_of(key: TopicPartition, assignment: &Assignment, replicas: &Replicas, has_status: bool) -> v1::Partition {
+fn partition_of(
+    service: &Service,
+    key: TopicPartition,
+    assignment: &Assignment,
+    replicas: &Replicas,
+    has_status: bool,
+) -> v1::Partition {
     let leader = replicas.leader(key);
     let best = replicas.best(key);
     let numbers = |nodes: &[NodeId]| nodes.iter().map(|node| node.get()).collect::<Vec<_>>();
     let status = |node: NodeId| replica_status_of(key, node, replicas);
     let others = assignment.added();
+    let open = best.and_then(|report| report.oldest_transaction.clone()).map(|open| service.shown_transaction(open));
     v1::Partition {
         partition: key.partition.get(),
         leader: leader.map(|(leader, _)| leader.get()),
@@ -42,6 +51,12 @@ fn partition_of(key: TopicPartition, assignment: &Assignment, replicas: &Replica
             .flat_map(|report| &report.gaps)
             .map(|gap| v1::Gap { missing_from: gap.start.to_wire(), continues_at: gap.end.to_wire() })
             .collect(),
+        records: best.map(|report| report.records),
+        open_transaction: open.map(|open| v1::OpenTransaction {
+            transactional_id: open.transactional_id.unwrap_or_default(),
+            first_offset: open.first_offset.to_wire(),
+            open_ms: open.open_ms,
+        }),
         preferred_leader: assignment.preferred_leader().map(NodeId::get),
         target: numbers(assignment.target.as_deref().unwrap_or_default()),
     }

@@ -14,6 +14,8 @@ use crate::Service;
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum number of partitions that are queried concurrently.
 const LOOKUPS_MAX: usize = 16;
+/// The most further reads that search for the first unread record.
+const READS_MAX: usize = 4;
 
 /// The lag of a stream group in one partition.
 #[derive(Clone, Debug)]
@@ -74,12 +76,27 @@ impl Service {
         let range =
             OffsetRange::new(Offset::from_wire(response.log_start)?, Offset::from_wire(response.high_watermark)?);
         let from = from.max(range.start);
-        let gaps = if from < range.end { self.cluster_description.gaps(at, range.end).await? } else { Vec::new() };
-        let records = range.records_from(from, &gaps);
-        // A read that starts in a gap may end with it.
-        let first = gaps.iter().fold(from, |first, gap| if gap.contains(first) { gap.end } else { first });
-        if records > 0 && first > from {
-            response = self.fetch(&request(first), true).await.ok()?.answer.message;
+        let mut records = 0;
+        if from < range.end {
+            let holes = self.cluster_description.holes([(at, range.end)].into()).await.remove(&at)?;
+            records = holes.records_from(range, from);
+            // Reads that start at offsets without records may return none. The counts tell how far those reach at least.
+            let mut read_from = from;
+            for _ in 0..READS_MAX {
+                if records == 0 || !response.records.is_empty() || !response.unreadable.is_empty() {
+                    break;
+                }
+                let next = Offset::from_wire(response.next_offset)?;
+                if next >= range.end {
+                    records = 0;
+                } else if next <= read_from {
+                    // The unread records are behind an open transaction.
+                    break;
+                } else {
+                    read_from = holes.after_first(OffsetRange::new(next, range.end), 1).saturating_sub(1);
+                    response = self.fetch(&request(read_from), true).await.ok()?.answer.message;
+                }
+            }
         }
         let stored = response.records.first().and_then(|record| record.timestamp_ms);
         let now = self.clock.now().as_ms();

@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use highwater_broker::coordinator::CoordinatorHandle;
 use highwater_groups::stream::command::SeekOffsets;
 use highwater_groups::stream::{Answer, Command, CommittedOffset, GroupId};
+use highwater_proto::v1::position::At;
 use highwater_proto::v1::seek_target::To;
 use highwater_proto::{methods, v1};
-use highwater_types::{Offset, OffsetRange, PartitionId, TopicName, TopicPartition};
+use highwater_types::{Holes, Offset, OffsetRange, PartitionId, TopicName, TopicPartition};
 
 use super::mismatched;
 use crate::Service;
@@ -77,42 +78,55 @@ impl Service {
             None => (0..topic.partition_count()).collect(),
         };
         let ranges = self.ends(&target.topic, &partitions).await?;
-        let found = self.seek_positions(target, &partitions).await?;
-        let mut changes = Vec::with_capacity(partitions.len());
-        for (partition, range) in ranges {
-            let at = TopicPartition { topic: topic.id, partition: PartitionId::new(partition) };
-            let from = committed.get(&at).map(|committed| committed.offset);
-            let to = match &target.to {
-                Some(To::Shift(by)) => shifted(from, *by, range).ok_or_else(|| no_offset(target, partition))?,
-                _ => clamp(found.get(&partition).copied().unwrap_or(range.start), range),
-            };
+        let at = |partition: u32| TopicPartition { topic: topic.id, partition: PartitionId::new(partition) };
+        let from = |partition: u32| committed.get(&at(partition)).map(|committed| committed.offset);
+        let found = self.seek_positions(target, &ranges, from).await?;
+        let ends = ranges.iter().map(|(partition, range)| (at(*partition), range.end)).collect();
+        let holes = self.cluster_description.holes(ends).await;
+        let change = |(partition, range): (u32, OffsetRange)| {
+            let (at, from) = (at(partition), from(partition));
+            let to = found.get(&partition).copied().unwrap_or(range.start);
             let message = v1::SeekChange {
                 topic: target.topic.clone(),
                 partition,
                 from: from.map(Offset::to_wire),
                 to: to.to_wire(),
                 log_start: range.start.to_wire(),
-                log_end: range.end.to_wire(),
+                log_end: range.end.max(to).to_wire(),
+                records: holes.get(&at).map(|holes| distance(holes, clamp(from.unwrap_or_default(), range), to)),
+                lag_records: holes.get(&at).map(|holes| holes.records_from(range, to)),
             };
-            changes.push(Change { at, to, message });
-        }
-        Ok(changes)
+            Change { at, to, message }
+        };
+        Ok(ranges.into_iter().map(change).collect())
     }
 
-    /// Resolves a target's position in each partition. A given offset is taken as it is; a shift has no position.
-    async fn seek_positions(&self, target: &v1::SeekTarget, partitions: &[u32]) -> Result<BTreeMap<u32, Offset>> {
-        let position = match &target.to {
-            Some(To::Position(position)) => *position,
-            Some(To::Shift(_)) => return Ok(BTreeMap::new()),
-            None => return Err(ApiError::invalid("the request must specify a position for the group")),
-        };
-        if let Some(v1::position::At::Offset(offset)) = position.at {
+    /// Resolves a target in each partition, given the offsets that the partition holds and the committed one.
+    async fn seek_positions(
+        &self,
+        target: &v1::SeekTarget,
+        ranges: &[(u32, OffsetRange)],
+        committed: impl Fn(u32) -> Option<Offset>,
+    ) -> Result<BTreeMap<u32, Offset>> {
+        let to = target.to.ok_or_else(|| ApiError::invalid("the request must specify a position for the group"))?;
+        if let To::Position(v1::Position { at: Some(At::Offset(offset)) }) = to {
             let offset = Offset::from_wire(offset).ok_or_else(|| {
                 ApiError::invalid(format!("offset {offset} is negative; the first record has offset 0"))
             })?;
-            return Ok(partitions.iter().map(|partition| (*partition, offset)).collect());
+            return Ok(ranges.iter().map(|(partition, range)| (*partition, clamp(offset, *range))).collect());
         }
-        let found = self.offsets_at(&target.topic, partitions.iter().copied(), position).await?;
+        let lookup = |&(partition, range): &(u32, OffsetRange)| {
+            let (position, shift) = match to {
+                To::Position(position) => (position, 0),
+                To::Shift(by) => {
+                    let from = clamp(committed(partition).ok_or_else(|| no_offset(target, partition))?, range);
+                    (v1::Position { at: Some(At::Offset(from.to_wire())) }, by)
+                }
+            };
+            Ok(v1::PartitionPosition { partition, position: Some(position), shift })
+        };
+        let positions = ranges.iter().map(lookup).collect::<Result<Vec<_>>>()?;
+        let found = self.offsets_of(&target.topic, positions, true).await?;
         Ok(found.iter().filter_map(|found| Some((found.partition, Offset::from_wire(found.offset)?))).collect())
     }
 }
@@ -130,25 +144,8 @@ fn clamp(offset: Offset, range: OffsetRange) -> Offset {
     offset.max(range.start).min(range.end)
 }
 
-fn shifted(from: Option<Offset>, by: i64, range: OffsetRange) -> Option<Offset> {
-    let to = from?.get().saturating_add_signed(by);
-    Some(clamp(Offset::new(to).unwrap_or(range.end), range))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn offset(offset: u64) -> Offset {
-        Offset::new(offset).unwrap()
-    }
-
-    #[test]
-    fn a_shift_stays_inside_of_what_is_kept() {
-        let range = OffsetRange::new(offset(10), offset(20));
-        assert_eq!(shifted(Some(offset(15)), 3, range), Some(offset(18)));
-        assert_eq!(shifted(Some(offset(15)), -100, range), Some(offset(10)));
-        assert_eq!(shifted(Some(offset(15)), i64::MAX, range), Some(offset(20)));
-        assert_eq!(shifted(None, 1, range), None);
-    }
+/// Returns the number of records from one offset to another; negative if that lies before it.
+fn distance(holes: &Holes, from: Offset, to: Offset) -> i64 {
+    let records = holes.records(OffsetRange::new(from.min(to), from.max(to))).cast_signed();
+    if to < from { -records } else { records }
 }

@@ -74,9 +74,9 @@ impl Service {
 impl LedPartition {
     async fn describe(&self, request: &v1::DescribeQueueRequest, now: Timestamp) -> Result<v1::DescribeQueueResponse> {
         let group = GroupId::new(&request.group)?;
-        let (partition, gaps) = (self.number.get(), self.handle.gaps());
+        let (partition, handle) = (self.number.get(), self.handle.clone());
         let described = self.handle.queues().inspect(&group, move |leases, queue, context| {
-            let stats = leases.stats(queue, context, &gaps);
+            let stats = leases.stats(queue, context, &handle.holes());
             let wide = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
             let waiting =
                 wide(stats.ready + stats.blocked + stats.delayed + stats.resting).saturating_add(stats.unseen);

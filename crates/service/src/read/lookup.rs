@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
+use highwater_broker::partition::Position;
 use highwater_proto::{methods, v1};
-use highwater_types::{NodeId, Timestamp, TopicPartition, limits};
+use highwater_types::{NodeId, Timestamp, TopicName, TopicPartition, limits};
 
 use super::{FORWARD_TIMEOUT, checked};
 use crate::Service;
@@ -38,12 +39,13 @@ impl Service {
         position: v1::Position,
     ) -> Result<Vec<v1::PartitionOffset>> {
         let partitions = partitions.into_iter();
-        let positions = partitions.map(|partition| v1::PartitionPosition { partition, position: Some(position) });
+        let positions =
+            partitions.map(|partition| v1::PartitionPosition { partition, position: Some(position), shift: 0 });
         self.offsets_of(topic, positions.collect(), true).await
     }
 
     /// Looks up positions on this node, and the others with one call to each leader.
-    async fn offsets_of(
+    pub(crate) async fn offsets_of(
         &self,
         topic: &str,
         positions: Vec<v1::PartitionPosition>,
@@ -84,16 +86,27 @@ impl Service {
     }
 
     async fn lookup_local(&self, topic: &str, position: v1::PartitionPosition) -> Result<v1::PartitionOffset> {
-        let v1::PartitionPosition { partition, position } = position;
+        let v1::PartitionPosition { partition, position, shift } = position;
         let handle = self.partition(topic, partition)?;
-        let found = handle.resolve(checked(&handle, position)?).await?;
-        let marks = handle.watermarks();
+        let position = checked(&handle, position)?;
+        let start = handle.start_of(position).await?;
+        let (mut offset, mut until) = (start.offset, start.position.offset);
+        if shift != 0 {
+            let is_compacted = self.router.topic(&TopicName::new(topic)?)?.settings.compaction().is_some();
+            let from = if matches!(position, Position::Offset(_)) { until } else { until.min(handle.last_stable()) };
+            offset = handle.shift(from, shift, is_compacted).await?;
+            until = offset;
+        }
+        let (last_stable, marks) = (handle.last_stable(), handle.watermarks());
         Ok(v1::PartitionOffset {
             partition,
-            offset: found.offset.to_wire(),
-            timestamp_ms: found.timestamp.map(Timestamp::as_ms),
+            offset: offset.to_wire(),
+            timestamp_ms: start.position.timestamp.filter(|_| offset == start.position.offset).map(Timestamp::as_ms),
             log_start: marks.log_start.to_wire(),
-            high_watermark: marks.committed.to_wire(),
+            // The start may follow a marker that is applied, while the high watermark is about to pass it.
+            high_watermark: marks.committed.max(offset).to_wire(),
+            until_offset: Some(until.max(offset).to_wire()),
+            last_stable_offset: Some(last_stable.to_wire()),
         })
     }
 
@@ -109,7 +122,13 @@ impl Service {
             (Err(error), [_, _, ..]) if is_elsewhere(error) => ids.iter().for_each(|id| self.leaders.set(*id, None)),
             _ => ids.iter().for_each(|id| self.leaders.learn(*id, leader.node, &result)),
         }
-        for (lookup, found) in lookups.into_iter().zip(result?.offsets) {
+        for (lookup, mut found) in lookups.into_iter().zip(result?.offsets) {
+            if found.until_offset.is_none() {
+                // An older leader ignores the shift, so offsets have to stand in for records.
+                let (shifted, end) = (found.offset.saturating_add(lookup.position.shift), found.high_watermark);
+                found.offset = shifted.min(end.max(found.offset)).max(found.log_start);
+                found.until_offset = Some(found.offset);
+            }
             lookup.found = Some(found);
         }
         Ok(())
@@ -119,7 +138,7 @@ impl Service {
     pub(crate) async fn find_leader(&self, topic: &str, id: TopicPartition, mut error: ApiError) -> Option<NodeId> {
         /// Any node with a replica knows the leader.
         const ATTEMPTS: usize = 3;
-        let positions = vec![v1::PartitionPosition { partition: id.partition.get(), position: Some(START) }];
+        let positions = vec![v1::PartitionPosition { partition: id.partition.get(), position: Some(START), shift: 0 }];
         let request = v1::LookupOffsetsRequest { topic: topic.to_owned(), positions };
         for _ in 0..ATTEMPTS {
             let Ok(leader) = self.leader_of(id, error) else { break };

@@ -95,6 +95,11 @@ fn three_nodes_with_broken_links() {
 }
 
 #[test]
+fn readers_start_at_the_end_while_transactions_overlap() {
+    run_seeds(THREE, transactions::starts::live, 2);
+}
+
+#[test]
 fn deferred_syncs_under_any_faults() {
     run_seeds(ONE, power_loss::random_faults, 3);
     run_seeds(THREE, power_loss::random_faults, 3);
@@ -192,6 +197,14 @@ mod planted_bugs_are_caught {
             (InBroker::TimeoutIgnored, "no_stuck_readers"),
         ] {
             caught_in(|seed, plan| run_life(seed, plan, transactions::live), Bug::Broker(bug), THREE, &[invariant]);
+        }
+    }
+
+    #[test]
+    fn a_start_inside_a_transaction() {
+        for bug in [InBroker::StartAtHighWatermark, InBroker::StartInsideCommitted] {
+            let run = |seed, plan| run_life(seed, plan, transactions::starts::live);
+            caught_in(run, Bug::Broker(bug), THREE, &["no_torn_starts"]);
         }
     }
 

@@ -5,6 +5,7 @@
 
 pub mod check;
 pub mod clients;
+pub mod starts;
 
 use std::rc::Rc;
 

@@ -294,7 +294,7 @@ class Topic(_message.Message):
     def __init__(self, name: _Optional[str] = ..., id: _Optional[str] = ..., replicas: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[Partition, _Mapping]]] = ...) -> None: ...
 
 class Partition(_message.Message):
-    __slots__ = ("partition", "leader", "leader_epoch", "replicas", "log_start", "high_watermark", "size_bytes", "replica_status", "preferred_leader", "target", "gaps")
+    __slots__ = ("partition", "leader", "leader_epoch", "replicas", "log_start", "high_watermark", "size_bytes", "replica_status", "preferred_leader", "target", "gaps", "records", "open_transaction")
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     LEADER_FIELD_NUMBER: _ClassVar[int]
     LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
@@ -306,6 +306,8 @@ class Partition(_message.Message):
     PREFERRED_LEADER_FIELD_NUMBER: _ClassVar[int]
     TARGET_FIELD_NUMBER: _ClassVar[int]
     GAPS_FIELD_NUMBER: _ClassVar[int]
+    RECORDS_FIELD_NUMBER: _ClassVar[int]
+    OPEN_TRANSACTION_FIELD_NUMBER: _ClassVar[int]
     partition: int
     leader: int
     leader_epoch: int
@@ -317,7 +319,19 @@ class Partition(_message.Message):
     preferred_leader: int
     target: _containers.RepeatedScalarFieldContainer[int]
     gaps: _containers.RepeatedCompositeFieldContainer[Gap]
-    def __init__(self, partition: _Optional[int] = ..., leader: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., replicas: _Optional[_Iterable[int]] = ..., log_start: _Optional[int] = ..., high_watermark: _Optional[int] = ..., size_bytes: _Optional[int] = ..., replica_status: _Optional[_Iterable[_Union[ReplicaStatus, _Mapping]]] = ..., preferred_leader: _Optional[int] = ..., target: _Optional[_Iterable[int]] = ..., gaps: _Optional[_Iterable[_Union[Gap, _Mapping]]] = ...) -> None: ...
+    records: int
+    open_transaction: OpenTransaction
+    def __init__(self, partition: _Optional[int] = ..., leader: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., replicas: _Optional[_Iterable[int]] = ..., log_start: _Optional[int] = ..., high_watermark: _Optional[int] = ..., size_bytes: _Optional[int] = ..., replica_status: _Optional[_Iterable[_Union[ReplicaStatus, _Mapping]]] = ..., preferred_leader: _Optional[int] = ..., target: _Optional[_Iterable[int]] = ..., gaps: _Optional[_Iterable[_Union[Gap, _Mapping]]] = ..., records: _Optional[int] = ..., open_transaction: _Optional[_Union[OpenTransaction, _Mapping]] = ...) -> None: ...
+
+class OpenTransaction(_message.Message):
+    __slots__ = ("transactional_id", "first_offset", "open_ms")
+    TRANSACTIONAL_ID_FIELD_NUMBER: _ClassVar[int]
+    FIRST_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    OPEN_MS_FIELD_NUMBER: _ClassVar[int]
+    transactional_id: str
+    first_offset: int
+    open_ms: int
+    def __init__(self, transactional_id: _Optional[str] = ..., first_offset: _Optional[int] = ..., open_ms: _Optional[int] = ...) -> None: ...
 
 class Gap(_message.Message):
     __slots__ = ("missing_from", "continues_at")

@@ -415,19 +415,23 @@ class SeekGroupResponse(_message.Message):
     def __init__(self, changes: _Optional[_Iterable[_Union[SeekChange, _Mapping]]] = ...) -> None: ...
 
 class SeekChange(_message.Message):
-    __slots__ = ("topic", "partition", "to", "log_start", "log_end")
+    __slots__ = ("topic", "partition", "to", "log_start", "log_end", "records", "lag_records")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     FROM_FIELD_NUMBER: _ClassVar[int]
     TO_FIELD_NUMBER: _ClassVar[int]
     LOG_START_FIELD_NUMBER: _ClassVar[int]
     LOG_END_FIELD_NUMBER: _ClassVar[int]
+    RECORDS_FIELD_NUMBER: _ClassVar[int]
+    LAG_RECORDS_FIELD_NUMBER: _ClassVar[int]
     topic: str
     partition: int
     to: int
     log_start: int
     log_end: int
-    def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., to: _Optional[int] = ..., log_start: _Optional[int] = ..., log_end: _Optional[int] = ..., **kwargs) -> None: ...
+    records: int
+    lag_records: int
+    def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., to: _Optional[int] = ..., log_start: _Optional[int] = ..., log_end: _Optional[int] = ..., records: _Optional[int] = ..., lag_records: _Optional[int] = ..., **kwargs) -> None: ...
 
 class DeleteGroupRequest(_message.Message):
     __slots__ = ("group",)

@@ -125,12 +125,14 @@ class LookupOffsetsRequest(_message.Message):
     def __init__(self, topic: _Optional[str] = ..., positions: _Optional[_Iterable[_Union[PartitionPosition, _Mapping]]] = ...) -> None: ...
 
 class PartitionPosition(_message.Message):
-    __slots__ = ("partition", "position")
+    __slots__ = ("partition", "position", "shift")
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     POSITION_FIELD_NUMBER: _ClassVar[int]
+    SHIFT_FIELD_NUMBER: _ClassVar[int]
     partition: int
     position: Position
-    def __init__(self, partition: _Optional[int] = ..., position: _Optional[_Union[Position, _Mapping]] = ...) -> None: ...
+    shift: int
+    def __init__(self, partition: _Optional[int] = ..., position: _Optional[_Union[Position, _Mapping]] = ..., shift: _Optional[int] = ...) -> None: ...
 
 class LookupOffsetsResponse(_message.Message):
     __slots__ = ("offsets",)
@@ -139,15 +141,19 @@ class LookupOffsetsResponse(_message.Message):
     def __init__(self, offsets: _Optional[_Iterable[_Union[PartitionOffset, _Mapping]]] = ...) -> None: ...
 
 class PartitionOffset(_message.Message):
-    __slots__ = ("partition", "offset", "timestamp_ms", "log_start", "high_watermark")
+    __slots__ = ("partition", "offset", "timestamp_ms", "log_start", "high_watermark", "until_offset", "last_stable_offset")
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     OFFSET_FIELD_NUMBER: _ClassVar[int]
     TIMESTAMP_MS_FIELD_NUMBER: _ClassVar[int]
     LOG_START_FIELD_NUMBER: _ClassVar[int]
     HIGH_WATERMARK_FIELD_NUMBER: _ClassVar[int]
+    UNTIL_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    LAST_STABLE_OFFSET_FIELD_NUMBER: _ClassVar[int]
     partition: int
     offset: int
     timestamp_ms: int
     log_start: int
     high_watermark: int
-    def __init__(self, partition: _Optional[int] = ..., offset: _Optional[int] = ..., timestamp_ms: _Optional[int] = ..., log_start: _Optional[int] = ..., high_watermark: _Optional[int] = ...) -> None: ...
+    until_offset: int
+    last_stable_offset: int
+    def __init__(self, partition: _Optional[int] = ..., offset: _Optional[int] = ..., timestamp_ms: _Optional[int] = ..., log_start: _Optional[int] = ..., high_watermark: _Optional[int] = ..., until_offset: _Optional[int] = ..., last_stable_offset: _Optional[int] = ...) -> None: ...

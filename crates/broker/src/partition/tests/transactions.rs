@@ -6,6 +6,8 @@ use highwater_types::batch::{BatchBuilder, Compression, NO_HEADERS, records};
 
 use super::*;
 
+mod counts;
+
 const AT_ONCE: CompactionPolicy = CompactionPolicy {
     dirty_ratio_min: 0.0,
     lag_ms_min: 0,

@@ -29,7 +29,7 @@ impl EndOffsets {
     ) -> Result<Self, RequestError> {
         let positions: Vec<_> = partitions.map(|partition| (partition, Position::End)).collect();
         let found = admin.lookup_offsets(topic.as_str(), &positions).await?;
-        let ends = found.into_iter().map(|found| (found.partition, found.offset)).collect();
+        let ends = found.into_iter().map(|found| (found.partition, found.until)).collect();
         Ok(Self { topic: topic.clone(), ends, polls_without_partitions: 0 })
     }
 

@@ -52,6 +52,8 @@ pub struct SeekChange {
     pub log_start: Offset,
     /// The high watermark, which is the first offset that is not committed.
     pub log_end: Offset,
+    /// The number of records that the group skips, negative for those that it reads again; `None` if it is not known.
+    pub records: Option<i64>,
 }
 
 impl SeekGroup {
@@ -100,7 +102,7 @@ impl From<Position> for SeekTo {
 }
 
 wire_structs! {
-    SeekChange => SeekChange { topic, partition, from, to, log_start, log_end }
+    SeekChange => SeekChange { topic, partition, from, to, log_start, log_end, records }
 }
 
 #[cfg(test)]

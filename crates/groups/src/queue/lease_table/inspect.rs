@@ -1,6 +1,6 @@
 //! Inspection: the state of a message, the messages ahead, and statistics. It changes nothing and needs no record.
 
-use highwater_types::{Offset, OffsetRange, Timestamp};
+use highwater_types::{Holes, Offset, OffsetRange, Timestamp};
 
 use super::LeaseTable;
 use super::slots::{Slot, State};
@@ -104,9 +104,9 @@ impl LeaseTable {
         slots.map(|slot| (slot.offset, slot.priority, self.describe(slot, context))).collect()
     }
 
-    /// Returns the statistics of the queue. The offsets in `gaps` are not counted as unseen messages.
+    /// Returns the statistics of the queue. The `holes` of the partition are not counted as unseen messages.
     #[must_use]
-    pub fn stats(&self, queue: &Queue, context: &Context, gaps: &[OffsetRange]) -> Stats {
+    pub fn stats(&self, queue: &Queue, context: &Context, holes: &Holes) -> Stats {
         let [ready, blocked, delayed, resting, leased, settling] = self.slots.counts;
         let (acked, dropped, trimmed) = queue.counts();
         Stats {
@@ -117,7 +117,7 @@ impl LeaseTable {
             leased,
             settling,
             dead: queue.dead_count(),
-            unseen: self.unscanned_count(queue, context, gaps),
+            unseen: self.unscanned_count(queue, context, holes),
             workers: self.workers.indexes.len(),
             done_ranges: queue.done().len(),
             acked,

@@ -1,6 +1,6 @@
 //! Scanning: selects the part of the log to read next, and takes the messages found there.
 
-use highwater_types::{Offset, OffsetRange};
+use highwater_types::{Holes, Offset, OffsetRange};
 
 use super::LeaseTable;
 use super::slots::Slot;
@@ -135,9 +135,9 @@ impl LeaseTable {
     }
 
     /// Returns how many messages are neither done nor dead and not scanned yet.
-    pub(super) fn unscanned_count(&self, queue: &Queue, context: &Context, gaps: &[OffsetRange]) -> u64 {
+    pub(super) fn unscanned_count(&self, queue: &Queue, context: &Context, holes: &Holes) -> u64 {
         let again: u64 = self.rescans.iter().map(|range| range.len()).sum();
-        queue.open_between(self.cursor, context.log_end, gaps).saturating_add(again)
+        queue.open_between(self.cursor, context.log_end, holes).saturating_add(again)
     }
 
     /// Returns the parts of a range that are scheduled for another scan.

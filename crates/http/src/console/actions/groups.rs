@@ -1,7 +1,6 @@
 //! Moves a stream group to other offsets.
 
 use highwater_proto::v1;
-use highwater_service::summary::records_between;
 use maud::html;
 use serde::Deserialize;
 
@@ -33,12 +32,6 @@ impl Seek {
             .await?
             .changes)
     }
-
-    /// Returns the partitions of the topic, ordered by number.
-    async fn partitions(&self, client: &Client) -> Result<Vec<v1::Partition>> {
-        let described = client.describe_topic(v1::DescribeTopicRequest { name: self.topic.clone() }).await?;
-        Ok(described.topic.unwrap_or_default().partitions)
-    }
 }
 
 impl Action for Seek {
@@ -56,16 +49,16 @@ impl Action for Seek {
     }
 
     async fn preview(&self, client: &Client) -> Result<Option<Preview>> {
-        let (changes, partitions) = (self.seek(client, true).await?, self.partitions(client).await?);
+        let changes = self.seek(client, true).await?;
         let body = html! {
-            p { (effect(&changes, &partitions)) }
+            @if let Some(effect) = effect(&changes) { p { (effect) } }
             (table("Changes", &["Partition", "#From offset", "#To offset", "#Lag afterwards"], html! {
                 @for change in changes.iter().take(PAGE_ROWS) {
                     tr {
                         td { (change.topic) " / " (change.partition) }
                         td.number { (or_dash(change.from)) }
                         td.number { (change.to) }
-                        td.number { (number(messages(change, &partitions, change.to, change.log_end))) }
+                        td.number { (or_dash(change.lag_records.map(number))) }
                     }
                 }
             }))
@@ -76,20 +69,13 @@ impl Action for Seek {
 
     async fn run(&self, client: &Client) -> Result<String> {
         let changes = self.seek(client, false).await?;
-        // The group has moved even if the messages cannot be counted.
-        let partitions = self.partitions(client).await;
-        Ok(partitions.map_or_else(|_| "Moved.".to_owned(), |all| format!("Moved. {}", effect(&changes, &all))))
+        Ok(effect(&changes).map_or_else(|| "Moved.".to_owned(), |effect| format!("Moved. {effect}")))
     }
 }
 
-/// Returns the number of messages from one offset up to another in the partition of a change.
-fn messages(change: &v1::SeekChange, partitions: &[v1::Partition], start: i64, end: i64) -> u64 {
-    partitions.get(change.partition as usize).map_or(0, |partition| records_between(partition, start, end))
-}
-
-fn effect(changes: &[v1::SeekChange], partitions: &[v1::Partition]) -> String {
-    let from = |change: &v1::SeekChange| change.from.unwrap_or(0).max(change.log_start);
-    let again = changes.iter().map(|change| messages(change, partitions, change.to, from(change))).sum();
-    let skipped = changes.iter().map(|change| messages(change, partitions, from(change), change.to)).sum();
-    format!("The group reads {} again, and skips {}.", counted(again, "message"), number(skipped))
+/// Says what a seek does; `None` if the messages of a partition could not be counted.
+fn effect(changes: &[v1::SeekChange]) -> Option<String> {
+    let records: Vec<i64> = changes.iter().map(|change| change.records).collect::<Option<_>>()?;
+    let sum = |sign: i64| records.iter().filter(|it| it.signum() == sign).map(|it| it.unsigned_abs()).sum::<u64>();
+    Some(format!("The group reads {} again, and skips {}.", counted(sum(-1), "message"), number(sum(1))))
 }

@@ -2,7 +2,6 @@
 
 use highwater_proto::v1;
 use highwater_service::Publish;
-use highwater_service::summary::records_between;
 use maud::html;
 use serde::Deserialize;
 
@@ -148,11 +147,7 @@ impl Action for DeleteTopic {
             .await?
             .topic
             .unwrap_or_default();
-        let count = topic
-            .partitions
-            .iter()
-            .map(|it| Some(records_between(it, it.log_start?, it.high_watermark?)))
-            .sum::<Option<u64>>();
+        let count = topic.partitions.iter().map(|it| it.records).sum::<Option<u64>>();
         let messages = count.map_or_else(|| "messages".to_owned(), |count| counted(count, "message"));
         let body = html! { p.notice.bad { b { (self.topic) } " is deleted permanently, with its " (messages) ", queues and webhooks." } };
         Ok(Some(Preview { order: "Delete the topic".to_owned(), body }))

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use axum::http::StatusCode;
+use highwater_proto::v1;
 use highwater_types::{Operation, ResourceKind};
 use maud::{Markup, html};
 use serde::Deserialize;
@@ -15,7 +16,7 @@ use crate::console::layout::Section;
 use crate::console::page::{Page, View, Visit};
 use crate::console::search::{Found, Search};
 use crate::console::widgets::{PAGE_ROWS, address, command_line, counted, empty, hidden, sentence, table, time};
-use crate::console::{export, records};
+use crate::console::{export, held_back, records};
 use crate::problem::Result;
 
 /// The time for which a page searches.
@@ -40,7 +41,10 @@ impl Page for Messages {
         let (fixed, may_send) =
             ([("topic", search.topic.as_str())], visit.offers(Operation::Write, ResourceKind::Topic, &search.topic));
         let results = match search.run(client, PAGE_ROWS, TIME_LIMIT).await {
-            Ok(found) => results(visit, search, &found, message_table(&found)),
+            Ok(found) => html! {
+                #held data-live { @if found.is_held_back { (open_transactions(visit, &search.topic).await) } }
+                (results(visit, search, &found, message_table(&found)))
+            },
             // The forms stay, to correct the search or to send a message.
             Err(problem)
                 if problem.status() == StatusCode::BAD_REQUEST
@@ -73,6 +77,12 @@ impl Page for Messages {
         };
         Ok(View::new(format!("Messages of {}", search.topic), body))
     }
+}
+
+/// Names the transactions that hide the newest messages. The messages are shown even if that fails.
+async fn open_transactions(visit: &Visit, topic: &str) -> Markup {
+    let described = visit.client.describe_topic(v1::DescribeTopicRequest { name: topic.to_owned() }).await;
+    held_back::notice(topic, &described.ok().and_then(|answer| answer.topic).unwrap_or_default().partitions)
 }
 
 fn message_table(found: &Found) -> Markup {

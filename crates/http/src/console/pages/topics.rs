@@ -13,6 +13,7 @@ use super::{Group, Messages, Queue};
 use crate::console::action::{folded_form, form};
 use crate::console::actions::{AddPartitions, ChangeSetting, CreateTopic, DeleteTopic};
 use crate::console::chart::{chart, rate_text, rounded};
+use crate::console::held_back;
 use crate::console::layout::Section;
 use crate::console::page::{Page, View, Visit};
 use crate::console::widgets::{List, address, figures, number, or_dash, paged, table};
@@ -83,6 +84,7 @@ impl Page for Topic {
                 @if may(Operation::Delete) { (form::<DeleteTopic>(visit, &fixed, html! { button { "Delete…" } })) }
             }
             #state data-live {
+                (held_back::notice(&self.topic, &partitions))
                 (figures(&[
                     ("Messages", &number(counts.records)),
                     ("Size", &size(counts.size_bytes)),

@@ -22,6 +22,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::open::Reading;
 use crate::Service;
 use crate::answers::Answer;
+use crate::convert::END;
 use crate::error::ApiError;
 use crate::traces::Delivered;
 
@@ -112,8 +113,9 @@ pub(super) struct Item {
 pub(super) enum Content {
     /// Records, as a message for the member.
     Records { answer: Answer<v1::SessionResponse>, charge: Charge, next: Offset, end: Offset },
-    /// The partition cannot be read at that offset; the feed has ended.
-    Failed(ApiError),
+    /// The partition cannot be read at that offset; the feed has ended. The member's reset policy may name an offset to
+    /// continue at.
+    Failed { error: ApiError, reset_to: Option<Offset> },
 }
 
 /// The partition that a feed reads, and how.
@@ -147,7 +149,7 @@ impl Source {
         loop {
             let credit = self.credit.some().await;
             let Some(content) = self.next(credit).await else { continue };
-            let is_over = matches!(content, Content::Failed(_));
+            let is_over = matches!(content, Content::Failed { .. });
             let item = Item { at: self.at, serial: self.serial, content };
             if self.items.send(item).await.is_err() || is_over {
                 return;
@@ -178,7 +180,7 @@ impl Source {
                 tokio::time::sleep(RETRY).await;
                 return None;
             }
-            Err(error) => return Some(Content::Failed(error)),
+            Err(error) => return self.failed(error).await,
         };
         if fetched.next_offset <= self.from {
             return None;
@@ -198,6 +200,25 @@ impl Source {
         let message = v1::SessionResponse { kind: Some(kind) };
         let answer = Answer { message, permit, has_log_slices };
         Some(Content::Records { answer, charge, next, end: end.unwrap_or(next).max(next) })
+    }
+
+    /// Applies the reset policy to an offset that is out of range. Returns `None` if the read has to be repeated.
+    async fn failed(&self, error: ApiError) -> Option<Content> {
+        let valid = error.valid.filter(|_| error.code == ErrorCode::OffsetOutOfRange);
+        let reset_to = match (valid, self.reading.reset) {
+            (None, _) | (_, v1::OffsetReset::Error) => None,
+            (Some(valid), v1::OffsetReset::Earliest | v1::OffsetReset::Unspecified) => Some(valid.start),
+            // The end of the valid range may lie inside a transaction.
+            (Some(_), v1::OffsetReset::Latest) => {
+                let Ok(found) = self.service.offsets_at(self.topic.as_str(), [self.at.partition.get()], END).await
+                else {
+                    tokio::time::sleep(RETRY).await;
+                    return None;
+                };
+                found.first().and_then(|found| Offset::from_wire(found.offset))
+            }
+        };
+        Some(Content::Failed { error, reset_to })
     }
 
     /// Waits until a local follower knows of newer records, or until a timeout, because the follower may be cut off.

@@ -51,10 +51,10 @@ pub struct Clients {
 }
 
 /// An instance of a producer.
-struct Instance {
-    id: &'static str,
-    producer: Producer,
-    sequences: BTreeMap<(Producer, Place), i32>,
+pub struct Instance {
+    pub id: &'static str,
+    pub producer: Producer,
+    pub sequences: BTreeMap<(Producer, Place), i32>,
 }
 
 pub fn queue() -> GroupId {
@@ -195,7 +195,7 @@ impl Clients {
         Some(())
     }
 
-    async fn write(&self, instance: &mut Instance, place: Place, key: u64, has_value: bool) -> Option<()> {
+    pub async fn write(&self, instance: &mut Instance, place: Place, key: u64, has_value: bool) -> Option<()> {
         let (id, producer) = (instance.id, instance.producer);
         let sequence = instance.sequences.entry((producer, place)).and_modify(|last| *last += 1).or_default();
         let stamp = ProducerStamp { id: producer.id, epoch: producer.epoch, first_sequence: Sequence::new(*sequence) };

@@ -13,7 +13,7 @@ use highwater_groups::stream::command::Identity;
 use highwater_metadata::MetadataImage;
 use highwater_proto::v1;
 use highwater_proto::v1::session_response::Kind;
-use highwater_types::{ErrorCode, Offset, PartitionId, TopicId, TopicName, TopicPartition};
+use highwater_types::{Offset, PartitionId, TopicId, TopicName, TopicPartition};
 
 use super::super::assigned::{AssignedPartition, Feeding, Stage};
 use super::super::feed::{Content, Feed, Item, Source};
@@ -222,9 +222,9 @@ impl Member {
                 (partition.position, partition.end) = (next, partition.end.max(end));
                 self.answers.push(answer);
             }
-            Content::Failed(error) => {
+            Content::Failed { error, reset_to } => {
                 partition.stage = Stage::Reading(Feeding::Failed);
-                match self.reset_offset(&error) {
+                match reset_to {
                     Some(offset) => {
                         let v1::PartitionName { topic, partition } = self.service.partition_name(at);
                         let name = format!("{topic}/{partition}");
@@ -235,16 +235,6 @@ impl Member {
                     None => self.send_failed(at, &error),
                 }
             }
-        }
-    }
-
-    /// Returns the offset to continue at when one is out of range; `None` if the member wants an error.
-    fn reset_offset(&self, error: &ApiError) -> Option<Offset> {
-        let valid = error.valid.filter(|_| error.code == ErrorCode::OffsetOutOfRange)?;
-        match self.opening.reading.reset {
-            v1::OffsetReset::Latest => Some(valid.end),
-            v1::OffsetReset::Earliest | v1::OffsetReset::Unspecified => Some(valid.start),
-            v1::OffsetReset::Error => None,
         }
     }
 
