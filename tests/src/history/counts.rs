@@ -35,6 +35,8 @@ impl Counter {
                 self.healed = Some(now.at);
             }
             Step::Seen(Kind::Polled { records, .. }) => self.add("records read", records.len() as u64),
+            Step::Seen(Kind::MachineStalled { ms }) => self.add("milliseconds in which the machine stood still", *ms),
+            Step::Seen(Kind::ProgressRequired { clients }) => self.add("checks of progress", clients.len() as u64),
             Step::Seen(Kind::ReadToEnd { complete: false, .. }) => self.add("incomplete reads", 1),
             // Only the permanent topic counts, not those that are read and then deleted.
             Step::Seen(Kind::ReadToEnd { partition: Partition { topic: 0, .. }, .. }) if self.healed.is_some() => {
@@ -99,6 +101,17 @@ fn name(step: &Step<'_>) -> &'static str {
             Operation::Reschedule(_) => "messages rescheduled",
             Operation::Pause | Operation::Resume => "pauses of queues",
         },
+        Step::Failed(Call::Settle { .. }) => "outcomes rejected",
+        Step::Done(Call::Transact { input: Some(_), .. }, _) => "acks with a publication",
+        Step::Done(Call::Transact { .. }, _) => "transactions committed",
+        Step::Failed(Call::Transact { .. }) => "transactions aborted or rejected",
+        Step::Unknown(Call::Transact { .. }) => "transactions with an unknown result",
+        Step::Done(Call::Change { .. }, _) => "changes made",
+        Step::Failed(Call::Change { .. }) => "changes rejected",
+        Step::Unknown(Call::Change { .. }) => "changes with an unknown result",
+        Step::Seen(Kind::EffectSeen { .. }) => "effects of changes seen",
+        Step::Seen(Kind::ReadAllCommitted { .. }) => "complete reads of transactions",
+        Step::Seen(Kind::QueuesSeen { .. }) => "final states of queues",
         Step::Seen(Kind::Joined { .. }) => "joins of members",
         Step::Seen(Kind::Assigned { .. }) => "assignments",
         Step::Seen(Kind::Released { .. }) => "released partitions",

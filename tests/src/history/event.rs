@@ -19,8 +19,8 @@ pub struct OpId(pub u64);
 /// An event.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Event {
-    /// Microseconds since the start of the run. Only leases depend on times; everything else on the order of the
-    /// events.
+    /// Microseconds since the start of the run. Only leases and progress depend on times; everything else on the order
+    /// of the events.
     pub at_us: u64,
     /// What happened.
     #[serde(flatten)]
@@ -122,6 +122,50 @@ pub enum Kind {
         partition: Partition,
         /// Whether it reached the end.
         complete: bool,
+    },
+    /// A reader received records of a partition that transactions write to. Its offsets have gaps, and a member of a
+    /// group may receive a record again.
+    PolledCommitted {
+        /// The reader.
+        reader: u32,
+        /// The partition.
+        partition: Partition,
+        /// The offset of the record.
+        offset: u64,
+        /// The record.
+        record: Seen,
+    },
+    /// All transactions have ended, and a reader has read all partitions of a topic that they wrote to.
+    ReadAllCommitted {
+        /// The reader.
+        reader: u32,
+        /// The number of the topic in the history.
+        topic: u32,
+    },
+    /// The cluster showed the effect of a [`Call::Change`].
+    EffectSeen {
+        /// The effect, in the words of the call.
+        effect: String,
+    },
+    /// From now on, these clients can reach a majority of the nodes, which can reach each other.
+    ProgressRequired {
+        /// The clients. One that works on several partitions has a name for each of them.
+        clients: Vec<String>,
+    },
+    /// A client did what it is there for.
+    Progress {
+        /// The client.
+        client: String,
+    },
+    /// These clients need not make progress any more.
+    ProgressExcused {
+        /// The clients.
+        clients: Vec<String>,
+    },
+    /// The machine that runs all nodes and clients stood still until now.
+    MachineStalled {
+        /// The duration in milliseconds.
+        ms: u64,
     },
     /// A reader is a member of a generation of a stream group.
     Joined {
@@ -303,6 +347,19 @@ pub enum Call {
         queue: Queue,
         /// The change.
         operation: Operation,
+    },
+    /// Store all of these values or none. The call is done if the transaction was committed, and has failed if it was
+    /// aborted or refused.
+    Transact {
+        /// The values.
+        values: Vec<(Partition, Value)>,
+        /// The message that is acknowledged in the same step. Such a message ends in no other way.
+        input: Option<(Queue, u64)>,
+    },
+    /// Make any other change. Nothing but a call with the same words has its effect.
+    Change {
+        /// The effect, such as `group g-7 is deleted`.
+        effect: String,
     },
 }
 

@@ -91,6 +91,11 @@ impl Recorder {
         self.note(Kind::Done { op, answer });
     }
 
+    /// Records that a request certainly had no effect.
+    pub fn failed(&self, op: OpId, error: &impl ToString) {
+        self.note(Kind::Failed { op, error: error.to_string() });
+    }
+
     /// Records that a request may have taken effect.
     pub fn unknown(&self, op: OpId, error: &impl ToString) {
         self.note(Kind::Unknown { op, error: error.to_string() });
@@ -119,17 +124,25 @@ impl Recorder {
         u64::try_from(self.shared.started.elapsed().as_micros()).unwrap_or(u64::MAX)
     }
 
-    /// Returns all events so far, and flushes the file.
+    /// Returns a copy of all events so far, and flushes the file.
     ///
     /// # Panics
     /// If the file cannot be written.
     #[must_use]
     pub fn events(&self) -> Vec<Event> {
+        self.with_events(<[Event]>::to_vec)
+    }
+
+    /// Shows all events so far without a copy, and flushes the file. No event can be added meanwhile.
+    ///
+    /// # Panics
+    /// If the file cannot be written.
+    pub fn with_events<T>(&self, look: impl FnOnce(&[Event]) -> T) -> T {
         let mut events = self.shared.events.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(file) = &mut events.file {
             file.flush().expect("the history can be written");
         }
-        events.all.clone()
+        look(&events.all)
     }
 }
 

@@ -5,6 +5,7 @@
 
 mod acked_is_kept;
 mod attempts_are_counted;
+mod clients_make_progress;
 mod commits_never_go_back;
 mod coordinators_agree;
 mod definite_errors_are_definite;
@@ -23,11 +24,13 @@ mod one_worker_a_message;
 mod polls_are_whole;
 mod queues_agree;
 mod redrives;
+mod refusals_change_nothing;
 mod replicas_agree;
 mod seeks_are_not_undone;
 #[cfg(test)]
 mod story;
 mod topics_are_not_forgotten;
+mod transactions_are_atomic;
 mod watermarks_never_go_back;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -94,6 +97,7 @@ impl Default for Checker {
         let invariants = all![
             acked_is_kept::AckedIsKept,
             attempts_are_counted::AttemptsAreCounted,
+            clients_make_progress::ClientsMakeProgress,
             commits_never_go_back::CommitsNeverGoBack,
             coordinators_agree::CoordinatorsAgree,
             definite_errors_are_definite::DefiniteErrorsAreDefinite,
@@ -111,9 +115,11 @@ impl Default for Checker {
             one_worker_a_message::OneWorkerAMessage,
             polls_are_whole::PollsAreWhole,
             queues_agree::QueuesAgree,
+            refusals_change_nothing::RefusalsChangeNothing,
             replicas_agree::ReplicasAgree,
             seeks_are_not_undone::SeeksAreNotUndone,
             topics_are_not_forgotten::TopicsAreNotForgotten,
+            transactions_are_atomic::TransactionsAreAtomic,
             watermarks_never_go_back::WatermarksNeverGoBack,
         ];
         Self { past: Past::default(), counter: Counter::default(), invariants: invariants.into() }

@@ -1,6 +1,6 @@
 //! While a worker holds a message, the leader that leased it gives it to no other worker before the lease has ended,
-//! whatever the wall clocks say, unless the worker has settled it. Leases end with their leader, so tokens of two
-//! leaders are not compared.
+//! whatever the wall clocks say, unless the worker has settled it. An outcome that was rejected settles nothing. Leases
+//! end with their leader, so tokens of two leaders are not compared.
 
 use super::*;
 
@@ -15,9 +15,18 @@ pub(super) struct OneWorkerAMessage {
 struct Held {
     token: Token,
     worker: u32,
-    /// The worker certainly holds the message until this time.
+    /// The earliest end of the lease, unless an outcome shortens it.
     until_ms: u64,
+    /// The earlier ends that outcomes may have caused, by the position of their request and their index in it.
+    shortened: BTreeMap<(usize, usize), u64>,
     at: usize,
+}
+
+impl Held {
+    /// Returns the time until which the worker certainly holds the message.
+    fn certain_until_ms(&self) -> u64 {
+        self.shortened.values().copied().fold(self.until_ms, u64::min)
+    }
 }
 
 impl Invariant for OneWorkerAMessage {
@@ -28,32 +37,46 @@ impl Invariant for OneWorkerAMessage {
                 // The lease began after the request.
                 let until_ms = (now.since_ms + lease_ms).saturating_sub(SLACK_MS);
                 for token in leases.iter().map(|lease| lease.token) {
-                    let next = Held { token, worker: *worker, until_ms, at: now.at };
+                    let next = Held { token, worker: *worker, until_ms, shortened: BTreeMap::new(), at: now.at };
                     let before = self.held.insert((*queue, token.offset), next);
-                    let held = before.filter(|held| held.token.leader == token.leader && held.until_ms > now.ms);
+                    let held =
+                        before.filter(|held| held.token.leader == token.leader && held.certain_until_ms() > now.ms);
                     // Two answers may arrive in another order than they were sent.
                     if let Some(held) = held.filter(|held| held.token.serial < token.serial) {
                         let text = format!("{queue}: {} is given to worker {worker}, but", token.offset);
-                        found
-                            .add([held.at], format!("{text} worker {} has it until {} ms", held.worker, held.until_ms));
+                        found.add(
+                            [held.at],
+                            format!("{text} worker {} has it until {} ms", held.worker, held.certain_until_ms()),
+                        );
                     }
                 }
             }
             Step::Asked(Call::Settle { queue, worker, outcomes }) => {
-                for (token, outcome) in outcomes {
+                for (index, (token, outcome)) in outcomes.iter().enumerate() {
                     // An extension may also shorten the lease.
                     let until_ms = if let Outcome::Extend(lease_ms) = outcome { now.ms + lease_ms } else { 0 };
                     if let Some(held) = self.held(*queue, *token, *worker) {
-                        held.until_ms = held.until_ms.min(until_ms.saturating_sub(SLACK_MS));
+                        held.shortened.insert((now.at, index), until_ms.saturating_sub(SLACK_MS));
                     }
                 }
             }
             Step::Done(Call::Settle { queue, worker, outcomes }, Answer::Settled { results }) => {
-                for ((token, outcome), result) in outcomes.iter().zip(results) {
-                    if let (Outcome::Extend(lease_ms), Settled::Extended) = (outcome, result)
-                        && let Some(held) = self.held(*queue, *token, *worker)
-                    {
-                        held.until_ms = (now.since_ms + lease_ms).saturating_sub(SLACK_MS);
+                for (index, ((token, outcome), result)) in outcomes.iter().zip(results).enumerate() {
+                    let Some(held) = self.held(*queue, *token, *worker) else { continue };
+                    match (outcome, result) {
+                        (Outcome::Extend(lease_ms), Settled::Extended) => {
+                            held.until_ms = (now.since_ms + lease_ms).saturating_sub(SLACK_MS);
+                            held.shortened.clear();
+                        }
+                        (_, Settled::Refused) => drop(held.shortened.remove(&(now.since, index))),
+                        _ => {}
+                    }
+                }
+            }
+            Step::Failed(Call::Settle { queue, worker, outcomes }) => {
+                for (index, (token, _)) in outcomes.iter().enumerate() {
+                    if let Some(held) = self.held(*queue, *token, *worker) {
+                        held.shortened.remove(&(now.since, index));
                     }
                 }
             }
@@ -87,5 +110,19 @@ mod tests {
         lease_again(leased().wait(1_000), &[]);
         lease_again(leased().settle(1, token(0, 1), Outcome::Release, Settled::Released), &[]);
         lease_again(leased().settle(1, token(0, 1), Outcome::Extend(3_000), Settled::Extended).wait(1_000), NAME);
+    }
+
+    #[test]
+    fn a_rejected_outcome_does_not_return_the_message() {
+        for outcome in [Outcome::Release, Outcome::Fail] {
+            let call = || Call::Settle { queue: story::Q, worker: 1, outcomes: vec![(token(0, 1), outcome)] };
+            let after = |settle: &dyn Fn(&mut Story) -> &mut Story, expected: &[&str]| {
+                let mut story = Story::default();
+                settle(story.queue().lease(1, token(0, 1), 1)).lease(1, token(0, 2), 1).expect(expected);
+            };
+            after(&|story| story.failed(call()), NAME);
+            after(&|story| story.settle(1, token(0, 1), outcome, Settled::Refused), NAME);
+            after(&|story| story.unknown(call()).failed(call()), &[]);
+        }
     }
 }
