@@ -270,6 +270,15 @@ impl Cluster {
         self.members.values().map(|member| member.client_address.as_str()).collect::<Vec<_>>().join(",")
     }
 
+    /// Returns the address of a node for Kafka clients, which is that of its proxy.
+    ///
+    /// # Panics
+    /// If the node does not exist.
+    #[must_use]
+    pub fn kafka_address(&self, id: u64) -> &str {
+        &self.member(id).kafka_address
+    }
+
     /// Returns the addresses of all nodes for Kafka clients, which are those of their proxies, separated by commas.
     #[must_use]
     pub fn kafka_addresses(&self) -> String {

@@ -15,7 +15,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::connection_owner::{self, Ports};
-use super::rules::{Block, End, Rules};
+use super::rules::{Block, End, Rules, Way};
 
 /// The buffer size of one direction of a connection.
 const CHUNK: usize = 64 * 1024;
@@ -89,15 +89,28 @@ impl Network {
 
     /// Cuts the connection from one end to another; the opposite direction keeps working.
     pub fn cut_one_way(&self, from: End, to: End, block: Block) {
-        self.shared.rules.send_modify(|rules| rules.set_block(from, to, block));
+        self.cut_ways(&[false, true].map(|is_back| Way { from, to, is_back }), block);
     }
 
     /// Cuts both directions between two ends.
     pub fn cut(&self, one: End, other: End, block: Block) {
-        self.shared.rules.send_modify(|rules| {
-            rules.set_block(one, other, block);
-            rules.set_block(other, one, block);
-        });
+        self.cut_ways([Way::both(one, other), Way::both(other, one)].as_flattened(), block);
+    }
+
+    /// Cuts the connections that one end opens to another, as a firewall does; those that the other end opens keep
+    /// working in both directions.
+    pub fn cut_dialing(&self, opener: End, acceptor: End, block: Block) {
+        self.cut_ways(&Way::both(opener, acceptor), block);
+    }
+
+    /// Cuts the answers on the connections that one end has opened to another; its requests still arrive.
+    pub fn cut_answers(&self, opener: End, acceptor: End, block: Block) {
+        let [_, back] = Way::both(opener, acceptor);
+        self.cut_ways(&[back], block);
+    }
+
+    fn cut_ways(&self, ways: &[Way], block: Block) {
+        self.shared.rules.send_modify(|rules| ways.iter().for_each(|way| rules.set_block(*way, block)));
     }
 
     /// Delays the bytes between two ends by this time in each direction.
@@ -122,13 +135,14 @@ async fn serve(
     mut rules: watch::Receiver<Rules>,
 ) -> io::Result<()> {
     let closed = |_| io::Error::from(io::ErrorKind::NotConnected);
+    let [there, back] = Way::both(from, to);
     // A handshake needs both directions, so a cut of either one prevents new connections.
     loop {
-        let (there, back) = {
+        let blocks = {
             let rules = rules.borrow_and_update();
-            (rules.block(from, to), rules.block(to, from))
+            (rules.block(there), rules.block(back))
         };
-        match (there, back) {
+        match blocks {
             (None, None) => break,
             (Some(Block::Reset), _) | (_, Some(Block::Reset)) => return reset(&stream),
             _ => rules.changed().await.map_err(closed)?,
@@ -139,8 +153,8 @@ async fn serve(
     onward.set_nodelay(true)?;
     let (client_read, client_write) = stream.into_split();
     let (node_read, node_write) = onward.into_split();
-    let there = pump(client_read, node_write, (from, to), rules.clone());
-    let back = pump(node_read, client_write, (to, from), rules);
+    let there = pump(client_read, node_write, there, rules.clone());
+    let back = pump(node_read, client_write, back, rules);
     // One direction may end before the other, but an error ends both.
     tokio::try_join!(there, back).map(drop)
 }
@@ -154,7 +168,7 @@ fn reset(stream: &TcpStream) -> io::Result<()> {
 async fn pump(
     mut read: OwnedReadHalf,
     mut write: OwnedWriteHalf,
-    (from, to): (End, End),
+    way: Way,
     mut rules: watch::Receiver<Rules>,
 ) -> io::Result<()> {
     let closed = |_| io::Error::from(io::ErrorKind::NotConnected);
@@ -166,19 +180,19 @@ async fn pump(
             count = read.read(&mut buffer) => count?,
             changed = rules.changed() => {
                 changed.map_err(closed)?;
-                match rules.borrow_and_update().block(from, to) {
+                match rules.borrow_and_update().block(way) {
                     Some(Block::Reset) => return broken(),
                     None if has_lost => return broken(),
                     _ => continue,
                 }
             }
         };
-        let delay = rules.borrow().delay(from, to);
+        let delay = rules.borrow().delay(way.from, way.to);
         if !delay.is_zero() {
             tokio::time::sleep(delay).await;
         }
         loop {
-            let block = rules.borrow_and_update().block(from, to);
+            let block = rules.borrow_and_update().block(way);
             match block {
                 Some(Block::Reset) => return broken(),
                 Some(Block::Hold) => rules.changed().await.map_err(closed)?,
@@ -200,7 +214,7 @@ async fn pump(
         }
         if count == 0 {
             // The end of this direction was lost: the other side is notified once the cut is over.
-            rules.wait_for(|rules| rules.block(from, to) != Some(Block::Drop)).await.map_err(closed)?;
+            rules.wait_for(|rules| rules.block(way) != Some(Block::Drop)).await.map_err(closed)?;
             return broken();
         }
     }
@@ -320,6 +334,30 @@ mod tests {
         assert!(matches!(stream.read(&mut [0]).await, Ok(0) | Err(_)));
         let mut refused = rig.connect().await;
         assert!(echo(&mut refused, "b").await.is_err_and(|error| error.kind() != io::ErrorKind::TimedOut));
+    }
+
+    #[tokio::test]
+    async fn a_cut_of_dialing_affects_only_the_connections_that_one_end_opens() {
+        let rig = Rig::new().await;
+        let mut stream = rig.connect().await;
+        rig.network.cut_dialing(NODE, CLIENT, Block::Drop);
+        rig.network.cut_answers(NODE, CLIENT, Block::Drop);
+        assert_eq!(echo(&mut stream, "a").await.unwrap(), "a");
+        assert_eq!(echo(&mut rig.connect().await, "b").await.unwrap(), "b");
+        rig.network.cut_dialing(CLIENT, NODE, Block::Drop);
+        no_echo(&mut stream, "c").await;
+        no_echo(&mut rig.connect().await, "d").await;
+    }
+
+    #[tokio::test]
+    async fn answers_can_be_cut_alone() {
+        let rig = Rig::new().await;
+        let mut stream = rig.connect().await;
+        assert_eq!(echo(&mut stream, "a").await.unwrap(), "a");
+        rig.network.cut_answers(CLIENT, NODE, Block::Hold);
+        no_echo(&mut stream, "b").await;
+        rig.network.heal();
+        assert_eq!(read(&mut stream, 1).await.unwrap(), "b");
     }
 
     #[tokio::test]
