@@ -1,14 +1,16 @@
 //! Chaos tests: faults on real processes, and a check of the history that clients recorded. `HIGHWATER_CHAOS_SEED`
-//! repeats a schedule. `HIGHWATER_CHAOS_SECONDS` sets the duration of the long run, and `HIGHWATER_CHAOS_WITHOUT`
-//! excludes classes of faults from it, by their names, separated by commas.
+//! repeats a schedule. `HIGHWATER_CHAOS_SECONDS` sets the duration of the long run. `HIGHWATER_CHAOS_WITHOUT` excludes
+//! classes of faults from it, by their names, separated by commas, and `HIGHWATER_CHAOS_ONLY` excludes all others.
 #![allow(clippy::expect_used, clippy::panic, reason = "a test fails by panicking")]
 
-use std::path::Path;
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use highwater_tests::binary::highwater_binary;
-use highwater_tests::chaos::{Plan, run};
+use highwater_tests::chaos::{Class, Plan, run};
 use highwater_tests::history::{Counts, judge, recorder};
+use highwater_tests::kafka_clients::{Tool, installed};
 
 /// Returns a number from the environment.
 fn number(name: &str) -> Option<u64> {
@@ -19,6 +21,24 @@ fn seed() -> u64 {
     number("HIGHWATER_CHAOS_SEED").unwrap_or(7)
 }
 
+/// Returns the classes of faults that a variable names.
+fn classes(name: &str) -> Option<Vec<Class>> {
+    let class = |word: &str| {
+        let found = Class::ALL.iter().find(|class| class.name() == word);
+        *found.unwrap_or_else(|| panic!("{name} names no class of faults: {word:?}"))
+    };
+    std::env::var(name).ok().map(|text| text.split_terminator(',').map(class).collect())
+}
+
+/// Returns the Python that has librdkafka, if it can be installed.
+fn librdkafka() -> Option<PathBuf> {
+    let skipped = |why: &String| {
+        // Written directly to standard error, because the test runner captures `println`.
+        let _ = writeln!(std::io::stderr(), "SKIPPED: librdkafka as a client of the chaos run: {why}");
+    };
+    installed(Tool::Python, Path::new(env!("CARGO_TARGET_TMPDIR"))).inspect_err(skipped).ok()
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_node_that_is_killed_loses_nothing() {
     run(&highwater_binary(), Plan::one_node(seed())).await.assert_good();
@@ -26,7 +46,15 @@ async fn one_node_that_is_killed_loses_nothing() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn three_nodes_lose_nothing() {
-    run(&highwater_binary(), Plan::short(seed())).await.assert_good();
+    let plan = Plan { librdkafka: librdkafka(), ..Plan::short(seed()) };
+    run(&highwater_binary(), plan).await.assert_good();
+}
+
+/// A run of its own, because it mostly waits, and can do so while the other one kills nodes.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn clients_make_progress_while_links_fail() {
+    let plan = Plan { librdkafka: librdkafka(), ..Plan::links(seed()) };
+    run(&highwater_binary(), plan).await.assert_good();
 }
 
 /// Run with `just chaos SECONDS SEED`.
@@ -34,9 +62,10 @@ async fn three_nodes_lose_nothing() {
 #[ignore = "takes as long as requested: just chaos"]
 async fn three_nodes_at_length() {
     let seconds = number("HIGHWATER_CHAOS_SECONDS").unwrap_or(300);
-    let mut plan = Plan::long(seed(), Duration::from_secs(seconds));
-    let without = std::env::var("HIGHWATER_CHAOS_WITHOUT").unwrap_or_default();
-    plan.faults.retain(|class, _| !without.split(',').any(|name| name == class.name()));
+    let mut plan = Plan { librdkafka: librdkafka(), ..Plan::long(seed(), Duration::from_secs(seconds)) };
+    let only = classes("HIGHWATER_CHAOS_ONLY").unwrap_or_else(|| Class::ALL.to_vec());
+    let without = classes("HIGHWATER_CHAOS_WITHOUT").unwrap_or_default();
+    plan.faults.retain(|class, _| only.contains(class) && !without.contains(class));
     run(&highwater_binary(), plan).await.assert_good();
 }
 

@@ -6,12 +6,12 @@
 use std::time::Duration;
 
 use super::scene::Scene;
-use super::{members, nodes};
+use super::{links, members, nodes};
 use crate::Dice;
 use crate::cluster::{Block, End, damage};
 
 /// The shortest pause or cut, long enough for clients to notice it and switch to another node.
-const SHORTEST_MS: u64 = 5_000;
+pub(super) const SHORTEST_MS: u64 = 5_000;
 
 macro_rules! classes {
     ($($(#[doc = $doc:literal])+ $name:ident = $word:literal,)+) => {
@@ -43,16 +43,26 @@ classes! {
     StopLeader = "stop-leader",
     /// The leader is frozen (`SIGSTOP`).
     PauseLeader = "pause-leader",
-    /// The leader is cut off from the other nodes, but not from clients.
-    CutLeaderFromPeers = "cut-leader-from-peers",
+    /// A node is cut off from the other nodes, but not from clients.
+    IsolateFromPeers = "isolate-from-peers",
     /// A node is cut off from all other nodes and clients.
     Isolate = "isolate",
     /// Messages from a leader to other nodes are lost; the other direction works.
     CutLeaderOut = "cut-leader-out",
     /// Messages from other nodes to a leader are lost; the other direction works.
     CutLeaderIn = "cut-leader-in",
-    /// Two nodes cannot reach each other; both reach the third.
-    CutPair = "cut-pair",
+    /// Two nodes cannot reach each other; both reach the others.
+    BrokenLink = "broken-link",
+    /// A node cannot open connections to another; the other can open them.
+    OneWayLink = "one-way-link",
+    /// No other node can open connections to a node; that node can open them.
+    NobodyDials = "nobody-dials",
+    /// A node can open connections to no other node; the others can open them.
+    DialsNobody = "dials-nobody",
+    /// Each link of a node works, is broken, or works in one direction.
+    MixedLinks = "mixed-links",
+    /// Calls between nodes arrive, but their answers are lost.
+    LoseAnswers = "lose-answers",
     /// All traffic of a node is delayed.
     Delay = "delay",
     /// The connections of a node are reset repeatedly.
@@ -69,6 +79,24 @@ classes! {
     Drain = "drain",
 }
 
+impl Class {
+    /// Returns whether only links between nodes fail, so that every client has to make progress meanwhile.
+    #[must_use]
+    pub const fn is_of_links(self) -> bool {
+        matches!(
+            self,
+            Self::IsolateFromPeers
+                | Self::CutLeaderOut
+                | Self::CutLeaderIn
+                | Self::BrokenLink
+                | Self::OneWayLink
+                | Self::NobodyDials
+                | Self::DialsNobody
+                | Self::MixedLinks
+        )
+    }
+}
+
 /// Applies a fault and undoes it.
 pub(super) async fn inject(class: Class, scene: &mut Scene, dice: &mut Dice) {
     let leader = scene.leader(dice).await;
@@ -78,11 +106,13 @@ pub(super) async fn inject(class: Class, scene: &mut Scene, dice: &mut Dice) {
         Class::ReplaceNode => return nodes::replace(scene, dice).await,
         Class::Decommission => return nodes::decommission(scene, dice).await,
         Class::Drain => return nodes::drain(scene, dice).await,
+        Class::LoseAnswers => return links::lose_answers(scene, dice).await,
+        _ if class.is_of_links() => return links::cut(class, scene, dice).await,
         _ => {}
     }
     let victim = match class {
         Class::KillAll => 0,
-        Class::KillFollower | Class::FlipBit | Class::CutPair => other,
+        Class::KillFollower | Class::FlipBit => other,
         _ => leader,
     };
     scene.begin(class, victim).await;
@@ -96,7 +126,7 @@ pub(super) async fn inject(class: Class, scene: &mut Scene, dice: &mut Dice) {
             scene.cluster.resume(victim);
         }
         Class::FlipBit => flip_bit(scene, victim, dice).await,
-        _ => cut(class, scene, leader, other, dice).await,
+        _ => cut(class, scene, leader, dice).await,
     }
     scene.end(class);
 }
@@ -124,26 +154,17 @@ pub(super) async fn restart(scene: &mut Scene, node: u64, dice: &mut Dice) {
     scene.cluster.start_one(node).await;
 }
 
-async fn cut(class: Class, scene: &mut Scene, leader: u64, other: u64, dice: &mut Dice) {
+/// Disturbs the connections of a node to the other nodes and to clients.
+async fn cut(class: Class, scene: &mut Scene, leader: u64, dice: &mut Dice) {
     let block = if dice.once_in(2) { Block::Drop } else { Block::Hold };
     let network = scene.cluster.network().clone();
     let peers: Vec<u64> = scene.cluster.ids().into_iter().filter(|id| *id != leader).collect();
     let length = dice.millis(SHORTEST_MS, scene.plan.cut_max_ms);
     match class {
-        Class::CutLeaderFromPeers => {
-            peers.iter().for_each(|peer| network.cut(End::Node(leader), End::Node(*peer), block));
-        }
         Class::Isolate => {
             peers.iter().for_each(|peer| network.cut(End::Node(leader), End::Node(*peer), block));
             network.cut(End::Node(leader), End::Client, block);
         }
-        Class::CutLeaderOut => {
-            peers.iter().for_each(|peer| network.cut_one_way(End::Node(leader), End::Node(*peer), block));
-        }
-        Class::CutLeaderIn => {
-            peers.iter().for_each(|peer| network.cut_one_way(End::Node(*peer), End::Node(leader), block));
-        }
-        Class::CutPair => network.cut(End::Node(leader), End::Node(other), block),
         Class::Delay => {
             let delay = dice.millis(20, 150);
             peers.iter().for_each(|peer| network.delay(End::Node(leader), End::Node(*peer), delay));

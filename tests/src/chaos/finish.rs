@@ -15,15 +15,15 @@ pub const TIMEOUT: Duration = Duration::from_secs(60);
 /// The number of records that must be acknowledged after the faults.
 const FRESH_RECORDS: u64 = 300;
 
-/// Finishes the work of the clients after the last fault, and reads everything. `repair` runs once the cluster stores
-/// records again.
+/// Finishes the work of the clients after the last fault, and reads everything. `when_it_works` runs once the cluster
+/// stores records again.
 ///
 /// # Panics
 /// If the cluster does not work again.
-pub async fn finish(setting: &Setting, mut workload: Workload, repair: impl AsyncFnOnce()) {
+pub async fn finish(setting: &Setting, mut workload: Workload, when_it_works: impl AsyncFnOnce()) {
     // Records in flight were sent earlier, so they do not count.
     setting.advance(setting.history.in_flight() + FRESH_RECORDS).await;
-    repair().await;
+    when_it_works().await;
     workload.stop_producing().await;
     final_reads(setting).await;
     workload.stop().await;

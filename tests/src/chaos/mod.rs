@@ -12,12 +12,16 @@
 //!
 //! The seed determines the schedule and the values that are sent; the timing of real processes differs between runs.
 
+mod aim;
 pub mod fault;
 pub mod files;
 pub mod finish;
+mod fronts;
+mod links;
 mod members;
 mod nodes;
 pub mod plan;
+mod progress;
 pub mod run;
 pub mod scene;
 pub mod silence;

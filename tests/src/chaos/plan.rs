@@ -1,6 +1,7 @@
 //! The size of a run, and the minimum results that make it meaningful.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use super::fault::Class;
@@ -11,6 +12,9 @@ use crate::history::Counts;
 
 /// The number of records that must be acknowledged during each fault that affects only a minority.
 pub(super) const RECORDS_DURING_FAULT: u64 = 20;
+
+/// The clients that run beside those of every front. Nodes that are short of CPU time would look like a standstill.
+const BESIDE_FRONTS: Crowd = Crowd { producers: 2, readers: 1, thin: 1, topic_makers: 1 };
 
 /// See the module's documentation.
 #[derive(Clone, Debug)]
@@ -25,6 +29,10 @@ pub struct Plan {
     pub partitions: u32,
     /// The clients.
     pub crowd: Crowd,
+    /// Whether clients of every front and of every kind of work run, too, whose progress is judged when links fail.
+    pub has_fronts: bool,
+    /// The Python that has confluent-kafka, with which librdkafka is among those clients.
+    pub librdkafka: Option<PathBuf>,
     /// The time between two sends of a producer.
     pub pause: Duration,
     /// The minimum number of faults of each class.
@@ -35,7 +43,7 @@ pub struct Plan {
     pub calm_max: Duration,
     /// The longest pause of a process.
     pub pause_max_ms: u64,
-    /// The longest network cut.
+    /// The longest network cut, unless its class needs a longer one.
     pub cut_max_ms: u64,
     /// The size of a separate filesystem for each node; 0 for none.
     pub small_disk_mib: u32,
@@ -68,6 +76,8 @@ impl Plan {
             spares: 0,
             partitions: 3,
             crowd: Crowd { producers: 3, readers: 2, thin: 1, topic_makers: 1 },
+            has_fronts: false,
+            librdkafka: None,
             pause: Duration::from_millis(4),
             faults,
             at_least: Duration::ZERO,
@@ -89,7 +99,9 @@ impl Plan {
             calm_max: Duration::from_secs(8),
             pause_max_ms: 60_000,
             cut_max_ms: 20_000,
-            pause: Duration::from_millis(25),
+            has_fronts: true,
+            crowd: BESIDE_FRONTS,
+            pause: Duration::from_millis(100),
             spares: 1,
             ..Self::three_nodes(seed, faults)
         }
@@ -114,18 +126,15 @@ impl Plan {
     }
 
     /// Returns a plan that is short enough for CI: twenty killed leaders, ten membership changes, and most other
-    /// classes once.
+    /// classes once. Those of links are in [`Plan::links`].
     #[must_use]
     pub fn short(seed: u64) -> Self {
         let once = [
             Class::KillFollower,
             Class::StopLeader,
             Class::PauseLeader,
-            Class::CutLeaderFromPeers,
             Class::Isolate,
-            Class::CutLeaderOut,
-            Class::CutLeaderIn,
-            Class::CutPair,
+            Class::LoseAnswers,
             Class::KillAll,
             Class::Reset,
             Class::ReplaceNode,
@@ -135,7 +144,25 @@ impl Plan {
         // Together with ReplaceNode and Decommission, these are ten membership changes.
         let often = [(Class::KillLeader, 20), (Class::Membership, 8)];
         let faults = once.into_iter().map(|class| (class, 1)).chain(often).collect();
-        Self { spares: 1, calm_max: Duration::from_millis(800), ..Self::three_nodes(seed, faults) }
+        Self {
+            spares: 1,
+            has_fronts: true,
+            pause: Duration::from_millis(25),
+            calm_max: Duration::from_millis(300),
+            ..Self::three_nodes(seed, faults)
+        }
+    }
+
+    /// Returns a plan that is short enough for CI, in which links fail once in each way except the random mix.
+    #[must_use]
+    pub fn links(seed: u64) -> Self {
+        let classes = Class::ALL.iter().filter(|class| class.is_of_links() && **class != Class::MixedLinks);
+        Self {
+            faults: classes.map(|class| (*class, 1)).collect(),
+            crowd: BESIDE_FRONTS,
+            pause: Duration::from_millis(100),
+            ..Self::short(seed)
+        }
     }
 
     /// Returns whether a fault affects only a minority, so that records must still be acknowledged meanwhile.
@@ -162,8 +189,28 @@ impl Plan {
             ("complete reads after the faults", final_reads * u64::from(self.partitions)),
             ("replicas compared", u64::from(self.partitions * self.replicas())),
         ];
-        let counts = counts.into_iter().map(|(what, least)| (what.to_owned(), least));
+        let counts =
+            counts.into_iter().chain(self.required_of_fronts(times)).map(|(what, least)| (what.to_owned(), least));
         let faults = faults.iter().map(|(class, times)| (format!("faults: {}", class.name()), **times));
         counts.chain(faults).chain(during).collect()
+    }
+
+    /// Returns the minimum counts of the clients of every front, in a run with this number of faults.
+    fn required_of_fronts(&self, faults: u64) -> Vec<(&'static str, u64)> {
+        if !self.has_fronts {
+            return Vec::new();
+        }
+        let of_links: u64 = self.faults.iter().filter(|(class, _)| class.is_of_links()).map(|(_, times)| times).sum();
+        let with_librdkafka = u64::from(self.librdkafka.is_some());
+        vec![
+            // Ten clients on each partition.
+            ("checks of progress", of_links * 10 * u64::from(self.partitions)),
+            ("messages settled", 3 * faults),
+            ("acks with a publication", 2 * faults),
+            ("effects of changes seen", 2 * faults),
+            ("transactions committed", with_librdkafka * faults),
+            ("complete reads of transactions", 2 + 2 * with_librdkafka),
+            ("final states of queues", u64::from(self.partitions)),
+        ]
     }
 }

@@ -70,7 +70,7 @@ pub async fn run(binary: &Path, plan: Plan) -> Outcome {
         scene.revive().await;
         fault::inject(class, &mut scene, &mut dice).await;
         // The cluster must work again before the next fault, so that each is measured separately.
-        scene.advance(50).await;
+        scene.advance(30).await;
         tokio::time::sleep(fault::calm(&mut dice, plan.calm_max)).await;
     }
     scene.conclude(workload).await

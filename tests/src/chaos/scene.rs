@@ -17,7 +17,9 @@ use highwater_storage::inspect;
 use super::fault::Class;
 use super::files;
 use super::finish::{self, TIMEOUT};
+use super::fronts::Fronts;
 use super::plan::{Plan, RECORDS_DURING_FAULT};
+use super::progress::Progress;
 use super::run::{Outcome, say};
 use super::silence::{self, LeaderFault};
 use super::thin;
@@ -28,7 +30,8 @@ use crate::history::event::ReplicaEntry;
 use crate::history::{Answer, Call, Kind, Recorder, committed, judge};
 use crate::wait::Deadline;
 
-const TOPIC: &str = "chaos";
+/// The name of the permanent topic.
+pub(super) const TOPIC: &str = "chaos";
 /// The time after a fault in which the longest silence is measured.
 const SILENCE_WINDOW_US: u64 = 5_000_000;
 
@@ -43,8 +46,11 @@ pub struct Scene {
     pub history: Recorder,
     /// The configuration that the clients share.
     pub setting: Setting,
+    pub(super) progress: Progress,
+    pub(super) fronts: Option<Fronts>,
+    /// The directory with the files of the run.
+    pub(super) files: PathBuf,
     started: Instant,
-    files: PathBuf,
     topic_id: String,
     faults: Vec<LeaderFault>,
     /// The number of acknowledged records up to which the current fault has to last.
@@ -88,10 +94,20 @@ impl Scene {
             value_bytes: 200,
             pause: plan.pause,
         };
-        let (topic_id, faults, _disks) = (String::new(), Vec::new(), disks);
-        let fault_lasts_until = 0;
-        let mut scene =
-            Self { cluster, plan, history, setting, started, files, topic_id, faults, fault_lasts_until, _disks };
+        let mut scene = Self {
+            cluster,
+            plan,
+            progress: Progress::new(history.clone()),
+            history,
+            setting,
+            fronts: None,
+            files,
+            started,
+            topic_id: String::new(),
+            faults: Vec::new(),
+            fault_lasts_until: 0,
+            _disks: disks,
+        };
         scene.make_topic().await;
         scene
     }
@@ -101,10 +117,23 @@ impl Scene {
     /// # Panics
     /// If that fails.
     pub async fn with_clients(binary: &Path, plan: Plan) -> (Self, Workload) {
-        let scene = Self::set(binary, plan).await;
+        let mut scene = Self::set(binary, plan).await;
         let clients = scene.start_clients();
-        scene.advance(500).await;
+        if scene.plan.has_fronts {
+            scene.start_fronts().await;
+        }
+        scene.advance(500_u64.saturating_sub(scene.history.acknowledged())).await;
+        scene.progress.until_all_advance(&scene.progress.regular(), TIMEOUT).await;
         (scene, clients)
+    }
+
+    async fn start_fronts(&mut self) {
+        let dice = Dice::new(self.plan.seed).fork(2);
+        let mut fronts = Fronts::start(&self.setting, &self.progress, &self.cluster, &dice).await;
+        if let Some(python) = &self.plan.librdkafka {
+            fronts.start_librdkafka(python, &self.files, dice.fork(0));
+        }
+        self.fronts = Some(fronts);
     }
 
     /// Starts the clients of the plan.
@@ -132,6 +161,7 @@ impl Scene {
         };
         assert_eq!(id, node, "the ID of the new node");
         self.addresses().insert(node, address);
+        self.fronts.iter().for_each(|fronts| fronts.set_nodes(&self.cluster));
         node
     }
 
@@ -139,6 +169,7 @@ impl Scene {
     pub fn forget(&mut self, node: u64) {
         self.addresses().remove(&node);
         self.cluster.forget(node);
+        self.fronts.iter().for_each(|fronts| fronts.set_nodes(&self.cluster));
     }
 
     fn addresses(&self) -> MutexGuard<'_, BTreeMap<u64, String>> {
@@ -239,9 +270,13 @@ impl Scene {
         self.revive().await;
         let setting = self.setting.clone();
         let has_damage = self.plan.faults.contains_key(&Class::FlipBit);
+        let fronts = self.fronts.take();
         finish::finish(&setting, workload, async || {
             if has_damage {
-                self.scrub().await
+                self.scrub().await;
+            }
+            if let Some(fronts) = fronts {
+                fronts.finish().await;
             }
         })
         .await;
@@ -249,9 +284,8 @@ impl Scene {
         self.stop_all().await;
         self.read_files(&topic);
         self.history.note(Kind::Concluded);
-        let events = self.history.events();
-        let report = judge(&events, &self.plan.required());
-        let silences = silence::measure(&events, &self.faults, SILENCE_WINDOW_US);
+        let report = self.history.with_events(|events| judge(events, &self.plan.required()));
+        let silences = self.history.with_events(|events| silence::measure(events, &self.faults, SILENCE_WINDOW_US));
         let outcome = Outcome { seed: self.plan.seed, seconds: self.elapsed().as_secs(), report, silences };
         say(&outcome.report.text());
         say(&outcome.json());
@@ -350,8 +384,7 @@ impl Scene {
 
     /// Waits until the files of every replica contain all committed records.
     async fn wait_converged(&self) -> Topic {
-        let events = self.history.events();
-        let committed = committed(&events);
+        let committed = self.history.with_events(committed);
         let deadline = Instant::now() + TIMEOUT;
         loop {
             let topic = self.describe().await;

@@ -228,9 +228,6 @@ impl Reading<'_> {
 
     /// Records the received records, and returns the next offset if there were any.
     fn polled(&self, answer: &v1::ReadResponse) -> Option<u64> {
-        let seen = |record: &v1::Record| {
-            (u64::try_from(record.offset).unwrap_or(u64::MAX), Seen::read(record.value.as_deref()))
-        };
         let records: Vec<(u64, Seen)> = answer.records.iter().map(seen).collect();
         let (last, _) = records.last()?;
         let next = last + 1;
@@ -242,7 +239,12 @@ impl Reading<'_> {
     }
 }
 
-async fn connect(address: &str) -> Result<Channel, String> {
+/// Returns the offset and the content of a record.
+pub(super) fn seen(record: &v1::Record) -> (u64, Seen) {
+    (u64::try_from(record.offset).unwrap_or(u64::MAX), Seen::read(record.value.as_deref()))
+}
+
+pub(super) async fn connect(address: &str) -> Result<Channel, String> {
     let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(|error| error.to_string())?;
     endpoint.connect_timeout(CONNECT_MAX).connect().await.map_err(|error| error.to_string())
 }

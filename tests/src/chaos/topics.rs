@@ -40,7 +40,7 @@ pub(super) async fn come_and_go(setting: Setting, maker: u32, stopped: watch::Re
         }
         let own = Setting { topic: format!("brief-{number}"), partitions: 1, number, ..setting.clone() };
         has_deleted |= live(own).await;
-        tokio::time::sleep(Duration::from_millis(200)).await;
+        tokio::time::sleep(50 * setting.pause).await;
     }
 }
 
@@ -87,13 +87,13 @@ async fn delete(topic: &Setting) -> bool {
 
 fn failed(topic: &Setting, op: OpId, error: &RequestError) {
     match error.outcome() {
-        Outcome::NotDone => topic.history.note(Kind::Failed { op, error: error.to_string() }),
+        Outcome::NotDone => topic.history.failed(op, error),
         Outcome::Unknown => topic.history.unknown(op, error),
     }
 }
 
 /// Waits until every node knows all partitions of the topic.
-async fn until_known(topic: &Setting) {
+pub(super) async fn until_known(topic: &Setting) {
     let deadline = Deadline::after(STEP_MAX);
     for node in topic.nodes() {
         // A node that leaves meanwhile is not asked for lists of topics any more.
@@ -108,14 +108,17 @@ async fn until_known(topic: &Setting) {
 
 async fn grow(topic: &Setting, partitions: u32) {
     let deadline = Deadline::after(STEP_MAX);
+    let effect = format!("topic {} has {partitions} partitions", topic.topic);
     loop {
         let admin = topic.client(0).admin();
+        let op = topic.history.invoke(Call::Change { effect: effect.clone() });
         let grown = admin.alter_topic(&topic.topic, TopicChange::new().partitions(partitions)).await;
-        let Err(error) = grown else { return };
+        let Err(error) = grown else { return topic.history.done(op, Answer::Plain) };
+        failed(topic, op, &error);
         // The request may have succeeded although its response was lost.
         let described = admin.describe_topic(&topic.topic).await;
         if described.is_ok_and(|described| described.topic.partitions.len() == partitions as usize) {
-            return;
+            return topic.history.note(Kind::EffectSeen { effect });
         }
         deadline.retry(format!("{} does not grow: {error}", topic.topic)).await;
     }

@@ -24,7 +24,7 @@ const DELIVERY_TIMEOUT: Duration = Duration::from_secs(60);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// The number of records after which a reader starts again, because the history is kept in memory and the log of a long
 /// run is large.
-const ENOUGH_RECORDS: u32 = 20_000;
+const ENOUGH_RECORDS: u32 = 5_000;
 /// The maximum number of unanswered sends of a producer.
 const SENDS_IN_FLIGHT: usize = 64;
 
@@ -321,7 +321,7 @@ async fn ask_ends(setting: Setting, node: u64, mut dice: Dice) {
             }
             other => setting.history.unknown(op, &format!("{other:?}")),
         }
-        tokio::time::sleep(dice.millis(5, 60)).await;
+        tokio::time::sleep(setting.pause * u32::try_from(dice.between(1..=15)).unwrap_or(1)).await;
     }
 }
 
@@ -345,6 +345,6 @@ async fn look(setting: Setting, node: u64) {
                 setting.history.note(Kind::LeaderSeen { asked: node, partition, leader, epoch, life: None });
             }
         }
-        tokio::time::sleep(Duration::from_millis(300)).await;
+        tokio::time::sleep((20 * setting.pause).max(Duration::from_millis(300))).await;
     }
 }

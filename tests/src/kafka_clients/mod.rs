@@ -10,5 +10,6 @@ mod script;
 mod tap;
 
 pub use install::{Tool, installed};
+pub(crate) use script::folder;
 pub use script::{Script, run, run_with_all};
 pub use tap::Tap;

@@ -23,7 +23,7 @@ const LOOK: Duration = Duration::from_millis(10);
 const KILL: &str = "KILL LEADER ";
 
 /// Returns the directory of the scripts.
-pub(super) fn folder() -> PathBuf {
+pub(crate) fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("kafka_clients")
 }
 
