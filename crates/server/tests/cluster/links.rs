@@ -7,7 +7,7 @@ use highwater_tests::cluster::ports;
 use highwater_tests::http::{Http, Receiver};
 use kafka_protocol::messages::MetadataRequest;
 use serde_json::json;
-use tokio::io::AsyncReadExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 
@@ -78,6 +78,7 @@ fn an_isolated_node_says_so_and_sends_its_clients_away() {
         alone.put("/v1/webhooks/shop", webhook).await.is(201);
         let events = alone.open("GET", "/v1/topics/orders/events", ().into()).await;
         let mut connection = TcpStream::connect(kafka).await.unwrap();
+        connection.write_all(&[0]).await.unwrap();
 
         (1..=3).filter(|other| *other != odd).for_each(|other| cut(&cluster, odd, other));
         until("it is not ready", async || alone.get("/readyz").await.status == 503).await;
