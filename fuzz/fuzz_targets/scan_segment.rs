@@ -63,12 +63,15 @@ fn recover(data: &[u8]) {
     assert!(inspect::segment(&disk, &segment_path()).expect("dump").count() <= BYTES_MAX / 8);
     let Ok(TestLog { log, .. }) = open(&disk) else { return };
     let entries = log.read_entries(LogIndex::new(0), LogIndex::new(u64::MAX), usize::MAX).expect("read");
-    assert!(entries.iter().map(|entry| entry.id.index.get()).eq(0..entries.len() as u64));
+    assert_eq!(entries.first().map(|entry| entry.id.index.get()), Some(0));
+    assert!(entries.is_sorted_by(|one, next| one.next_index() == next.id.index));
     assert_eq!(entries.first().map(|entry| &entry.payload[..]), Some(&b"durable"[..]));
-    assert_eq!(entries.last().map(|entry| entry.id), log.state().last);
+    let last = log.state().last;
+    let end = entries.last().map(|entry| (entry.id.term, entry.next_index()));
+    assert_eq!(end, last.map(|last| (last.term, last.index.next())));
     drop(log);
     let again = open(&disk).expect("a log that was recovered opens again");
-    assert_eq!(again.log.state().last, entries.last().map(|entry| entry.id));
+    assert_eq!(again.log.state().last, last);
 }
 
 /// Returns the same bytes as frames. Each consists of 1 byte for the length, then the frame's fields from byte 8 on and

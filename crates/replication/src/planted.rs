@@ -48,6 +48,8 @@ pub enum Bug {
     MarkerLost,
     /// A tombstone is removed before every replica has compacted the older records of its key.
     TombstoneLost,
+    /// A follower takes joined entries without the state that includes them.
+    JoinedWithoutState,
     /// A transaction that its producer has left stays open.
     TimeoutIgnored,
     /// A node that is not the coordinator forwards the requests of a transactional producer to it.

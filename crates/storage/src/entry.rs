@@ -4,14 +4,16 @@
 //! header of a record batch.
 
 use bytes::Bytes;
-use highwater_types::{EntryId, Offset};
+use highwater_types::{EntryId, LogIndex, Offset};
+
+use crate::joined::Joined;
 
 /// Kind of an entry. The numbers are stored on disk and never change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(u8)]
 #[non_exhaustive]
 pub enum EntryKind {
-    /// One record batch. The only kind that holds records and therefore advances the offsets.
+    /// One record batch. The only kind that holds records.
     Data = 1,
     /// No contents: the first entry of a new leader.
     Blank = 2,
@@ -27,7 +29,9 @@ pub enum EntryKind {
     RecordsDeleted = 7,
     /// The beginning of a transaction in a partition.
     TransactionBegun = 8,
-    // 9 to 11 are reserved for compaction and tiered storage.
+    // 9 and 11 are reserved for compaction and tiered storage.
+    /// A run of entries that compaction has joined, see [`Joined`]. It takes their indexes and their offsets.
+    Joined = 10,
     /// The idempotency key of the next batch.
     IdempotencyKey = 12,
 }
@@ -45,6 +49,7 @@ impl EntryKind {
             6 => Some(Self::Groups),
             7 => Some(Self::RecordsDeleted),
             8 => Some(Self::TransactionBegun),
+            10 => Some(Self::Joined),
             12 => Some(Self::IdempotencyKey),
             _ => None,
         }
@@ -82,11 +87,12 @@ pub struct NewEntry {
 /// An entry as stored in the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// Term and index of the entry.
+    /// Term and index of the entry. For a run of joined entries, of the first one that was asked for.
     pub id: EntryId,
     /// Kind of the entry.
     pub kind: EntryKind,
-    /// Offset of the first record. For an entry without records, the offset of the next record after it.
+    /// Offset of the first record. For an entry without records, the offset of the next record after it. For joined
+    /// entries, the first offset of their whole run.
     pub base_offset: Offset,
     /// Number of offsets that the entry takes.
     pub record_count: u32,
@@ -100,6 +106,18 @@ impl Entry {
     #[must_use]
     pub fn next_offset(&self) -> Offset {
         self.base_offset.saturating_add(u64::from(self.record_count))
+    }
+
+    /// Returns the end of the run, if this stands for joined entries.
+    #[must_use]
+    pub fn joined(&self) -> Option<Joined> {
+        if self.kind == EntryKind::Joined { Joined::decode(self.id.index, &self.payload) } else { None }
+    }
+
+    /// Returns the index that follows the entry, or its run.
+    #[must_use]
+    pub fn next_index(&self) -> LogIndex {
+        self.joined().map_or(self.id.index, |joined| joined.last).next()
     }
 }
 

@@ -12,6 +12,7 @@ use crate::disk::Disk;
 use crate::entry::EntryKind;
 use crate::error::{FileError, FileStep};
 use crate::frame::{FRAME_ALIGN, FRAME_HEADER_BYTES, FrameError, FrameHeader};
+use crate::joined::Joined;
 use crate::log::manifest::{Manifest, SegmentFacts};
 use crate::log::scan::{Window, read_header};
 use crate::log::{FileName, SegmentHeader, SegmentHeaderError, SegmentNumber};
@@ -85,6 +86,13 @@ pub struct FrameDump {
 }
 
 impl FrameDump {
+    /// Returns the end of the run, if the frame stands for joined entries and its payload can be read.
+    #[must_use]
+    pub fn joined(&self) -> Option<Joined> {
+        let header = self.header.ok().filter(|header| header.kind == EntryKind::Joined)?;
+        Joined::decode(header.id.index, &self.payload)
+    }
+
     /// Returns whether the batch's own checksum matches; `None` if the frame has no batch.
     #[must_use]
     pub fn is_batch_sound(&self) -> Option<bool> {

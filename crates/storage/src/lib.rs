@@ -16,6 +16,7 @@ mod flush;
 pub mod frame;
 mod identity;
 pub mod inspect;
+mod joined;
 mod locks;
 pub mod log;
 pub mod log_key;
@@ -37,8 +38,9 @@ pub use entry::{Boundary, Entry, EntryKind, MembershipEntry, NewEntry};
 pub use error::{Damage, FileError, FileStep, REPLACE_THE_NODE};
 pub use flush::{DIRTY_FILES_MAX, DirtyFile, FlushCounts, Flushable, Flusher, OnDurable, SyncFilesystem};
 pub use identity::{Identity, SetIdentityError};
+pub use joined::{JOINED_ENTRIES_MAX, Joined};
 pub use log::{
-    AppendError, Appended, BatchSlices, DeferredSync, Flushed, Log, LogError, LogOptions, LogState, OpenLogError,
+    AppendError, Appended, BatchSlices, DeferredSync, Fate, Flushed, Log, LogError, LogOptions, LogState, OpenLogError,
     ReadError, RecoveryReport, ReserveError, RetentionPolicy, Rewritable, TornTail, framed_bytes,
 };
 pub use log_key::{LogKey, NotALogKey};

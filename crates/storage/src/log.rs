@@ -10,10 +10,12 @@
 //!           roll, space        flush round: sync ─► manifest ─► callbacks
 //! ```
 //!
-//! Never: interprets an entry (except the header of a batch), reads a clock, or starts a thread.
+//! Never: interprets an entry (except the header of a batch, and a run of joined entries), reads a clock, or
+//! starts a thread.
 //!
 //! Invariants:
-//! - Indexes have no gaps; terms never decrease; a base offset is the number of records before it.
+//! - Indexes have no gaps, but one frame may stand for a run of them; terms never decrease; a base offset is the
+//!   number of records before it.
 //! - Every later open finds all entries that were released as durable, or is refused with the name of the damaged file.
 //!   With a [`DeferredSync`], it may report instead that a power loss has taken some.
 //! - A byte below the published end of a segment never changes; a file never becomes shorter.
@@ -64,7 +66,7 @@ pub use options::{APPEND_BYTES_MAX, DeferredSync, LogOptions, SEGMENT_BYTES_LIMI
 pub use read::BatchSlices;
 pub use recovery::{RecoveryReport, TornTail};
 pub use retention::{RetentionPolicy, STAY_MS_MIN, SealedSegment, came_too_old, segments_to_drop};
-pub use rewrite::Rewritable;
+pub use rewrite::{Fate, Rewritable};
 pub use segment_header::{EncodedHeader, SegmentHeader, SegmentHeaderError};
 pub use writer::Flushed;
 

@@ -8,10 +8,12 @@
 //! Owns: when a pass is due, and how far it may go; the pass itself is in `pass`.
 //!
 //! Invariants:
-//! - No entry and no offset changes: a batch only loses records. So replication and the state of producers, queues and
-//!   transactions do not depend on how far a replica is compacted.
+//! - No index and no offset changes: a batch loses records, and entries without records are joined into runs.
+//! - An entry is joined only after the checkpoint includes it, because the state of producers, queues and transactions
+//!   can no longer be computed from it. Older nodes do not know runs, so that waits for feature level 7.
 //! - A tombstone goes only when no replica has an older record of its key. Otherwise a replica could get that record
-//!   from one leader and the log without the tombstone from the next.
+//!   from one leader and the log without the tombstone from the next. The same holds for the marker of an aborted
+//!   transaction and its records.
 //! - The progress is not stored, so it cannot disagree with the files. After a start, the first pass reads the whole log.
 
 mod pass;
@@ -20,9 +22,9 @@ use std::collections::VecDeque;
 
 use highwater_metadata::CompactionPolicy;
 use highwater_storage::{LogError, Rewritable};
-use highwater_types::{Offset, Timestamp};
+use highwater_types::{FeatureLevel, LogIndex, Offset, Timestamp};
 
-use self::pass::Pass;
+use self::pass::{AbortMarkers, Limits, Pass};
 use super::PartitionHandle;
 use crate::decisions::SharedImage;
 use crate::planted::{Bug, is_planted};
@@ -40,6 +42,10 @@ pub(crate) struct Progress {
     compacted_below: Offset,
     /// The first tombstone in that part.
     first_tombstone: Option<Offset>,
+    /// The markers of aborted transactions in that part.
+    abort_markers: AbortMarkers,
+    /// Up to this entry, a pass has joined what it could. Segments may hold outcomes of queues and no offsets.
+    joined_through: Option<LogIndex>,
     /// Earlier values of `compacted_below`, each with a time by which it was reached. Oldest first.
     reached: VecDeque<(Timestamp, Offset)>,
     /// Below this offset, tombstones have outlived the older records of their keys for long enough.
@@ -61,15 +67,28 @@ impl Progress {
         self.first_tombstone.is_some_and(|first| first < offset)
     }
 
-    fn is_dirty(&self, segments: &[Rewritable], policy: &CompactionPolicy, now: Timestamp) -> bool {
-        let dirty = segments.iter().filter(|segment| segment.sealed.next_offset > self.compacted_below);
+    fn is_dirty(&self, segments: &[Rewritable], policy: &CompactionPolicy, joins: bool, now: Timestamp) -> bool {
+        let dirty = segments.iter().filter(|segment| {
+            segment.sealed.next_offset > self.compacted_below
+                || (joins && Some(segment.last_index) > self.joined_through)
+        });
         let Some(oldest) = dirty.clone().next() else { return false };
-        let bytes = |segment: &Rewritable| segment.sealed.bytes;
-        let (dirty_bytes, all_bytes): (u64, u64) = (dirty.map(bytes).sum(), segments.iter().map(bytes).sum());
-        #[allow(clippy::cast_precision_loss, reason = "a ratio")]
-        let ratio = dirty_bytes as f64 / all_bytes as f64;
-        ratio >= policy.dirty_ratio_min || now.ms_since(oldest.created) >= policy.lag_ms_max
+        let dirty_bytes = dirty.map(|segment| segment.sealed.bytes).sum();
+        is_worth_a_pass(dirty_bytes, segments, policy) || now.ms_since(oldest.created) >= policy.lag_ms_max
     }
+
+    /// Returns whether enough markers can go, now that their transactions are forgotten below an offset.
+    fn has_spent_markers(&self, segments: &[Rewritable], policy: &CompactionPolicy, forgotten_below: Offset) -> bool {
+        let AbortMarkers { last, bytes } = self.abort_markers;
+        last.is_some_and(|last| last < forgotten_below) && is_worth_a_pass(bytes, segments, policy)
+    }
+}
+
+fn is_worth_a_pass(dirty_bytes: u64, segments: &[Rewritable], policy: &CompactionPolicy) -> bool {
+    let all_bytes: u64 = segments.iter().map(|segment| segment.sealed.bytes).sum();
+    #[allow(clippy::cast_precision_loss, reason = "a ratio")]
+    let ratio = dirty_bytes as f64 / all_bytes as f64;
+    ratio >= policy.dirty_ratio_min
 }
 
 impl PartitionHandle {
@@ -104,14 +123,32 @@ impl PartitionHandle {
             Some(segment.last_index) <= applied && end <= last_stable && (is_old || end <= progress.compacted_below)
         };
         let segments: Vec<_> = self.reader.log.rewritable(now).into_iter().take_while(is_ready).collect();
-        if !progress.is_dirty(&segments, &policy, now) && !progress.has_tombstone_below(tombstones_below) {
+        let joins = self.replica().feature_level() >= FeatureLevel::SEVEN;
+        let forgotten_below = self.reader.transactions.lock().forgotten_below();
+        let is_due = progress.is_dirty(&segments, &policy, joins, now)
+            || progress.has_tombstone_below(tombstones_below)
+            || progress.has_spent_markers(&segments, &policy, forgotten_below);
+        if !is_due || (joins && !self.save_state_of(&segments).await) {
             return Ok(false);
         }
-        let pass = Pass::new(self.reader.clone(), progress.compacted_below, tombstones_below);
-        let done = blocking(move || pass.run(&segments, policy.merged_bytes_max)).await;
+        let limits = Limits { tombstones_below, joins_below: joins.then_some(last_record) };
+        let pass = Pass::new(self.reader.clone(), progress.compacted_below, limits);
+        let done = blocking(move || pass.run(&segments, policy.merged_bytes_max, now)).await;
         let Some(done) = done.map_err(|_| LogError::Closed)?? else { return Ok(false) };
         let mut progress = self.compaction.lock();
         (progress.compacted_below, progress.first_tombstone) = (done.compacted_below, done.first_tombstone);
+        (progress.abort_markers, progress.joined_through) = (done.abort_markers, done.last_index.filter(|_| joins));
         Ok(true)
+    }
+
+    /// Makes sure that the checkpoint includes these segments, and returns whether it does.
+    async fn save_state_of(&self, segments: &[Rewritable]) -> bool {
+        let Some(last) = segments.last() else { return true };
+        let saved = self.replica().checkpoint_through(last.last_index).await;
+        if let Err(error) = &saved {
+            // The replica has stopped, or its disk is full or has failed, which the node reports.
+            tracing::debug!(partition = self.replica().group(), %error, "compaction waits for a checkpoint");
+        }
+        saved.is_ok()
     }
 }

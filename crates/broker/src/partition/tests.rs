@@ -17,6 +17,7 @@ mod cluster;
 mod crashes;
 mod deletions;
 mod elections;
+mod joined;
 mod order;
 mod transactions;
 mod unknown_entry;

@@ -103,9 +103,11 @@ impl Checker {
             }
         }
         self.counts.frames += 1;
-        self.counts.records += u64::from(header.record_count);
+        if header.kind != EntryKind::Joined {
+            self.counts.records += u64::from(header.record_count);
+        }
         let what = self.order(header.id.index.get()).or_else(|| self.batch(frame, header.kind, header.record_count));
-        self.next_index = Some(header.id.index.get() + 1);
+        self.next_index = Some(frame.joined().map_or(header.id.index, |joined| joined.last).next().get());
         self.next_offset = self.next_offset.map(|offset| offset + u64::from(header.record_count));
         what.map(|what| Problem { position: frame.position, what })
     }
@@ -116,6 +118,9 @@ impl Checker {
     }
 
     fn batch(&mut self, frame: &FrameDump, kind: EntryKind, record_count: u32) -> Option<String> {
+        if kind == EntryKind::Joined {
+            return self.run(frame, record_count);
+        }
         if kind != EntryKind::Data {
             return None;
         }
@@ -134,6 +139,12 @@ impl Checker {
         }
     }
 
+    fn run(&self, frame: &FrameDump, offsets: u32) -> Option<String> {
+        let Some(joined) = frame.joined() else { return Some("its payload is not a run of entries".to_owned()) };
+        let (expected, end) = (self.next_offset? + u64::from(offsets), joined.next_offset.get());
+        (expected != end).then(|| format!("its joined entries end at offset {end}, not {expected}"))
+    }
+
     /// Returns a problem if entries are missing after the last frame.
     pub(super) fn finish(&mut self) -> Option<Problem> {
         let facts = self.facts?;
@@ -147,6 +158,7 @@ impl Checker {
 #[cfg(test)]
 mod tests {
     use highwater_client::Bytes;
+    use highwater_storage::Joined;
     use highwater_storage::frame::{FrameError, FrameHeader};
     use highwater_storage::log::SegmentNumber;
     use highwater_storage::log::manifest::SegmentEnd;
@@ -205,6 +217,21 @@ mod tests {
         assert_eq!(checker.frame(&good(152, 9, 0)), None, "cut off by a truncation");
         assert_eq!(checker.finish(), None);
         assert_eq!(checker.counts, Counts { frames: 1, records: 0, dropped: 1 });
+    }
+
+    #[test]
+    fn joined_entries_count_as_all_their_indexes_and_offsets_and_as_no_records() {
+        let run = |next_offset| {
+            let next_offset = Offset::new(next_offset).unwrap();
+            let payload = Joined { last: LogIndex::new(8), next_offset, max_timestamp: None }.encode();
+            let blank = good(152, 1, 0);
+            let header = blank.header.map(|header| FrameHeader { kind: EntryKind::Joined, record_count: 5, ..header });
+            FrameDump { header, payload, ..blank }
+        };
+        assert!(wrong(facts(9, 256), false, &[good(112, 0, 0), run(5), good(216, 9, 0)]).is_empty());
+        assert_eq!(wrong(facts(8, 256), false, &[good(112, 0, 0), run(6), good(216, 8, 0)]), [152, 216]);
+        let mut checker = Checker::new(None, true);
+        assert_eq!((checker.frame(&run(5)), checker.counts.records), (None, 0));
     }
 
     #[test]

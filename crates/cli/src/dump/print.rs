@@ -135,6 +135,9 @@ fn table_frame(frame: &FrameDump, problem: Option<&Problem>) -> String {
             )
         }
     };
+    if let Some(joined) = frame.joined() {
+        line.push_str(&format!("  through entry {}, next offset {}", joined.last, joined.next_offset));
+    }
     if let Some(problem) = problem {
         line.push_str(&format!("  DAMAGED: {}", problem.what));
     }
@@ -161,6 +164,10 @@ fn json_frame(frame: &FrameDump, problem: Option<&Problem>) -> Value {
         set("max_timestamp", batch.max_timestamp.as_ms().into());
         set("producer_id", batch.producer.map_or(Value::Null, |stamp| stamp.id.get().into()));
     }
+    if let Some(joined) = frame.joined() {
+        set("last_index", joined.last.get().into());
+        set("next_offset", joined.next_offset.get().into());
+    }
     if let Some(problem) = problem {
         set("problem", problem.what.as_str().into());
     }
@@ -178,6 +185,7 @@ fn kind_name(kind: EntryKind) -> &'static str {
         EntryKind::RecordsDeleted => "records deleted",
         EntryKind::TransactionBegun => "transaction begun",
         EntryKind::IdempotencyKey => "idempotency key",
+        EntryKind::Joined => "joined",
         _ => "unknown",
     }
 }

@@ -75,7 +75,7 @@ pub(super) fn refusal(log: &Log, request: &Request) -> Option<&'static str> {
     let admitted_at = generation.admitted_at?;
     let is_outdated = match request {
         Request::Append(append) => append.vote.leader_id.term < admitted_at.term.get(),
-        Request::Snapshot(part) => part.vote.leader_id.term < admitted_at.term.get(),
+        Request::Snapshot(part) | Request::State(part) => part.vote.leader_id.term < admitted_at.term.get(),
         Request::Vote(vote) | Request::PreVote(vote) => vote.last_log_id.as_ref().map(entry_id) < Some(admitted_at),
         Request::TransferLeader(_) => return (!may_campaign(log)).then_some("its replica is still being filled"),
         Request::LogEnd | Request::Admit { .. } => false,

@@ -153,20 +153,32 @@ pub(crate) fn holds(log: &Log, id: EntryId) -> Result<bool, ReadError> {
     Ok(is_inside && log.id_at(id.index)? == Some(id))
 }
 
+/// The newest entry that the state in the durable checkpoint includes. Cheap to clone; clones share state.
+#[derive(Clone, Debug)]
+pub(crate) struct Saved(Arc<Mutex<Option<EntryId>>>);
+
+impl Saved {
+    pub(crate) fn get(&self) -> Option<EntryId> {
+        *lock(&self.0)
+    }
+}
+
 /// Writes the checkpoints of one Raft group on the blocking threads. An older checkpoint never replaces a newer one.
 #[derive(Debug)]
 pub(crate) struct CheckpointWriter {
     log: Log,
     /// The number of the newest checkpoint on disk.
     written: Arc<Mutex<u64>>,
+    pub(crate) saved: Saved,
     next: u64,
     /// Shared with every checkpoint that is being written.
     busy: Arc<()>,
 }
 
 impl CheckpointWriter {
-    pub(crate) fn new(log: Log) -> Self {
-        Self { log, written: Arc::default(), next: 1, busy: Arc::default() }
+    /// Creates the writer of a log whose checkpoint includes the entries up to `seen`.
+    pub(crate) fn new(log: Log, seen: Option<EntryId>) -> Self {
+        Self { log, written: Arc::default(), saved: Saved(Arc::new(Mutex::new(seen))), next: 1, busy: Arc::default() }
     }
 
     /// Returns whether a checkpoint is being written.
@@ -187,7 +199,7 @@ impl CheckpointWriter {
         let (number, bytes) = (self.next, codec::encode_checkpoint(checkpoint));
         self.next += 1;
         let (log, written, busy) = (self.log.clone(), Arc::clone(&self.written), Arc::clone(&self.busy));
-        let applied = checkpoint.applied;
+        let (applied, seen, saved) = (checkpoint.applied, checkpoint.seen, self.saved.clone());
         let must_wait = !checkpoint.reset_log;
         async move {
             let _busy = busy;
@@ -199,6 +211,7 @@ impl CheckpointWriter {
                 if *written < number {
                     log.write_checkpoint(&bytes)?;
                     *written = number;
+                    *lock(&saved.0) = seen;
                 }
                 Ok(())
             };

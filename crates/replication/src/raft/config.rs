@@ -4,6 +4,7 @@
 //! openraft's defaults.
 //! Never: reads a user setting: a cluster whose nodes disagree about these values has no leader.
 
+use highwater_storage::JOINED_ENTRIES_MAX;
 use openraft::{Config, SnapshotPolicy};
 
 /// The timeout of a heartbeat, in milliseconds. The [timer](super::election_timer) decides when heartbeats are sent.
@@ -24,6 +25,8 @@ pub(super) fn config(group: &str) -> Config {
         // Retention decides what may be purged, through `trim`. Then all of it is purged at once.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: 0,
+        // A request has room for a whole run of joined entries. The log store limits the number of other entries.
+        max_payload_entries: JOINED_ENTRIES_MAX,
         enable_pre_vote: Some(true),
         // One task of the node drives the timers of all Raft groups.
         enable_tick: false,

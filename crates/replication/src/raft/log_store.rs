@@ -32,11 +32,11 @@ use openraft::{EntryPayload, OptionalSend};
 use tokio::sync::oneshot;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
-use super::codec;
 use super::power_loss::VotersLoss;
 use super::proposal_guard::ProposalGuard;
 use super::sync_timer::SyncTimer;
 use super::types::{Appended, Command, LogId, RaftEntry, TypeConfig, Vote, entry_id, log_id};
+use super::{codec, joined};
 use crate::clock::Clock;
 use crate::planted::{Bug, is_planted};
 use crate::runtime;
@@ -44,6 +44,9 @@ use crate::sync::lock;
 
 /// The maximum size of the entries that one read for replication returns. One larger entry is returned whole.
 const REPLICATE_BYTES_MAX: usize = 2 * 1024 * 1024;
+
+/// The maximum number of entries that one read for replication returns. A run of joined entries counts as one.
+const REPLICATE_ENTRIES_MAX: u64 = 300;
 
 /// The maximum size of the entries that one read for applying returns. Only their headers are touched.
 const APPLY_BYTES_MAX: usize = 16 * 1024 * 1024;
@@ -129,7 +132,7 @@ impl LogStore {
 
     /// Returns the entries of a range, in order. Reads a few MiB at once, because a restart may have to apply millions of
     /// entries. An error is the last item.
-    fn entries(&self, mut next: u64, below: u64) -> impl Iterator<Item = io::Result<RaftEntry>> + use<> {
+    fn entries(&self, mut next: u64, below: u64) -> impl Iterator<Item = io::Result<Entry>> + use<> {
         let (store, mut ready) = (self.clone(), VecDeque::new());
         std::iter::from_fn(move || {
             if ready.is_empty() && next < below {
@@ -143,9 +146,31 @@ impl LogStore {
                 }
             }
             let entry = ready.pop_front()?;
-            next = entry.id.index.next().get();
-            Some(to_raft_entry(entry))
+            next = entry.next_index().get();
+            Some(Ok(entry))
         })
+    }
+
+    /// Returns the first entries of a range, as many as one request to another replica carries.
+    fn for_replication(&self, mut next: u64, below: u64) -> io::Result<Vec<RaftEntry>> {
+        let (mut entries, mut count, mut bytes) = (Vec::new(), 0, 0);
+        loop {
+            let read = self.read(next, below.min(next + REPLICATE_ENTRIES_MAX - count), REPLICATE_BYTES_MAX)?;
+            // A run uses up many indexes of a read, so there may be room for another read.
+            let has_run = read.iter().any(|entry| entry.kind == EntryKind::Joined);
+            entries.reserve(read.len());
+            for entry in read {
+                (next, count, bytes) = (entry.next_index().get(), count + 1, bytes + entry.payload.len());
+                // A run that ends after the range would be sent twice.
+                if !entries.is_empty() && (next > below || bytes > REPLICATE_BYTES_MAX) {
+                    return Ok(entries);
+                }
+                push_expanded(&mut entries, entry, below)?;
+            }
+            if !has_run || next >= below || count == REPLICATE_ENTRIES_MAX {
+                return Ok(entries);
+            }
+        }
     }
 
     fn id_at(&self, index: LogIndex) -> io::Result<Option<EntryId>> {
@@ -208,6 +233,7 @@ fn to_log_entry(entry: RaftEntry) -> (NewEntry, Option<oneshot::Sender<Appended>
             (new(EntryKind::Blank, Bytes::new()), None)
         }
         EntryPayload::Normal(Command::Proposed(p)) => (new(p.kind, p.payload), p.on_append),
+        EntryPayload::Normal(Command::Joined(run)) => (new(EntryKind::Joined, run.encode()), None),
         EntryPayload::Normal(Command::Stored(stored)) => {
             let expected_base_offset = Some(stored.base_offset);
             (NewEntry { expected_base_offset, ..new(stored.kind, stored.payload) }, None)
@@ -215,7 +241,22 @@ fn to_log_entry(entry: RaftEntry) -> (NewEntry, Option<oneshot::Sender<Appended>
     }
 }
 
-/// Converts an entry of the log for openraft.
+/// Adds an entry of the log for openraft; of a run, each entry whose index is below `below`.
+fn push_expanded(entries: &mut Vec<RaftEntry>, entry: Entry, below: u64) -> io::Result<()> {
+    match entry.joined() {
+        Some(run) => entries.extend(joined::expand(entry.id, run, below)),
+        None => entries.push(to_raft_entry(entry)?),
+    }
+    Ok(())
+}
+
+/// Converts an entry of the log for the state machine. Of a run, it needs only the last entry below `below`.
+fn to_applied_entry(entry: Entry, below: u64) -> io::Result<RaftEntry> {
+    let Some(run) = entry.joined() else { return to_raft_entry(entry) };
+    Ok(joined::entry(EntryId { index: run.last.min(LogIndex::new(below - 1)), ..entry.id }, run))
+}
+
+/// Converts an entry of the log that is not joined for openraft.
 fn to_raft_entry(entry: Entry) -> io::Result<RaftEntry> {
     let id = log_id(entry.id);
     let payload = match entry.kind {
@@ -239,7 +280,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
             Bound::Included(start) => *start,
             _ => first,
         };
-        futures_util::stream::iter(self.entries(next, below))
+        futures_util::stream::iter(self.entries(next, below).map(move |entry| to_applied_entry(entry?, below)))
     }
 
     async fn try_get_log_entries<RB>(&mut self, range: RB) -> io::Result<Vec<RaftEntry>>
@@ -247,12 +288,16 @@ impl RaftLogReader<TypeConfig> for LogStore {
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
         let (from, below) = self.bounds(&range);
-        self.entries(self.first_held(from, below)?, below).collect()
+        let mut entries = Vec::new();
+        for entry in self.entries(self.first_held(from, below)?, below) {
+            push_expanded(&mut entries, entry?, below)?;
+        }
+        Ok(entries)
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<RaftEntry>> {
         // A purged entry is an error here, not a gap.
-        self.read(start, end, REPLICATE_BYTES_MAX)?.into_iter().map(to_raft_entry).collect()
+        self.for_replication(start, end)
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
@@ -310,7 +355,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I: IntoIterator<Item = RaftEntry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let (mut entries, listeners): (Vec<_>, Vec<_>) = entries.into_iter().map(to_log_entry).unzip();
+        let entries = entries.into_iter().filter(joined::once_per_run());
+        let (mut entries, listeners): (Vec<_>, Vec<_>) = entries.map(to_log_entry).unzip();
         if let Some(first) = entries.first_mut().filter(|first| first.kind == EntryKind::Blank)
             && let Some(gap) = self.gap_for(first.id)
         {

@@ -15,6 +15,7 @@
 //! | `replica`, `proposal`, `proposal_guard`, `in_flight` | what the rest of the node uses: propose an entry, and learn its outcome |
 //! | `read_barrier`, `leadership_transfer`, `membership`, `admission`, `status`, `supervisor` | further operations on a replica |
 //! | `log_store`, `sync_timer`, `state_machine`, `checkpoint`, `codec`, `fields` | openraft's storage on ours |
+//! | `joined`, `state_transfer` | entries that compaction has joined, and the state that includes them |
 //! | `network`, `wire`, `catch_up` | requests to the other replicas |
 //! | `raft_groups`, `raft_group`, `incoming_snapshot` | the answers to their requests |
 //! | `election_timer`, `replica_timer`, `coalesced_heartbeats`, `voting` | when a replica campaigns or sends heartbeats |
@@ -32,6 +33,7 @@ mod election_timer;
 mod fields;
 mod in_flight;
 mod incoming_snapshot;
+mod joined;
 mod leadership_transfer;
 mod log_store;
 mod membership;
@@ -47,6 +49,7 @@ mod replica;
 mod replica_timer;
 mod runtime;
 mod state_machine;
+mod state_transfer;
 mod status;
 mod supervisor;
 mod sync_timer;

@@ -99,7 +99,7 @@ impl PeerNetwork {
 
     /// Returns the network of one Raft group.
     pub(super) fn of_group(&self, key: LogKey) -> GroupNetwork {
-        GroupNetwork::new(self.peers.clone(), key, self.catch_up.clone())
+        GroupNetwork::new(self.peers.clone(), key, self.catch_up.clone(), self.groups.downgrade())
     }
 }
 

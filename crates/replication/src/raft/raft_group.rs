@@ -6,20 +6,21 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use highwater_storage::{EntryKind, Log, ReserveError, framed_bytes};
+use highwater_storage::{EntryKind, Joined, Log, ReserveError, framed_bytes};
 use highwater_types::{EntryId, NodeId, Term};
 use openraft::EntryPayload;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest};
 use tokio::sync::watch;
 
+use super::checkpoint::Saved;
 use super::damage::{DamageHandler, contradicts};
 use super::incoming_snapshot::IncomingSnapshot;
 use super::recovery::Recovery;
 use super::replica_timer::ReplicaTimer;
 use super::types::{Command, Raft, RaftEntry, Snapshot, TypeConfig, entry_id};
 use super::wire::{Reply, Request, SnapshotPart};
-use super::{admission, codec};
+use super::{admission, codec, joined};
 use crate::disk_gate::DiskGate;
 
 /// More than what openraft writes by itself between two reservations: the members of a Raft group and their changes, and
@@ -40,6 +41,9 @@ pub(crate) struct RaftGroup {
     /// The bytes of the appends that openraft has not answered yet.
     arriving_bytes: Arc<AtomicU64>,
     snapshot: IncomingSnapshot,
+    /// The parts of the state that a leader sends for joined entries.
+    pub(super) state: IncomingSnapshot,
+    pub(super) saved: Saved,
 }
 
 /// The bytes of an append that openraft has not answered yet.
@@ -56,14 +60,15 @@ impl Drop for Arriving {
 
 impl RaftGroup {
     pub(super) fn new(
-        (raft, log, applied): (Raft, Log, watch::Receiver<Option<EntryId>>),
+        (raft, log, applied, saved): (Raft, Log, watch::Receiver<Option<EntryId>>, Saved),
         recovery: Recovery,
         timer: ReplicaTimer,
         damage: DamageHandler,
         disk_gate: DiskGate,
     ) -> Self {
         let (timer, arriving_bytes, snapshot) = (Arc::new(timer), Arc::default(), IncomingSnapshot::default());
-        Self { raft, log, recovery, timer, damage, disk_gate, applied, arriving_bytes, snapshot }
+        let state = IncomingSnapshot::default();
+        Self { raft, log, recovery, timer, damage, disk_gate, applied, arriving_bytes, snapshot, state, saved }
     }
 
     /// Answers a request of another node. The error is a text.
@@ -73,12 +78,15 @@ impl RaftGroup {
                 self.recovery.election_ban(vote.last_log_id.as_ref().map(entry_id))
             }
             Request::TransferLeader(_) => self.recovery.election_ban(None),
-            Request::Append(_) | Request::Snapshot(_) | Request::LogEnd | Request::Admit { .. } => None,
+            Request::Append(_) | Request::Snapshot(_) | Request::State(_) | Request::LogEnd | Request::Admit { .. } => {
+                None
+            }
         };
         if let Some(reason) = admission::refusal(&self.log, &request).or(ban) {
             return Err(reason.to_owned());
         }
         match request {
+            Request::Append(append) if self.lacks_state_for(&append.entries) => Ok(Reply::NeedsState),
             Request::Append(append) => self.append(from, append).await.map(Reply::Append),
             Request::LogEnd => Ok(Reply::LogEnd(self.recovery.log_end(&self.log))),
             Request::Admit { generation, committed } => admission::answer(&self.log, generation, committed).await,
@@ -98,6 +106,7 @@ impl RaftGroup {
             }
             Request::TransferLeader(transfer) => self.take_over(transfer).await,
             Request::Snapshot(part) => self.take_snapshot_part(from, part).await,
+            Request::State(part) => self.take_state_part(from, part).await,
         }
     }
 
@@ -139,8 +148,13 @@ impl RaftGroup {
     }
 
     /// Stops the replica if the leader's log, of which it sent this part, lacks what was committed here.
-    async fn check_history(&self, from: NodeId, leader_log: impl IntoIterator<Item = EntryId>) -> Result<(), String> {
-        if self.committed().is_none_or(|committed| !contradicts(leader_log, committed)) {
+    pub(super) async fn check_history(
+        &self,
+        from: NodeId,
+        leader_log: impl IntoIterator<Item = EntryId>,
+    ) -> Result<(), String> {
+        // A state that came from a leader is ahead of the log.
+        if self.committed().max(self.saved.get()).is_none_or(|committed| !contradicts(leader_log, committed)) {
             return Ok(());
         }
         let reason = format!("node {from} leads, and does not have what was committed here");
@@ -173,7 +187,8 @@ impl RaftGroup {
         if entries.iter().any(holds_records) {
             self.disk_gate.check().map_err(|below| below.to_string())?;
         }
-        let bytes = entries.iter().map(bytes_in_log).sum();
+        let mut is_written = joined::once_per_run();
+        let bytes = entries.iter().filter(|entry| is_written(entry)).map(bytes_in_log).sum();
         let arriving = Arriving { all_bytes: Arc::clone(&self.arriving_bytes), bytes };
         let before = self.arriving_bytes.fetch_add(bytes, Ordering::Relaxed);
         if bytes > 0 {
@@ -193,6 +208,7 @@ fn bytes_in_log(entry: &RaftEntry) -> u64 {
         EntryPayload::Blank => framed_bytes(0),
         EntryPayload::Membership(membership) => framed_bytes(codec::encode_membership(membership).len()),
         EntryPayload::Normal(Command::Stored(stored)) => framed_bytes(stored.payload.len()),
+        EntryPayload::Normal(Command::Joined(_)) => framed_bytes(Joined::BYTES),
         EntryPayload::Normal(Command::Proposed(proposed)) => framed_bytes(proposed.payload.len()),
     }
 }

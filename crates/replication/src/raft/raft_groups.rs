@@ -36,6 +36,7 @@ pub(crate) struct RaftGroups(Arc<Table>);
 
 /// A reference that does not keep the table. The links to the peers may outlive a node that was not stopped in order,
 /// but the logs in the table must not, because they keep the data directory locked.
+#[derive(Clone)]
 pub(crate) struct WeakRaftGroups(Weak<Table>);
 
 impl WeakRaftGroups {

@@ -14,12 +14,13 @@
 //! - **Boundary**: the entry after which the log may begin; it is older than the state. A snapshot *is* that boundary
 //!   with the current state. So a replica that starts from a snapshot receives every retained entry the normal way,
 //!   including some that the state already includes: those up to `seen` are not applied to the state again.
+//! - **Joined entries** cannot be applied. The state has to include them already (`state_transfer`).
 
 use std::io;
 
 use bytes::Bytes;
 use futures_util::{Stream, TryStreamExt};
-use highwater_storage::{Boundary, Entry, Log, MembershipEntry};
+use highwater_storage::{Boundary, Entry, Joined, Log, MembershipEntry, REPLACE_THE_NODE};
 use highwater_types::{EntryId, Offset};
 use openraft::entry::RaftEntry as _;
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
@@ -27,13 +28,15 @@ use openraft::{EntryPayload, OptionalSend};
 use tokio::sync::watch;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
-use super::checkpoint::{self, CheckpointError, CheckpointWriter};
+use super::checkpoint::{self, CheckpointError, CheckpointWriter, Saved};
 use super::codec::{self, Checkpoint, SnapshotData};
+use super::joined::EXPANDED_ENTRY_BYTES;
 use super::log_store::Installed;
 use super::types::{
     Applied, ApplyResponder, Command, LogId, RaftEntry, Snapshot, SnapshotMeta, StoredMembership, TypeConfig, entry_id,
     log_id,
 };
+use crate::planted::{Bug, is_planted};
 
 /// The bytes of entries after which a checkpoint is due. A restart after a crash applies about that much again, reading
 /// only headers. A checkpoint costs a few syncs, which have to stay rare at full speed.
@@ -128,7 +131,7 @@ impl StateMachine {
                 .restore(&bytes)
                 .map_err(|error| CheckpointError::BadState { file: log.checkpoint_path(), reason: error.reason })?;
         }
-        let writer = CheckpointWriter::new(log.clone());
+        let writer = CheckpointWriter::new(log.clone(), at.seen);
         let checkpointed = at.applied;
         let machine = Self { log, state, marks, installed, writer, at, bytes_since: 0, checkpointed, alive };
         machine.publish();
@@ -148,6 +151,21 @@ impl StateMachine {
     /// Returns whether anything was applied since the last checkpoint began.
     pub(crate) fn has_news(&self) -> bool {
         self.at.applied > self.checkpointed
+    }
+
+    /// Returns how far the durable checkpoint reaches, now and later.
+    pub(crate) fn saved(&self) -> Saved {
+        self.writer.saved.clone()
+    }
+
+    /// Replaces the state by that of another replica, which includes the entries up to `seen`, unless the own one is as
+    /// new. The state never goes back, because the log may hold joined entries that only the newer one includes.
+    pub(crate) fn adopt(&mut self, seen: EntryId, state: &[u8]) -> Result<(), RestoreError> {
+        if self.at.seen < Some(seen) {
+            self.state.restore(state)?;
+            self.at.seen = Some(seen);
+        }
+        Ok(())
     }
 
     /// Lets the log begin after `boundary`, once the returned future has resolved. Returns `None` for a boundary that
@@ -186,6 +204,7 @@ impl StateMachine {
                 self.at.next_offset = stored.next_offset();
                 self.bytes_since += stored.payload.len() as u64;
             }
+            EntryPayload::Normal(Command::Joined(run)) => self.pass_joined(id, run)?,
             EntryPayload::Normal(Command::Proposed(_)) => {
                 return Err(io::Error::other(format!("entry {id} was to be applied without being in the log")));
             }
@@ -194,6 +213,27 @@ impl StateMachine {
         self.at.seen = self.at.seen.max(Some(id));
         self.at.reset_log = false;
         Ok(Applied { base_offset, is_blank })
+    }
+
+    /// Moves past the entries of a run up to `id`.
+    fn pass_joined(&mut self, id: EntryId, run: Joined) -> io::Result<()> {
+        if self.at.seen < Some(EntryId { index: run.last, ..id }) && !is_planted(Bug::JoinedWithoutState) {
+            let damage = format!(
+                "{} is missing or older than the log beside it: it does not include entry {id}, which compaction has \
+                 removed; {REPLACE_THE_NODE}",
+                self.log.checkpoint_path().display()
+            );
+            // The Raft group stops, so this may block. With other replicas, the next start sets the log aside.
+            self.log.mark_damaged(&damage).map_err(io::Error::other)?;
+            return Err(io::Error::other(damage));
+        }
+        if id.index == run.last {
+            self.at.next_offset = run.next_offset;
+        }
+        // At a start, openraft looks at each entry after the checkpoint, whether it is joined or not.
+        let entries = id.index.get() - self.at.applied.map_or(0, |applied| applied.index.get());
+        self.bytes_since += entries * EXPANDED_ENTRY_BYTES as u64;
+        Ok(())
     }
 
     /// Publishes the watermarks before it answers the proposers, so that an acknowledged write can be read at once.
@@ -296,7 +336,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: Bytes) -> io::Result<()> {
         let Some(id) = meta.last_log_id.as_ref().map(entry_id) else { return Ok(()) };
         let data = codec::decode_snapshot(snapshot).map_err(io::Error::other)?;
-        self.state.restore(&data.state).map_err(io::Error::other)?;
+        self.adopt(data.seen.map_or(id, |seen| seen.max(id)), &data.state).map_err(io::Error::other)?;
         let stored = &meta.last_membership;
         let membership =
             stored.log_id().as_ref().map(|at| (entry_id(at), codec::encode_membership(stored.membership())));
@@ -305,7 +345,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         self.at = Checkpoint {
             applied: Some(id),
             next_offset: data.next_offset,
-            seen: data.seen.max(Some(id)),
+            seen: self.at.seen,
             membership,
             boundary: Some(boundary),
             reset_log: !checkpoint::holds(&self.log, id).map_err(io::Error::other)?,

@@ -6,7 +6,7 @@
 use std::fmt;
 
 use bytes::Bytes;
-use highwater_storage::{Entry, EntryKind};
+use highwater_storage::{Entry, EntryKind, Joined};
 use highwater_types::{EntryId, NodeId, Offset};
 use openraft::impls::{BoxedErrorSource, InlineBatch, leader_id_std};
 use openraft::vote::{RaftLeaderId, RaftLeaderIdExt};
@@ -58,6 +58,8 @@ pub(crate) enum Command {
     Proposed(Proposed),
     /// An entry read from the log: a slice of it, and its position.
     Stored(Entry),
+    /// One of the entries of a run that compaction has joined.
+    Joined(Joined),
 }
 
 /// A proposal on its way into the log.
@@ -92,6 +94,7 @@ impl fmt::Display for Command {
         match self {
             Self::Proposed(p) => write!(f, "{:?} of {} bytes", p.kind, p.payload.len()),
             Self::Stored(e) => write!(f, "{:?} of {} bytes at offset {}", e.kind, e.payload.len(), e.base_offset),
+            Self::Joined(run) => write!(f, "joined through entry {}", run.last),
         }
     }
 }

@@ -51,6 +51,8 @@ pub(crate) enum Request {
     Snapshot(SnapshotPart),
     /// 7: asks for the end of the log, after a power loss.
     LogEnd,
+    /// 8: a part of the state of the leader's checkpoint. Its last log ID is the newest entry that the state includes.
+    State(SnapshotPart),
     /// 9: admits the replica if it has this generation, from feature level 7 on.
     Admit {
         generation: u32,
@@ -147,15 +149,8 @@ pub(crate) fn encode_request(key: LogKey, request: &Request) -> Frame {
             put_id(&mut head, transfer.last_log_id().map(entry_id));
             head
         }
-        Request::Snapshot(part) => {
-            let mut head = to_group(5);
-            put_vote(&mut head, &part.vote);
-            put_snapshot_meta(&mut head, &part.meta);
-            head.put_u64(part.position);
-            head.put_u64(part.total_bytes);
-            payloads.push(part.bytes.clone());
-            head
-        }
+        Request::Snapshot(part) => put_part(to_group(5), part, &mut payloads),
+        Request::State(part) => put_part(to_group(8), part, &mut payloads),
     };
     seal(head, payloads)
 }
@@ -184,12 +179,9 @@ fn read_request(kind: u8, head: &mut FrameReader, payloads: &mut FrameReader) ->
             let (from, to) = (read_vote(head)?, head.u64()?);
             Request::TransferLeader(TransferLeaderRequest::new(from, to, read_log_id(head)?))
         }
-        5 => {
-            let (vote, meta) = (read_vote(head)?, read_snapshot_meta(head)?);
-            let (position, total_bytes) = (head.u64()?, head.u64()?);
-            Request::Snapshot(SnapshotPart { vote, meta, position, total_bytes, bytes: payloads.rest()? })
-        }
+        5 => Request::Snapshot(read_part(head, payloads)?),
         7 => Request::LogEnd,
+        8 => Request::State(read_part(head, payloads)?),
         9 => Request::Admit { generation: head.u32()?, committed: EntryId::new(head.u64()?, head.u64()?) },
         _ => return Err(head.malformed().into()),
     })
@@ -240,6 +232,21 @@ fn read_vote_request(head: &mut FrameReader) -> Result<VoteRequest<TypeConfig>, 
     let mut request = VoteRequest::new(read_vote(head)?, read_log_id(head)?);
     request.leadership_transfer = head.flag()?;
     Ok(request)
+}
+
+fn put_part(mut head: FrameWriter, part: &SnapshotPart, payloads: &mut Vec<Bytes>) -> FrameWriter {
+    put_vote(&mut head, &part.vote);
+    put_snapshot_meta(&mut head, &part.meta);
+    head.put_u64(part.position);
+    head.put_u64(part.total_bytes);
+    payloads.push(part.bytes.clone());
+    head
+}
+
+fn read_part(head: &mut FrameReader, payloads: &mut FrameReader) -> Result<SnapshotPart, Malformed> {
+    let (vote, meta) = (read_vote(head)?, read_snapshot_meta(head)?);
+    let (position, total_bytes) = (head.u64()?, head.u64()?);
+    Ok(SnapshotPart { vote, meta, position, total_bytes, bytes: payloads.rest()? })
 }
 
 fn put_snapshot_meta(head: &mut FrameWriter, meta: &SnapshotMeta) {

@@ -22,6 +22,7 @@ use crate::entry::{EntryKind, NewEntry};
 use crate::error::{FileError, FileStep};
 use crate::flush::OnDurable;
 use crate::frame::{FRAME_ALIGN, FRAME_HEADER_BYTES, FrameHeader, PAYLOAD_BYTES_MAX};
+use crate::joined::Joined;
 use crate::locks::lock;
 
 /// Result of an append.
@@ -177,8 +178,8 @@ fn plan(writer: &mut Writer, entries: &[NewEntry]) -> Result<u64, AppendError> {
             .ok_or(AppendError::OffsetsUsedUp(writer.next_offset))?;
         position += framed_bytes(entry.payload.len());
         writer.plan.push(planned);
-        last = Some(entry.id);
-        next_index = Some(entry.id.index.next());
+        last = Some(planned.last);
+        next_index = Some(planned.last.index.next());
     }
     if position > APPEND_BYTES_MAX {
         return Err(AppendError::TooLarge { bytes: position, bytes_max: APPEND_BYTES_MAX });
@@ -188,6 +189,7 @@ fn plan(writer: &mut Writer, entries: &[NewEntry]) -> Result<u64, AppendError> {
 
 fn plan_entry(entry: &NewEntry, base_offset: Offset, position: u64) -> Result<Planned, AppendError> {
     let mut planned = Planned {
+        last: entry.id,
         base_offset,
         record_count: 0,
         max_timestamp: None,
@@ -207,6 +209,11 @@ fn plan_entry(entry: &NewEntry, base_offset: Offset, position: u64) -> Result<Pl
         planned.max_timestamp = Some(header.max_timestamp);
         planned.may_defer_sync = !header.is_transactional && !header.is_control;
         planned.stamp = Some(batch::stamp(base_offset, id.term.into(), first));
+    } else if entry.kind == EntryKind::Joined {
+        let refused = || AppendError::NotJoined { id: entry.id, log_end: base_offset };
+        let joined = Joined::decode(entry.id.index, &entry.payload).ok_or_else(refused)?;
+        planned.record_count = joined.offsets_from(base_offset).ok_or_else(refused)?;
+        (planned.last.index, planned.max_timestamp) = (joined.last, joined.max_timestamp);
     }
     match entry.expected_base_offset.filter(|expected| *expected != base_offset) {
         Some(expected) => Err(AppendError::OffsetDiverged { id: entry.id, expected, derived: base_offset }),
@@ -274,7 +281,7 @@ fn advance(active: &mut Active, plan: &[Planned], entries: &[NewEntry], interval
         if entry.kind == EntryKind::Membership {
             membership_position = Some(position);
         }
-        last = entry.id;
+        last = planned.last;
         next_offset = planned.base_offset.saturating_add(u64::from(planned.record_count));
         Point { offset: planned.base_offset, max_timestamp_before, index: entry.id.index, position }
     });

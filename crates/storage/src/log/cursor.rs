@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use highwater_types::batch::BatchHeader;
-use highwater_types::{LogIndex, Offset, Timestamp};
+use highwater_types::{EntryId, LogIndex, Offset, Timestamp};
 
 use super::error::{Corrupt, CorruptCause, ReadError};
 use super::index::Point;
@@ -15,6 +15,7 @@ use super::segment::Segment;
 use crate::disk::FileView;
 use crate::entry::{Entry, EntryKind};
 use crate::frame::{FRAME_HEADER_BYTES, FrameError, FrameHeader};
+use crate::joined::Joined;
 
 /// A frame that a cursor has read.
 #[derive(Clone, Copy, Debug)]
@@ -24,9 +25,16 @@ pub(super) struct Frame {
     pub(super) position: u64,
     /// Offset of its first record, or of the next record if it has none.
     pub(super) base_offset: Offset,
+    /// End of the run, if the frame stands for joined entries.
+    pub(super) joined: Option<Joined>,
 }
 
 impl Frame {
+    /// Returns the last entry that the frame stands for.
+    pub(super) fn last(&self) -> EntryId {
+        self.joined.map_or(self.header.id, |joined| EntryId { index: joined.last, ..self.header.id })
+    }
+
     pub(super) fn end(&self) -> u64 {
         self.position + self.header.aligned_bytes()
     }
@@ -94,18 +102,23 @@ impl<'segment> Cursor<'segment> {
             FrameError::Newer(newer) => ReadError::NewerEntry { file: self.segment.path.to_path_buf(), newer },
             error => self.corrupt(CorruptCause::Frame(error)),
         })?;
-        let frame = Frame { header, position: self.position, base_offset: self.offset };
+        let mut frame = Frame { header, position: self.position, base_offset: self.offset, joined: None };
         if frame.end() > self.end {
             return Err(self.corrupt(CorruptCause::WrongEnd(self.end)));
         }
         if header.id.index != self.index {
             return Err(self.corrupt(CorruptCause::Gap { expected: self.index, found: header.id.index }));
         }
+        if header.kind == EntryKind::Joined {
+            let joined = Joined::decode(self.index, &self.payload(&frame));
+            let joined = joined.filter(|joined| joined.next_offset == frame.next_offset());
+            frame.joined = Some(joined.ok_or_else(|| self.corrupt(CorruptCause::NotJoined))?);
+        }
         if !trusted {
             self.segment.note_verified(self.position, frame.end());
         }
         self.position = frame.end();
-        self.index = self.index.next();
+        self.index = frame.last().index.next();
         self.offset = frame.next_offset();
         Ok(Some(frame))
     }
@@ -131,7 +144,7 @@ impl<'segment> Cursor<'segment> {
     /// Returns the largest timestamp of a frame's records; `None` if it has none.
     pub(super) fn max_timestamp(&self, frame: &Frame) -> Result<Option<Timestamp>, ReadError> {
         if frame.header.kind != EntryKind::Data {
-            return Ok(None);
+            return Ok(frame.joined.and_then(|joined| joined.max_timestamp));
         }
         match BatchHeader::read(&self.payload(frame)) {
             Ok(batch) => Ok(Some(batch.max_timestamp)),

@@ -74,6 +74,9 @@ pub enum CorruptCause {
     /// The payload of a data entry is not a batch, although its checksum matches.
     #[error("the payload there is not a record batch")]
     NotABatch,
+    /// The payload of joined entries does not fit the index or the offsets of its frame, although its checksum matches.
+    #[error("the joined entries there do not fit their place in the log")]
+    NotJoined,
     /// The frames do not end where the manifest says.
     #[error("its entries do not end where the manifest says, at {0}")]
     WrongEnd(u64),
@@ -200,6 +203,16 @@ pub enum AppendError {
         expected: Offset,
         /// Next offset of this log.
         derived: Offset,
+    },
+    /// A run of joined entries is malformed, or cannot begin at the end of this log.
+    #[error(
+        "the joined entries from {id} on cannot continue a log that ends at offset {log_end}: the logs have diverged"
+    )]
+    NotJoined {
+        /// The first entry of the run.
+        id: EntryId,
+        /// Next offset of this log.
+        log_end: Offset,
     },
     /// All offsets are used.
     #[error("the log is full: no offset is left after {0}")]

@@ -127,11 +127,13 @@ impl Index {
         Self::Memory((0..self.len()).filter_map(|at| self.get(at)).collect())
     }
 
-    /// Adds a point if the last one lies at least `interval_bytes` before it. Does nothing to a mapped index.
+    /// Adds a point if the last one lies at least `interval_bytes` before it. Does nothing to a mapped index, nor
+    /// for a point whose index the file could not hold: joined entries can put billions of them into a segment.
     pub fn offer(&mut self, point: Point, interval_bytes: u32) {
         if let Self::Memory(points) = self {
             let due = points.last().is_none_or(|last| point.position - last.position >= u64::from(interval_bytes));
-            if due {
+            let fits = |first: &Point| u32::try_from(point.index.get() - first.index.get()).is_ok();
+            if due && points.first().is_none_or(fits) {
                 points.push(point);
             }
         }
@@ -197,7 +199,7 @@ pub(super) fn read_file(disk: &dyn Disk, path: &Path, owner: IndexOwner, end_pos
     Index::decode(&view.slice(0..size), owner, end_position)
 }
 
-/// Converts a position or a relative index, which fit because a segment is smaller than 4 GiB.
+/// Converts a position or a relative index. A segment is smaller than 4 GiB, and [`Index::offer`] checks the index.
 fn small(value: u64) -> u32 {
     u32::try_from(value).unwrap_or(u32::MAX)
 }
@@ -257,6 +259,14 @@ mod tests {
         let mapped = Index::decode(&file, OWNER, 9000).unwrap();
         assert!((0..51).all(|at| memory.get(at) == mapped.get(at)));
         assert!(matches!(&mapped, Index::Mapped { points, .. } if points.as_ptr() == file[HEADER_BYTES..].as_ptr()));
+    }
+
+    #[test]
+    fn an_index_beyond_32_bits_is_found_from_an_earlier_point() {
+        let (mut memory, far) = (sample(), LogIndex::new(51 + u64::from(u32::MAX)));
+        memory.offer(Point { index: far, ..point(200) }, 128);
+        let mapped = Index::decode(&memory.encode(OWNER, 90_000), OWNER, 90_000).unwrap();
+        assert_eq!(mapped.last_where(|point| point.index <= far), Some(point(98)));
     }
 
     #[test]

@@ -22,7 +22,8 @@ use crate::entry::{Entry, EntryKind};
 /// Batches that were read, in order.
 #[derive(Clone, Debug, Default)]
 pub struct BatchSlices {
-    /// Whole batches as stored in the log. Slices of the segments' maps.
+    /// Whole batches as stored in the log, which are slices of the segments' maps. The offsets of joined entries are a
+    /// batch without records.
     pub batches: Vec<Bytes>,
     /// Total length of the batches.
     pub bytes: usize,
@@ -57,7 +58,7 @@ impl View {
 }
 
 impl Inner {
-    /// Returns the frame of the entry with this index; `None` if the log does not hold it.
+    /// Returns the frame that stands for the entry with this index; `None` if the log does not hold it.
     pub(super) fn frame_at(&self, index: LogIndex) -> Result<Option<Frame>, ReadError> {
         let view = self.view();
         let Some(segment) = view.holder_of_index(index).and_then(|place| view.segments.get(place)) else {
@@ -68,7 +69,7 @@ impl Inner {
         }
         let mut cursor = cursor_near(segment, |point| point.index <= index)?;
         while let Some(frame) = cursor.next()? {
-            if frame.header.id.index == index {
+            if (frame.header.id.index..=frame.last().index).contains(&index) {
                 return Ok(Some(frame));
             }
         }
@@ -122,11 +123,12 @@ impl Log {
         if let Some(known) = [purged, last].into_iter().flatten().find(|known| known.index == index) {
             return Ok(Some(known));
         }
-        Ok(self.inner.frame_at(index)?.map(|frame| frame.header.id))
+        Ok(self.inner.frame_at(index)?.map(|frame| EntryId { index, ..frame.header.id }))
     }
 
     /// Returns the entries from index `from` up to but not including `below`, limited to `bytes_max` bytes of payload.
-    /// Returns at least one entry if any exists in that range.
+    /// Returns at least one entry if any exists in that range. A run of joined entries is returned as one, and may end
+    /// after the range.
     ///
     /// # Errors
     /// When `from` was purged, or a segment is damaged or unreadable.
@@ -143,17 +145,18 @@ impl Log {
         for segment in view.from(place) {
             let mut cursor = cursor_near(segment, |point| point.index <= next)?;
             while let Some(frame) = cursor.next()? {
-                if frame.header.id.index < from {
+                if frame.last().index < from {
                     continue;
                 }
+                let id = EntryId { index: frame.header.id.index.max(from), ..frame.header.id };
                 let payload_bytes = frame.header.payload_bytes as usize;
                 let is_full = !entries.is_empty() && bytes + payload_bytes > bytes_max;
-                if frame.header.id.index >= below || is_full {
+                if id.index >= below || is_full {
                     return Ok(entries);
                 }
-                entries.push(cursor.entry(&frame));
+                entries.push(Entry { id, ..cursor.entry(&frame) });
                 bytes += payload_bytes;
-                next = frame.header.id.index.next();
+                next = frame.last().index.next();
             }
         }
         Ok(entries)
@@ -172,19 +175,25 @@ impl Log {
         for segment in view.from(place) {
             let mut cursor = cursor_near(segment, |point| point.offset <= from)?;
             while let Some(frame) = cursor.next()? {
-                let is_wanted = frame.header.kind == EntryKind::Data && frame.next_offset() > from;
-                if !is_wanted {
+                if frame.header.record_count == 0 || frame.next_offset() <= from {
                     continue;
                 }
-                let payload_bytes = frame.header.payload_bytes as usize;
+                // A run has no records, so it can end wherever the reader has to stop.
+                let (end, payload_bytes) = match frame.joined {
+                    Some(joined) => (joined.next_offset.min(below), batch::HEADER_BYTES),
+                    None => (frame.next_offset(), frame.header.payload_bytes as usize),
+                };
                 let is_full = !slices.batches.is_empty() && slices.bytes + payload_bytes > bytes_max;
-                if frame.next_offset() > below || is_full {
+                if end > below || end <= frame.base_offset.max(from) || is_full {
                     return Ok(slices);
                 }
                 slices.is_cold |= view.is_cold(segment);
-                slices.batches.push(cursor.payload(&frame));
+                slices.batches.extend(match frame.joined {
+                    Some(joined) => joined.batch(frame.header.id.term, OffsetRange::new(frame.base_offset, end)),
+                    None => Some(cursor.payload(&frame)),
+                });
                 slices.bytes += payload_bytes;
-                slices.next_offset = frame.next_offset();
+                slices.next_offset = end;
             }
         }
         Ok(slices)
@@ -220,7 +229,7 @@ impl Log {
                     return Ok(None);
                 }
                 let may_hold = cursor.max_timestamp(&frame)?.is_some_and(|newest| newest >= at);
-                if !may_hold || frame.next_offset() <= from {
+                if !may_hold || frame.header.kind != EntryKind::Data || frame.next_offset() <= from {
                     continue;
                 }
                 let found = first_record(cursor.payload(&frame), &times, from);

@@ -23,6 +23,7 @@ use crate::disk::DiskFile;
 use crate::entry::{EntryKind, MembershipEntry};
 use crate::error::{FileError, FileStep};
 use crate::frame::{self, FRAME_ALIGN, FRAME_HEADER_BYTES, FrameError, FrameHeader, NewerFrame};
+use crate::joined::Joined;
 use crate::planted::{Bug, is_planted};
 
 /// Number of bytes per read.
@@ -218,7 +219,13 @@ impl Scanner {
             position: self.position,
         };
         self.found.index.offer(point, self.interval_bytes);
-        if header.kind == EntryKind::Data {
+        let mut last = header.id;
+        if header.kind == EntryKind::Joined {
+            let fits = |joined: &Joined| joined.offsets_from(self.offset) == Some(header.record_count);
+            let joined = Joined::decode(self.index, payload).filter(fits).ok_or(CorruptCause::NotJoined)?;
+            last.index = joined.last;
+            end.max_timestamp = end.max_timestamp.max(joined.max_timestamp);
+        } else if header.kind == EntryKind::Data {
             let batch = BatchHeader::read(payload).map_err(|_| CorruptCause::NotABatch)?;
             let spans = batch.last_offset_delta.checked_add(1);
             if spans != Some(header.record_count) || batch.total_bytes != payload.len() {
@@ -237,10 +244,10 @@ impl Scanner {
         }
         self.position += header.aligned_bytes();
         self.offset = self.offset.saturating_add(u64::from(header.record_count));
-        self.last = Some(header.id);
-        self.index = header.id.index.next();
+        self.last = Some(last);
+        self.index = last.index.next();
         end.position = self.position;
-        end.last = header.id;
+        end.last = last;
         end.next_offset = self.offset;
         self.found.end = Some(end);
         self.found.durable_through = self.found.durable_through.max(header.durable_through);

@@ -6,6 +6,7 @@ use std::sync::Arc;
 mod damage;
 mod deferred_sync;
 mod full_disk;
+mod joined;
 mod maps;
 mod model;
 mod options;

@@ -38,7 +38,7 @@ struct Kept {
 impl Log {
     /// Drops all entries from `index` on; their offsets will be used again. When this returns, the truncation and all
     /// remaining entries are durable. Does nothing if there are no entries to drop. Callbacks of dropped entries are
-    /// still called, in order.
+    /// still called, in order. A run of joined entries that begins before `index` stays whole.
     ///
     /// # Errors
     /// When entries at or after `index` were purged, or the disk fails. If the disk is full, nothing has changed.
@@ -75,7 +75,7 @@ impl Log {
             let boundary = Boundary { id, next_offset: writer.next_offset, membership: writer.membership.clone() };
             return self.inner.start_after(&mut writer, &boundary);
         }
-        let log_start = self.inner.offset_after(id)?;
+        let log_start = self.inner.offset_after(id)?.max(writer.log_start);
         self.inner.sync_now(&mut writer)?;
         let segments = self.inner.segments();
         let gone = segments.partition_point(|segment| segment.end().last.index <= id.index);
@@ -179,10 +179,12 @@ impl Inner {
         Ok(())
     }
 
-    /// Returns the offset of the first record after the entry `id`.
+    /// Returns the offset of the first record after the entry `id`. Inside a run of joined entries that is unknown, and
+    /// the first offset of the run stands in: there are no records between the two.
     fn offset_after(&self, id: EntryId) -> Result<Offset, LogError> {
         let (found, next_offset) = match self.frame_at(id.index)? {
-            Some(frame) => (frame.header.id, frame.next_offset()),
+            Some(frame) if frame.last().index == id.index => (frame.last(), frame.next_offset()),
+            Some(frame) => (EntryId { index: id.index, ..frame.header.id }, frame.base_offset),
             None => (EntryId::default(), Offset::ZERO),
         };
         if found == id { Ok(next_offset) } else { Err(LogError::OtherEntry { wanted: id, found }) }
@@ -223,7 +225,7 @@ fn end_below(segment: &Segment, index: LogIndex) -> Result<SegmentEnd, ReadError
     let mut cursor = Cursor::at(segment, point, old.position)?;
     while let Some(frame) = cursor.next()?.filter(|frame| frame.header.id.index < index) {
         end.position = frame.end();
-        end.last = frame.header.id;
+        end.last = frame.last();
         end.next_offset = frame.next_offset();
         end.max_timestamp = end.max_timestamp.max(cursor.max_timestamp(&frame)?);
     }

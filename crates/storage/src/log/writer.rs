@@ -137,6 +137,8 @@ pub(super) struct Writer {
 /// A checked entry of an append, with the values that the log computes for it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Planned {
+    /// The entry; the last one of a run of joined entries.
+    pub(super) last: EntryId,
     pub(super) base_offset: Offset,
     pub(super) record_count: u32,
     pub(super) max_timestamp: Option<Timestamp>,

@@ -1,40 +1,74 @@
 //! One pass of compaction: notes the newest offset of each key in the dirty part, then rewrites the segments, oldest
 //! first, without the records that these supersede. Blocks its thread.
 //!
-//! Markers, records without a key and batches that cannot be decoded stay. Aborted records go, and supersede nothing.
+//! Records without a key and batches that cannot be decoded stay. Aborted records go, and supersede nothing.
+//!
+//! | entry | joined |
+//! |---|---|
+//! | batch | once it has no records |
+//! | marker of a committed transaction | at once: readers need only those of aborted ones |
+//! | marker of an aborted transaction | once the table has forgotten it, when no replica has its records |
+//! | outcome of a queue, idempotency key, beginning of a transaction, deletion of records | at once |
+//! | the last batch that readers get; a gap, a membership, the first entry of a term | never |
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
 
 use bytes::Bytes;
-use highwater_storage::{LogError, ReadError, Rewritable};
-use highwater_types::batch::{self, BatchHeader, RecordKey};
-use highwater_types::{Offset, OffsetRange};
+use highwater_storage::{Entry, EntryKind, Fate, Joined, LogError, ReadError, Rewritable, framed_bytes};
+use highwater_types::batch::{self, BatchHeader, HEADER_BYTES, RecordKey};
+use highwater_types::{LogIndex, Offset, OffsetRange, Timestamp};
 
 use crate::partition::Reader;
 
 /// The most keys of a pass; they fit a table of 50 MiB. The next pass goes on where this one had to stop.
 const KEYS_MAX: usize = if cfg!(test) { 20 } else { 1_700_000 };
 const READ_BYTES: usize = 1 << 20;
+/// The size up to which a pass merges the segments that it has just made small. That copies them a second time.
+const SMALL_BYTES_MAX: u64 = 16 << 20;
+
+/// How far a pass may go.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Limits {
+    pub(super) tombstones_below: Offset,
+    /// Batches that end at or before this offset may be joined; `None` if no entry may.
+    pub(super) joins_below: Option<Offset>,
+}
+
+/// The markers that stay only because their aborted transactions are not forgotten yet.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct AbortMarkers {
+    pub(super) last: Option<Offset>,
+    /// The space that joining them would free.
+    pub(super) bytes: u64,
+}
 
 pub(super) struct Pass {
     reader: Reader,
     /// The newest offsets, by 128 bits of a hash whose seed no client knows.
     newest: HashMap<[u64; 2], Offset>,
     seed: RandomState,
-    tombstones_below: Offset,
+    limits: Limits,
     pub(super) compacted_below: Offset,
     pub(super) first_tombstone: Option<Offset>,
+    pub(super) abort_markers: AbortMarkers,
+    /// The end of the segments that the pass has reached.
+    pub(super) last_index: Option<LogIndex>,
 }
 
 impl Pass {
-    pub(super) fn new(reader: Reader, compacted_below: Offset, tombstones_below: Offset) -> Self {
-        let (newest, seed) = (HashMap::new(), RandomState::new());
-        Self { reader, newest, seed, tombstones_below, compacted_below, first_tombstone: None }
+    pub(super) fn new(reader: Reader, compacted_below: Offset, limits: Limits) -> Self {
+        let (newest, seed, abort_markers) = (HashMap::new(), RandomState::new(), AbortMarkers::default());
+        Self { reader, newest, seed, limits, compacted_below, first_tombstone: None, abort_markers, last_index: None }
     }
 
-    /// Compacts the segments, and joins neighbours up to a size. Returns `None` if retention removed some meanwhile.
-    pub(super) fn run(mut self, segments: &[Rewritable], merged_bytes_max: u64) -> Result<Option<Self>, LogError> {
+    /// Compacts the segments, and merges neighbours up to a size. Returns `None` if retention removed some meanwhile.
+    pub(super) fn run(
+        mut self,
+        segments: &[Rewritable],
+        merged_bytes_max: u64,
+        now: Timestamp,
+    ) -> Result<Option<Self>, LogError> {
         let end = segments.last().map_or(Offset::ZERO, |last| last.sealed.next_offset);
         if end.records_since(self.compacted_below) > KEYS_MAX as u64 / 32 {
             // The allocator returns a block of the full size to the system, and would keep those of a growing table.
@@ -44,23 +78,62 @@ impl Pass {
             // Segments may have no batches.
             self.compacted_below = self.compacted_below.max(end);
         }
-        let reached = segments.partition_point(|segment| segment.base_offset < self.compacted_below);
-        let (log, mut rest) = (self.reader.log.clone(), segments.split_at(reached).0);
-        while let Some(first) = rest.first() {
-            let mut bytes = 0;
-            let fitting = rest.iter().take_while(|segment| {
-                bytes += segment.sealed.bytes;
-                bytes <= merged_bytes_max
-            });
-            let (run, after) = rest.split_at(fitting.count().max(1));
-            let offsets = OffsetRange::new(first.base_offset, first.sealed.next_offset);
-            let changes = run.len() > 1 || self.read_until(offsets, |pass, batch| pass.compacted(batch).is_some())?;
-            if changes && !log.rewrite(run, |batch| self.compacted(batch))? {
+        let below = self.compacted_below;
+        let count = segments.partition_point(|one| one.base_offset < below || one.sealed.next_offset <= below);
+        let (log, reached) = (self.reader.log.clone(), segments.split_at(count).0);
+        for group in groups(reached, merged_bytes_max) {
+            let changes = match group {
+                [only] => self.any_entry(only, |pass, entry| pass.fate(entry) != Fate::Keep)?,
+                _ => true,
+            };
+            if changes && !log.rewrite(group, |entry| self.fate(entry))? {
                 return Ok(None);
             }
-            rest = after;
         }
-        Ok(Some(Self { newest: HashMap::new(), ..self }))
+        self.last_index = reached.last().map(|last| last.last_index);
+        self.newest = HashMap::new();
+        self.merge_small(merged_bytes_max, now)?;
+        Ok(Some(self))
+    }
+
+    /// Merges the segments that have become small, because the next pass may never come. Where segments go by age, it
+    /// merges only those without records.
+    fn merge_small(&mut self, merged_bytes_max: u64, now: Timestamp) -> Result<(), LogError> {
+        let (log, goes_by_age, mut small) = (self.reader.log.clone(), merged_bytes_max == 0, Vec::new());
+        for segment in log.rewritable(now) {
+            let is_reached = Some(segment.last_index) <= self.last_index;
+            if is_reached && !(goes_by_age && self.any_entry(&segment, |_, entry| has_records(entry))?) {
+                small.push(segment);
+            }
+        }
+        let bytes_max = if goes_by_age { SMALL_BYTES_MAX } else { merged_bytes_max.min(SMALL_BYTES_MAX) };
+        let neighbours = small.chunk_by(|one, next| one.last_index.next() == next.base_index);
+        for group in neighbours.flat_map(|segments| groups(segments, bytes_max)).filter(|group| group.len() > 1) {
+            // If retention has removed one of them meanwhile, the next pass merges the others.
+            log.rewrite(group, |_| Fate::Keep)?;
+        }
+        Ok(())
+    }
+
+    /// Reads the entries of a segment until `stops` returns true, and returns whether it did.
+    fn any_entry(&mut self, segment: &Rewritable, stops: fn(&mut Self, &Entry) -> bool) -> Result<bool, LogError> {
+        let (mut from, mut offset) = (segment.base_index, segment.base_offset);
+        while from <= segment.last_index {
+            if self.reader.stop.is_cancelled() {
+                return Err(LogError::Closed);
+            }
+            self.reader.log.populate(offset, READ_BYTES);
+            match self.reader.log.read_entries(from, segment.last_index.next(), READ_BYTES) {
+                Ok(read) if read.iter().any(|entry| stops(self, entry)) => return Ok(true),
+                Ok(read) => {
+                    let Some(last) = read.last() else { break };
+                    (from, offset) = (last.next_index(), last.next_offset());
+                }
+                Err(ReadError::IndexPurged { purged, .. }) => from = purged.index.next(),
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(false)
     }
 
     /// Reads the batches of a range until `stops` returns true, and returns whether it did.
@@ -96,20 +169,41 @@ impl Pass {
         self.newest.len() >= KEYS_MAX
     }
 
-    /// Returns the batch without the records that go; `None` if all stay.
-    fn compacted(&mut self, batch: &Bytes) -> Option<Bytes> {
+    fn fate(&mut self, entry: &Entry) -> Fate {
+        use EntryKind::{Data, GroupDelta, IdempotencyKey, RecordsDeleted, TransactionBegun};
+        match entry.kind {
+            Data => self.fate_of_batch(&entry.payload).unwrap_or(Fate::Keep),
+            GroupDelta | IdempotencyKey | RecordsDeleted | TransactionBegun if self.limits.joins_below.is_some() => {
+                Fate::Join
+            }
+            _ => Fate::Keep,
+        }
+    }
+
+    /// Returns what becomes of a batch; `None` if it stays as it is.
+    fn fate_of_batch(&mut self, batch: &Bytes) -> Option<Fate> {
         let header = BatchHeader::read(batch).ok()?;
-        if header.is_control || header.base_offset >= self.compacted_below {
+        if header.is_gap() || header.base_offset >= self.compacted_below {
             return None;
         }
         let is_aborted = self.is_aborted(&header);
-        batch::retain(batch, |record| !is_aborted && self.keeps(record)).ok()?
+        let may_join = self.limits.joins_below.is_some_and(|below| header.next_offset() <= below);
+        if header.is_control {
+            if may_join && is_aborted && self.abort_markers.last < Some(header.base_offset) {
+                self.abort_markers.last = Some(header.base_offset);
+                self.abort_markers.bytes += framed_bytes(batch.len()) + framed_bytes(Joined::BYTES);
+            }
+            return (may_join && !is_aborted).then_some(Fate::Join);
+        }
+        let thinned = batch::retain(batch, |record| !is_aborted && self.keeps(record)).ok()?;
+        let is_empty = thinned.as_ref().unwrap_or(batch).len() == HEADER_BYTES;
+        if may_join && is_empty { Some(Fate::Join) } else { thinned.map(Fate::Replace) }
     }
 
     fn keeps(&mut self, record: RecordKey<'_>) -> bool {
         let Some(key) = record.key else { return true };
         let is_superseded = self.newest.get(&self.digest(key)).is_some_and(|newest| *newest > record.offset);
-        let stays = !(is_superseded || record.is_tombstone && record.offset < self.tombstones_below);
+        let stays = !(is_superseded || record.is_tombstone && record.offset < self.limits.tombstones_below);
         if stays && record.is_tombstone {
             self.first_tombstone.get_or_insert(record.offset);
         }
@@ -123,4 +217,24 @@ impl Pass {
     fn digest(&self, key: &[u8]) -> [u64; 2] {
         [0_u8, 1].map(|half| self.seed.hash_one((half, key)))
     }
+}
+
+fn has_records(entry: &Entry) -> bool {
+    let is_filled = |header: BatchHeader| header.record_count > 0 && !header.is_control;
+    entry.kind == EntryKind::Data && BatchHeader::read(&entry.payload).is_ok_and(is_filled)
+}
+
+/// Splits consecutive segments into groups that each become one segment: of at most `bytes_max`, and with no more
+/// entries than the index of a segment can count.
+fn groups(mut rest: &[Rewritable], bytes_max: u64) -> impl Iterator<Item = &[Rewritable]> {
+    std::iter::from_fn(move || {
+        let (base_index, mut bytes) = (rest.first()?.base_index, 0);
+        let fitting = rest.iter().take_while(|segment| {
+            bytes += segment.sealed.bytes;
+            bytes <= bytes_max && u32::try_from(segment.last_index.get() - base_index.get()).is_ok()
+        });
+        let (group, after) = rest.split_at(fitting.count().max(1));
+        rest = after;
+        Some(group)
+    })
 }

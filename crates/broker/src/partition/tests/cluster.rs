@@ -14,7 +14,7 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) struct Member {
     pub(super) node: NodeId,
     address: String,
-    peers: Peers,
+    pub(super) peers: Peers,
     pub(super) run: Running,
 }
 

@@ -8,7 +8,7 @@ use super::*;
 
 mod counts;
 
-const AT_ONCE: CompactionPolicy = CompactionPolicy {
+pub(super) const AT_ONCE: CompactionPolicy = CompactionPolicy {
     dirty_ratio_min: 0.0,
     lag_ms_min: 0,
     lag_ms_max: u64::MAX,
@@ -16,20 +16,25 @@ const AT_ONCE: CompactionPolicy = CompactionPolicy {
     merged_bytes_max: 1 << 20,
 };
 
-fn transaction(producer: i64, number: u64) -> Transaction {
+pub(super) fn transaction(producer: i64, number: u64) -> Transaction {
     let producer = Producer { id: ProducerId::new(producer), epoch: ProducerEpoch::new(number as i16) };
     Transaction { id: TransactionalId::new("t").unwrap(), producer, number }
 }
 
 impl Running {
-    /// Stores one batch of `KEY=VALUE` words; a key alone is a tombstone.
-    async fn write(&self, words: &str, within: Option<&Transaction>) -> Result<AppendAck, AppendError> {
+    /// Begins a batch with `KEY=VALUE` words; a key alone is a tombstone.
+    pub(super) fn builder(&self, words: &str) -> BatchBuilder {
         let mut builder = BatchBuilder::new(Compression::Lz4);
         for word in words.split(' ') {
             let mut parts = word.split('=').map(str::as_bytes);
             builder.append(self.rig.clock.now(), parts.next(), parts.next(), NO_HEADERS).unwrap();
         }
-        let mut batch = ValidBatch::check(builder.finish().unwrap(), usize::MAX).unwrap();
+        builder
+    }
+
+    /// Stores one batch of such words.
+    pub(super) async fn write(&self, words: &str, within: Option<&Transaction>) -> Result<AppendAck, AppendError> {
+        let mut batch = ValidBatch::check(self.builder(words).finish().unwrap(), usize::MAX).unwrap();
         if let Some(Producer { id, epoch }) = within.map(|open| open.producer) {
             batch = batch.in_transaction(ProducerStamp { id, epoch, first_sequence: Sequence::new(0) });
         }
@@ -50,12 +55,12 @@ impl Running {
         words.collect::<Vec<_>>().join(" ")
     }
 
-    async fn seen(&self, view: View) -> String {
+    pub(super) async fn seen(&self, view: View) -> String {
         self.seen_by(view, from_offset(0)).await
     }
 
     /// Closes the active segment, and compacts until nothing is due.
-    async fn compact(&self, policy: CompactionPolicy, everywhere_below: Offset) {
+    pub(super) async fn compact(&self, policy: CompactionPolicy, everywhere_below: Offset) {
         self.handle.reader.log.maintain(Timestamp::MAX).unwrap();
         until_applied(&self.handle).await;
         while self.handle.compact(policy, everywhere_below).await.unwrap() {}

@@ -8,12 +8,14 @@ use std::time::Duration;
 use futures_util::{Stream, StreamExt};
 use openraft::OptionalSend;
 use openraft::entry::RaftEntry as _;
+use openraft::errors::{RPCError, Unreachable};
 use openraft::raft::AppendEntriesRequest;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::client::{Appended, ReplicaClient, Rpc, reply, stream_result, unexpected, unreachable};
 use crate::peer::{Answer, Frame, PeerError, Peers, Timing};
-use crate::raft::types::{LogId, TypeConfig};
+use crate::raft::joined::{self, EXPANDED_ENTRY_BYTES};
+use crate::raft::types::{LogId, TypeConfig, Vote};
 use crate::raft::wire::{self, Reply, Request};
 
 /// The maximum number, and the maximum size, of unanswered appends of one Raft group to one peer.
@@ -40,12 +42,15 @@ pub(super) struct Appends<'s, S> {
     in_flight_bytes: usize,
     /// The time when the oldest request in flight became the oldest.
     oldest_since: Instant,
+    /// Set, to the leader's vote, when the replica has refused joined entries because it lacks their state.
+    state_due: Option<Vote>,
     input_ended: bool,
     ended: bool,
 }
 
 struct InFlight {
     answer: Answer,
+    vote: Vote,
     prev: Option<LogId>,
     last: Option<LogId>,
     bytes: usize,
@@ -72,6 +77,7 @@ where
             sent: None,
             in_flight: VecDeque::new(),
             in_flight_bytes: 0,
+            state_due: None,
             input_ended: false,
             ended: false,
         }
@@ -119,6 +125,11 @@ where
                 },
             }
         };
+        let answered = match self.state_due.take() {
+            // The refusal is reported afterwards, so that openraft sends the entries again.
+            Some(vote) => self.client.send_state(vote).await.and(answered),
+            None => answered,
+        };
         // The stream ends after a result that openraft has to act on.
         self.ended = !matches!(answered, Ok(Ok(_)));
         Some((answered, self))
@@ -131,11 +142,13 @@ where
     }
 
     async fn send(&mut self, request: AppendEntriesRequest<TypeConfig>) -> Result<(), Rpc> {
-        let prev = request.prev_log_id;
+        let (vote, prev) = (request.vote, request.prev_log_id);
         let last = request.entries.last().map(|entry| entry.log_id()).or(prev);
         self.sent = last;
         let is_late = last <= request.leader_commit;
         let carries = !request.entries.is_empty();
+        // Joined entries are small on the wire, but not in the memory of the replica.
+        let expanded_bytes = request.entries.iter().filter_map(joined::run_of).count() * EXPANDED_ENTRY_BYTES;
         let body = wire::encode_request(self.client.key, &Request::Append(request));
         let bytes = body.len();
         if carries {
@@ -149,8 +162,9 @@ where
         if self.in_flight.is_empty() {
             self.oldest_since = self.peers.clock().instant();
         }
+        let bytes = bytes + expanded_bytes;
         self.in_flight_bytes += bytes;
-        self.in_flight.push_back(InFlight { answer, prev, last, bytes });
+        self.in_flight.push_back(InFlight { answer, vote, prev, last, bytes });
         Ok(())
     }
 
@@ -163,6 +177,11 @@ where
             self.oldest_since = self.peers.clock().instant();
             let result = match reply(answer)? {
                 Reply::Append(response) => stream_result(response, oldest.prev, oldest.last)?,
+                Reply::NeedsState => {
+                    self.state_due = Some(oldest.vote);
+                    let reason = "the replica needed the state that includes joined entries";
+                    return Err(RPCError::Unreachable(Unreachable::from_string(reason)));
+                }
                 _ => return Err(unexpected()),
             };
             if result.is_err() {

@@ -27,8 +27,11 @@ use super::probe::{Search, VotersLogs};
 use crate::peer::{Frame, Lane, PeerError, Peers, Timing};
 use crate::raft::catch_up::{CatchUp, Progress};
 use crate::raft::power_loss::{LogEnd, VotersLoss};
+use crate::raft::raft_groups::WeakRaftGroups;
+use crate::raft::state_transfer::saved_state;
 use crate::raft::types::{LogId, Snapshot, TypeConfig, Vote};
 use crate::raft::wire::{self, Reply, Request, SnapshotPart};
+use crate::runtime::blocking;
 
 /// The timeout of a part of a snapshot, including the last one, which is answered only after the installation.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -51,13 +54,14 @@ pub(crate) struct GroupNetwork {
     peers: Option<Peers>,
     key: LogKey,
     catch_up: CatchUp,
+    groups: WeakRaftGroups,
     voters_logs: VotersLogs,
     pub(crate) voters_loss: VotersLoss,
 }
 
 impl GroupNetwork {
-    pub(super) fn new(peers: Option<Peers>, key: LogKey, catch_up: CatchUp) -> Self {
-        Self { peers, key, catch_up, voters_logs: VotersLogs::default(), voters_loss: VotersLoss::default() }
+    pub(super) fn new(peers: Option<Peers>, key: LogKey, catch_up: CatchUp, groups: WeakRaftGroups) -> Self {
+        Self { peers, key, catch_up, groups, voters_logs: VotersLogs::default(), voters_loss: VotersLoss::default() }
     }
 
     /// Asks another replica for the end of its log.
@@ -82,7 +86,8 @@ impl GroupNetwork {
     fn client(&self, target: u64, lane: Lane) -> ReplicaClient {
         let (peers, target, progress) = (self.peers.clone(), NodeId::new(target), Progress::new(self.catch_up.clone()));
         let search = Search::new(self.voters_logs.clone(), target);
-        ReplicaClient { peers, key: self.key, target, lane, progress, search, voters_loss: self.voters_loss.clone() }
+        let (voters_loss, groups) = (self.voters_loss.clone(), self.groups.clone());
+        ReplicaClient { peers, key: self.key, target, lane, progress, search, voters_loss, groups }
     }
 }
 
@@ -108,6 +113,7 @@ pub(crate) struct ReplicaClient {
     pub(super) progress: Progress,
     search: Search,
     voters_loss: VotersLoss,
+    groups: WeakRaftGroups,
 }
 
 impl ReplicaClient {
@@ -245,7 +251,7 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
         tokio::select! {
             biased;
             closed = cancel => Err(StreamingError::Closed(closed)),
-            sent = self.send_snapshot(vote, snapshot) => Ok(sent?),
+            sent = self.send_in_parts(vote, snapshot, Request::Snapshot) => Ok(sent?),
         }
     }
 
@@ -267,14 +273,32 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
 }
 
 impl ReplicaClient {
-    async fn send_snapshot(&self, vote: Vote, snapshot: Snapshot) -> Result<SnapshotResponse<TypeConfig>, Rpc> {
+    /// Sends the state of this replica's checkpoint, which the other replica needs before it takes joined entries.
+    pub(super) async fn send_state(&self, vote: Vote) -> Result<(), Rpc> {
+        let failed = |reason: String| RPCError::Unreachable(Unreachable::from_string(reason));
+        let log = self.groups.upgrade().and_then(|groups| groups.get(self.key)).map(|group| group.log.clone());
+        let log = log.ok_or_else(|| failed("this replica is not running".to_owned()))?;
+        let state = blocking(move || saved_state(&log)).await.map_err(|error| failed(error.to_string()))?;
+        let state = state.map_err(|reason| {
+            tracing::warn!(log = %self.key, node = %self.target, reason, "cannot read the checkpoint for a replica");
+            failed(reason)
+        })?;
+        self.send_in_parts(vote, state, Request::State).await.map(drop)
+    }
+
+    async fn send_in_parts(
+        &self,
+        vote: Vote,
+        snapshot: Snapshot,
+        request: fn(SnapshotPart) -> Request,
+    ) -> Result<SnapshotResponse<TypeConfig>, Rpc> {
         let Snapshot { meta, snapshot: mut rest } = snapshot;
         let total_bytes = rest.len() as u64;
         loop {
             let position = total_bytes - rest.len() as u64;
             let bytes = rest.split_to(rest.len().min(SNAPSHOT_PART_BYTES));
             let part = SnapshotPart { vote, meta: meta.clone(), position, total_bytes, bytes };
-            match self.call(Lane::Bulk, Timing::Now, &Request::Snapshot(part), SNAPSHOT_TIMEOUT).await? {
+            match self.call(Lane::Bulk, Timing::Now, &request(part), SNAPSHOT_TIMEOUT).await? {
                 Reply::Snapshot(response) => return Ok(response),
                 Reply::SnapshotPart if !rest.is_empty() => {}
                 _ => return Err(unexpected()),

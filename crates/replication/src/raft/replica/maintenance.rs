@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use highwater_storage::{Boundary, LogError};
+use highwater_types::LogIndex;
 
 use super::{Replica, ReplicaError};
+use crate::raft::state_machine::StateMachine;
 use crate::raft::types::log_id;
 use crate::runtime::blocking;
 
@@ -61,8 +63,17 @@ impl Replica {
     pub fn maintain(&self) -> BoxFuture<'_, Result<(), ReplicaError>> {
         Box::pin(async move {
             self.maintain_log().await?;
-            self.checkpoint().await
+            self.checkpoint_if(StateMachine::has_news).await
         })
+    }
+
+    /// Makes sure that the checkpoint includes the entry at `index`, which has to be applied. The entries up to it may
+    /// then be joined.
+    ///
+    /// # Errors
+    /// When the checkpoint could not be written, or the replica has stopped.
+    pub fn checkpoint_through(&self, index: LogIndex) -> BoxFuture<'_, Result<(), ReplicaError>> {
+        Box::pin(self.checkpoint_if(move |machine| machine.saved().get().is_none_or(|saved| saved.index < index)))
     }
 
     /// Does the periodic work on the log, without a checkpoint.
@@ -83,7 +94,7 @@ impl Replica {
             let log = self.raft_group().log.clone();
             self.0.stop.cancel();
             if log.poisoned().is_none()
-                && let Err(error) = self.checkpoint().await
+                && let Err(error) = self.checkpoint_if(StateMachine::has_news).await
             {
                 // Nothing is lost: the next start reads more of the log.
                 tracing::debug!(
@@ -117,9 +128,12 @@ impl Replica {
         })
     }
 
-    async fn checkpoint(&self) -> Result<(), ReplicaError> {
+    async fn checkpoint_if(
+        &self,
+        is_due: impl FnOnce(&StateMachine) -> bool + Send + 'static,
+    ) -> Result<(), ReplicaError> {
         let written = self.raft().with_state_machine(move |machine| {
-            let written = machine.has_news().then(|| machine.checkpoint());
+            let written = is_due(machine).then(|| machine.checkpoint());
             Box::pin(async move { written })
         });
         match written.await.map_err(|fatal| self.raft_error(&fatal))? {

@@ -70,6 +70,7 @@ impl Replica {
         let (installed, tasks) = (Installed::default(), TaskTracker::new());
         let machine = StateMachine::new(log.clone(), state, at, marks, installed.clone(), tasks.token());
         let machine = machine.map_err(checkpoint_failed)?;
+        let saved = machine.saved();
         let peers = network.of_group(key);
         let store = LogStore::new(key, log.clone(), votes, clock.clone(), installed, tasks.token());
         let store = store.of_candidate(node, peers.voters_loss.clone());
@@ -81,7 +82,7 @@ impl Replica {
         let timer = ReplicaTimer::new(key, raft.clone(), recovery.clone(), clock.clone());
         let (failure_marks, failure) = watch::channel(None);
         let damage = DamageHandler::new(group.clone(), log.clone(), failure_marks.clone());
-        let (core, disk_gate) = ((raft.clone(), log.clone(), applied.clone()), network.disk_gate().clone());
+        let (core, disk_gate) = ((raft.clone(), log.clone(), applied.clone(), saved), network.disk_gate().clone());
         let raft_group = RaftGroup::new(core, recovery.clone(), timer, damage, disk_gate);
         let registration = network.groups().register(key, raft_group);
 

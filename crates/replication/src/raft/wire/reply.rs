@@ -37,6 +37,8 @@ pub(crate) enum Reply {
     VoteAfterLoss(VoteResponse<TypeConfig>, Offset),
     /// 9: the replica has the expected generation, and its admission is durable.
     Admitted,
+    /// 10: the append was refused, because it has joined entries that the replica's checkpoint does not include.
+    NeedsState,
 }
 
 /// Encodes a reply.
@@ -58,6 +60,7 @@ pub(crate) fn encode_reply(reply: &Reply) -> Frame {
         Reply::TransferLeader(response) => put_transfer_response(begin(3), response),
         Reply::SnapshotPart => begin(4),
         Reply::Admitted => begin(9),
+        Reply::NeedsState => begin(10),
         Reply::Snapshot(response) => {
             let mut head = begin(5);
             put_vote(&mut head, &response.vote);
@@ -89,6 +92,7 @@ pub(crate) fn decode_reply(frame: Frame) -> Result<Reply, WireError> {
         7 => Reply::LogEnd(LogEnd { last: read_id(&mut head)?, is_intact: head.flag()? }),
         8 => Reply::VoteAfterLoss(read_vote_response(&mut head)?, Offset::new(head.u64()?).ok_or(head.malformed())?),
         9 => Reply::Admitted,
+        10 => Reply::NeedsState,
         _ => return Err(head.malformed().into()),
     };
     head.end()?;

@@ -1,6 +1,6 @@
 //! Tests of the encoding: golden bytes, round trips, garbage.
 
-use highwater_storage::{Entry, EntryKind};
+use highwater_storage::{Entry, EntryKind, JOINED_ENTRIES_MAX, Joined};
 use highwater_types::batch::{BatchBuilder, Compression, NO_HEADERS};
 use highwater_types::{Offset, Timestamp};
 use openraft::EntryPayload;
@@ -10,6 +10,7 @@ use proptest::prelude::*;
 
 use super::append::ENTRY_HEADER_BYTES;
 use super::*;
+use crate::raft::joined;
 use crate::raft::power_loss::LogEnd;
 use crate::raft::types::{Command, Membership, RaftEntry};
 
@@ -133,6 +134,25 @@ fn requests_are_read_as_written_and_large_batches_not_copied() {
     );
 }
 
+fn run(first: u64, last: u64) -> impl Iterator<Item = RaftEntry> {
+    let run = Joined { last: LogIndex::new(last), next_offset: Offset::new(last << 32).unwrap(), max_timestamp: None };
+    joined::expand(EntryId::new(3, first), run, u64::MAX)
+}
+
+#[test]
+fn a_run_is_sent_as_one_entry_and_arrives_up_to_its_end() {
+    let entries = |taken| run(10, 5_000).chain([stored(5_001, 40, batch(3))]).chain(run(5_002, 9_000).take(taken));
+    let frame = encode_request(KEY, &append_of(entries(8).collect()));
+    assert!(frame.len() < 400, "{} bytes", frame.len());
+    let (_, Request::Append(got)) = request_in(frame) else { panic!("another request") };
+    let described = |entry: RaftEntry| (entry.log_id, joined::run_of(&entry));
+    assert!(got.entries.into_iter().map(described).eq(entries(usize::MAX).map(described)));
+
+    let too_many = run(10, 9 + JOINED_ENTRIES_MAX).chain(run(10 + JOINED_ENTRIES_MAX, 10 + JOINED_ENTRIES_MAX));
+    let refused = decode_request(encode_request(KEY, &append_of(too_many.collect()))).unwrap_err();
+    assert!(matches!(refused, WireError::Malformed(_)), "{refused}");
+}
+
 #[test]
 fn replies_are_read_as_written() {
     let replies = [
@@ -151,6 +171,7 @@ fn replies_are_read_as_written() {
         Reply::TransferLeader(Err(TransferLeaderError::LogNotFlushed { expected: Some(at(2, 3)), actual: None })),
         Reply::SnapshotPart,
         Reply::Admitted,
+        Reply::NeedsState,
         Reply::Snapshot(SnapshotResponse::new(Vote::new(7, 1))),
     ];
     for reply in replies {

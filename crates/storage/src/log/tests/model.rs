@@ -8,8 +8,8 @@
 //! - Every open succeeds.
 //! - Every entry that was released as durable is there, byte for byte, at the same index and offset.
 //! - Other entries may be missing, but the remaining ones are a prefix of what was appended.
-//! - A truncation, purge or reset that returned has taken effect. One that was interrupted has either taken effect or
-//!   not.
+//! - A truncation, purge, reset or rewrite that returned has taken effect. One that was interrupted has either taken
+//!   effect or not.
 //! - The vote is not older than the last one that was released, and every append made before it is there.
 
 #![allow(clippy::cast_possible_truncation)] // the numbers are small

@@ -7,10 +7,14 @@ use highwater_types::batch::retain;
 use super::damage::{append, open, read_all};
 use crate::disk::sim::SimDisk;
 use crate::testing::{NOW, TestLog, with_every_crash};
-use crate::{Entry, EntryKind, LogError, Rewritable};
+use crate::{Entry, EntryKind, Fate, LogError, Rewritable};
 
 fn thinned(batch: &Bytes) -> Option<Bytes> {
     retain(batch, |record| record.offset.get() % 3 == 0).unwrap()
+}
+
+fn thin(entry: &Entry) -> Fate {
+    thinned(&entry.payload).map_or(Fate::Keep, Fate::Replace)
 }
 
 /// Returns a log, two of its segments, and its entries before and after these are thinned.
@@ -36,7 +40,7 @@ fn a_crash_at_any_step_leaves_the_old_segments_or_the_new_one() {
         let disk = SimDisk::new(seed);
         let (running, run, [old, new]) = prepared(&disk);
         disk.crash_at(nth, mode);
-        let (is_done, was_cut) = (running.log.rewrite(&run, thinned).is_ok(), disk.is_crashed());
+        let (is_done, was_cut) = (running.log.rewrite(&run, thin).is_ok(), disk.is_crashed());
         disk.crash(mode);
         let reopened = open(&disk.reboot()).unwrap();
         let found = read_all(&reopened.log).unwrap();
@@ -52,10 +56,10 @@ fn a_full_disk_changes_nothing_and_later_segments_get_numbers_of_their_own() {
     let (running, run, [old, new]) = prepared(&disk);
     let bytes = running.log.state().size_bytes;
     disk.fill();
-    assert!(matches!(running.log.rewrite(&run, thinned), Err(LogError::NoSpace(_))));
+    assert!(matches!(running.log.rewrite(&run, thin), Err(LogError::NoSpace(_))));
     assert_eq!(read_all(&running.log).unwrap(), old);
     disk.set_capacity(None);
-    assert!(running.log.rewrite(&run, thinned).unwrap());
+    assert!(running.log.rewrite(&run, thin).unwrap());
     assert!(running.log.state().size_bytes < bytes);
     append(&running, 45..120);
     assert_eq!(read_all(&open(&disk.reboot()).unwrap().log).unwrap()[..45], new);
@@ -65,7 +69,7 @@ fn a_full_disk_changes_nothing_and_later_segments_get_numbers_of_their_own() {
 fn entries_that_are_dropped_meanwhile_do_not_come_back() {
     let (running, run, [old, _]) = prepared(&SimDisk::new(1));
     let kept = run[1].last_index.get();
-    let cutting = |batch: &Bytes| running.log.truncate_from(LogIndex::new(kept)).ok().and(thinned(batch));
+    let cutting = |entry: &Entry| running.log.truncate_from(LogIndex::new(kept)).map_or(Fate::Keep, |()| thin(entry));
     assert!(!running.log.rewrite(&run, cutting).unwrap());
     assert_eq!(read_all(&running.log).unwrap(), old[..usize::try_from(kept).unwrap()]);
 }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use highwater_types::{EntryId, LogIndex};
 
-use crate::{EntryKind, Log};
+use crate::{Entry, EntryKind, Log};
 
 /// An entry in the model.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,6 +18,15 @@ pub(super) struct Known {
 impl Known {
     pub(super) fn next_offset(&self) -> u64 {
         self.base_offset + u64::from(self.count)
+    }
+
+    /// Returns what the log shows of the entry: of a joined one, only its id.
+    pub(super) fn shown(&self) -> Self {
+        if self.kind == EntryKind::Joined { Self::joined(self.id) } else { self.clone() }
+    }
+
+    const fn joined(id: EntryId) -> Self {
+        Self { id, kind: EntryKind::Joined, base_offset: 0, count: 0, payload: Bytes::new() }
     }
 }
 
@@ -59,25 +68,39 @@ impl Model {
         }
     }
 
+    /// Returns whether the place before the `nth` entry may lie inside a run of joined entries.
+    pub(super) fn is_inside_run(&self, nth: usize) -> bool {
+        let is_joined = |nth: usize| self.entries.get(nth).is_some_and(|entry| entry.kind == EntryKind::Joined);
+        is_joined(nth) && nth.checked_sub(1).is_none_or(is_joined)
+    }
+
+    /// Returns the entries as [`read_all`] has to find them.
+    pub(super) fn shown(&self) -> Vec<Known> {
+        self.entries.iter().map(Known::shown).collect()
+    }
+
     /// Compares the log with the model.
     pub(super) fn check(&self, log: &Log) {
         let state = log.state();
         assert_eq!((state.purged, state.last), (self.purged, self.last()));
         assert_eq!((state.log_start.get(), state.log_end.get()), (self.log_start, self.next_offset()));
-        assert_eq!(read_all(log), self.entries);
+        assert_eq!(read_all(log), self.shown());
     }
 }
 
-/// Returns all entries of a log.
+/// Returns all entries of a log, and each one of a run.
 pub(super) fn read_all(log: &Log) -> Vec<Known> {
     let from = log.state().purged.map_or(LogIndex::new(0), |purged| purged.index.next());
     let entries = log.read_entries(from, LogIndex::new(u64::MAX), usize::MAX).expect("reading a recovered log");
-    let known = entries.into_iter().map(|entry| Known {
-        id: entry.id,
-        kind: entry.kind,
-        base_offset: entry.base_offset.get(),
-        count: entry.record_count,
-        payload: entry.payload,
-    });
-    known.collect()
+    let mut known = Vec::new();
+    for entry in entries {
+        let Entry { id, kind, base_offset, record_count: count, .. } = entry;
+        if kind == EntryKind::Joined {
+            let indexes = id.index.get()..entry.next_index().get();
+            known.extend(indexes.map(|index| Known::joined(EntryId::new(id.term.get(), index))));
+        } else {
+            known.push(Known { id, kind, base_offset: base_offset.get(), count, payload: entry.payload });
+        }
+    }
+    known
 }

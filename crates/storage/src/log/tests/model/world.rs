@@ -10,7 +10,7 @@ use highwater_types::{EntryId, LogIndex, Offset, Timestamp};
 use super::expected::{Known, Model, read_all};
 use super::{KEY, Machine, Outcome};
 use crate::disk::sim::Random;
-use crate::{Boundary, EntryKind, Log, NewEntry, OnDurable, RetentionPolicy, testing};
+use crate::{Boundary, EntryKind, Fate, Joined, Log, NewEntry, OnDurable, RetentionPolicy, testing};
 
 /// A vote, and the end of the entries that were appended before it.
 #[derive(Clone, Debug)]
@@ -71,7 +71,7 @@ impl World {
     /// Runs one operation. Returns `Err` if the machine has lost its power.
     pub(super) fn step(&mut self, machine: &Machine) -> Outcome {
         self.now_ms += i64::try_from(self.random.below(40)).unwrap();
-        match self.random.below(40) {
+        match self.random.below(42) {
             0..15 => self.append(machine)?,
             15..23 => {
                 machine.data_dir.flusher().run_round();
@@ -86,6 +86,7 @@ impl World {
             34 => self.reset(machine)?,
             35 => machine.log.maintain(Timestamp::from_ms(self.now_ms))?,
             36..38 => self.vote(machine),
+            38..40 => self.join(machine)?,
             _ => self.look(&machine.log),
         }
         Ok(())
@@ -97,7 +98,8 @@ impl World {
             self.append(machine)?;
         }
         machine.log.maintain(Timestamp::from_ms(self.now_ms))?;
-        self.purge_through(machine, self.model.entries[self.model.entries.len() - 2].id)
+        let nth = (1..self.model.entries.len()).rfind(|nth| !self.model.is_inside_run(*nth)).unwrap();
+        self.purge_through(machine, self.model.entries[nth - 1].id)
     }
 
     /// Runs an operation that leads to `next`. If it is interrupted, it may or may not have taken effect.
@@ -124,7 +126,8 @@ impl World {
         self.unique += 1;
         let id = EntryId::new(self.term, model.next_index());
         let base_offset = model.next_offset();
-        let (kind, count, payload) = match self.random.below(8) {
+        let (kind, count, payload) = match self.random.below(9) {
+            8 => return self.new_run(model),
             0 => (EntryKind::Blank, 0, Bytes::new()),
             1 => (EntryKind::Membership, 0, Bytes::copy_from_slice(&self.unique.to_le_bytes())),
             2 => (EntryKind::GroupDelta, 0, Bytes::from(vec![self.unique as u8; self.random.below(90) as usize])),
@@ -140,6 +143,41 @@ impl World {
         }
         model.entries.push(Known { id, kind, base_offset, count, payload: stamped.into() });
         NewEntry { id, kind, payload, expected_base_offset: None }
+    }
+
+    /// Builds a run of joined entries, as a leader sends it.
+    fn new_run(&mut self, model: &mut Model) -> NewEntry {
+        let (id, kind) = (EntryId::new(self.term, model.next_index()), EntryKind::Joined);
+        for _ in 0..=self.random.below(4) {
+            let (id, base_offset) = (EntryId::new(self.term, model.next_index()), model.next_offset());
+            model.entries.push(Known {
+                id,
+                kind,
+                base_offset,
+                count: self.random.below(3) as u32,
+                payload: Bytes::new(),
+            });
+        }
+        let (last, next_offset) = (model.last().unwrap().index, Offset::new(model.next_offset()).unwrap());
+        let payload = Joined { last, next_offset, max_timestamp: Some(Timestamp::from_ms(self.now_ms)) }.encode();
+        NewEntry { id, kind, payload, expected_base_offset: None }
+    }
+
+    /// Rewrites some sealed segments as one, and joins most of their entries.
+    fn join(&mut self, machine: &Machine) -> Outcome {
+        let sealed = machine.log.rewritable(Timestamp::from_ms(self.now_ms));
+        let from = self.random.below(sealed.len() as u64 + 1) as usize / 2;
+        let segments = &sealed[from..sealed.len().min(from + 2)];
+        let (Some(first), Some(last)) = (segments.first(), segments.last()) else { return Ok(()) };
+        let spared = self.random.below(4);
+        let joins =
+            |id: EntryId| (first.base_index..=last.last_index).contains(&id.index) && id.index.get() % 4 != spared;
+        let mut next = self.model.clone();
+        for entry in next.entries.iter_mut().filter(|entry| joins(entry.id) && entry.kind != EntryKind::Membership) {
+            entry.kind = EntryKind::Joined;
+        }
+        let fate = |id| if joins(id) { Fate::Join } else { Fate::Keep };
+        self.change(next, || machine.log.rewrite(segments, |entry| fate(entry.id)).map(|is_done| assert!(is_done)))
     }
 
     /// Builds a batch of records that no other batch contains.
@@ -158,6 +196,9 @@ impl World {
         // Mostly near the end, sometimes anywhere.
         let span = if self.random.below(4) == 0 { count + 1 } else { count.min(6) + 1 };
         let from = first.id.index.get() + count - self.random.below(span).min(count);
+        if self.model.is_inside_run((from - first.id.index.get()) as usize) {
+            return Ok(());
+        }
         let truncate = || machine.log.truncate_from(LogIndex::new(from));
         if from == self.model.next_index() {
             return Ok(truncate()?);
@@ -186,6 +227,9 @@ impl World {
         } else {
             let Some(nth) = self.model.entries.len().checked_sub(1) else { return Ok(()) };
             let nth = self.random.below(nth as u64 / 2 + 1) as usize;
+            if self.model.is_inside_run(nth + 1) {
+                return Ok(());
+            }
             self.model.entries[nth].id
         };
         self.purge_through(machine, id)
@@ -231,8 +275,20 @@ impl World {
         let wanted = batches().filter(|entry| entry.next_offset() > from);
         let wanted: Vec<_> =
             wanted.take_while(|entry| entry.next_offset() <= below).map(|entry| entry.payload.clone()).collect();
-        assert!(wanted.starts_with(&read.batches), "read {from}..{below}");
-        assert_eq!(read.batches.is_empty(), wanted.is_empty(), "read {from}..{below}");
+        let headers: Vec<_> = read.batches.iter().map(|batch| BatchHeader::read(batch).unwrap()).collect();
+        assert!(headers.is_sorted_by(|one, next| one.next_offset() == next.base_offset), "read {from}..{below}");
+        let filled = read.batches.iter().zip(&headers).filter(|(_, header)| header.record_count > 0);
+        assert!(
+            wanted.starts_with(&filled.map(|(batch, _)| batch.clone()).collect::<Vec<_>>()),
+            "read {from}..{below}"
+        );
+        let holder = self.model.entries.iter().find(|entry| entry.next_offset() > from);
+        let is_readable = holder.is_some_and(|entry| match entry.kind {
+            EntryKind::Joined => from < below,
+            _ => entry.next_offset() <= below,
+        });
+        let begins_right = headers.first().map(|first| (first.base_offset..first.next_offset()).contains(&from_offset));
+        assert_eq!(begins_right, is_readable.then_some(true), "read {from}..{below}");
 
         let at = self.random.below(self.now_ms.unsigned_abs() + 50).cast_signed();
         let wanted = batches().find_map(|entry| {
@@ -253,7 +309,7 @@ impl World {
             if (model.purged, model.log_start) != (state.purged, state.log_start.get()) {
                 return Err(format!("it starts after {:?} at {}", state.purged, state.log_start));
             }
-            if !model.entries.starts_with(&here) {
+            if !model.shown().starts_with(&here) {
                 return Err("its entries differ from the appended ones".to_owned());
             }
             let last = here.last().map(|last| last.id).or(model.purged);
@@ -272,7 +328,7 @@ impl World {
         let mut model = outcomes[nth].clone();
         self.check_vote(machine, &model, nth == 1, here.len());
         let is_cut_short = here.len() < model.entries.len();
-        model.entries = here;
+        model.entries.truncate(here.len());
         // Recovery has made everything durable that it found.
         model.safe_below = model.next_index();
         self.model = model;
