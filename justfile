@@ -50,6 +50,10 @@ kafka-systems:
 crash POINTS="1000000":
     HIGHWATER_CRASH_POINTS={{ POINTS }} cargo test --locked --release -p highwater-storage --lib log::tests::model -- --nocapture
 
+# update 1,000 keys of a compacted topic ten million times; check its size, and time a start, a fill and a read
+compaction:
+    cargo test --locked --workspace --test server ten_million_updates -- --ignored
+
 # run real processes under load, inject faults from the seed, and check the history: just chaos 3600 42
 chaos SECONDS="300" SEED="7":
     HIGHWATER_CHAOS_SECONDS={{ SECONDS }} HIGHWATER_CHAOS_SEED={{ SEED }} cargo test --locked --workspace --test system -- --ignored --exact chaos::three_nodes_at_length --nocapture

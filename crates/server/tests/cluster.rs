@@ -4,6 +4,7 @@
 mod absence;
 mod catch_up;
 mod clients;
+mod compaction;
 mod failover;
 mod formation;
 mod full_disk;

@@ -194,6 +194,7 @@ mod planted_bugs_are_caught {
             (InBroker::AbortedRead, "no_aborted_reads"),
             (InBroker::MarkerLost, "no_torn_transactions"),
             (InBroker::TombstoneLost, "no_lost_tombstones"),
+            (InBroker::JoinedWithoutState, "joined_state_agrees"),
             (InBroker::TimeoutIgnored, "no_stuck_readers"),
         ] {
             caught_in(|seed, plan| run_life(seed, plan, transactions::live), Bug::Broker(bug), THREE, &[invariant]);

@@ -5,6 +5,7 @@
 
 pub mod check;
 pub mod clients;
+mod joined;
 pub mod starts;
 
 use std::rc::Rc;
@@ -40,8 +41,9 @@ impl Run {
         let clients = Rc::new(Clients::default());
         let prepared = world.local.spawn_local(Rc::clone(&clients).prepare());
         assert!(clients.within(world, STUCK_MS, &|_| prepared.is_finished()), "the topics were not created");
-        let tasks =
+        let mut tasks: Vec<_> =
             (0..5).map(|role| world.local.spawn_local(Rc::clone(&clients).run(role, world.clients.dice()))).collect();
+        tasks.push(world.local.spawn_local(joined::work(Rc::clone(&clients))));
         Some(Self { clients, tasks })
     }
 

@@ -24,10 +24,21 @@ pub fn is_stable(node: &Entrance) -> bool {
 
 pub async fn replicas(clients: Rc<Clients>, history: History) {
     let (nodes, attempts) = (clients.nodes.borrow().clone(), clients.attempts.take());
+    compare_all(&nodes, &attempts, &history).await;
+    if history.is_violated() {
+        return;
+    }
+    match super::joined::settle(&nodes).await {
+        Ok(()) => compare_all(&nodes, &attempts, &history).await,
+        Err((invariant, text)) => history.object(invariant, text),
+    }
+}
+
+async fn compare_all(nodes: &[Entrance], attempts: &[Attempt], history: &History) {
     for node in nodes {
         let read = async |place| node.runtime.spawn(read(node.clone(), place)).await.unwrap();
         let seen = [read(PLAIN[0]).await, read(PLAIN[1]).await, read(TABLE).await, read(COPIES).await];
-        if let Err((invariant, text)) = compare(&node, &attempts, &seen) {
+        if let Err((invariant, text)) = compare(node, attempts, &seen) {
             history.object(invariant, format!("node {}: {text}", node.router.node()));
         }
     }
