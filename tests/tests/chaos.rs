@@ -46,8 +46,7 @@ async fn one_node_that_is_killed_loses_nothing() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn three_nodes_lose_nothing() {
-    let plan = Plan { librdkafka: librdkafka(), ..Plan::short(seed()) };
-    run(&highwater_binary(), plan).await.assert_good();
+    run(&highwater_binary(), Plan::short(seed())).await.assert_good();
 }
 
 /// A run of its own, because it mostly waits, and can do so while the other one kills nodes.

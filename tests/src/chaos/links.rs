@@ -11,10 +11,10 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::fault::{Class, SHORTEST_MS};
-use super::progress::{self, Progress};
+use super::progress::Progress;
 use super::run::say;
 use super::scene::Scene;
-use super::{aim, fronts};
+use super::{aim, fronts, stalls};
 use crate::Dice;
 use crate::cluster::{Block, End, Network};
 
@@ -62,13 +62,14 @@ pub(super) async fn cut(class: Class, scene: &mut Scene, dice: &mut Dice) {
     clients.extend(is_back);
     progress.until_all_advance(&clients, AFTER_MAX).await;
     stop.send_replace(true);
-    probes.machine.join_all().await;
+    let stalled: Duration = probes.machine.join_all().await.into_iter().sum();
     probes.readiness.shutdown().await;
     standstills.extend(progress.excuse(&clients));
     progress.set_watched(false);
     standstills.sort_unstable_by(|one, other| other.cmp(one));
     let longest: Vec<String> = standstills.iter().take(4).map(|(time, name)| format!("{time:.1?} {name}")).collect();
-    say(&format!("chaos:   nodes {victim} and {other}; longest without progress: {}", longest.join("; ")));
+    say(&format!("chaos:   nodes {victim} and {other}; the machine stalled for {stalled:.1?}"));
+    say(&format!("chaos:   longest without progress: {}", longest.join("; ")));
 }
 
 fn apply(class: Class, network: &Network, [victim, other]: [u64; 2], peers: &[u64], dice: &mut Dice) {
@@ -106,7 +107,7 @@ const fn status_of_victim(class: Class) -> Option<u16> {
 
 /// The tasks that observe the machine and the nodes during a fault.
 struct Probes {
-    machine: JoinSet<()>,
+    machine: JoinSet<Duration>,
     readiness: JoinSet<()>,
 }
 
@@ -114,7 +115,8 @@ struct Probes {
 fn probe(scene: &Scene) -> (watch::Sender<bool>, Probes) {
     let (stop, stopped) = watch::channel(false);
     let mut probes = Probes { machine: JoinSet::new(), readiness: JoinSet::new() };
-    probes.machine.spawn(progress::watch_machine(scene.history.clone(), scene.files.join("probe"), stopped));
+    let pids = scene.cluster.ids().into_iter().map(|node| scene.cluster.pid(node)).collect();
+    probes.machine.spawn(stalls::record(scene.history.clone(), scene.files.join("probe"), pids, stopped));
     for node in scene.cluster.ids() {
         let address = scene.cluster.http_address(node).to_owned();
         probes.readiness.spawn(watch_readiness(scene.progress.clone(), node, address));

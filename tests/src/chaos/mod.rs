@@ -25,6 +25,7 @@ mod progress;
 pub mod run;
 pub mod scene;
 pub mod silence;
+mod stalls;
 pub mod thin;
 mod topics;
 pub mod workload;

@@ -134,7 +134,6 @@ impl Plan {
             Class::StopLeader,
             Class::PauseLeader,
             Class::Isolate,
-            Class::LoseAnswers,
             Class::KillAll,
             Class::Reset,
             Class::ReplaceNode,
@@ -146,19 +145,21 @@ impl Plan {
         let faults = once.into_iter().map(|class| (class, 1)).chain(often).collect();
         Self {
             spares: 1,
-            has_fronts: true,
-            pause: Duration::from_millis(25),
-            calm_max: Duration::from_millis(300),
+            pause: Duration::from_millis(10),
+            calm_max: Duration::from_millis(800),
             ..Self::three_nodes(seed, faults)
         }
     }
 
-    /// Returns a plan that is short enough for CI, in which links fail once in each way except the random mix.
+    /// Returns a plan that is short enough for CI, with clients of every front: links fail once in each way except the
+    /// random mix, and lost answers and killed leaders put refusals to the test.
     #[must_use]
     pub fn links(seed: u64) -> Self {
         let classes = Class::ALL.iter().filter(|class| class.is_of_links() && **class != Class::MixedLinks);
+        let refusing = [(Class::LoseAnswers, 2), (Class::KillLeader, 2)];
         Self {
-            faults: classes.map(|class| (*class, 1)).collect(),
+            faults: classes.map(|class| (*class, 1)).chain(refusing).collect(),
+            has_fronts: true,
             crowd: BESIDE_FRONTS,
             pause: Duration::from_millis(100),
             ..Self::short(seed)

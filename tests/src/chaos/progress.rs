@@ -1,22 +1,15 @@
-//! Records the progress of clients while it is required, and the stalls of the machine that may excuse a standstill.
+//! Records the progress of clients while it is required.
 //!
 //! Never: judges; the invariant `clients_make_progress` does.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
-
-use tokio::sync::watch;
 
 use crate::history::{Kind, Recorder};
 
 /// The shortest time between two events of one client, which keeps the history of a long run small.
 const NOTE_EVERY_US: u64 = 100_000;
-/// The interval at which the machine is probed.
-const PROBE_EVERY: Duration = Duration::from_millis(100);
-/// The shortest delay of a probe that counts as a stall.
-const STALL_MIN: Duration = Duration::from_millis(400);
 
 /// The progress of all clients. Cheap to clone; clones share state.
 #[derive(Clone, Debug)]
@@ -137,25 +130,6 @@ impl Progress {
         let has_advanced = |name: &String| self.state().clients.get(name).is_some_and(|it| it.last_us > since_us);
         while !names.iter().all(has_advanced) && Instant::now() < deadline {
             tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    }
-}
-
-/// Records the times in which the machine stands still, until `stopped` is set: a timer is late, or a sync of `file`,
-/// which is on the disk of the nodes, takes long.
-pub(super) async fn watch_machine(history: Recorder, file: PathBuf, stopped: watch::Receiver<bool>) {
-    let mut before = Instant::now();
-    while !*stopped.borrow() {
-        tokio::time::sleep(PROBE_EVERY).await;
-        let sync = async {
-            let mut file = tokio::fs::OpenOptions::new().create(true).append(true).open(&file).await?;
-            tokio::io::AsyncWriteExt::write_all(&mut file, b".").await?;
-            file.sync_data().await
-        };
-        sync.await.expect("a file can be synced");
-        let late = std::mem::replace(&mut before, Instant::now()).elapsed().saturating_sub(PROBE_EVERY);
-        if late >= STALL_MIN {
-            history.note(Kind::MachineStalled { ms: u64::try_from(late.as_millis()).unwrap_or(u64::MAX) });
         }
     }
 }

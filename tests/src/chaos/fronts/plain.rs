@@ -3,7 +3,7 @@
 //!
 //! Invariant: no call that changes something is repeated, so each answer is about exactly one attempt.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use highwater_client::Bytes;
 
@@ -19,8 +19,10 @@ pub(super) const WORKERS: [Via; 2] = [Via::Grpc, Via::Http];
 const PAUSE: Duration = Duration::from_millis(250);
 /// The pause between two rounds of a worker.
 const WORKER_PAUSE: Duration = Duration::from_millis(600);
+/// The time after which a worker settles what it has, well before its leases end.
+const GATHER_MAX: Duration = Duration::from_secs(1);
 /// The number of messages that a worker takes at once.
-pub(super) const MESSAGES_MAX: u32 = 50;
+pub(super) const MESSAGES_MAX: u32 = 30;
 
 /// The result of each outcome in a request.
 pub(super) type Results = Vec<Result<Settled, Failure>>;
@@ -138,12 +140,17 @@ pub(super) async fn work<F: Front>(shared: Shared, mut dice: Dice) {
     while shared.is_before(Phase::Drained) {
         let mut attempts: Vec<Attempt> = Vec::new();
         // A request that has messages does not wait for slower partitions, so the next one asks for theirs.
+        let began = Instant::now();
         for _ in 0..setting.partitions {
             let result = receive(&shared, sticky.connection().await).await;
             let Some(jobs) = sticky.check(result).await.filter(|jobs| !jobs.is_empty()) else { break };
             for job in jobs {
                 count += 1;
                 attempts.push(attempt::<F>(job, count, setting.partitions, &mut dice));
+            }
+            let has_jobs_of = |partition: u32| attempts.iter().any(|attempt| attempt.job.partition == partition);
+            if (0..setting.partitions).all(has_jobs_of) || began.elapsed() > GATHER_MAX {
+                break;
             }
         }
         if !attempts.is_empty() {
@@ -168,7 +175,7 @@ fn attempt<F: Front>(job: Job, number: u64, partitions: u32, dice: &mut Dice) ->
         _ if offset % 8 == 7 => Outcome::Reject,
         _ => Outcome::Ack,
     };
-    let has_results = F::CAN_PUBLISH && outcome == Outcome::Ack && offset.is_multiple_of(2);
+    let has_results = F::CAN_PUBLISH && outcome == Outcome::Ack && offset.is_multiple_of(6);
     Attempt { job, outcome, results: if has_results { results(F::VIA, number, partitions) } else { Vec::new() } }
 }
 
