@@ -53,13 +53,14 @@ async fn call(grpc: &Grpc, guest: &Guest, request: http::Request<Body>) -> Resul
 /// Each call logs in by itself, before its body is read.
 async fn log_in(guest: &Guest, headers: &HeaderMap) -> Result<Client> {
     let header = |name: &str| headers.get(name).map(HeaderValue::as_bytes);
-    let origin = match (header(PROXIED_METADATA_KEY), header(REDIRECT_METADATA_KEY)) {
+    let forwarded = header(PROXIED_METADATA_KEY);
+    let origin = match (forwarded, header(REDIRECT_METADATA_KEY)) {
         (Some(_), _) => Origin::Node,
         (None, Some(_)) => Origin::LeaderAwareClient,
         (None, None) => Origin::Client,
     };
     let session = guest.login_by_header(header("authorization")).await?;
-    session.request(RequestHead { origin, client_id: "", traceparent: header(TRACEPARENT) }).await
+    session.request(RequestHead { origin, client_id: "", forwarded, traceparent: header(TRACEPARENT) }).await
 }
 
 fn decode<Q: prost::Message + Default>(bytes: Bytes) -> Result<Q> {

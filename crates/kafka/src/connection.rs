@@ -131,7 +131,7 @@ async fn accept(
         (Api::SaslAuthenticate, _) => sasl.authenticate(call).await?,
         (_, Some(session)) => {
             let client_id = call.client_id.as_deref().unwrap_or_default();
-            let head = RequestHead { origin: Origin::LeaderAwareClient, client_id, traceparent: None };
+            let head = RequestHead { origin: Origin::LeaderAwareClient, client_id, ..RequestHead::default() };
             let Ok(client) = session.request(head).await else { return Ok(None) };
             if call.api != Api::ApiVersions {
                 let context = Context { client, front: Arc::clone(front) };

@@ -16,6 +16,7 @@ mod plain;
 mod publications;
 mod publish;
 mod singles;
+mod succession;
 
 use std::pin::Pin;
 use std::time::Duration;
@@ -38,6 +39,7 @@ pub(crate) use self::plain::PartitionChooser;
 pub(crate) use self::publications::Publications;
 pub use self::publish::{Publish, Published};
 pub(crate) use self::singles::Singles;
+pub(crate) use self::succession::{ForwardedStreams, StreamKey};
 use super::Service;
 use super::answers::{Answers, Requests};
 use super::append::{AppendOptions, FirstSequence, PendingAppend};

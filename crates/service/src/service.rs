@@ -49,6 +49,8 @@ pub(crate) struct RequestState {
     pub(crate) session: Arc<SessionState>,
     /// Empty unless the cluster has quotas, which it selects.
     pub(crate) client_id: Box<str>,
+    /// Set for a stream of batches that another node forwards.
+    pub(crate) stream_key: Option<produce::StreamKey>,
     /// The span that the request names, while traces are on.
     span: Option<RemoteSpan>,
     /// The permissions that the request needs for as long as it waits or streams.
@@ -93,6 +95,7 @@ pub(crate) struct Shared {
     pub(crate) transactions: Transactions,
     pub(crate) own_producers: transactions::OwnProducers,
     pub(crate) singles: produce::Singles,
+    pub(crate) forwarded_streams: produce::ForwardedStreams,
 }
 
 impl Shared {
@@ -122,6 +125,7 @@ impl Shared {
             transactions: node.transactions().clone(),
             own_producers: transactions::OwnProducers::default(),
             singles: produce::Singles::default(),
+            forwarded_streams: produce::ForwardedStreams::default(),
         }
     }
 }
@@ -142,6 +146,7 @@ impl Service {
         let request = Arc::new(RequestState {
             session,
             client_id,
+            stream_key: head.forwarded.and_then(forward::stream_key),
             span,
             in_use: Mutex::default(),
             has_lost_login: AtomicBool::new(false),

@@ -44,6 +44,8 @@ pub struct RequestHead<'a> {
     pub origin: Origin,
     /// The name that the client gives itself, which selects quotas.
     pub client_id: &'a str,
+    /// The value of the header that marks a forwarded request.
+    pub forwarded: Option<&'a [u8]>,
     /// The value of the header `traceparent`.
     pub traceparent: Option<&'a [u8]>,
 }

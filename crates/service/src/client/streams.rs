@@ -21,7 +21,11 @@ impl Client {
         answers: Sender<Answer<Vec<v1::ProduceResponse>>>,
     ) -> BoxFuture<'static, Result<()>> {
         let served = self.0.clone().produce_stream(requests, Answers::new(self.0.clone(), answers, None));
-        self.stream(Box::pin(served))
+        // Registered before the front answers, because the other node sends batches from then on.
+        match self.0.request.stream_key.map(|key| self.0.forwarded_streams.open(key)) {
+            Some(turn) => self.stream(Box::pin(async { turn.run(served).await.unwrap_or(Ok(())) })),
+            None => self.stream(Box::pin(served)),
+        }
     }
 
     /// Sends the records of a partition while the client grants credit.

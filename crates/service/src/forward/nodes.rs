@@ -32,6 +32,7 @@ use super::dial::Dial;
 use super::effect::Effect;
 use crate::error::{ApiError, Result};
 use crate::login::node_authorization;
+use crate::produce::StreamKey;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time limit for a node to accept a stream.
@@ -49,6 +50,8 @@ const FRAME_BYTES_MAX: u32 = 1 << 20;
 const CALLS_MAX: usize = 1024;
 /// The maximum number of open connections. Addresses rarely change, and nodes are few.
 const CHANNELS_MAX: usize = 256;
+/// The text before the key of a stream, in the header that marks a forwarded request. Older nodes ignore its value.
+const STREAM_MARK: &str = "stream=";
 
 /// The node that leads a partition.
 #[derive(Clone, Debug)]
@@ -135,7 +138,7 @@ impl Nodes {
             let mut client = self.client(leader, traffic)?;
             let call: BoxFuture<'_, Result<Bytes, Status>> = Box::pin(async {
                 ready(&mut client).await?;
-                let answer = client.unary(self.forwarded(request), PathAndQuery::from_static(path), UntypedCodec);
+                let answer = client.unary(self.forwarded(request, None), PathAndQuery::from_static(path), UntypedCodec);
                 answer.await.map(Response::into_inner)
             });
             leader.answer(timeout(limit, call).await, Effect::of(path))
@@ -158,15 +161,16 @@ impl Nodes {
         let (requests, outgoing) = mpsc::channel(waiting_max);
         // Queued before the call, because the server may wait for it before it answers.
         requests.try_send(first).map_err(|_| leader.unavailable("accepts no request"))?;
-        let stream = self.open_with(&leader, Traffic::Other, method, outgoing, OPEN_TIMEOUT).await?;
+        let stream = self.open_with(&leader, None, method, outgoing, OPEN_TIMEOUT).await?;
         Ok(RemoteStream { requests, answers: RemoteAnswers { leader, stream, _slot: slot } })
     }
 
-    /// Opens a stream that sends the requests of a channel. The opening itself changes nothing.
+    /// Opens a stream that sends the requests of a channel. The opening itself changes nothing. A stream of batches has a
+    /// key, and ends an earlier one with that key.
     pub(crate) async fn open_with<Q, A>(
         &self,
         leader: &Leader,
-        traffic: Traffic,
+        key: Option<StreamKey>,
         method: Method<Q, A>,
         requests: mpsc::Receiver<Q>,
         limit: Duration,
@@ -175,8 +179,8 @@ impl Nodes {
         Q: Message + 'static,
         A: Message + Default + 'static,
     {
-        let mut client = self.client(leader, traffic)?;
-        let requests = self.forwarded(ReceiverStream::new(requests));
+        let mut client = self.client(leader, key.map_or(Traffic::Other, |_| Traffic::Batches))?;
+        let requests = self.forwarded(ReceiverStream::new(requests), key);
         let call: BoxFuture<'_, Result<Streaming<A>, Status>> = Box::pin(async {
             ready(&mut client).await?;
             client
@@ -191,9 +195,10 @@ impl Nodes {
     }
 
     /// Marks a request as forwarded. This node has checked the client.
-    fn forwarded<T>(&self, message: T) -> Request<T> {
+    fn forwarded<T>(&self, message: T, key: Option<StreamKey>) -> Request<T> {
         let mut request = Request::new(message);
-        request.metadata_mut().insert(PROXIED_METADATA_KEY, MetadataValue::from_static("1"));
+        let mark = key.and_then(|key| format!("{STREAM_MARK}{key:x}").parse().ok());
+        request.metadata_mut().insert(PROXIED_METADATA_KEY, mark.unwrap_or(MetadataValue::from_static("1")));
         let image = self.router.image();
         if !image.node_secret().is_empty()
             && let Ok(value) = node_authorization(image.node_secret()).parse()
@@ -292,6 +297,11 @@ impl Leader {
         let message = format!("the call to node {node} ({address}) broke before its answer: {}", status.message());
         ApiError::new(ErrorCode::OutcomeUnknown, message)
     }
+}
+
+/// Returns the key of a stream from the header that marks a forwarded request.
+pub(crate) fn stream_key(mark: &[u8]) -> Option<StreamKey> {
+    StreamKey::from_str_radix(str::from_utf8(mark).ok()?.strip_prefix(STREAM_MARK)?, 16).ok()
 }
 
 async fn ready(client: &mut Grpc<Channel>) -> Result<(), Status> {

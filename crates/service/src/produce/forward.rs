@@ -18,11 +18,11 @@ use highwater_types::{ErrorCode, NodeId, TopicPartition};
 use tokio::sync::{mpsc, oneshot};
 use tonic::Streaming;
 
-use super::{CheckedBatch, outcome_of, request_of};
+use super::{CheckedBatch, StreamKey, outcome_of, request_of};
 use crate::Service;
 use crate::append::PendingAppend;
 use crate::error::{ApiError, Result};
-use crate::forward::{Leader, Traffic, is_not_led, retry_here};
+use crate::forward::{Leader, is_not_led, retry_here};
 
 /// The time limit for a leader to accept a stream.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -54,6 +54,7 @@ impl Future for Pending {
 #[derive(Debug)]
 pub(super) struct Forwarder {
     service: Service,
+    key: StreamKey,
     streams: Mutex<BTreeMap<NodeId, mpsc::Sender<Forwarded>>>,
 }
 
@@ -67,7 +68,7 @@ struct Forwarded {
 
 impl Forwarder {
     pub(super) fn new(service: Service) -> Self {
-        Self { service, streams: Mutex::default() }
+        Self { key: service.clock.unique_id().as_u128(), service, streams: Mutex::default() }
     }
 
     /// Queues a batch on this node, or on the stream to its leader.
@@ -114,7 +115,7 @@ impl Forwarder {
         }
         let (sender, batches) = mpsc::channel(BATCHES_WAITING_MAX);
         streams.insert(leader.node, sender.clone());
-        let stream = LeaderStream { service: self.service.clone(), leader, sent: BTreeMap::new() };
+        let stream = LeaderStream { service: self.service.clone(), key: self.key, leader, sent: BTreeMap::new() };
         self.service.shutdown.spawn(stream.run(batches));
         sender
     }
@@ -123,6 +124,7 @@ impl Forwarder {
 /// A stream to one leader. It ends when the client's stream ends or when it breaks.
 struct LeaderStream {
     service: Service,
+    key: StreamKey,
     leader: Leader,
     /// Batches without an answer yet, by their correlation number.
     sent: BTreeMap<u64, Sent>,
@@ -138,7 +140,7 @@ impl LeaderStream {
     async fn run(mut self, mut batches: mpsc::Receiver<Forwarded>) {
         let (requests, outgoing) = mpsc::channel(BATCHES_WAITING_MAX);
         let nodes = &self.service.nodes;
-        let opened = nodes.open_with(&self.leader, Traffic::Batches, methods::PRODUCE_STREAM, outgoing, OPEN_TIMEOUT);
+        let opened = nodes.open_with(&self.leader, Some(self.key), methods::PRODUCE_STREAM, outgoing, OPEN_TIMEOUT);
         let error = match opened.await {
             Ok(mut answers) => self.pump(&mut batches, &requests, &mut answers).await,
             Err(error) => Some(error),

@@ -17,8 +17,11 @@ use crate::{ApiError, Result, Service};
 
 /// The most transactions that a node runs at once.
 const PRODUCERS: usize = 128;
-/// For how long a node that dies holds back the readers of what it was writing.
-const TIMEOUT_MS: u32 = 10_000;
+/// For how long a node that dies or is cut off holds back the readers of what it was writing. With the time until it
+/// notices that, this has to stay below the ten seconds in which clients make progress.
+const TIMEOUT_MS: u32 = 5_000;
+/// The time for which a step is repeated: enough for an election, or for finding a relay.
+const RETRY_TIME: Duration = Duration::from_secs(4);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// The transactional producers of this node.
@@ -101,9 +104,9 @@ impl Service {
         }
     }
 
-    /// Repeats a step while leaders change, for half the timeout at most.
+    /// Repeats a step while leaders change.
     async fn retried<T, F: Future<Output = Result<T>>>(&self, step: impl Fn() -> F) -> Result<T> {
-        let deadline = self.clock.instant() + Duration::from_millis((TIMEOUT_MS / 2).into());
+        let deadline = self.clock.instant() + RETRY_TIME;
         loop {
             match step().await {
                 Err(error)
