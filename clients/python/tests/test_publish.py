@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import socket
+from concurrent.futures import ThreadPoolExecutor
 
+import grpc
 import pytest
 from conftest import Node
 from opentelemetry import trace
 from opentelemetry.sdk.trace import TracerProvider
 
 import highwater
+from highwater.v1 import common_pb2
 
 
 def read(client: highwater.Client, topic: str, count: int) -> list[highwater.Record]:
@@ -70,6 +73,26 @@ def test_a_server_that_is_down_is_reported_and_another_is_used(
         with highwater.Client(down) as alone, pytest.raises(highwater.HighwaterError) as caught:
             alone.publish(topic, "x", timeout=0.3)
         assert (caught.value.code, caught.value.retryable, caught.value.may_be_done) == ("UNREACHABLE", True, False)
+
+
+def test_a_refusal_does_not_hide_an_attempt_that_may_have_been_done(node: Node) -> None:
+    """The first server takes the request and reports an unknown outcome; the second refuses it."""
+    details = common_pb2.Error(code=common_pb2.ERROR_CODE_OUTCOME_UNKNOWN, retryable=True).SerializeToString()
+
+    def unknown(_request: bytes, context: grpc.ServicerContext) -> None:
+        context.set_trailing_metadata([("highwater-error-bin", details)])
+        context.abort(grpc.StatusCode.UNKNOWN, "no answer from the leader")
+
+    methods = {"Produce": grpc.unary_unary_rpc_method_handler(unknown)}
+    handler = grpc.method_handlers_generic_handler("highwater.v1.ProduceService", methods)
+    first = grpc.server(ThreadPoolExecutor(1), handlers=[handler])
+    port = first.add_insecure_port("127.0.0.1:0")
+    first.start()
+    servers = f"127.0.0.1:{port},{node.address}"
+    with highwater.Client(servers) as both, pytest.raises(highwater.HighwaterError) as caught:
+        both.publish("missing", "x")
+    first.stop(None)
+    assert (caught.value.code, caught.value.may_be_done) == ("UNKNOWN_TOPIC", True)
 
 
 def test_a_trace_passes_through_a_record(client: highwater.Client, topic: str) -> None:

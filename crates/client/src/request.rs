@@ -104,7 +104,7 @@ async fn with_retries(
         }
         let may_retry = retry == RetryPolicy::Idempotent || failure.outcome() == Outcome::NotDone;
         if !failure.is_retryable() || !may_retry {
-            return Err(failure.into());
+            return Err(undecided.unwrap_or(failure).into());
         }
         tracing::debug!(%server, %failure, "a request failed and will be retried");
         let pause = locator.on_failure(&server, &failure);

@@ -55,6 +55,20 @@ async fn messages_are_received_and_settled_with_single_requests() {
 }
 
 #[tokio::test]
+async fn a_refusal_does_not_hide_an_earlier_attempt_that_may_have_been_done() {
+    let (server, client) = start().await;
+    let admin = client.admin();
+    let cut_and_refuse = || {
+        server.cut_call();
+        server.fail_call(status(&error(ErrorCode::UnknownGroup, "there is no such group")));
+    };
+    cut_and_refuse();
+    assert_eq!(admin.resume_queue("t", "g").await.unwrap_err().outcome(), Outcome::Unknown);
+    cut_and_refuse();
+    assert_eq!(admin.describe_queue("t", "g").await.unwrap_err().code(), Some(ErrorCode::UnknownGroup));
+}
+
+#[tokio::test]
 async fn queue_groups_are_created_listed_described_paused_and_deleted() {
     let (server, client) = start().await;
     let admin = client.admin();

@@ -63,7 +63,7 @@ async fn until_small(cluster: &Cluster, number: usize, topic: &Topic, updates: u
 
 /// Writes directly to standard error, because the test runner captures `println`.
 fn report(line: String) {
-    writeln!(std::io::stderr(), "{line}").unwrap();
+    let _nobody_reads = writeln!(std::io::stderr(), "{line}");
 }
 
 fn stays_small(updates: u64) {

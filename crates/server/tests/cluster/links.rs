@@ -97,7 +97,7 @@ fn an_isolated_node_says_so_and_sends_its_clients_away() {
             let mut client = KafkaClient::connect(kafka);
             let brokers = client.call(9, &request).brokers;
             assert!(client.answer().is_none(), "the connection is closed");
-            brokers.iter().map(|broker| broker.node_id.0 as usize).collect::<Vec<_>>()
+            brokers.iter().map(|broker| usize::try_from(broker.node_id.0).unwrap()).collect::<Vec<_>>()
         });
         assert_eq!(brokers.await.unwrap(), (1..=3).filter(|other| *other != odd).collect::<Vec<_>>());
         // The partition has one replica, so it still takes records from below the service.
