@@ -142,6 +142,7 @@ async fn a_lost_majority_is_one_message_for_all_partitions() {
     let failed = run(&cluster, "produce orders --timeout 2s", &numbers());
     assert_ne!(failed.code, Some(0), "nothing is acknowledged without a majority");
     until("node 1 reports it", async || count(&cluster.log(1), "have had no majority") > 0).await;
+    until("node 1 reports that it refuses clients", async || count(&cluster.log(1), "is cut off") > 0).await;
     cluster.spawn(2);
     cluster.spawn(3);
     cluster.wait_ready(2).await;
@@ -150,6 +151,8 @@ async fn a_lost_majority_is_one_message_for_all_partitions() {
     let log = cluster.log(1);
     let (about, others): (Vec<&str>, Vec<&str>) =
         worries(&log).into_iter().partition(|line| line.contains("24 of the 24 partitions"));
+    let (isolation, others): (Vec<&str>, Vec<&str>) = others.into_iter().partition(|line| line.contains("is cut off"));
+    assert_eq!(isolation.len(), 1, "{isolation:#?}");
     // On a slow machine, the two nodes are away for so long that each has a line of its own.
     let are_expected = others.len() <= 2 && others.iter().all(|line| line.contains("has been unreachable"));
     assert!(about.len() == 1 && are_expected, "{about:#?}\n{others:#?}");

@@ -178,6 +178,12 @@ impl Failure {
         }
     }
 
+    /// Returns whether a server said that it finds no leader, or is cut off from its cluster. That explains more than the
+    /// failed connections to the other nodes, which follow it.
+    pub(crate) fn is_leader_unavailable(&self) -> bool {
+        matches!(self, Self::Server(error) if error.code == ErrorCode::LeaderUnavailable)
+    }
+
     /// Returns the leader's address if the server sent it.
     pub(crate) fn leader_address(&self) -> Option<&Arc<str>> {
         match self {

@@ -93,6 +93,8 @@ struct Attempts {
     trying_since: Option<Instant>,
     /// The time of the first failure.
     failing_since: Option<Instant>,
+    /// The latest answer of a server, if it said that no leader is available.
+    unavailable: Option<(Arc<str>, Failure)>,
 }
 
 impl LeaderLocator {
@@ -250,10 +252,19 @@ impl LeaderLocator {
         }
         let failing_for = now.duration_since(*self.attempts.trying_since.get_or_insert(now));
         let is_redirect = failure.leader_address().is_some();
+        if let Failure::Server(_) = failure {
+            self.attempts.unavailable = failure.is_leader_unavailable().then(|| (Arc::clone(server), failure.clone()));
+        }
         if failing_for >= REPORT_AFTER && !is_redirect && !self.is_silent {
+            let (server, failure) = self.attempts.unavailable.as_ref().map_or((server, failure), |(by, why)| (by, why));
             self.connections.events.failed(&self.subject, server, self.named_by(server).as_ref(), failure);
         }
         failing_for
+    }
+
+    /// Returns the failure that explains best why the attempts up to `last` have failed.
+    pub(crate) fn cause(&self, last: Failure) -> Failure {
+        self.attempts.unavailable.as_ref().map_or(last, |(_, failure)| failure.clone())
     }
 
     /// Returns the retry timeout if nothing has succeeded for that long. Then the time starts again.

@@ -109,7 +109,7 @@ async fn with_retries(
         tracing::debug!(%server, %failure, "a request failed and will be retried");
         let pause = locator.on_failure(&server, &failure);
         if clock::now() + pause >= deadline {
-            return Err(undecided.unwrap_or(failure).into());
+            return Err(undecided.unwrap_or_else(|| locator.cause(failure)).into());
         }
         tokio::time::sleep(pause).await;
     }

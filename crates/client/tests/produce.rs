@@ -120,7 +120,9 @@ async fn the_error_of_a_late_record_tells_whether_it_may_be_stored() {
 
     server.fail_next((0..100).map(|_| ProduceFault::Refuse(ErrorCode::Overloaded)));
     let error = producer.send("t", Record::new("refused")).await.unwrap().await.unwrap_err();
-    assert_eq!(error.outcome(), Outcome::NotDone, "{error}");
+    // The time may also end while an attempt waits for its refusal.
+    let is_in_flight = error.to_string().contains("no answer within");
+    assert_eq!(error.outcome(), if is_in_flight { Outcome::Unknown } else { Outcome::NotDone }, "{error}");
     server.state.lock().unwrap().produce_faults.clear();
     producer.send_and_wait("t", Record::new("between")).await.unwrap();
 

@@ -30,6 +30,10 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// time, so that a node that was paused has time to connect again.
 const CHECKS_MAX: u32 = 7;
 
+/// The check at which an isolation needs a person, ten seconds after it began. The last node of a cluster that is being
+/// stopped is isolated, too.
+const WARNING_CHECK: u32 = CHECKS_MAX + 40;
+
 /// Keeps the contact in `peers` current, from the moment at which the node is ready.
 pub(super) async fn watch(router: Router, replicas: LocalReplicas, peers: Peers, mut is_ready: watch::Receiver<bool>) {
     // The node holds the sender for longer than its tasks run.
@@ -46,7 +50,7 @@ pub(super) async fn watch(router: Router, replicas: LocalReplicas, peers: Peers,
             CHECKS_MAX.. if !is_planted(Bug::IsolatedNodeServes) => Contact::Isolated,
             _ => Contact::Lost,
         };
-        log_change(peers.contact(), contact);
+        log(peers.contact(), contact, failed_checks);
         peers.set_contact(contact);
     }
 }
@@ -55,9 +59,12 @@ fn is_majority(nodes: &BTreeSet<NodeId>, is_reached: impl Fn(NodeId) -> bool) ->
     2 * nodes.iter().filter(|node| is_reached(**node)).count() > nodes.len()
 }
 
-fn log_change(old: Contact, new: Contact) {
+fn log(old: Contact, new: Contact, failed_checks: u32) {
     match (old, new) {
-        (Contact::Majority | Contact::Lost, Contact::Isolated) => tracing::warn!(
+        (Contact::Majority | Contact::Lost, Contact::Isolated) => {
+            tracing::info!("this node is not connected to a majority, and refuses clients");
+        }
+        (Contact::Isolated, Contact::Isolated) if failed_checks == WARNING_CHECK => tracing::warn!(
             "this node is cut off from its cluster, and refuses clients until it is connected to a majority again; \
              check the other nodes, and the network in both directions"
         ),
