@@ -80,11 +80,11 @@ def test_a_refusal_does_not_hide_an_attempt_that_may_have_been_done(node: Node) 
     details = common_pb2.Error(code=common_pb2.ERROR_CODE_OUTCOME_UNKNOWN, retryable=True).SerializeToString()
 
     def unknown(_request: bytes, context: grpc.ServicerContext) -> None:
-        context.set_trailing_metadata([("highwater-error-bin", details)])
+        context.set_trailing_metadata((("highwater-error-bin", details),))
         context.abort(grpc.StatusCode.UNKNOWN, "no answer from the leader")
 
-    methods = {"Produce": grpc.unary_unary_rpc_method_handler(unknown)}
-    handler = grpc.method_handlers_generic_handler("highwater.v1.ProduceService", methods)
+    method: grpc.RpcMethodHandler[bytes, None] = grpc.unary_unary_rpc_method_handler(unknown)
+    handler = grpc.method_handlers_generic_handler("highwater.v1.ProduceService", {"Produce": method})
     first = grpc.server(ThreadPoolExecutor(1), handlers=[handler])
     port = first.add_insecure_port("127.0.0.1:0")
     first.start()

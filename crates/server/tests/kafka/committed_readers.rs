@@ -10,8 +10,9 @@ use highwater_client::{
 use highwater_tests::http::Http;
 use highwater_types::batch::ValidBatch;
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{
-    DeleteRecordsRequest, EndTxnRequest, InitProducerIdRequest, ProducerId, TransactionalId,
+    DeleteRecordsRequest, EndTxnRequest, InitProducerIdRequest, ListOffsetsRequest, ProducerId, TransactionalId,
 };
 use serde_json::json;
 
@@ -121,6 +122,11 @@ async fn start_every_reader() {
     open.at_any(|node| (node.call(2, &deletion).topics[0].partitions[0].error_code == 0).then_some(()));
 
     // The last stable offset is 2, inside the committed transaction at 1 and 3.
+    let partition = ListOffsetsPartition::default().with_timestamp(-1);
+    let topic = ListOffsetsTopic::default().with_name(name(TOPIC)).with_partitions(vec![partition]);
+    let latest = ListOffsetsRequest::default().with_isolation_level(1).with_topics(vec![topic]);
+    let found = |node: &mut harness::Client| node.call(7, &latest).topics.remove(0).partitions.remove(0);
+    assert_eq!(open.at_any(|node| Some(found(node)).filter(|found| found.error_code == 0)).offset, 2, "as in Kafka");
     let mut bounded = first.reader().topic(TOPIC).from(offset(3)).stop_at_end().build().await.unwrap();
     for (number, node) in nodes.iter().enumerate() {
         let (client, name) = (client(node).await, format!("group-{number}"));

@@ -15,7 +15,8 @@ use crate::error::ApiError;
 pub enum OffsetSpec {
     /// The first record that the partition still holds.
     Earliest,
-    /// After the last committed record; for a reader of committed records, before the transactions that it would tear.
+    /// After the last committed record; for a reader of committed records, the last stable offset. Clients also read up to
+    /// this offset, so it must not be the earlier one at which the readers of other protocols start.
     Latest,
     /// The last record in tiered storage. There is none, because all records are local.
     LatestTiered,
@@ -37,10 +38,7 @@ impl LocalReplica {
         let end = || if reads_committed { self.handle.last_stable() } else { Offset::MAX };
         let record = match spec {
             OffsetSpec::Earliest => return Ok(Some((self.handle.resolve(Position::Start).await?.offset, None))),
-            OffsetSpec::Latest => {
-                let start = self.handle.start_of(Position::End).await?;
-                return Ok(Some((if reads_committed { start.offset } else { start.position.offset }, None)));
-            }
+            OffsetSpec::Latest => return Ok(Some((self.handle.resolve(Position::End).await?.offset.min(end()), None))),
             OffsetSpec::LatestTiered => None,
             OffsetSpec::MaxTimestamp => self.newest_record().await?,
             OffsetSpec::Timestamp(timestamp) => self.record_since(timestamp).await?,

@@ -33,7 +33,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use faults::Kind;
-use world::{Bug, Plan, Report, World, run, run_life};
+use world::{Plan, Report, World, run, run_life};
 
 const ONE: Plan = Plan { nodes: 1, faults: Kind::OF_ONE, has_groups: true, faults_ms: 15_000, bug: None, shows: false };
 /// The only copy is damaged: the node may refuse to start with it, but must never serve damaged data.
@@ -170,6 +170,7 @@ mod planted_bugs_are_caught {
     use highwater_storage::planted::Bug as InStorage;
 
     use super::*;
+    use crate::world::Bug;
 
     const WITHOUT_GROUPS: Plan = Plan { has_groups: false, ..ONE };
 

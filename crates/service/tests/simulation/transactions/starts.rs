@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use highwater_proto::v1;
-use highwater_service::{LedPartition, OffsetSpec};
 use highwater_tests::Dice;
 use highwater_types::Offset;
 
@@ -74,7 +73,7 @@ async fn produce(clients: Rc<Clients>, role: usize, mut dice: Dice) {
     }
 }
 
-/// Asks any node where to start: at the end, at a time after every record, and at Kafka's latest offset.
+/// Asks any node where to start: at the end, and at a time after every record.
 async fn start_readers(clients: Rc<Clients>, starts: Starts, mut dice: Dice) {
     let look_up = |node: Entrance, at: v1::position::At| async move {
         let position =
@@ -85,15 +84,10 @@ async fn start_readers(clients: Rc<Clients>, starts: Starts, mut dice: Dice) {
         handle.leadership().serves_writes.then_some(())?;
         Offset::from_wire(node.client.lookup_offsets(request).await.ok()?.offsets.first()?.offset)
     };
-    let latest = |node: Entrance| async move {
-        let at = LedPartition { topic: PLACE.0, partition: PLACE.1.cast_signed(), leader_epoch: None };
-        Some(node.client.find_offset(at, OffsetSpec::Latest, true).await.ok()??.offset)
-    };
     while !clients.is_ending.get() {
         let found = [
             clients.ask(3, |node| look_up(node, v1::position::At::End(v1::position::End {}))).await,
             clients.ask(3, |node| look_up(node, v1::position::At::TimestampMs(i64::MAX / 2))).await,
-            clients.ask(3, latest).await,
         ];
         note!("readers start at {found:?}");
         starts.borrow_mut().extend(found.into_iter().flatten());
