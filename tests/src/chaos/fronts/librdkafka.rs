@@ -15,6 +15,7 @@ use serde_json::json;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, MissedTickBehavior};
 
+use super::bootstrap::Bootstrap;
 use super::grpc::Grpc;
 use super::sticky::Sticky;
 use super::{LIBRDKAFKA, PERMANENT, Phase, Positions, Shared, TRANSACTIONS, Topic, Via, library, operator};
@@ -54,6 +55,7 @@ struct Line {
 struct Script {
     child: Child,
     lines: mpsc::Receiver<Line>,
+    _bootstrap: Bootstrap,
 }
 
 impl Script {
@@ -82,11 +84,11 @@ fn text(value: Value) -> String {
 
 impl Clients {
     fn start(&self, role: &str, topic: Topic) -> Script {
-        let servers: Vec<String> = self.shared.nodes.borrow().values().map(|node| node.kafka.clone()).collect();
+        let bootstrap = Bootstrap::open(&self.shared.nodes);
         let log = OpenOptions::new().create(true).append(true).open(self.logs.join(format!("librdkafka-{role}.log")));
         let mut command = Command::new(&self.python);
         command.arg("-B").arg(crate::kafka_clients::folder().join("chaos.py"));
-        command.args([servers.join(",").as_str(), role, topic.name]).stderr(log.expect("the log file can be opened"));
+        command.args([bootstrap.addresses.as_str(), role, topic.name]).stderr(log.expect("the log file can be opened"));
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("python starts");
         let (output, (sender, lines)) = (child.stdout.take().expect("it is piped"), mpsc::channel(1024));
         std::thread::spawn(move || {
@@ -95,7 +97,7 @@ impl Clients {
             lines.into_iter().try_for_each(|line| sender.blocking_send(line)).is_ok()
         });
         self.shared.setting.history.remark(format!("librdkafka is started to {role}"));
-        Script { child, lines }
+        Script { child, lines, _bootstrap: bootstrap }
     }
 
     /// Produces to one partition of the permanent topic after the other.

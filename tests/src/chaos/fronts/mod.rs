@@ -8,6 +8,7 @@
 //! ```
 //! Owns: these clients and their topics. Each sends a few requests per second, enough to show a standstill.
 
+mod bootstrap;
 mod ending;
 mod grpc;
 mod http;
