@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use highwater_types::ErrorCode;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::config::WorkerBuilder;
@@ -12,6 +13,8 @@ use crate::request::RequestError;
 
 /// The idle time before a check, and the time between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(300);
+/// The number of checks that may precede the queue, which the worker's own stream creates.
+const EARLY_CHECKS_MAX: u32 = 100;
 
 /// See the module's documentation.
 #[derive(Debug)]
@@ -20,11 +23,12 @@ pub(super) struct IdleCheck {
     /// The start of the idle time; `None` while the worker is busy.
     idle_since: Option<Instant>,
     check: Option<AbortOnDropHandle<Result<bool, RequestError>>>,
+    early_checks_left: u32,
 }
 
 impl IdleCheck {
     pub(super) fn new(settings: &WorkerBuilder) -> Self {
-        Self { settings: settings.clone(), idle_since: None, check: None }
+        Self { settings: settings.clone(), idle_since: None, check: None, early_checks_left: EARLY_CHECKS_MAX }
     }
 
     /// Notes that the worker is busy, and cancels a running check, whose result would be outdated.
@@ -55,7 +59,14 @@ impl IdleCheck {
         self.reset();
         match result {
             Ok(Err(error)) if error.is_retryable() => Ok(false),
-            Ok(result) => result,
+            Ok(Err(error)) if error.code() == Some(ErrorCode::UnknownGroup) && self.early_checks_left > 0 => {
+                self.early_checks_left -= 1;
+                Ok(false)
+            }
+            Ok(result) => {
+                self.early_checks_left = 0;
+                result
+            }
             // The check panicked, which the runtime reports.
             Err(_) => Ok(false),
         }
