@@ -150,6 +150,7 @@ impl DataDir {
         }
         let held = take_lock(&*disk, path)?;
         let is_new = check_parts(&*disk, path)?;
+        make_records_private(&*disk, path);
         for file in [FORMAT, IDENTITY, JOINING] {
             sealed_file::remove_temporary(&*disk, &path.join(file))?;
         }
@@ -454,6 +455,20 @@ fn check_parts(disk: &dyn Disk, path: &Path) -> Result<bool, OpenError> {
         VoteFile::create(disk, &votes)?;
     }
     Ok(true)
+}
+
+/// Closes the folders with records to other accounts; earlier releases left them open. The data directory itself is the
+/// operator's, and may be a volume that the node does not own.
+fn make_records_private(disk: &dyn Disk, path: &Path) {
+    for dir in [path.join(LOGS), path.join(QUARANTINE)] {
+        match if_exists(disk.make_private(&dir)) {
+            Ok(Some(true)) => tracing::info!(dir = %dir.display(), "removed the permissions of other accounts"),
+            Ok(_) => {}
+            Err(error) => {
+                tracing::warn!(dir = %dir.display(), %error, "other accounts may read the records; run chmod o-rwx on it");
+            }
+        }
+    }
 }
 
 fn is_deleted(entry: &DirEntry) -> bool {

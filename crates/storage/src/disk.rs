@@ -112,6 +112,14 @@ pub trait Disk: Debug + Send + Sync + 'static {
     fn page_cache_id(&self, _dir: &Path) -> Option<String> {
         None
     }
+
+    /// Takes all permissions on a folder from accounts other than its owner and its group. Returns whether they had any.
+    ///
+    /// # Errors
+    /// Errors of the operating system.
+    fn make_private(&self, _dir: &Path) -> io::Result<bool> {
+        Ok(false)
+    }
 }
 
 /// An open file. Several threads may use it, but only one thread at a time may write to a given range.

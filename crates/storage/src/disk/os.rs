@@ -6,10 +6,10 @@
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // files are touched here and nowhere else
 
 use std::collections::HashMap;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
 use std::io::{self, ErrorKind, IoSlice};
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{DirBuilderExt as _, FileExt, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -22,6 +22,11 @@ use crate::files::if_exists;
 
 /// Maximum number of slices in one vectored write on Linux.
 const SLICES_PER_WRITE_MAX: usize = 1024;
+/// The permissions of other accounts, which nothing gets: logs hold records, password hashes and the secrets of webhooks.
+/// The umask decides about the group, which backups and some container platforms rely on.
+const OTHERS: u32 = 0o007;
+const DIR_MODE: u32 = 0o777 & !OTHERS;
+const FILE_MODE: u32 = 0o666 & !OTHERS;
 
 /// The disk of the operating system. Cheap to create; one instance per process is enough.
 #[derive(Debug, Default)]
@@ -58,14 +63,15 @@ impl OsDisk {
 
 impl Disk for OsDisk {
     fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
-        match fs::create_dir(dir) {
+        let create = || DirBuilder::new().mode(DIR_MODE).create(dir);
+        match create() {
             Ok(()) => {}
             // A process may have created the folder and been killed before the sync, so its name is synced again.
             Err(error) if error.kind() == ErrorKind::AlreadyExists && dir.is_dir() => {}
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 let parent = parent_of(dir).ok_or(error)?;
                 self.create_dir_all(parent)?;
-                fs::create_dir(dir)?;
+                create()?;
             }
             Err(error) => return Err(error),
         }
@@ -88,7 +94,7 @@ impl Disk for OsDisk {
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
-        self.open_file(OpenOptions::new().read(true).write(true).create_new(true), path)
+        self.open_file(OpenOptions::new().read(true).write(true).create_new(true).mode(FILE_MODE), path)
     }
 
     fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
@@ -121,7 +127,7 @@ impl Disk for OsDisk {
     }
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn DiskLock>> {
-        let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
+        let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).mode(FILE_MODE).open(path)?;
         rustix::io::retry_on_intr(|| rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive))?;
         if let Some(dir) = parent_of(path) {
             // From now on no failed write-back of this filesystem is missed, see `filesystems`.
@@ -133,6 +139,15 @@ impl Disk for OsDisk {
     #[cfg(target_os = "linux")]
     fn page_cache_id(&self, dir: &Path) -> Option<String> {
         super::linux::page_cache_id(dir).ok()
+    }
+
+    fn make_private(&self, dir: &Path) -> io::Result<bool> {
+        let mode = fs::metadata(dir)?.permissions().mode();
+        let is_open = mode & OTHERS != 0;
+        if is_open {
+            fs::set_permissions(dir, Permissions::from_mode(mode & !OTHERS))?;
+        }
+        Ok(is_open)
     }
 
     fn space(&self, dir: &Path) -> io::Result<DiskSpace> {
@@ -249,6 +264,21 @@ impl DiskLock for OsLock {}
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn other_accounts_get_no_access_to_new_data_and_lose_it_to_old_data() {
+        let (disk, temporary) = (Arc::new(OsDisk::new()), tempfile::tempdir().unwrap());
+        let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
+        let data = temporary.path().join("data");
+        let open = || crate::data_dir::DataDir::open(disk.clone(), &data, Default::default()).unwrap();
+        drop(open());
+        for path in fs::read_dir(&data).unwrap().map(|entry| entry.unwrap().path()).chain([data.clone()]) {
+            assert_eq!(mode(&path) & OTHERS, 0, "{}", path.display());
+        }
+        fs::set_permissions(data.join("logs"), Permissions::from_mode(0o755)).unwrap();
+        drop(open());
+        assert_eq!(mode(&data.join("logs")), 0o750);
+    }
 
     #[test]
     fn space_is_reserved_where_the_filesystem_cannot_do_it() {
