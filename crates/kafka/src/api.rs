@@ -77,7 +77,7 @@ apis! {
     /// Lists consumer groups.
     ListGroups = 16, 0..=5, flexible from 3;
     /// Chooses the mechanism of a login.
-    SaslHandshake = 17, 1..=1, flexible from 2;
+    SaslHandshake = 17, 0..=1, flexible from 2;
     /// Lists the APIs in this table.
     ApiVersions = 18, 0..=4, flexible from 3;
     /// Creates topics.
@@ -164,12 +164,12 @@ impl Api {
         (first..=last).contains(&version)
     }
 
-    /// Returns the versions that `ApiVersions` lists. `Produce` and `SaslHandshake` claim to start at 0, because old
-    /// versions of librdkafka otherwise assume that a broker supports neither compression nor logins. No client sends
-    /// the versions below those that are served.
+    /// Returns the versions that `ApiVersions` lists. `Produce` claims to start at 0, because old versions of librdkafka
+    /// otherwise assume that a broker does not support compression. No client sends the versions below those that are
+    /// served.
     pub(super) fn advertised(self) -> (i16, i16) {
         let (first, last) = self.versions();
-        (if matches!(self, Self::Produce | Self::SaslHandshake) { 0 } else { first }, last)
+        (if matches!(self, Self::Produce) { 0 } else { first }, last)
     }
 
     /// Returns whether this version has compact lengths and tagged fields.

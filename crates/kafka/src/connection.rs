@@ -94,7 +94,7 @@ async fn accept_requests(
                 () = &mut closing => return,
             }
         }
-        frames.set_login(sasl.session().is_some());
+        frames.set_login(sasl.session().is_some(), sasl.expects_bare_message());
         let frame = tokio::select! {
             frame = frames.next() => frame,
             () = &mut closing => return,
@@ -124,6 +124,9 @@ async fn accept(
     sasl: &mut Sasl,
     front: &Arc<Kafka>,
 ) -> Result<Option<Pending>, BadRequest> {
+    if sasl.expects_bare_message() {
+        return Ok(sasl.authenticate_bare(&frame.bytes, info.peer).await.map(Pending::Ready));
+    }
     let call = Call::read(frame.bytes, frame.omitted, info)?;
     let envelope = call.envelope();
     let body = match (call.api, sasl.session()) {

@@ -108,6 +108,8 @@ pub(super) enum FrameError {
 pub(super) struct Frames {
     stream: ReadHalf,
     budgets: Budgets,
+    /// The smallest frame at the moment.
+    bytes_min: usize,
     /// The largest request at the moment.
     bytes_max: usize,
     /// The size of the last request. The next one is likely as large, and a buffer that grows is copied.
@@ -116,12 +118,14 @@ pub(super) struct Frames {
 
 impl Frames {
     pub(super) fn new(stream: ReadHalf, budgets: Budgets) -> Self {
-        Self { stream, budgets, bytes_max: REQUEST_BYTES_MAX, last_bytes: 0 }
+        Self { stream, budgets, bytes_min: FRAME_BYTES_MIN, bytes_max: REQUEST_BYTES_MAX, last_bytes: 0 }
     }
 
-    /// Limits the size of the next requests: before a login, nobody needs much.
-    pub(super) fn set_login(&mut self, is_open: bool) {
-        self.bytes_max = if is_open { REQUEST_BYTES_MAX } else { LOGIN_BYTES_MAX };
+    /// Limits the size of the next requests: before a login, nobody needs much. `is_bare` says that the next frame is a
+    /// SASL message, which has no header.
+    pub(super) fn set_login(&mut self, is_open: bool, is_bare: bool) {
+        self.bytes_min = if is_bare { HEAD_BYTES - LENGTH_BYTES } else { FRAME_BYTES_MIN };
+        self.bytes_max = if is_open && !is_bare { REQUEST_BYTES_MAX } else { LOGIN_BYTES_MAX };
     }
 
     /// Returns the next request; `None` when the client has disconnected or was idle for too long.
@@ -143,13 +147,13 @@ impl Frames {
         }
         let [l0, l1, l2, l3, ..] = head;
         let length = i32::from_be_bytes([l0, l1, l2, l3]);
-        check(length, self.bytes_max)?;
+        check(length, self.bytes_min, self.bytes_max)?;
         while filled < HEAD_BYTES {
             filled += self.more(head.get_mut(filled..).unwrap_or_default()).await?;
         }
         let [.., k0, k1] = head;
         let is_data = i16::from_be_bytes([k0, k1]) == Api::Produce.key();
-        let length = check(length, if is_data { REQUEST_BYTES_MAX } else { CONTROL_BYTES_MAX })?;
+        let length = check(length, self.bytes_min, if is_data { REQUEST_BYTES_MAX } else { CONTROL_BYTES_MAX })?;
         let share = DATA_BYTES.max(self.budgets.produce.total() / DATA_SHARE);
         if is_data && length > share {
             let mut permit = self.budgets.produce.acquire(share).await?;
@@ -194,10 +198,10 @@ impl Frames {
     }
 }
 
-fn check(length: i32, bytes_max: usize) -> Result<usize, FrameError> {
+fn check(length: i32, bytes_min: usize, bytes_max: usize) -> Result<usize, FrameError> {
     match usize::try_from(length) {
         Ok(bytes) if bytes > bytes_max => Err(FrameError::TooLarge { bytes, limit: bytes_max }),
-        Ok(bytes) if bytes >= FRAME_BYTES_MIN => Ok(bytes),
+        Ok(bytes) if bytes >= bytes_min => Ok(bytes),
         _ => Err(FrameError::Length(length)),
     }
 }

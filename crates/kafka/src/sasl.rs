@@ -3,13 +3,15 @@
 //! Owns: which requests a connection may send before it has logged in, and the messages of each mechanism. The service
 //! checks the passwords.
 
+use std::net::SocketAddr;
+
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use highwater_service::ApiError;
 use highwater_service::login::Mechanism;
 use highwater_service::{Guest, ScramLogin, Session};
 
-use super::call::Call;
+use super::call::{Call, Outcome};
 use super::error::{KafkaCode, Refusal, code_of, message_of};
 use super::wire::{Malformed, Writer};
 
@@ -30,6 +32,8 @@ pub(super) struct Sasl {
     /// The user, who stays the same when the client logs in again.
     user: Option<String>,
     exchange: Option<Exchange>,
+    /// True if the mechanism was chosen with version 0, after which its messages are not wrapped in requests.
+    is_bare: bool,
 }
 
 /// A login in progress.
@@ -46,7 +50,7 @@ impl Sasl {
     /// Begins a connection. It needs no login while the cluster needs none, or if its certificate stands for a user.
     pub(super) fn new(guest: Guest) -> Self {
         let session = guest.login_without_password();
-        Self { guest, end: session.as_ref().map(Session::ended), session, user: None, exchange: None }
+        Self { guest, end: session.as_ref().map(Session::ended), session, user: None, exchange: None, is_bare: false }
     }
 
     pub(super) const fn guest(&self) -> &Guest {
@@ -77,6 +81,7 @@ impl Sasl {
             BEARER if self.guest.has_provider() => Some(Exchange::Bearer),
             _ => None,
         };
+        self.is_bare = call.version == 0;
         let code = if self.exchange.is_some() { KafkaCode::NONE } else { KafkaCode::UNSUPPORTED_SASL_MECHANISM };
         let mut body = call.writer();
         body.i16(code.number());
@@ -105,6 +110,20 @@ impl Sasl {
         }
         body.tags();
         Ok(body)
+    }
+
+    /// Returns whether the next frame is a message of the chosen mechanism, instead of a request.
+    pub(super) const fn expects_bare_message(&self) -> bool {
+        self.is_bare && self.exchange.is_some()
+    }
+
+    /// Answers such a message. It has no place for an error, so `None` closes the connection, as Kafka does.
+    pub(super) async fn authenticate_bare(&mut self, message: &[u8], peer: SocketAddr) -> Option<Outcome> {
+        let failed =
+            |refusal: &Refusal| tracing::debug!(%peer, reason = refusal.message, "Kafka SASL authentication failed");
+        let answer = self.answer(message).await.inspect_err(failed).ok()?;
+        let length = i32::try_from(answer.len()).ok()?.to_be_bytes();
+        Some(Outcome::Answer(vec![[length.as_slice(), &answer].concat().into()]))
     }
 
     async fn answer(&mut self, message: &[u8]) -> Result<Bytes, Refusal> {

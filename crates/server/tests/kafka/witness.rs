@@ -40,6 +40,9 @@ fn ask(client: &mut Client, api: Api, version: i16, id: Uuid) {
         Api::SaslHandshake => {
             let request = SaslHandshakeRequest::default().with_mechanism(text("PLAIN"));
             assert_eq!(client.call(version, &request).error_code, 0);
+            if version == 0 {
+                assert!(client.ask(b"\0user\0password").is_some(), "the login follows without a header");
+            }
         }
         Api::SaslAuthenticate => {
             let chosen = client.call(1, &SaslHandshakeRequest::default().with_mechanism(text("PLAIN")));
