@@ -33,6 +33,12 @@ const REMEMBERED_MAX: usize = 10_000;
 pub(crate) struct Usage(Mutex<HashMap<(QuotaKind, QuotaEntity), Instant>>);
 
 impl Usage {
+    /// Returns the time until a client has paid for all that it used.
+    fn debt(&self, key: &(QuotaKind, QuotaEntity), now: Instant) -> Duration {
+        let paid = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        paid.get(key).map_or(Duration::ZERO, |paid_at| paid_at.saturating_duration_since(now))
+    }
+
     /// Adds what a client used, and returns how long it has to pause.
     fn add(&self, key: (QuotaKind, QuotaEntity), amount: u64, limit: u64, now: Instant) -> Duration {
         let cost = Duration::from_micros(amount.saturating_mul(1_000_000) / limit.max(1));
@@ -82,12 +88,7 @@ impl Service {
     /// Notes what the client uses, and returns how long the operation has to wait. In a protocol that reports the pause,
     /// the next request waits instead. `amount` is called only if a quota applies.
     pub(crate) fn charge(&self, kind: QuotaKind, amount: &dyn Fn() -> usize) -> Duration {
-        let image = self.router.image();
-        if image.quotas().is_empty() || matches!(self.login(), Login::Node | Login::Local) {
-            return Duration::ZERO;
-        }
-        let quota = image.quota_of(kind, self.login().name().unwrap_or_default(), &self.request.client_id);
-        let Some((entity, limit)) = quota else { return Duration::ZERO };
+        let Some((entity, limit)) = self.quota(kind) else { return Duration::ZERO };
         let now = self.clock.instant();
         let pause = self.usage.add((kind, entity), amount() as u64, limit, now);
         if pause.is_zero() || self.identity().protocol.throttling == Throttling::Delay {
@@ -96,6 +97,24 @@ impl Service {
         let mut end = self.request.session.throttle.end();
         *end = (*end).max(Some(now + pause));
         Duration::ZERO
+    }
+
+    /// Returns the bytes of records that the client's next answer may have; `None` without a quota. A pause has an upper
+    /// limit, so larger answers would exceed the quota. For the same reason, a client that owes more gets none.
+    pub(crate) fn answer_bytes_max(&self) -> Option<usize> {
+        let (entity, limit) = self.quota(QuotaKind::ConsumerByteRate)?;
+        let debt = self.usage.debt(&(QuotaKind::ConsumerByteRate, entity), self.clock.instant());
+        let bytes = if debt > PAUSE_MAX { 0 } else { limit.saturating_mul(BURST.as_secs()).max(1) };
+        Some(usize::try_from(bytes).unwrap_or(usize::MAX))
+    }
+
+    /// Returns the limit that applies to the client, with the clients that share it.
+    fn quota(&self, kind: QuotaKind) -> Option<(QuotaEntity, u64)> {
+        let image = self.router.image();
+        if image.quotas().is_empty() || matches!(self.login(), Login::Node | Login::Local) {
+            return None;
+        }
+        image.quota_of(kind, self.login().name().unwrap_or_default(), &self.request.client_id)
     }
 
     /// Notes what the client uses, and waits as long as [`Service::charge`] says.

@@ -56,3 +56,25 @@ fn a_client_that_uses_more_than_its_quota_pauses() {
         }
     });
 }
+
+#[test]
+fn a_fetch_is_no_larger_than_the_quota_allows_and_empty_while_the_client_owes_much() {
+    with_client(|mut client| {
+        client.create("t", 1);
+        for bytes in [900, 900, 900, 900, 200_000] {
+            client.call(11, &produce_request("t", -1, &[(0, batch(&[&vec![b'x'; bytes]]))]));
+        }
+        assert_eq!(limit(&mut client, "consumer_byte_rate", "", false), 0);
+        // Each on a new connection, which does not wait for the pause of the previous one.
+        let fetch = |offset| {
+            let answer = client.another().call(12, &fetch_request("t", 0, 1 << 20, &[(0, offset)]));
+            let partition = &answer.responses[0].partitions[0];
+            assert_eq!(partition.error_code, 0);
+            (partition.records.as_ref().map_or(0, |records| records.len()), answer.throttle_time_ms)
+        };
+        assert!((900..=2_000).contains(&fetch(0).0));
+        assert!(fetch(4).0 > 200_000, "a larger batch is not refused for ever");
+        let (bytes, throttle_ms) = fetch(0);
+        assert!(bytes == 0 && throttle_ms > 5_000, "{bytes} bytes, {throttle_ms} ms");
+    });
+}

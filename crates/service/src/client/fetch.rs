@@ -98,16 +98,22 @@ impl Client {
         for read in self.reads_of(request) {
             rejections.push(read.map(|read| partitions.push(read)).err());
         }
+        let allowed = self.0.answer_bytes_max().unwrap_or(usize::MAX);
         let reads = Reads {
             partitions,
-            bytes_max: request.bytes_max,
-            bytes_min: request.bytes_min,
+            bytes_max: request.bytes_max.min(allowed),
+            bytes_min: request.bytes_min.min(allowed),
             // A rejected partition is reported at once.
             wait: if rejections.iter().any(Option::is_some) { Duration::ZERO } else { wait },
             view: if request.reads_committed { View::Stable } else { View::Uncommitted },
             turn: request.turn,
         };
         let mut results = fetch::fetch(&self.0, reads).await.into_iter();
+        // The first batch is read whatever its size is.
+        let fetched = |read| match fetched(read) {
+            whole if allowed > 0 => whole,
+            whole => Fetched { batches: Vec::new(), aborted: Vec::new(), ..whole },
+        };
         let result = |rejection: Option<Rejection>| match rejection {
             Some(rejection) => Some(Err(rejection)),
             None => Some(results.next()?.map(fetched).map_err(Rejection::from)),
