@@ -25,6 +25,8 @@ pub const COPIED_BELOW_BYTES: usize = 16 * 1024;
 
 /// The error of a call that the client cancelled while its connection stayed open.
 const CANCELLED: &str = "the client cancelled the call but kept its connection";
+/// The beginning of the error of a call whose connection broke.
+const BROKEN: &str = "the client's connection broke";
 
 /// A message for a client, with the permit for the memory that it holds until it is sent.
 #[derive(Debug)]
@@ -137,6 +139,17 @@ impl<M> Answers<M> {
 #[must_use]
 pub fn cancelled() -> ApiError {
     ApiError::invalid(CANCELLED)
+}
+
+/// Returns the error that ends the requests of a client whose connection broke.
+#[must_use]
+pub fn connection_broke(reason: &str) -> ApiError {
+    ApiError::invalid(format!("{BROKEN}: {reason}"))
+}
+
+/// Returns the result of a stream whose requests ended with an error: a refusal, unless the client is gone.
+pub(crate) fn ended_by(error: ApiError) -> Result<()> {
+    if is_cancel(&error) || error.message.starts_with(BROKEN) { Ok(()) } else { Err(error) }
 }
 
 /// Returns whether the client cancelled its call but kept its connection.

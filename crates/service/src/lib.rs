@@ -54,7 +54,7 @@ mod traces;
 pub mod transactions;
 pub mod webhooks;
 
-pub use answers::{Answer, COPIED_BELOW_BYTES, Requests, cancelled};
+pub use answers::{Answer, COPIED_BELOW_BYTES, Requests, cancelled, connection_broke};
 pub use client::{
     Append, Client, Decoded, Fetch, FetchPartition, FetchTopic, Fetched, FoundOffset, GroupCommit, GroupOffset,
     GroupOffsets, InTransaction, KnownProducer, LedPartition, LeftMembers, LogStart, PendingBatch, Queued,

@@ -12,7 +12,7 @@ use bytes::{Buf, Bytes, BytesMut};
 use futures_util::stream::{Stream, StreamExt, unfold};
 use highwater_runtime::admission::{ByteBudget, BytePermit};
 use highwater_service::{ApiError, Result};
-use highwater_service::{Requests, cancelled};
+use highwater_service::{Requests, cancelled, connection_broke};
 use highwater_types::ErrorCode;
 use http_body::Body as _;
 use tokio::time::timeout;
@@ -165,9 +165,7 @@ impl Reader {
                 // gRPC has no trailers in requests, so they are ignored.
                 Some(Ok(Err(_))) => {}
                 Some(Err(status)) if status.code() == Code::Cancelled => return Err(cancelled()),
-                Some(Err(status)) => {
-                    return Err(ApiError::invalid(format!("the client's connection broke: {}", status.message())));
-                }
+                Some(Err(status)) => return Err(connection_broke(status.message())),
                 None => return Ok(false),
             }
         }

@@ -142,3 +142,39 @@ async fn an_ack_publishes_only_where_its_worker_may_write() {
         assert_eq!(queue.settle([outcome]).await.unwrap().remove(0).map_err(|error| error.code), due);
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stream_ends_with_the_refusal_of_a_later_request() {
+    use v1::session_request::Kind;
+
+    let fixture = Fixture::new().await;
+    users::create(fixture.server.address()).await;
+    let subscription = |topic: &str| v1::Subscription { topics: vec![topic.to_owned()], patterns: Vec::new() };
+    let open =
+        v1::SessionOpen { group: GROUP.to_owned(), subscription: Some(subscription(TOPIC)), ..Default::default() };
+    let session = [Kind::Open(open), Kind::Subscribe(subscription("payroll"))];
+    let session = session.map(|kind| v1::SessionRequest { kind: Some(kind) }.encode_to_vec());
+    let open = v1::WorkOpen { topic: TOPIC.to_owned(), group: GROUP.to_owned(), ..Default::default() };
+    let work = [Some(v1::work_request::Kind::Open(open)), None].map(|kind| v1::WorkRequest { kind }.encode_to_vec());
+    let streams =
+        [("GroupService/Session", session, Code::PermissionDenied), ("QueueService/Work", work, Code::InvalidArgument)];
+    for (name, requests, code) in streams {
+        let (sender, response) = call_as(&fixture.channel, &format!("/highwater.v1.{name}"), Some("allowed"));
+        for request in requests {
+            sender.send(framed(&request)).await.unwrap();
+        }
+        let status = ended(response.await).await;
+        assert_eq!(status.code(), code, "{name}: {status:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_list_does_not_fail_for_a_topic_that_the_user_may_not_see() {
+    let fixture = Fixture::new().await;
+    users::create(fixture.server.address()).await;
+    let (sender, response) = call_as(&fixture.channel, "/highwater.v1.QueueService/ListQueues", Some("no-rule"));
+    let request = v1::ListQueuesRequest { topic: String::new(), partition: Some(99) };
+    sender.send(framed(&request.encode_to_vec())).await.unwrap();
+    let status = ended(response.await).await;
+    assert_eq!(status.code(), Code::Ok, "{status:?}");
+}

@@ -18,10 +18,12 @@ impl Service {
     /// another.
     pub(crate) async fn list_queues(&self, request: v1::ListQueuesRequest) -> Result<v1::ListQueuesResponse> {
         let image = self.router.image();
-        let topics: Vec<TopicName> = match request.topic.as_str() {
+        let mut topics: Vec<TopicName> = match request.topic.as_str() {
             "" => image.topics().filter(|topic| !topic.is_internal()).map(|topic| topic.name.clone()).collect(),
             name => vec![TopicName::new(name)?],
         };
+        // Before they are asked, because an error names its topic.
+        topics.retain(|topic| self.may(&Access::topic(Operation::Describe, topic.as_str())));
         let partition = request.partition.unwrap_or(0);
         let mut queues = Vec::new();
         for topic in topics {
@@ -39,8 +41,7 @@ impl Service {
                 Err(error) => return Err(error),
             }
         }
-        let is_seen = |topic: &str| self.may(&Access::topic(Operation::Describe, topic));
-        queues.retain(|queue: &v1::QueueListing| is_seen(&queue.topic) && self.sees_group(&queue.group));
+        queues.retain(|queue: &v1::QueueListing| self.sees_group(&queue.group));
         Ok(v1::ListQueuesResponse { queues })
     }
 

@@ -38,7 +38,7 @@ use super::join::Joined;
 use super::open::Opening;
 use super::starts::Start;
 use crate::Service;
-use crate::answers::{Answers, Requests};
+use crate::answers::{Answers, Requests, ended_by};
 use crate::error::{ApiError, Result};
 
 /// Requests of the client are taken only while fewer messages wait for it.
@@ -50,12 +50,14 @@ const COMMITS_MAX: usize = 256;
 /// Items of feeds that wait for the stream; beside these, each feed holds one.
 const ITEMS_WAITING_MAX: usize = 2;
 
-/// The ways in which a session ends without an error.
+/// The ways in which a session ends, apart from errors of its group.
 enum End {
     /// The member has left its group.
     Left,
     /// The client disconnected without leaving.
     Gone,
+    /// A request was refused, or could not be read.
+    Failed(ApiError),
     /// Another stream serves the member.
     Superseded,
 }
@@ -175,14 +177,13 @@ impl Member {
         self.join();
         match self.serve(&mut requests).await {
             Ok(End::Left | End::Superseded) => Ok(()),
-            Ok(End::Gone) if self.claim.is_none() && self.opening.instance.is_none() => {
-                // The client does not know its member id yet, so it cannot return as this member.
-                self.leave().await;
+            Ok(End::Gone) => {
+                self.lose_client().await;
                 Ok(())
             }
-            Ok(End::Gone) => {
-                self.await_return();
-                Ok(())
+            Ok(End::Failed(error)) => {
+                self.lose_client().await;
+                ended_by(error)
             }
             Err(error) => {
                 if is_removed(error.code) && self.opening.instance.is_none() {
@@ -191,6 +192,15 @@ impl Member {
                 }
                 Err(error)
             }
+        }
+    }
+
+    async fn lose_client(mut self) {
+        if self.claim.is_none() && self.opening.instance.is_none() {
+            // The client does not know its member id yet, so it cannot return as this member.
+            self.leave().await;
+        } else {
+            self.await_return();
         }
     }
 
@@ -232,7 +242,8 @@ impl Member {
                 }
                 request = requests.next(), if takes_requests => match request {
                     Some(Ok(request)) => self.take(request).await?,
-                    Some(Err(_)) | None => return Ok(End::Gone),
+                    Some(Err(error)) => return Ok(End::Failed(error)),
+                    None => return Ok(End::Gone),
                 },
                 Some(item) = self.items.recv(), if waiting < ANSWERS_WAITING_FOR_RECORDS => self.pass_on(item),
                 _ = self.rebalances.changed() => {

@@ -13,7 +13,7 @@ use highwater_types::{ErrorCode, PartitionId};
 use tokio::sync::{mpsc, watch};
 
 use super::oversized::OversizedMessages;
-use crate::answers::{Answer, Answers, Requests, is_cancel, is_cancelled};
+use crate::answers::{Answer, Answers, Requests, ended_by, is_cancel, is_cancelled};
 use crate::error::{ApiError, Result};
 use crate::queues::delivery::{Delivery, Event, Grant, Request, SETTLES_MAX, SettleResults};
 use crate::queues::outcomes::{by_partition, refused};
@@ -133,7 +133,7 @@ impl Session {
                     Some(Ok(request)) => self.take(request)?,
                     Some(Err(error)) => {
                         self.end(is_cancel(&error));
-                        return Ok(());
+                        return ended_by(error);
                     }
                     None => return Ok(()),
                 },
