@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use serde::Deserialize;
 
-use super::units::{Auto, ByteSize, List, Period};
+use super::units::{Auto, ByteSize, List, Period, Rules};
 
 /// A setting with its documentation.
 #[derive(Clone, Copy, Debug)]
@@ -196,7 +196,7 @@ options! {
         /// Rules that map client certificates to users, such as "RULE:^CN=([^,]+).*$/$1/", as in Kafka's
         /// `ssl.principal.mapping.rules`. The first rule that matches the certificate's subject applies. Empty: a
         /// certificate does not log a client in.
-        certificate_users: List = "[]";
+        certificate_users: Rules = "[]";
         /// The issuer URL of an OpenID Connect provider whose tokens are accepted as logins. Empty: none.
         oidc_issuer: String = "\"\"";
         /// The audience that these tokens must have.

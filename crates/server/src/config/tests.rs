@@ -293,3 +293,15 @@ fn the_sample_file_is_the_table() {
     assert_eq!(values(&config), values(&default));
     assert!(config.settings().all(|setting| setting.source.starts_with("file ")));
 }
+
+#[test]
+fn a_comma_in_a_mapping_rule_does_not_split_it() {
+    let rules = |text: &str| {
+        let environment = vec![("HIGHWATER_AUTH__CERTIFICATE_USERS".to_owned(), text.to_owned())];
+        Config::load(&Sources { environment, ..Sources::default() }).map(|config| config.auth.certificate_users.len())
+    };
+    assert_eq!(rules("RULE:^CN=([^,]+).*$/$1/").unwrap(), 1);
+    assert_eq!(rules("RULE:^CN=(.*), OU=a{1,2}$/$1/L, RULE:^CN=([^,]+)$/$1/,DEFAULT,").unwrap(), 3);
+    assert_eq!(rules("").unwrap(), 0);
+    assert!(rules("DEFAULT,other").is_err());
+}

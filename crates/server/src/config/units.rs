@@ -31,35 +31,54 @@ pub(super) enum Auto<T> {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct List(pub(super) Vec<String>);
 
-impl List {
-    fn of_text(text: &str) -> Self {
-        Self(text.split(',').map(str::trim).filter(|item| !item.is_empty()).map(str::to_owned).collect())
-    }
-}
+/// A list of Kafka's mapping rules. In a variable or flag, a comma separates them only where the next rule begins, because
+/// their patterns contain commas.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Rules(pub(super) Vec<String>);
 
 impl<'de> Deserialize<'de> for List {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct ListVisitor;
-        impl<'de> Visitor<'de> for ListVisitor {
-            type Value = List;
+        deserializer.deserialize_any(ListVisitor { begins_item: |_| true }).map(Self)
+    }
+}
 
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a list of strings")
-            }
+impl<'de> Deserialize<'de> for Rules {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let begins_item = |text: &str| text.starts_with("RULE:") || text == "DEFAULT";
+        deserializer.deserialize_any(ListVisitor { begins_item }).map(Self)
+    }
+}
 
-            fn visit_str<E: de::Error>(self, text: &str) -> Result<List, E> {
-                Ok(List::of_text(text))
-            }
+struct ListVisitor {
+    /// Returns whether the text between two commas begins an item; otherwise it continues the previous one.
+    begins_item: fn(&str) -> bool,
+}
 
-            fn visit_seq<A: de::SeqAccess<'de>>(self, mut items: A) -> Result<List, A::Error> {
-                let mut list = Vec::new();
-                while let Some(item) = items.next_element()? {
-                    list.push(item);
-                }
-                Ok(List(list))
+impl<'de> Visitor<'de> for ListVisitor {
+    type Value = Vec<String>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a list of strings")
+    }
+
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<Vec<String>, E> {
+        let mut items: Vec<String> = Vec::new();
+        for piece in text.split(',') {
+            match items.last_mut() {
+                Some(item) if !(self.begins_item)(piece.trim()) => item.extend([",", piece]),
+                _ => items.push(piece.to_owned()),
             }
         }
-        deserializer.deserialize_any(ListVisitor)
+        let items = items.iter().map(|item| item.trim_matches(|c: char| c == ',' || c.is_whitespace()));
+        Ok(items.filter(|item| !item.is_empty()).map(str::to_owned).collect())
+    }
+
+    fn visit_seq<A: de::SeqAccess<'de>>(self, mut items: A) -> Result<Vec<String>, A::Error> {
+        let mut list = Vec::new();
+        while let Some(item) = items.next_element()? {
+            list.push(item);
+        }
+        Ok(list)
     }
 }
 
