@@ -13,7 +13,7 @@ mod replicas;
 mod wire;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -59,6 +59,7 @@ pub struct ClusterDescription {
     started_at: Instant,
     moves: Moves,
     departure: Departure,
+    audit_failure: Arc<Mutex<Option<String>>>,
 }
 
 /// The report of a node about itself.
@@ -90,6 +91,8 @@ pub struct NodeReport {
     pub is_isolated: bool,
     /// The nodes that it reaches only through another one, each with the first relay.
     pub relays: BTreeMap<NodeId, NodeId>,
+    /// The reason why it could not store its latest audit event.
+    pub audit_failure: Option<String>,
     /// The time since the reporting node last received anything from it, in milliseconds.
     pub heard_ms: u64,
 }
@@ -104,7 +107,7 @@ impl ClusterDescription {
     pub(crate) fn new(router: Router, local: LocalReplicas, peers: Peers, clock: Clock, tls: Tls) -> Self {
         let started_at = clock.instant();
         let (moves, departure) = (Moves::default(), Departure::default());
-        Self { router, local, peers, clock, tls, started_at, moves, departure }
+        Self { router, local, peers, clock, tls, started_at, moves, departure, audit_failure: Arc::default() }
     }
 
     /// Notes since when partitions have been moving, until `stop`.
@@ -144,8 +147,18 @@ impl ClusterDescription {
             certificate_seconds_left: self.tls.seconds_left(self.clock.now().as_ms() / 1_000),
             is_isolated: self.peers.contact() == Contact::Isolated,
             relays: self.peers.relays(RELAY_AGE_MIN),
+            audit_failure: self.audit_failure().clone(),
             heard_ms: 0,
         })
+    }
+
+    /// Notes why this node could not store an audit event, or that it could. Returns the previous failure.
+    pub fn set_audit_failure(&self, failure: Option<String>) -> Option<String> {
+        std::mem::replace(&mut self.audit_failure(), failure)
+    }
+
+    fn audit_failure(&self) -> MutexGuard<'_, Option<String>> {
+        self.audit_failure.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Notes that this node stops.

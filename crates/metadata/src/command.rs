@@ -129,6 +129,11 @@ pub enum Command {
         /// A new secret for the nodes, which is used if they have none yet.
         node_secret: Bytes,
     },
+    /// Gives the nodes a secret, unless they have one.
+    EnsureNodeSecret {
+        /// A new secret.
+        secret: Bytes,
+    },
     /// Deletes a user.
     RemoveUser {
         /// The name.
@@ -210,6 +215,7 @@ oneof! {
         AlterQuota { entity = 1, changes = 2 } = 27,
         SetWebhook(webhook) = 28,
         RemoveWebhook { name = 1 } = 29,
+        EnsureNodeSecret { secret = 1 } = 30,
     }
 }
 

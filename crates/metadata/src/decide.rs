@@ -58,6 +58,7 @@ pub fn decide(image: &MetadataImage, command: &Command, context: &Context) -> Re
         Command::SetBalancing { is_on } => done(vec![MetadataRecord::BalancingSet { is_on: *is_on }]),
         Command::RaiseFeatureLevel => levels::raise(image, context),
         Command::SetUser { user, mode, node_secret } => users::set(image, user, *mode, node_secret, context),
+        Command::EnsureNodeSecret { secret } => users::ensure_node_secret(image, secret, context),
         Command::RemoveUser { name } => users::remove(image, name),
         Command::SetRoles { name, roles } => users::set_roles(image, name, roles),
         Command::AddRules { rules } => access::add(image, rules, context),

@@ -1,9 +1,10 @@
-//! The keys of the identity provider: fetched once an hour, and when a token has a new one.
+//! The keys of the identity provider: fetched once an hour in the background, and when a token has a new one.
 #![allow(
     clippy::disallowed_methods,
     reason = "the age of the keys is real time, and the authority is the operator's file"
 )]
 
+use std::net::IpAddr;
 use std::path::Path;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::{Duration, Instant};
@@ -72,7 +73,7 @@ pub(crate) struct Keys {
     issuer: String,
     client: Client<HttpsConnector<HttpConnector>, Empty<Bytes>>,
     /// Held by the one that fetches.
-    turn: Semaphore,
+    turn: Arc<Semaphore>,
     current: RwLock<Current>,
 }
 
@@ -80,6 +81,7 @@ pub(crate) struct Keys {
 struct Current {
     keys: Arc<[(String, DecodingKey)]>,
     fetched_at: Option<Instant>,
+    /// The end of the latest attempt.
     tried_at: Option<Instant>,
 }
 
@@ -93,6 +95,10 @@ impl Current {
     fn is_fresh(&self) -> bool {
         self.fetched_at.is_some_and(|at| at.elapsed() < AGE_MAX)
     }
+
+    fn may_fetch(&self) -> bool {
+        self.tried_at.is_none_or(|at| at.elapsed() >= FETCH_PAUSE)
+    }
 }
 
 impl Keys {
@@ -100,27 +106,38 @@ impl Keys {
         let builder = HttpsConnectorBuilder::new().with_tls_config(config(options.authority.as_deref())?);
         let client = Client::builder(TokioExecutor::new()).build(builder.https_or_http().enable_http1().build());
         let issuer = options.issuer.clone();
-        Ok(Self { issuer, client, turn: Semaphore::new(1), current: RwLock::default() })
+        Ok(Self { issuer, client, turn: Arc::new(Semaphore::new(1)), current: RwLock::default() })
     }
 
-    /// Returns the key with this id, and fetches the keys before if they may have changed.
-    pub(crate) async fn find(&self, id: &str) -> Option<DecodingKey> {
+    /// Returns the key with this id. Waits for the provider only if the key is unknown.
+    pub(crate) async fn find(self: &Arc<Self>, id: &str) -> Option<DecodingKey> {
         let known = self.current();
-        let key = known.find(id);
-        if key.is_some() && known.is_fresh() {
-            return key;
+        if let Some(key) = known.find(id) {
+            if !known.is_fresh() {
+                self.begin_fetch();
+            }
+            return Some(key);
         }
-        let _turn = self.turn.acquire().await;
-        let now = self.current();
-        if now.fetched_at == known.fetched_at && now.tried_at.is_none_or(|at| at.elapsed() >= FETCH_PAUSE) {
-            self.fetch().await;
-        }
-        // Without an answer, the earlier keys stay in use.
+        self.begin_fetch();
+        let _fetched = self.turn.acquire().await;
         self.current().find(id)
     }
 
+    /// Starts a fetch, unless one is running or has just ended. It is a task of its own, so that a client that gives up
+    /// does not cancel it. Without an answer, the earlier keys stay in use.
+    fn begin_fetch(self: &Arc<Self>) {
+        if let Ok(turn) = Arc::clone(&self.turn).try_acquire_owned()
+            && self.current().may_fetch()
+        {
+            let keys = Arc::clone(self);
+            tokio::spawn(async move {
+                keys.fetch().await;
+                drop(turn);
+            });
+        }
+    }
+
     async fn fetch(&self) {
-        self.change(|current| current.tried_at = Some(Instant::now()));
         let fetched = timeout(FETCH_TIMEOUT, async {
             let description: Description =
                 self.get(&format!("{}{DESCRIPTION}", self.issuer.trim_end_matches('/'))).await?;
@@ -135,11 +152,15 @@ impl Keys {
             Ok(Err(error)) => tracing::warn!("{error}"),
             Err(_) => tracing::warn!(issuer = self.issuer, "the identity provider does not answer"),
         }
+        self.change(|current| current.tried_at = Some(Instant::now()));
     }
 
     async fn get<T: DeserializeOwned>(&self, address: &str) -> Result<T, ProviderError> {
         let failed = |reason: String| ProviderError::Answer { address: address.to_owned(), reason };
         let uri: Uri = address.parse().map_err(|_| failed("it is not a valid URL".to_owned()))?;
+        if !is_secure_address(address) {
+            return Err(failed("it does not begin with https://".to_owned()));
+        }
         let answer = self.client.get(uri).await.map_err(|error| failed(whole(&error)))?;
         if !answer.status().is_success() {
             return Err(failed(format!("status {}", answer.status())));
@@ -156,6 +177,17 @@ impl Keys {
     fn change(&self, change: impl FnOnce(&mut Current)) {
         change(&mut self.current.write().unwrap_or_else(PoisonError::into_inner));
     }
+}
+
+/// Returns whether keys may be fetched from an address: it uses HTTPS, or is on this machine. Whoever can change the keys
+/// on their way can log in as everybody.
+#[must_use]
+pub fn is_secure_address(address: &str) -> bool {
+    let Ok(uri) = address.parse::<Uri>() else { return false };
+    let Some(host) = uri.host() else { return false };
+    let ip = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>();
+    let is_local = host.eq_ignore_ascii_case("localhost") || ip.is_ok_and(|ip| ip.is_loopback());
+    uri.scheme_str() == Some("https") || (uri.scheme_str() == Some("http") && is_local)
 }
 
 /// Returns an error with its causes, of which the first says little.
@@ -195,4 +227,49 @@ fn config(authority: Option<&Path>) -> Result<ClientConfig, ProviderError> {
 #[allow(deprecated, reason = "the provider with post-quantum algorithms needs CMake and minutes of compiling C")]
 fn provider() -> CryptoProvider {
     ring::default_provider()
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    fn keys_of(issuer: String) -> Arc<Keys> {
+        let options =
+            ProviderOptions { issuer, audience: "a".to_owned(), user_claim: "sub".to_owned(), authority: None };
+        Arc::new(Keys::new(&options).unwrap())
+    }
+
+    #[test]
+    fn only_this_machine_is_reached_without_https() {
+        for address in ["https://login.example/a", "http://localhost:8080/a", "http://127.0.0.2", "http://[::1]:1/"] {
+            assert!(is_secure_address(address), "{address}");
+        }
+        let others = ["localhost.login.invalid", "127.0.0.1.login.invalid", "localhost@login.invalid", "login.invalid"];
+        for address in others.map(|host| format!("http://{host}")) {
+            assert!(!is_secure_address(&address), "{address}");
+        }
+        assert!(["", "localhost", "https://", "ftp://localhost"].iter().all(|address| !is_secure_address(address)));
+    }
+
+    #[tokio::test]
+    async fn keys_are_not_fetched_without_https() {
+        // This address reaches only this machine, but is no loopback address.
+        let refused = keys_of(String::new()).get::<JwkSet>("http://0.0.0.0:1/keys").await.unwrap_err();
+        assert!(refused.to_string().ends_with("it does not begin with https://"), "{refused}");
+    }
+
+    #[tokio::test]
+    async fn a_known_key_does_not_wait_for_a_provider_that_hangs() {
+        let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        crate::signatures::install();
+        let keys = keys_of(format!("http://{}", silent.local_addr().unwrap()));
+        keys.change(|current| current.keys = [("one".to_owned(), DecodingKey::from_secret(b"old").unwrap())].into());
+        for _ in 0..3 {
+            assert!(keys.find("one").now_or_never().flatten().is_some());
+        }
+        timeout(Duration::from_secs(30), silent.accept()).await.expect("it is asked in the background").unwrap();
+    }
 }

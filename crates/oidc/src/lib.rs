@@ -18,7 +18,7 @@ use serde_json::{Map, Value};
 use self::keys::Keys;
 use self::signatures::ALGORITHMS;
 
-pub use self::keys::ProviderError;
+pub use self::keys::{ProviderError, is_secure_address};
 
 /// The difference between the clocks of the provider and the node that is accepted, in seconds.
 const LEEWAY_SECONDS: u64 = 30;
@@ -44,7 +44,7 @@ pub struct Provider(Arc<Inner>);
 struct Inner {
     options: ProviderOptions,
     validation: Validation,
-    keys: Keys,
+    keys: Arc<Keys>,
 }
 
 /// The user whom a token names.
@@ -87,7 +87,7 @@ impl Provider {
         validation.set_required_spec_claims(&["exp", "iss", "aud"]);
         validation.set_issuer(&[&options.issuer]);
         validation.set_audience(&[&options.audience]);
-        let keys = Keys::new(&options)?;
+        let keys = Arc::new(Keys::new(&options)?);
         Ok(Self(Arc::new(Inner { options, validation, keys })))
     }
 

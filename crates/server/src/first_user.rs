@@ -30,13 +30,18 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// The password, and the file that was written for it, if it is a new one.
 type Password = (String, Option<PathBuf>);
 
-/// Creates the user that the settings name, if the cluster has no administrator. Waits for it a moment, so that a node
-/// that is ready also has its user.
+/// Creates the user that the settings name, if the cluster has no administrator, and the secret of the nodes. Waits for
+/// them a moment, so that a node that is ready also has its user, and can forward requests.
 pub(crate) async fn begin(config: &Config, service: &Running, shutdown: &Shutdown) {
     let (created, user) = oneshot::channel();
     let creating = create(config.auth.clone(), config.data.dir.clone(), service.clone(), shutdown.clone());
+    let (service, stop) = (service.clone(), shutdown.requested());
     shutdown.spawn(async move {
         creating.await;
+        tokio::select! {
+            () = stop => {}
+            () = service.ensure_node_secret() => {}
+        }
         let _nobody_waits = created.send(());
     });
     let _still_creating = timeout(PATIENCE, user).await;

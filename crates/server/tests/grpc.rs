@@ -1,6 +1,7 @@
 //! Tests of the gRPC front: a real server with real sockets and disks, and a client of generated code.
 
 mod admin;
+mod audit;
 mod bad_batches;
 mod bad_clients;
 mod bad_frames;

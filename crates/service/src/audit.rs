@@ -2,8 +2,8 @@
 //!
 //! Owns: the records, which are JSON, and the task that stores them.
 //!
-//! Never: delays a client. Events that come faster than they may be stored are counted, and the next record has their
-//! number.
+//! Never: delays a client, or lets one event hold back the others. Events that come faster than they may be stored, or that
+//! the topic refuses for their size, are counted, and the next record has their number.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,7 +15,7 @@ use highwater_types::{ErrorCode, Operation, ResourceKind, TopicName};
 use serde::Serialize;
 use tokio::sync::mpsc;
 
-use super::login::Login;
+use super::login::{Login, looks_like_token};
 use super::{ApiError, ProduceCall, Result, Service};
 
 /// The events that wait to be stored.
@@ -24,6 +24,10 @@ const WAITING_MAX: usize = 1_000;
 const PAUSE: Duration = Duration::from_millis(5);
 /// The pause after the topic could not be written.
 const RETRY: Duration = Duration::from_secs(5);
+/// The longest text in a field. Clients choose the texts, also those without any permission.
+const FIELD_BYTES_MAX: usize = 4_096;
+/// The actions that change a group although they need only the permission to read.
+const SEEKS: [&str; 2] = ["seek_group", "validate_seek_group"];
 
 /// Takes events. Cheap to clone; clones share state.
 #[derive(Clone, Debug, Default)]
@@ -80,7 +84,8 @@ enum Outcome {
 }
 
 impl Audit {
-    fn send(&self, event: Event) {
+    fn send(&self, mut event: Event) {
+        [&mut event.user, &mut event.resource, &mut event.about].into_iter().for_each(shorten);
         if let Some(sender) = &self.0
             && sender.events.try_send(event).is_err()
         {
@@ -94,6 +99,21 @@ impl Audit {
         let sender = Arc::new(Sender { events, skipped: AtomicU64::new(0) });
         (Self(Some(Arc::clone(&sender))), AuditTrail { events: receiver, sender, topic })
     }
+}
+
+/// Cuts a text that is too long for a field, and says so in it.
+fn shorten(text: &mut String) {
+    if text.len() > FIELD_BYTES_MAX {
+        let kept: String = text.char_indices().take_while(|(at, _)| *at < FIELD_BYTES_MAX).map(|(_, c)| c).collect();
+        *text = format!("{kept}… ({} bytes)", text.len());
+    }
+}
+
+/// Returns whether an action that is allowed by this permission changes something other than records.
+fn is_change(action: &str, access: &Access<'_>) -> bool {
+    use Operation::{Alter, AlterConfigs, Create, Delete};
+    matches!(access.operation, Alter | AlterConfigs | Create | Delete)
+        || (access.resource == ResourceKind::Group && SEEKS.contains(&action))
 }
 
 /// The permission for one operation. The audit records a change when it ends, and as unknown if it is dropped before.
@@ -133,8 +153,7 @@ impl Drop for Grant<'_> {
 impl Service {
     /// Returns the grant for an operation that is allowed. The audit records every change that is not about records.
     pub(crate) fn grant(&self, action: &'static str, needs: &[Access<'_>], about: &dyn Fn() -> String) -> Grant<'_> {
-        use Operation::{Alter, AlterConfigs, Create, Delete};
-        let changes = needs.iter().filter(|access| matches!(access.operation, Alter | AlterConfigs | Create | Delete));
+        let changes = needs.iter().filter(|access| is_change(action, access));
         let changes = changes.filter_map(|access| self.event_of(action, access, about, Outcome::Unknown));
         Grant { service: self, changes: changes.collect() }
     }
@@ -147,6 +166,9 @@ impl Service {
     /// Records a login that failed.
     pub(crate) fn audit_failed_login(&self, user: &str) {
         if let Some(event) = self.event("login", Outcome::Denied) {
+            // `curl -u TOKEN:` sends a valid token as the name.
+            let is_token = looks_like_token(user) && self.router.image().user(user).is_none();
+            let user = if is_token { "(a token)" } else { user };
             self.audit.send(Event { resource: format!("user:{user}"), ..event });
         }
     }
@@ -193,8 +215,7 @@ impl Service {
     /// Stores the events until the node stops. The topic is created with the first one, with the defaults of topics.
     pub(crate) async fn keep_audit(self, trail: AuditTrail) {
         let AuditTrail { mut events, sender, topic } = trail;
-        let mut is_logged = false;
-        loop {
+        'events: loop {
             let event = tokio::select! {
                 () = self.shutdown.requested() => return,
                 event = events.recv() => event,
@@ -203,16 +224,26 @@ impl Service {
             event.skipped = Some(sender.skipped.swap(0, Ordering::Relaxed)).filter(|skipped| *skipped > 0);
             let Ok(value) = serde_json::to_string(&event) else { continue };
             while let Err(error) = self.store(&topic, &event, &value).await {
-                if !std::mem::replace(&mut is_logged, true) {
-                    tracing::warn!(topic, %error, "cannot write the audit log; events beyond 1,000 are only counted");
+                self.note_audit_failure(&topic, &error);
+                if error.code == ErrorCode::BatchTooLarge {
+                    sender.skipped.fetch_add(1 + event.skipped.unwrap_or(0), Ordering::Relaxed);
+                    tokio::time::sleep(PAUSE).await;
+                    continue 'events;
                 }
                 tokio::select! {
                     () = self.shutdown.requested() => return,
                     () = tokio::time::sleep(RETRY) => {}
                 }
             }
-            is_logged = false;
+            self.cluster_description.set_audit_failure(None);
             tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    /// Reports a failure in the health of the cluster, and logs the first one of a series.
+    fn note_audit_failure(&self, topic: &str, error: &ApiError) {
+        if self.cluster_description.set_audit_failure(Some(error.message.clone())).is_none() {
+            tracing::warn!(topic, %error, "cannot write the audit log; events beyond 1,000 are only counted");
         }
     }
 

@@ -155,4 +155,10 @@ impl Running {
     pub fn create_first_user<'a>(&'a self, name: &'a str, password: &'a str) -> BoxFuture<'a, Result<bool>> {
         Box::pin(self.0.create_first_user(name, password))
     }
+
+    /// Resolves when the nodes can log in at each other, which needs no user of the cluster's own.
+    #[must_use]
+    pub fn ensure_node_secret(&self) -> BoxFuture<'_, ()> {
+        Box::pin(self.0.ensure_node_secret())
+    }
 }

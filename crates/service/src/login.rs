@@ -12,6 +12,7 @@ mod credentials;
 mod failures;
 mod hash;
 mod header;
+mod node_secret;
 mod pending;
 mod scram;
 mod sessions;
@@ -24,7 +25,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_metadata::{MetadataImage, User};
-pub use highwater_oidc::{Provider, ProviderError, ProviderOptions};
+pub use highwater_oidc::{Provider, ProviderError, ProviderOptions, is_secure_address};
 use highwater_runtime as runtime;
 use highwater_types::{ErrorCode, Timestamp};
 use tokio::sync::Semaphore;
@@ -39,6 +40,7 @@ pub use self::pending::Expulsion;
 pub(crate) use self::pending::PendingLogin;
 pub(crate) use self::scram::ScramExchange;
 pub use self::sessions::SESSION_LIFETIME;
+pub(crate) use self::tokens::looks_like_token;
 use super::Service;
 use super::error::{ApiError, Result};
 use super::service::Shared;
@@ -48,8 +50,6 @@ const HASHES_MAX: usize = 2;
 /// The remembered logins with a password; at the limit all are forgotten.
 const REMEMBERED_MAX: usize = 4_096;
 const PASSWORD_BYTES_MAX: usize = 1_024;
-/// The size of the secret by which nodes recognize each other.
-const NODE_SECRET_BYTES: usize = 32;
 
 /// The settings about logins.
 #[derive(Clone, Debug, Default)]
@@ -227,9 +227,13 @@ impl Shared {
 }
 
 impl Service {
-    /// Returns whether the cluster has users.
+    /// Returns whether the cluster has users: its own, or those of an identity provider or of certificates.
     pub(crate) fn has_users(&self) -> bool {
-        self.router.image().users().len() > 0
+        self.router.image().users().len() > 0 || self.has_external_users()
+    }
+
+    fn has_external_users(&self) -> bool {
+        self.logins.options.provider.is_some() || !self.logins.options.certificate_rules.is_empty()
     }
 
     /// Logs in with a password. Clients without a login may also send one while the cluster has no users.

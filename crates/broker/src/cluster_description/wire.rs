@@ -44,6 +44,7 @@ pub(super) fn node(report: &NodeReport) -> NodeDescription {
         process: report.process.clone(),
         certificate_seconds_left: report.certificate_seconds_left,
         is_isolated: report.is_isolated,
+        audit_failure: report.audit_failure.clone(),
         relays: report.relays.iter().map(|(node, relay)| (node.get(), relay.get())).collect(),
     }
 }
@@ -66,6 +67,7 @@ pub(super) fn node_report(node: NodeId, described: NodeDescription, heard_ms: u6
         process: described.process,
         certificate_seconds_left: described.certificate_seconds_left,
         is_isolated: described.is_isolated,
+        audit_failure: described.audit_failure,
         relays: described.relays.into_iter().map(|(node, relay)| (NodeId::new(node), NodeId::new(relay))).collect(),
         heard_ms,
     }

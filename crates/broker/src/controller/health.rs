@@ -85,6 +85,8 @@ pub struct NodeReport {
     pub certificate_seconds_left: Option<i64>,
     /// Its links to the other nodes.
     pub links: Links,
+    /// The reason why it could not store its latest audit event.
+    pub audit_failure: Option<String>,
 }
 
 /// Returns all problems, the worst first. Nodes are named with their addresses for clients of this gRPC listener.
@@ -191,6 +193,11 @@ impl<'a> Checks<'a> {
         }
         if let Some(seconds) = self.reports.get(&node).and_then(|report| report.certificate_seconds_left) {
             self.certificate(node, seconds);
+        }
+        if let Some(failure) = self.reports.get(&node).and_then(|report| report.audit_failure.as_ref()) {
+            let text = format!("node {node} cannot write the audit log: {failure}");
+            let advice = "make the audit topic writable; the node keeps 1,000 events meanwhile, and counts the rest";
+            self.note(Warning, "audit-failing", text, advice);
         }
     }
 

@@ -11,6 +11,20 @@ use crate::image::MetadataImage;
 use crate::record::MetadataRecord;
 use crate::user::{ROLES_MAX, USERS_MAX, User};
 
+pub(super) fn ensure_node_secret(
+    image: &MetadataImage,
+    secret: &Bytes,
+    context: &Context,
+) -> Result<Decision, CommandError> {
+    context.require(image, FeatureLevel::SEVEN, "a secret for the nodes")?;
+    done(Vec::from_iter(first_secret(image, secret)))
+}
+
+/// Returns the record that gives the nodes a secret, unless they have one.
+fn first_secret(image: &MetadataImage, secret: &Bytes) -> Option<MetadataRecord> {
+    image.node_secret().is_empty().then(|| MetadataRecord::NodeSecretSet { secret: secret.clone() })
+}
+
 pub(super) fn set(
     image: &MetadataImage,
     user: &User,
@@ -30,10 +44,7 @@ pub(super) fn set(
         (_, None) if image.users().len() >= USERS_MAX => return Err(CommandError::TooManyUsers),
         _ => {}
     }
-    let mut records = Vec::new();
-    if image.node_secret().is_empty() {
-        records.push(MetadataRecord::NodeSecretSet { secret: node_secret.clone() });
-    }
+    let mut records = Vec::from_iter(first_secret(image, node_secret));
     let mut user = user.clone();
     if let Some(known) = image.user(&name) {
         (user.is_admin, user.roles) = (known.is_admin, known.roles.clone());

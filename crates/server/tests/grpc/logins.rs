@@ -88,8 +88,9 @@ async fn changes_and_refusals_are_recorded_in_a_topic() {
         "'admin' alter cluster user:nobody true set_roles failed",
         "'admin' delete topic:orders  true delete_topic ok",
     ];
-    // A client may try to log in more than once.
-    events.dedup();
+    // A client may try to log in more than once, and the pause after a failure delays the later attempts.
+    let mut seen = std::collections::HashSet::new();
+    events.retain(|event| seen.insert(event.clone()));
     assert_eq!(events, expected);
 }
 

@@ -43,10 +43,17 @@ impl Fixture {
 
     /// Starts three nodes.
     pub(crate) async fn three() -> [Self; 3] {
+        Self::three_with(&[]).await
+    }
+
+    /// Starts three nodes with these settings.
+    pub(crate) async fn three_with(settings: &[(&str, &str)]) -> [Self; 3] {
         let free = || format!("127.0.0.1:{}", ports::free());
         let peers = [free(), free(), free()];
         let voters = peers.join(",");
-        let one = async |own: &str| Self::with(&[("cluster.listen", own), ("cluster.first_voters", &voters)]).await;
+        let one = async |own: &str| {
+            Self::with(&[settings, &[("cluster.listen", own), ("cluster.first_voters", &voters)]].concat()).await
+        };
         let [first, second, third] = peers.each_ref().map(String::as_str);
         let (first, second, third) = tokio::join!(one(first), one(second), one(third));
         [first, second, third]

@@ -1,12 +1,15 @@
 //! Logins by token: those of the cluster as a password, and those of an identity provider (`OAUTHBEARER`), whose end is
 //! the end of the login unless the client logs in again. Users that Kafka's tools make.
 
+use highwater_client::{AccessRule, NewTopic, Operation, ResourceKind};
 use highwater_runtime::clock::Clock;
+use highwater_tests::http::Http;
 use highwater_tests::issuer::{AUDIENCE, Issuer};
+use highwater_tests::wait::until;
 use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredentialUpsertion;
 use kafka_protocol::messages::{
-    AlterUserScramCredentialsRequest, ListGroupsRequest, SaslAuthenticateRequest, SaslAuthenticateResponse,
-    SaslHandshakeRequest,
+    AlterUserScramCredentialsRequest, DescribeAclsRequest, ListGroupsRequest, SaslAuthenticateRequest,
+    SaslAuthenticateResponse, SaslHandshakeRequest,
 };
 use serde_json::json;
 
@@ -88,4 +91,51 @@ async fn a_user_of_kafkas_tools_is_no_administrator_and_closes_nothing() {
     assert!(matches!(&admin.list_users().await.unwrap()[..], [alice] if !alice.is_admin));
     admin.create_user("ann", "pencil").await.unwrap();
     fixture.client(|mut client| assert!(!is_served(&mut client), "the first administrator closes the cluster")).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn after_version_0_of_the_handshake_the_messages_are_not_wrapped() {
+    let fixture = Fixture::new().await;
+    let admin = highwater_client::Client::connect(&fixture.server.address().to_string()).await.unwrap().admin();
+    admin.create_user("a", "pen").await.unwrap();
+    let test = |mut client: Client| {
+        let plain = SaslHandshakeRequest::default().with_mechanism(text("PLAIN"));
+        assert_eq!(client.call(0, &plain).error_code, 0);
+        assert_eq!(client.ask(b"\0a\0pen").map(|answer| answer.len()), Some(0));
+        assert!(is_served(&mut client));
+
+        let mut refused = client.another();
+        assert_eq!(refused.call(0, &plain).error_code, 0);
+        assert!(refused.ask(b"\0a\0wrong").is_none(), "the connection is closed");
+    };
+    fixture.client(test).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_whose_only_users_are_those_of_a_provider_forwards_and_has_rules() {
+    let issuer = Issuer::start();
+    let nodes = Fixture::three_with(&[("auth.oidc_issuer", &issuer.address), ("auth.oidc_audience", AUDIENCE)]).await;
+    let socket = format!("unix:{}/local.sock", nodes[0].data.path().display());
+    let admin = highwater_client::Client::connect(&socket).await.unwrap().admin();
+    let things = [(ResourceKind::Topic, "t"), (ResourceKind::Cluster, "kafka-cluster")];
+    admin
+        .add_rules(things.map(|(kind, name)| AccessRule::allow("ann", Operation::All, kind, name)).to_vec())
+        .await
+        .unwrap();
+    admin.create_topic(NewTopic::new("t")).await.unwrap();
+
+    let token = issuer.token(&json!({}));
+    for node in &nodes {
+        let http = Http::new(node.server.address_of("http").unwrap()).with("authorization", format!("Bearer {token}"));
+        until("the node knows the topic", async || http.get("/v1/topics/t").await.status == 200).await;
+        http.post("/v1/topics/t/messages?partition=0", 1).await.is(201);
+    }
+    let test = move |mut client: Client| {
+        assert_eq!(bearer(&mut client, &token).error_code, 0);
+        let any = DescribeAclsRequest::default().with_resource_type_filter(1).with_pattern_type_filter(1);
+        let any = any.with_resource_name_filter(None).with_principal_filter(None).with_host_filter(None);
+        let rules = client.call(2, &any.with_operation(1).with_permission_type(1));
+        assert_eq!((rules.error_code, rules.resources.len()), (0, 2), "{:?}", rules.error_message);
+    };
+    nodes[1].client(test).await;
 }

@@ -56,6 +56,7 @@ impl Service {
         let report = |described: ReplicasDescribed| {
             let certificate_seconds_left = described.node.as_ref().and_then(|node| node.certificate_seconds_left);
             let links = described.node.as_ref().map(Links::of).unwrap_or_default();
+            let audit_failure = described.node.as_ref().and_then(|node| node.audit_failure.clone());
             let disk = described.node.map(|node| NodeHeartbeat {
                 free_bytes: node.data_free_bytes,
                 total_bytes: node.data_total_bytes,
@@ -68,6 +69,7 @@ impl Service {
                 is_leaving: described.is_leaving,
                 certificate_seconds_left,
                 links,
+                audit_failure,
             }
         };
         let reports = described.into_iter().map(|(node, described)| (node, report(described))).collect();

@@ -8,6 +8,7 @@ use highwater_types::QuotaKind;
 use prost::Message;
 
 use super::Client;
+use crate::permissions::Needs as _;
 use crate::{Answer, Result};
 
 /// Defines operations that run to their end, even if a permission is withdrawn meanwhile: a change that was interrupted
@@ -18,7 +19,11 @@ macro_rules! calls {
             $(#[$doc])+
             pub fn $name(&self, request: v1::$Request) -> BoxFuture<'_, Result<v1::$Response>> {
                 Box::pin(async move {
-                    let grant = self.0.authorize_request(stringify!($name), &request)?;
+                    let action = match request.is_validate_only() {
+                        true => concat!("validate_", stringify!($name)),
+                        false => stringify!($name),
+                    };
+                    let grant = self.0.authorize_request(action, &request)?;
                     grant.end(self.0.unless_isolated(stringify!($name), pin!(self.0.$name(request))).await)
                 })
             }

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use highwater_metadata::{Command, SetUserMode, User, Verifier};
 
 use super::hash::{self, Mechanism, random};
+use super::node_secret::new_node_secret;
 use crate::Service;
 use crate::error::{ApiError, Result};
 
@@ -87,8 +88,7 @@ impl Service {
             Mechanism::Sha256 => user.sha256 = verifier,
             Mechanism::Sha512 => user.sha512 = verifier,
         }
-        let node_secret = Bytes::copy_from_slice(&random::<{ super::NODE_SECRET_BYTES }>());
-        self.controller.submit(Command::SetUser { user, mode, node_secret }).await?;
+        self.controller.submit(Command::SetUser { user, mode, node_secret: new_node_secret() }).await?;
         if mode == SetUserMode::CreateOrdinary && !self.router.image().has_admin() && !self.needs_login() {
             tracing::info!(
                 user = name,

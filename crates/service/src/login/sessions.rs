@@ -55,7 +55,7 @@ impl Shared {
 
     fn session_signature(&self, content: &str) -> String {
         let image = self.router.image();
-        // The nodes of a cluster without users of its own share no secret: there a session is for one process.
+        // The nodes of a cluster without any users share no secret: there a session is for one process.
         let key: &[u8] = if image.node_secret().is_empty() { &self.logins.key } else { image.node_secret() };
         BASE64_URL_SAFE_NO_PAD.encode(Mechanism::Sha256.sign(key, format!("session {content}").as_bytes()))
     }

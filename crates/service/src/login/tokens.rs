@@ -23,6 +23,15 @@ fn digest(secret: &str) -> Digest {
     digest
 }
 
+/// Returns whether a text may contain a token of the cluster, or one of an identity provider.
+pub(crate) fn looks_like_token(text: &str) -> bool {
+    /// The encoded `{"` with which every JSON Web Token begins.
+    const JWT_PREFIX: &str = "eyJ";
+    [PREFIX, JWT_PREFIX]
+        .iter()
+        .any(|prefix| text.split_once(prefix).is_some_and(|(_, rest)| rest.len() >= SECRET_BYTES))
+}
+
 impl Service {
     /// Logs in with a token of the cluster or of the identity provider.
     ///

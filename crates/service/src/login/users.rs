@@ -1,12 +1,12 @@
 //! The users of the cluster, as operators manage them.
 
-use bytes::Bytes;
 use highwater_metadata::{Command, SetUserMode, User};
 use highwater_proto::v1;
 use highwater_runtime as runtime;
 
+use super::PASSWORD_BYTES_MAX;
 use super::hash::{self, Mechanism, random};
-use super::{NODE_SECRET_BYTES, PASSWORD_BYTES_MAX};
+use super::node_secret::new_node_secret;
 use crate::Service;
 use crate::error::{ApiError, Result};
 
@@ -66,8 +66,7 @@ impl Service {
         let user = made.await.map_err(|_| ApiError::shutting_down())?;
         drop(turn);
         let password_id = user.password_id;
-        let node_secret = Bytes::copy_from_slice(&random::<NODE_SECRET_BYTES>());
-        self.controller.submit(Command::SetUser { user, mode, node_secret }).await?;
+        self.controller.submit(Command::SetUser { user, mode, node_secret: new_node_secret() }).await?;
         Ok(password_id)
     }
 }

@@ -16,14 +16,19 @@ pub(crate) trait Needs {
     /// Returns the permissions, all of which the client must have.
     fn needs(&self) -> Vec<Access<'_>>;
 
-    /// Returns what a request about the cluster changes, for the audit.
+    /// Returns what the request changes, if that is more than its resource, for the audit.
     fn about(&self) -> String {
         String::new()
+    }
+
+    /// Returns whether the request only asks what it would change.
+    fn is_validate_only(&self) -> bool {
+        false
     }
 }
 
 macro_rules! needs {
-    ($($Request:ident($request:pat) $(about($changed:pat) $about:expr)? => $needs:expr;)+) => {$(
+    ($($Request:ident($request:pat) $([$validates:ident])? $(about($changed:pat) $about:expr)? => $needs:expr;)+) => {$(
         impl Needs for v1::$Request {
             fn needs(&self) -> Vec<Access<'_>> {
                 let $request = self;
@@ -33,6 +38,10 @@ macro_rules! needs {
             $(fn about(&self) -> String {
                 let $changed = self;
                 $about
+            })?
+
+            $(fn is_validate_only(&self) -> bool {
+                self.$validates
             })?
         }
     )+};
@@ -63,7 +72,8 @@ needs! {
     CommitOffsetsRequest(it) => in_group(Read, &it.group, it.offsets.iter().map(|offset| &offset.topic));
     ListGroupsRequest(_) => [];
     DescribeGroupRequest(it) => [Access::group(Describe, &it.group)];
-    SeekGroupRequest(it) => in_group(Read, &it.group, it.targets.iter().map(|target| &target.topic));
+    SeekGroupRequest(it) [validate_only] about(it) seeks_of(it)
+        => in_group(Read, &it.group, it.targets.iter().map(|target| &target.topic));
     DeleteGroupRequest(it) => [Access::group(Delete, &it.group)];
     DeleteOffsetsRequest(it) => in_group(Delete, &it.group, it.partitions.iter().map(|partition| &partition.topic));
     FenceMemberRequest(it) => [Access::group(AlterConfigs, &it.group)];
@@ -75,20 +85,23 @@ needs! {
     ReceiveRequest(it) => queue!(Read, Read, it);
     SettleRequest(it) => queue!(Read, Read, it);
     // A worker that creates its queue by arriving needs no more than one that finds it.
-    SetQueueRequest(it) => if it.if_missing { queue!(Read, Read, it) } else { queue!(AlterConfigs, Describe, it) };
-    DeleteQueueRequest(it) => queue!(Delete, Describe, it);
+    SetQueueRequest(it) about(it) format!("topic:{}", it.topic)
+        => if it.if_missing { queue!(Read, Read, it) } else { queue!(AlterConfigs, Describe, it) };
+    DeleteQueueRequest(it) about(it) format!("topic:{}", it.topic) => queue!(Delete, Describe, it);
     ListQueuesRequest(it) => match it.topic.as_str() {
         "" => Vec::new(),
         topic => vec![Access::topic(Describe, topic)],
     };
     DescribeQueueRequest(it) => queue!(Describe, Describe, it);
     PeekQueueRequest(it) => queue!(Describe, Read, it);
-    PauseQueueRequest(it) => queue!(AlterConfigs, Describe, it);
-    ResumeQueueRequest(it) => queue!(AlterConfigs, Describe, it);
-    RescheduleRequest(it) => queue!(AlterConfigs, Describe, it);
-    CancelRequest(it) => queue!(AlterConfigs, Describe, it);
+    PauseQueueRequest(it) about(it) format!("topic:{}", it.topic) => queue!(AlterConfigs, Describe, it);
+    ResumeQueueRequest(it) about(it) format!("topic:{}", it.topic) => queue!(AlterConfigs, Describe, it);
+    RescheduleRequest(it) about(it) message_at(&it.topic, it.partition, it.offset)
+        => queue!(AlterConfigs, Describe, it);
+    CancelRequest(it) about(it) message_at(&it.topic, it.partition, it.offset)
+        => queue!(AlterConfigs, Describe, it);
     ListDeadRequest(it) => queue!(Describe, Read, it);
-    MoveDeadRequest(it) => queue!(AlterConfigs, Describe, it);
+    MoveDeadRequest(it) [validate_only] about(it) format!("topic:{}", it.topic) => queue!(AlterConfigs, Describe, it);
     DescribeMessageRequest(it) => queue!(Read, Describe, it);
     LocateRequest(it) => [Access::topic(Read, &it.topic)];
 
@@ -111,7 +124,7 @@ needs! {
     SetNodeStateRequest(_) about(it) format!("node:{}", it.node) => [Access::cluster(Alter)];
     ReplaceNodeRequest(_) about(it) format!("node:{}", it.node) => [Access::cluster(Alter)];
     RemoveNodeRequest(_) about(it) format!("node:{}", it.node) => [Access::cluster(Alter)];
-    BalanceRequest(_) => [Access::cluster(Alter)];
+    BalanceRequest(_) [validate_only] => [Access::cluster(Alter)];
     TransferLeaderRequest(_) about(it) format!("topic:{}", it.topic) => [Access::cluster(Alter)];
     MoveReplicasRequest(_) about(it) format!("topic:{}", it.topic) => [Access::cluster(Alter)];
 
@@ -176,6 +189,30 @@ fn of_subscription(subscription: &v1::Subscription) -> Vec<Access<'_>> {
     };
     let topics = topics.iter().map(|topic| Access::topic(Read, topic));
     topics.chain(patterns.iter().map(|pattern| of_pattern(pattern))).collect()
+}
+
+fn message_at(topic: &str, partition: u32, offset: i64) -> String {
+    format!("topic:{topic} partition {partition} offset {offset}")
+}
+
+fn seeks_of(request: &v1::SeekGroupRequest) -> String {
+    use v1::position::At;
+    use v1::seek_target::To;
+    let shown = |target: &v1::SeekTarget| {
+        let partition = target.partition.map(|partition| format!(" partition {partition}")).unwrap_or_default();
+        let to = match &target.to {
+            Some(To::Shift(records)) => format!(" by {records}"),
+            Some(To::Position(v1::Position { at: Some(at) })) => match at {
+                At::Offset(offset) => format!(" to offset {offset}"),
+                At::TimestampMs(ms) => format!(" to timestamp {ms}"),
+                At::Start(_) => " to start".to_owned(),
+                At::End(_) => " to end".to_owned(),
+            },
+            Some(To::Position(_)) | None => String::new(),
+        };
+        format!("topic:{}{partition}{to}", target.topic)
+    };
+    request.targets.iter().map(shown).collect::<Vec<_>>().join(", ")
 }
 
 fn quota_of(request: &v1::AlterQuotaRequest) -> String {

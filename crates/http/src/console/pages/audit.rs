@@ -24,7 +24,8 @@ struct Event {
     resource: String,
     about: Option<String>,
     allowed: bool,
-    /// Missing in the records of earlier releases, like `error`.
+    /// Missing in the records of earlier releases, like `outcome` and `error`.
+    action: Option<String>,
     outcome: Option<String>,
     error: Option<String>,
     skipped: Option<u64>,
@@ -54,8 +55,14 @@ impl Page for Audit {
                     td { (time(event.time_ms)) }
                     td { (or_dash(Some(event.user).filter(|user| !user.is_empty()))) }
                     td.whole { (event.address) }
-                    td.whole { (event.operation) }
-                    td { (event.about.unwrap_or(event.resource)) }
+                    td.whole title=(event.operation) { (event.action.as_ref().unwrap_or(&event.operation)) }
+                    td {
+                        @match event.about {
+                            Some(about) if event.resource == "cluster" => (about),
+                            Some(about) => { (event.resource) ", " (about) },
+                            None => (event.resource),
+                        }
+                    }
                     td {
                         @match event.outcome.as_deref() {
                             _ if !event.allowed => span.badge.bad { "refused" },
@@ -66,7 +73,7 @@ impl Page for Audit {
                     }
                 }
                 @if let Some(skipped) = event.skipped {
-                    tr { td.muted colspan="6" { (counted(skipped, "event")) " came too fast to be recorded." } }
+                    tr { td.muted colspan="6" { (counted(skipped, "event")) " could not be recorded." } }
                 }
             }
         };

@@ -2,7 +2,7 @@
 
 use highwater_metadata::User;
 use highwater_net::{Port, TlsFiles};
-use highwater_service::login::{CertificateRule, ProviderOptions};
+use highwater_service::login::{CertificateRule, ProviderOptions, is_secure_address};
 use highwater_types::TopicName;
 
 use super::{Check, raw};
@@ -62,10 +62,7 @@ impl Check {
         if issuer.is_empty() {
             return Ok(None);
         }
-        let is_local =
-            ["http://127.0.0.1", "http://[::1]", "http://localhost"].iter().any(|own| issuer.starts_with(own));
-        if !is_local && !issuer.starts_with("https://") {
-            // Whoever can change the keys on their way can log in as everybody.
+        if !is_secure_address(issuer) {
             return Err(self.not_allowed("auth.oidc_issuer", "an address that begins with https://".to_owned()));
         }
         if audience.is_empty() || user_claim.is_empty() {
