@@ -90,7 +90,7 @@ async fn changes_and_refusals_are_recorded_in_a_topic() {
     ];
     // A client may try to log in more than once, and the pause after a failure delays the later attempts.
     let mut seen = std::collections::HashSet::new();
-    events.retain(|event| seen.insert(event.clone()));
+    events.retain(|event| !event.ends_with("login denied") || seen.insert(event.clone()));
     assert_eq!(events, expected);
 }
 
