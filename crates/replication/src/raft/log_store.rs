@@ -46,7 +46,7 @@ use crate::sync::lock;
 const REPLICATE_BYTES_MAX: usize = 2 * 1024 * 1024;
 
 /// The maximum number of entries that one read for replication returns. A run of joined entries counts as one.
-const REPLICATE_ENTRIES_MAX: u64 = 300;
+pub(super) const REPLICATE_ENTRIES_MAX: u64 = 300;
 
 /// The maximum size of the entries that one read for applying returns. Only their headers are touched.
 const APPLY_BYTES_MAX: usize = 16 * 1024 * 1024;

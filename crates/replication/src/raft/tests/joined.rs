@@ -13,6 +13,7 @@ use super::cluster::{Cluster, Member, TIMEOUT, write};
 use super::replica::Seen;
 use super::rig::{Rig, batch};
 use crate::raft::Replica;
+use crate::raft::log_store::REPLICATE_ENTRIES_MAX;
 
 /// Joins the entries in the log of an idle replica, up to an index.
 async fn join_through(replica: &Replica, log: &Log, index: u64) {
@@ -59,7 +60,10 @@ async fn a_follower_that_stopped_inside_a_run_gets_its_rest_and_keeps_the_state_
 
     cluster.restart(rig, away).await;
     has_caught_up(&cluster, away).await;
-    assert!(cluster.member(away).log.state().size_bytes < 8_192, "{:?}", cluster.member(away).log);
+    // The leader may have read one request before it joined the entries, and sends it when the link is up again. Of the
+    // 5 MB that the entries took, the follower then has that request and the runs.
+    let bytes_max = 8_192 + REPLICATE_ENTRIES_MAX * 112;
+    assert!(cluster.member(away).log.state().size_bytes < bytes_max, "{:?}", cluster.member(away).log);
     let rig = cluster.stop(away, true).await;
     cluster.restart(rig, away).await;
     has_caught_up(&cluster, away).await;
