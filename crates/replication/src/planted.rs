@@ -16,6 +16,8 @@ pub enum Bug {
     NoRelay,
     /// A node that has no contact with a majority keeps its clients.
     IsolatedNodeServes,
+    /// A node that was isolated serves clients before it has the metadata that changed meanwhile.
+    ReturningNodeServes,
     /// A node that no other node can reach counts itself as connected, because its own connections work.
     OneWayIsContact,
     /// A node that comes back with an empty data directory gets its old place.

@@ -6,7 +6,6 @@
 use std::pin::Pin;
 
 use futures_util::future::{Either, select};
-use highwater_broker::peer::Contact;
 use highwater_types::ErrorCode;
 
 use crate::login::Login;
@@ -18,7 +17,7 @@ const DIAGNOSTICS: [&str; 4] = ["cluster_health", "describe_cluster", "metrics",
 impl Service {
     /// Refuses an operation if this node is isolated.
     pub(crate) fn check_contact(&self, action: &str) -> Result<()> {
-        match self.peers.contact() == Contact::Isolated && !self.is_exempt(action) {
+        match self.peers.contact().refuses_clients() && !self.is_exempt(action) {
             true => Err(self.isolated()),
             false => Ok(()),
         }

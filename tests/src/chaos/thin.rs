@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use highwater_client::{Bytes, ErrorCode, PartitionId, Position};
 use highwater_proto::v1;
+use highwater_proto::v1::admin_service_client::AdminServiceClient;
 use highwater_proto::v1::produce_request::Payload;
 use highwater_proto::v1::produce_response::Result as Answered;
 use highwater_proto::v1::produce_service_client::ProduceServiceClient;
@@ -247,4 +248,14 @@ pub(super) fn seen(record: &v1::Record) -> (u64, Seen) {
 pub(super) async fn connect(address: &str) -> Result<Channel, String> {
     let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(|error| error.to_string())?;
     endpoint.connect_timeout(CONNECT_MAX).connect().await.map_err(|error| error.to_string())
+}
+
+/// Returns how many partitions of the topic one node knows. The client library would ask another node if this one
+/// refuses.
+pub(super) async fn partitions_at(setting: &Setting, node: u64) -> Result<usize, String> {
+    let mut admin = AdminServiceClient::new(connect(&setting.address(node).ok_or("the node has left")?).await?);
+    let described =
+        timeout(CONNECT_MAX, admin.describe_topic(v1::DescribeTopicRequest { name: setting.topic.clone() }));
+    let described = described.await.map_err(|_| "timeout")?.map_err(|status| status.to_string())?;
+    Ok(described.into_inner().topic.map_or(0, |topic| topic.partitions.len()))
 }

@@ -9,7 +9,8 @@ use std::time::Duration;
 use highwater_client::{NewTopic, Outcome, RequestError, TopicChange};
 use tokio::sync::watch;
 
-use super::finish::{describe_at, reached_end, read_to_end};
+use super::finish::{reached_end, read_to_end};
+use super::thin::partitions_at;
 use super::workload::{Setting, fate, send};
 use crate::history::{Answer, Call, Kind, OpId, Value};
 use crate::wait::Deadline;
@@ -98,8 +99,8 @@ pub(super) async fn until_known(topic: &Setting) {
     for node in topic.nodes() {
         // A node that leaves meanwhile is not asked for lists of topics any more.
         while topic.nodes().contains(&node) {
-            match describe_at(topic, node).await {
-                Ok(described) if described.partitions.len() == topic.partitions as usize => break,
+            match partitions_at(topic, node).await {
+                Ok(partitions) if partitions == topic.partitions as usize => break,
                 other => deadline.retry(format!("node {node} does not know {}: {other:?}", topic.topic)).await,
             }
         }

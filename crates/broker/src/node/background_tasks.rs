@@ -38,7 +38,8 @@ impl Node {
             membership::watch(node, images.clone(), self.peers.clone(), failures.clone(), tasks.requested());
         failures.spawn_vital(tasks, "membership", membership);
         let (replicas, is_ready) = (self.replicas.clone(), self.is_ready.subscribe());
-        let contact = contact::watch(self.router.clone(), replicas, self.peers.clone(), is_ready);
+        let contact =
+            contact::watch(self.router.clone(), replicas, Arc::clone(&self.metadata), self.peers.clone(), is_ready);
         failures.spawn_vital(tasks, "contact", tasks.token().clone().run_until_cancelled_owned(contact).map(drop));
         failures.spawn_vital(tasks, "moves", self.cluster_description.follow_moves(images.clone(), tasks.requested()));
         let disk_watch =

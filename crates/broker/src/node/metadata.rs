@@ -255,7 +255,7 @@ impl Metadata {
 
     /// Waits until the image here includes everything that was committed before the call. Until then, a log that the
     /// image does not know may be one that it does not know **yet**.
-    async fn wait_until_current(&self) {
+    pub(super) async fn wait_until_current(&self) {
         loop {
             if let Some(revision) = self.newest_revision().await {
                 let mut image = self.image.clone();
@@ -270,9 +270,16 @@ impl Metadata {
 
     /// Returns the newest entry of the metadata that any node may have seen, as its leader confirms it.
     async fn newest_revision(&self) -> Option<LogIndex> {
-        let leader = self.replica.leadership().borrow().leader?;
+        let mut leadership = self.replica.leadership();
+        let leader = leadership.borrow().leader?;
         let request = ControlRequest { kind: Some(Ask::ConfirmRevision(ConfirmRevision {})) };
-        match self.peers.ask(leader, request).await {
+        let answer = tokio::select! {
+            biased;
+            answer = self.peers.ask(leader, request) => answer,
+            // The leader that this node last knew may be down, and the request would wait for its timeout.
+            _ = leadership.wait_for(|now| now.leader != Some(leader)) => return None,
+        };
+        match answer {
             Ok(answer) => match answer.kind {
                 Some(Answer::RevisionConfirmed(confirmed)) => Some(LogIndex::new(confirmed.revision)),
                 other => {

@@ -11,4 +11,14 @@ pub enum Contact {
     /// They have not done so for longer than it takes to find a relay. The node refuses clients, and sends no requests of
     /// Raft, so that it loses what it leads even if its own connections still work.
     Isolated,
+    /// They reach each other again, but the node lacks the metadata that changed meanwhile. It still refuses clients.
+    Returning,
+}
+
+impl Contact {
+    /// Returns whether the node refuses clients, because what it knows of the cluster may be out of date.
+    #[must_use]
+    pub const fn refuses_clients(self) -> bool {
+        matches!(self, Self::Isolated | Self::Returning)
+    }
 }

@@ -196,10 +196,10 @@ impl Peers {
         self.0.contact.send_if_modified(|old| std::mem::replace(old, contact) != contact);
     }
 
-    /// Resolves when this node is isolated, or when it is not.
+    /// Resolves when this node refuses clients for lack of contact, or when it does not.
     pub async fn until_isolated(&self, is_isolated: bool) {
         // `self` holds the sender, so the channel cannot close.
-        let _ = self.0.contact.subscribe().wait_for(|now| (*now == Contact::Isolated) == is_isolated).await;
+        let _ = self.0.contact.subscribe().wait_for(|now| now.refuses_clients() == is_isolated).await;
     }
 
     /// Opens a connection to the client API of a node, along the path of the link to it.
@@ -264,7 +264,8 @@ impl Peers {
     pub(crate) async fn wait_until_up(&self, node: NodeId, within: Duration) {
         if let Some(mut state) = self.state_of(node) {
             let up = async {
-                self.until_isolated(false).await;
+                // `self` holds the sender, so the channel cannot close.
+                let _ = self.0.contact.subscribe().wait_for(|now| *now != Contact::Isolated).await;
                 state.wait_for(State::is_up).await.is_ok()
             };
             // Without a link, the caller gets an error when it sends.

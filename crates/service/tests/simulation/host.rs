@@ -79,6 +79,7 @@ struct Running {
 pub struct Entrance {
     pub runtime: Handle,
     pub router: Router,
+    pub peers: highwater_broker::peer::Peers,
     pub controller: ControllerHandle,
     pub client: Client,
     pub guest: Guest,
@@ -92,6 +93,7 @@ impl Entrance {
         Self {
             runtime: Handle::current(),
             router,
+            peers: node.peers().clone(),
             controller,
             client: front.client.clone(),
             guest: front.guest.clone(),

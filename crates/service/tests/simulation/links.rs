@@ -78,6 +78,29 @@ pub fn node_that_nobody_reaches(world: &mut World) {
     });
 }
 
+/// The metadata changes while a node is isolated. The node gets back only a slow link to the other follower.
+pub fn return_from_isolation(world: &mut World) {
+    if !world.form() {
+        return;
+    }
+    world.steps(1_000);
+    let (name, leader) = (TopicName::new("meanwhile").unwrap(), controller(world));
+    let [odd, _] = others(leader);
+    let [node, leading] = [odd, leader].map(|machine| host::find(&mut world.hosts, machine).entrance().unwrap());
+    world.network.state().cuts.extend(links_of(odd));
+    world.until("the node refuses clients", |_| node.peers.contact().refuses_clients());
+    let topic =
+        CreateTopic { name: name.clone(), partitions: 1, replicas: 1, settings: Vec::new(), is_validate_only: false };
+    let created = leading.runtime.clone().spawn(async move { leading.controller.create_topic(topic).await });
+    world.until("the topic is created", |_| created.is_finished());
+    world.network.state().delay_max = 150;
+    world.network.state().cuts.retain(|(from, to)| *from == leader || *to == leader);
+    world.until("the node serves clients", |_| !node.peers.contact().refuses_clients());
+    if let Err(error) = node.router.topic(&name) {
+        world.history.object("no_stale_metadata", format!("node {odd} serves clients again, yet: {error}"));
+    }
+}
+
 /// A node forwards a change to the controller, which carries it out. The answer is lost with the link.
 pub fn lost_answer(world: &mut World) {
     if !world.form() {

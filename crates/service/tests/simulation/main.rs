@@ -283,6 +283,7 @@ mod planted_bugs_are_caught {
     fn faults_with_broken_links() {
         for (bug, schedule, invariant) in [
             (InBroker::IsolatedNodeServes, links::isolated_leader as fn(&mut World), "clients_make_progress"),
+            (InBroker::ReturningNodeServes, links::return_from_isolation, "no_stale_metadata"),
             (InBroker::NoRelay, links::one_broken_link, "clients_make_progress"),
             (InBroker::OneWayIsContact, links::node_that_nobody_reaches, "no_stale_metadata"),
             (InBroker::LostAnswerIsRefusal, links::lost_answer, "definite_errors_are_definite"),
