@@ -1,12 +1,14 @@
 //! A collector of OpenTelemetry that keeps every span in memory, for tests of what a node sends.
 //!
-//! It speaks both forms of OTLP on one loopback port: gRPC, and protobuf over HTTP.
+//! It speaks both forms of OTLP on one loopback port: gRPC, and protobuf over HTTP, which has to be compressed with gzip.
 
+use std::io::Read as _;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use axum::body::Bytes;
 use axum::extract::State;
 use axum::routing::post;
+use flate2::read::GzDecoder;
 use opentelemetry_proto::tonic::collector::trace::v1::trace_service_server::{TraceService, TraceServiceServer};
 use opentelemetry_proto::tonic::collector::trace::v1::{ExportTraceServiceRequest, ExportTraceServiceResponse};
 use opentelemetry_proto::tonic::common::v1::KeyValue;
@@ -16,6 +18,7 @@ use prost::Message as _;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_stream::wrappers::TcpListenerStream;
+use tonic::codec::CompressionEncoding;
 use tonic::service::Routes;
 use tonic::transport::Server;
 use tonic::{Request, Response, Status};
@@ -56,7 +59,9 @@ impl TraceService for Received {
 }
 
 async fn over_http(State(received): State<Received>, body: Bytes) -> Vec<u8> {
-    received.add(ExportTraceServiceRequest::decode(body).expect("a request of OTLP"));
+    let mut request = Vec::new();
+    GzDecoder::new(&*body).read_to_end(&mut request).expect("a compressed request");
+    received.add(ExportTraceServiceRequest::decode(&*request).expect("a request of OTLP"));
     ExportTraceServiceResponse::default().encode_to_vec()
 }
 
@@ -70,7 +75,8 @@ impl Collector {
         let address = listener.local_addr().expect("a bound socket has an address").to_string();
         let received = Received::default();
         let http = axum::Router::new().route("/v1/traces", post(over_http)).with_state(received.clone());
-        let routes = Routes::from(http).add_service(TraceServiceServer::new(received.clone()));
+        let routes = Routes::from(http)
+            .add_service(TraceServiceServer::new(received.clone()).accept_compressed(CompressionEncoding::Gzip));
         let serving = tokio::spawn(async move {
             let server = Server::builder().accept_http1(true).add_routes(routes);
             server.serve_with_incoming(TcpListenerStream::new(listener)).await.expect("the collector serves");

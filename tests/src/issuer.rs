@@ -26,6 +26,7 @@ pub struct Issuer {
     pub address: String,
     /// Its key.
     pub key: SigningKey,
+    key_set: String,
     asked: Arc<AtomicUsize>,
 }
 
@@ -47,8 +48,22 @@ fn encoded(bytes: impl AsRef<[u8]>) -> String {
     BASE64_URL_SAFE_NO_PAD.encode(bytes)
 }
 
+fn answer(request: &str, keys: &str, description: &str) -> String {
+    let (path, headers) = (request.split(' ').nth(1).unwrap_or_default(), request.to_ascii_lowercase());
+    let (status, body) = match path.split_once('?').unwrap_or((path, path)) {
+        // The firewalls in front of some providers do this.
+        _ if !headers.contains("\nuser-agent: ") => ("403 Forbidden".to_owned(), ""),
+        ("/private/keys", _) if !headers.contains("bearer service-account\r") => ("403 Forbidden".to_owned(), ""),
+        ("/keys" | "/private/keys", _) => ("200 OK".to_owned(), keys),
+        ("/redirect" | "/loop", location) => (format!("302 Found\r\nlocation: {location}"), ""),
+        _ => ("200 OK".to_owned(), description),
+    };
+    format!("HTTP/1.1 {status}\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}", body.len())
+}
+
 impl Issuer {
-    /// Serves the description and the keys, each request on a connection of its own.
+    /// Serves the description and the keys, each request on a connection of its own. The keys are at `/keys`, and for the
+    /// bearer token `service-account` at `/private/keys`. `/redirect?ADDRESS` and `/loop` redirect.
     ///
     /// # Panics
     /// If loopback has no free port.
@@ -59,7 +74,9 @@ impl Issuer {
         let key = SigningKey::create();
         let (x, y) = key.0.public_key().as_ref().split_at(33);
         let key_set = json!({"kty": "EC", "crv": "P-256", "kid": "one", "x": encoded(&x[1..]), "y": encoded(y)});
-        let keys = json!({"keys": [key_set]}).to_string();
+        let unknown = json!({"kty": "AKP", "alg": "ML-DSA-65", "kid": "two", "pub": "AA"});
+        let key_set = json!({"keys": [unknown, key_set]}).to_string();
+        let keys = key_set.clone();
         let description = json!({"issuer": address, "jwks_uri": format!("{address}/keys")}).to_string();
         let asked = Arc::new(AtomicUsize::new(0));
         let counted = Arc::clone(&asked);
@@ -68,12 +85,17 @@ impl Issuer {
                 let mut request = [0; 4_096];
                 let Ok(length) = stream.read(&mut request) else { continue };
                 counted.fetch_add(1, Ordering::Relaxed);
-                let body = if request[..length].starts_with(b"GET /keys") { &keys } else { &description };
-                let head = format!("HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {}\r\n\r\n", body.len());
-                let _client_is_gone = stream.write_all((head + body).as_bytes());
+                let answer = answer(&String::from_utf8_lossy(&request[..length]), &keys, &description);
+                let _client_is_gone = stream.write_all(answer.as_bytes());
             }
         });
-        Self { address, key, asked }
+        Self { address, key, key_set, asked }
+    }
+
+    /// Returns its keys as a JSON Web Key Set, which also has a key of a kind that no node knows.
+    #[must_use]
+    pub fn key_set(&self) -> &str {
+        &self.key_set
     }
 
     /// Returns the number of requests so far.

@@ -227,3 +227,44 @@ async fn kafkas_clients_log_in_over_tls_by_each_mechanism() {
         }
     });
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn streams_continue_with_the_next_token_of_a_file() {
+    let mut cluster = Cluster::new(&highwater_binary(), 1, &[]).await;
+    cluster.start().await;
+    client(&cluster, None).await.admin().create_user("admin", PASSWORD).await.expect("the first user");
+    let admin = client(&cluster, Some(("admin", PASSWORD))).await.admin();
+    admin.create_topic(NewTopic::new("orders")).await.expect("it may");
+    let file = cluster.data(1).with_extension("token");
+    let renew = async |number: u32| {
+        let token = admin.create_token(&format!("token-{number}"), "admin", None).await.expect("it may");
+        std::fs::write(&file, token).expect("a file can be written");
+    };
+    renew(0).await;
+    let user = Client::builder().server(cluster.address(1)).token_file(&file).connect().await.expect("it serves");
+    let producer = user.producer().build();
+    let mut reader = user.reader().topic("orders").build().await.expect("it may read");
+    let mut consumer = user.consumer("invoice").topics(["orders"]).build().await.expect("it may join");
+    let (handled, mut messages) = tokio::sync::mpsc::channel(8);
+    let worker = user.worker("orders", "mail").run(move |message| {
+        let handled = handled.clone();
+        async move { handled.send(message.record.value.clone()).await }
+    });
+    let rounds = async {
+        for round in 0..3 {
+            let value = Some(round.to_string().into());
+            producer.send_and_wait("orders", Record::new(round.to_string())).await.expect("it is stored");
+            assert_eq!(reader.next_record().await.expect("it goes on").expect("a record").value, value);
+            while consumer.next_record().await.expect("it goes on").expect("a record").value != value {}
+            while messages.recv().await.expect("it goes on") != value {}
+            renew(round + 1).await;
+            admin.delete_token(&format!("token-{round}")).await.expect("it exists");
+        }
+    };
+    tokio::select! {
+        ended = worker => panic!("the worker has ended: {ended:?}"),
+        () = rounds => {}
+    }
+    admin.delete_token("token-3").await.expect("it exists");
+    ends(&mut reader, "without a valid token").await;
+}

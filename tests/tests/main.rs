@@ -10,6 +10,7 @@ mod deferred_sync;
 mod deploy;
 mod examples;
 mod http;
+mod ingress;
 mod kafka_clients;
 mod listeners;
 mod login;

@@ -5,6 +5,7 @@
 
 use std::io::Write as _;
 use std::path::Path;
+use std::process::Command;
 
 use highwater_client::{Client, NewTopic, Record, Tls};
 use highwater_tests::binary::highwater_binary;
@@ -93,4 +94,94 @@ async fn kafkas_clients_work_over_tls_and_new_files_are_read() {
     if let Err(why) = ran {
         let _ = writeln!(std::io::stderr(), "SKIPPED: Kafka's clients over TLS (part of 1 test): {why}");
     }
+}
+
+/// Runs `openssl` in the folder of the certificates.
+fn openssl(certificates: &Certificates, line: &str) {
+    let ran =
+        Command::new("openssl").args(line.split(' ')).current_dir(certificates.folder()).output().expect("it starts");
+    assert!(ran.status.success(), "{line}: {}", String::from_utf8_lossy(&ran.stderr));
+}
+
+/// Creates `NAME.key` and `NAME.crt` as the guides for Kafka do. Without extensions, OpenSSL before 3.2 writes version 1.
+fn issue(certificates: &Certificates, name: &str, key: &str, authority: &str, extensions: &str) {
+    openssl(certificates, &format!("genpkey -algorithm EC -pkeyopt ec_paramgen_curve:{key} -out {name}.key"));
+    openssl(certificates, &format!("req -new -key {name}.key -passin pass:test -subj /CN={name} -out {name}.csr"));
+    std::fs::write(certificates.file("extensions"), extensions).expect("a file can be written");
+    let extensions = if extensions.is_empty() { "" } else { " -extfile extensions" };
+    let signer = format!("-CA {authority}.crt -CAkey {authority}.key -CAcreateserial");
+    openssl(certificates, &format!("x509 -req -in {name}.csr {signer} -days 90 -out {name}.crt{extensions}"));
+}
+
+/// Returns the settings of a node whose ports for clients show another certificate.
+fn showing(certificates: &Certificates, name: &str) -> Vec<(String, String)> {
+    let file = |kind: &str| certificates.file(&format!("{name}.{kind}")).display().to_string();
+    let mut settings = certificates.settings(false);
+    settings.extend([("tls.certificate".to_owned(), file("crt")), ("tls.key".to_owned(), file("key"))]);
+    settings
+}
+
+const FOR_SERVERS: &str = "subjectAltName=IP:127.0.0.1,DNS:highwater-node\nextendedKeyUsage=serverAuth";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_certificate_that_cannot_work_stops_the_node_with_its_cause() {
+    let certificates = Certificates::create();
+    let mut cluster = Cluster::new(&highwater_binary(), 3, &[]).await;
+    for (key, extensions, advice) in [
+        ("P-256 -aes256 -pass pass:test", FOR_SERVERS, "is encrypted, and a node cannot ask for its passphrase"),
+        ("P-521", FOR_SERVERS, "such as P-521; use RSA"),
+        ("P-256", FOR_SERVERS, "does not allow client authentication"),
+        ("P-256", "subjectAltName=IP:127.0.0.1", "none of these names is in tls.node_names"),
+    ] {
+        issue(&certificates, "own", key, "authority", extensions);
+        cluster.configure_all(&showing(&certificates, "own"));
+        cluster.spawn(1);
+        assert!(cluster.try_ready(1).await.is_err() && cluster.log(1).contains(advice), "{}", cluster.log(1));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn clients_see_a_public_certificate_and_only_their_own_ca_lets_them_in() {
+    let certificates = Certificates::create();
+    let file = |name: &str| certificates.file(name).display().to_string();
+    openssl(&certificates, "req -x509 -newkey ed25519 -nodes -keyout public.key -out public.crt -subj /CN=public");
+    issue(&certificates, "own", "P-384", "public", FOR_SERVERS);
+    let mut settings = showing(&certificates, "own");
+    settings.extend([
+        ("tls.cluster_certificate".to_owned(), file("localhost.crt")),
+        ("tls.cluster_key".to_owned(), file("localhost.key")),
+    ]);
+    let mut cluster = Cluster::new(&highwater_binary(), 3, &[]).await;
+    cluster.configure_all(&settings);
+    cluster.start().await;
+    let post = |client: &str, version: &str, path: &str, body: &str| {
+        let (certificate, key) = (file(&format!("{client}.crt")), file(&format!("{client}.key")));
+        let mut curl = Command::new("curl");
+        curl.args(["-sf", "--noproxy", "*", "--cacert", &file("public.crt"), "--cert", &certificate, "--key", &key]);
+        curl.args(["--tls-max", version, "--json", body, &format!("https://{}/v1/{path}", cluster.http_address(1))]);
+        tokio::task::block_in_place(|| curl.output().expect("it starts").status.success())
+    };
+    assert!(post("client", "1.3", "topics", r#"{"name": "orders", "partitions": 3}"#));
+    issue(&certificates, "old", "P-256", "client-authority", "");
+    // Two of these are forwarded.
+    for (partition, version) in [(0, "1.2"), (1, "1.3"), (2, "1.3")] {
+        assert!(
+            post("old", version, &format!("topics/orders/messages?partition={partition}"), "1"),
+            "{}",
+            cluster.log(1)
+        );
+    }
+    assert!(cluster.ids().into_iter().all(|node| !cluster.log(node).contains("refused a connection")));
+
+    let forger = Certificates::create();
+    issue(&certificates, "forged", "P-256", &forger.file("client-authority").display().to_string(), "");
+    issue(&certificates, "neighbour", "P-256", "authority", "subjectAltName=DNS:shop.example");
+    openssl(
+        &certificates,
+        "x509 -req -in old.csr -CA client-authority.crt -CAkey client-authority.key -days -1 -out old.crt",
+    );
+    for client in ["neighbour", "forged", "old"] {
+        assert!(!post(client, "1.3", "topics/orders/messages", "1"), "{client}");
+    }
+    assert!(cluster.log(1).contains(r#"is for ["shop.example"], and none of these names"#), "{}", cluster.log(1));
 }

@@ -64,6 +64,7 @@ async fn follows_a_record(protocol: &str) {
     let variables = [
         ("OTEL_EXPORTER_OTLP_ENDPOINT", endpoint.as_str()),
         ("OTEL_EXPORTER_OTLP_PROTOCOL", protocol),
+        ("OTEL_EXPORTER_OTLP_COMPRESSION", "gzip"),
         ("OTEL_SERVICE_NAME", "shop-queue"),
         ("OTEL_BSP_SCHEDULE_DELAY", "50"),
     ];

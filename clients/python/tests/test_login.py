@@ -53,3 +53,26 @@ def test_half_of_a_login_is_refused() -> None:
         highwater.Client(user="admin")
     with pytest.raises(ValueError, match="must be given together"):
         highwater.Client(certificate="client.crt")
+    with pytest.raises(ValueError, match="only one of"):
+        highwater.Client(user="admin", password="secret", token="token")  # noqa: S106
+
+
+def test_a_subscription_continues_with_the_next_token_of_its_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The stream ends with the token that opened it, and is opened again."""
+    node, file = Node(tmp_path / "data"), tmp_path / "token"
+    try:
+        monkeypatch.setenv("HIGHWATER_PASSWORD", node.run("user", "create", "admin")[0]["password"])
+        monkeypatch.setenv("HIGHWATER_USER", "admin")
+        first, second = (node.run("token", "create", name, "admin")[0]["secret"] for name in ["first", "second"])
+        file.write_text(f"\ufeff{first}\r\n", "utf-8")
+        with highwater.Client(node.address, token_file=file) as client, highwater.Client(node.address, token=second) as other:
+            other.create_topic("orders")
+            other.publish("orders", "one")
+            records = client.subscribe("orders", group="mail", from_start=True)
+            assert next(records).text == "one"
+            file.write_text(second)
+            node.run("token", "delete", "first", "--yes")
+            other.publish("orders", "two")
+            assert any(record.text == "two" for record in records)
+    finally:
+        node.kill()

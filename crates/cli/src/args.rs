@@ -155,6 +155,8 @@ pub(crate) struct ConnectArgs {
 pub(crate) const SYSTEM: &str = "system";
 /// The variable with the password of `--user`. There is no option for it, because others can see the command line.
 const PASSWORD: &str = "HIGHWATER_PASSWORD";
+/// The variable with a bearer token.
+pub(crate) const TOKEN: &str = "HIGHWATER_TOKEN";
 
 /// TLS and login options. Without them, the connection is unencrypted and anonymous.
 #[derive(Clone, Debug, Default, Args)]
@@ -174,24 +176,28 @@ pub(crate) struct AccessArgs {
     /// The file with the password of --user [env: HIGHWATER_PASSWORD_FILE, or the password in HIGHWATER_PASSWORD]
     #[arg(long, global = true, display_order = 101, value_name = "FILE")]
     password_file: Option<PathBuf>,
+    /// Log in with the bearer token in this file, which is read again when it changes [env: HIGHWATER_TOKEN_FILE, or the token in HIGHWATER_TOKEN]
+    #[arg(long, global = true, display_order = 101, value_name = "FILE")]
+    token_file: Option<PathBuf>,
 }
 
 impl AccessArgs {
     /// The options, each with its id.
-    pub(crate) const OPTIONS: [(&str, &str); 5] = [
+    pub(crate) const OPTIONS: [(&str, &str); 6] = [
         ("--ca", "ca"),
         ("--cert", "cert"),
         ("--cert-key", "cert_key"),
         ("--user", "user"),
         ("--password-file", "password_file"),
+        ("--token-file", "token_file"),
     ];
 
     /// Returns the options with these values, in their order.
-    pub(crate) fn of(values: [Option<String>; 5]) -> Self {
-        let [ca, cert, cert_key, user, password_file] = values;
-        let [ca, cert, cert_key, password_file] =
-            [ca, cert, cert_key, password_file].map(|path| path.map(PathBuf::from));
-        Self { ca, cert, cert_key, user, password_file }
+    pub(crate) fn of(values: [Option<String>; 6]) -> Self {
+        let [ca, cert, cert_key, user, password_file, token_file] = values;
+        let [ca, cert, cert_key, password_file, token_file] =
+            [ca, cert, cert_key, password_file, token_file].map(|path| path.map(PathBuf::from));
+        Self { ca, cert, cert_key, user, password_file, token_file }
     }
 
     /// Reads the files for the encryption.
@@ -207,16 +213,26 @@ impl AccessArgs {
         Ok(tls)
     }
 
-    /// Returns the user and the password.
-    fn login(&self) -> Result<Option<(&str, String)>, CliError> {
-        let Some(user) = &self.user else { return Ok(None) };
-        let password = match &self.password_file {
-            Some(path) => String::from_utf8_lossy(&read(path)?).trim_end_matches(['\r', '\n']).to_owned(),
+    /// Gives a client the login, if there is one.
+    fn log_in(&self, builder: ClientBuilder) -> Result<ClientBuilder, CliError> {
+        let token = std::env::var(TOKEN).ok().filter(|token| !token.is_empty());
+        match (&self.user, &self.token_file, token) {
+            (Some(user), Some(_), _) => {
+                Err(CliError::Usage(format!("both the user {user} and a token file are given; use only one login")))
+            }
+            (Some(user), None, _) => Ok(builder.login(user, &self.password(user)?)),
+            (None, Some(file), _) => Ok(builder.token_file(file)),
+            (None, None, token) => Ok(token.into_iter().fold(builder, ClientBuilder::token)),
+        }
+    }
+
+    fn password(&self, user: &str) -> Result<String, CliError> {
+        match &self.password_file {
+            Some(path) => Ok(String::from_utf8_lossy(&read(path)?).trim_end_matches(['\r', '\n']).to_owned()),
             None => std::env::var(PASSWORD).map_err(|_| {
                 CliError::Usage(format!("no password for user {user}: set {PASSWORD}, or use --password-file"))
-            })?,
-        };
-        Ok(Some((user, password)))
+            }),
+        }
     }
 }
 
@@ -245,10 +261,7 @@ impl ConnectArgs {
         if let Some(tls) = self.access.tls()? {
             builder = builder.tls(tls);
         }
-        if let Some((user, password)) = self.access.login()? {
-            builder = builder.login(user, &password);
-        }
-        Ok(builder)
+        self.access.log_in(builder)
     }
 
     /// Returns a client that is connected to one of the servers. It reports on standard error what it waits for.

@@ -7,6 +7,7 @@
 
 mod issue;
 
+use std::collections::BTreeSet;
 use std::io::Write as _;
 use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
@@ -20,6 +21,8 @@ use crate::output::{OutputArgs, Page, Report};
 
 /// The names by which each node can be reached on its own machine.
 const LOCAL: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
+/// The name that every node has in its certificate, so that `tls.node_names` stays the same when nodes are added.
+const NODE_NAME: &str = "highwater-node";
 const DAYS_MAX: u16 = 3_650;
 
 /// The subcommands of `highwater cert`.
@@ -65,6 +68,7 @@ struct Issued {
 struct Created {
     authority: PathBuf,
     client_authority: PathBuf,
+    node_names: Vec<String>,
     nodes: Vec<Issued>,
     clients: Vec<Issued>,
 }
@@ -77,7 +81,8 @@ impl Report for Created {
             let (certificate, key) = (certificate.display(), key.display());
             text.push_str(&format!(
                 "# node {name}\n[tls]\ncertificate = \"{certificate}\"\nkey = \"{key}\"\nauthority = \"{authority}\"\n\
-                 client_authority = \"{clients}\"\n\n"
+                 node_names = {:?}\nclient_authority = \"{clients}\"\n\n",
+                self.node_names
             ));
         }
         for Issued { name, certificate, key } in &self.clients {
@@ -110,14 +115,31 @@ pub(crate) fn run(CertVerb::Create(args): CertVerb) -> Result<(), CliError> {
     let nodes = nodes.iter().map(|node| {
         let names: Vec<String> = node.split(',').map(|name| name.trim().to_owned()).collect();
         let name = names.first().cloned().unwrap_or_default();
-        let all = names.into_iter().chain(LOCAL.map(str::to_owned)).collect();
+        let all = names.into_iter().chain(LOCAL.into_iter().chain([NODE_NAME]).map(str::to_owned)).collect();
         issue(&dir, &authority, &name, Holder::Node(all), days)
     });
     let nodes = nodes.collect::<Result<_, _>>()?;
     let clients = clients.iter().map(|name| issue(&dir, &client_authority, name, Holder::Client, days));
     let clients = clients.collect::<Result<_, _>>()?;
     let path = |name: &str| dir.join(format!("{name}.crt"));
-    output.print(&Created { authority: path("authority"), client_authority: path("client-authority"), nodes, clients })
+    let (authority, client_authority, node_names) = (path("authority"), path("client-authority"), node_names(&dir)?);
+    output.print(&Created { authority, client_authority, node_names, nodes, clients })
+}
+
+/// Returns the names that identify all nodes with a certificate in a directory. Those of earlier releases lack the common
+/// one.
+fn node_names(dir: &Path) -> Result<Vec<String>, CliError> {
+    let mut names = BTreeSet::from([NODE_NAME.to_owned()]);
+    for entry in std::fs::read_dir(dir).map_err(|error| failed(dir, error))? {
+        let path = entry.map_err(|error| failed(dir, error))?.path();
+        if path.extension().is_some_and(|extension| extension == "crt") {
+            let own = issue::host_names(&std::fs::read(&path).map_err(|error| failed(&path, error))?);
+            if !own.is_empty() && !own.iter().any(|name| name == NODE_NAME) {
+                names.extend(path.file_stem().map(|name| name.to_string_lossy().into_owned()));
+            }
+        }
+    }
+    Ok(names.into_iter().collect())
 }
 
 /// Reads an authority, or makes it if there is none yet.

@@ -26,8 +26,18 @@ const SECTIONS: [(&str, &[&str]); 5] = [
 ];
 
 /// The options that may also come before the subcommand.
-const MOVABLE: [&str; 9] =
-    ["--server", "--ca", "--cert", "--cert-key", "--user", "--password-file", "--profile", "--output", "-o"];
+const MOVABLE: [&str; 10] = [
+    "--server",
+    "--ca",
+    "--cert",
+    "--cert-key",
+    "--user",
+    "--password-file",
+    "--token-file",
+    "--profile",
+    "--output",
+    "-o",
+];
 
 /// Returns the whole tree of subcommands.
 pub(crate) fn command(defaults: &Defaults) -> Command {

@@ -74,6 +74,9 @@ pub(crate) struct CreateArgs {
     /// The file with the password of --user
     #[arg(id = "login_password_file", long = "password-file", value_name = "FILE", requires = "login")]
     password_file: Option<String>,
+    /// The file with a bearer token, instead of --user
+    #[arg(id = "login_token_file", long = "token-file", value_name = "FILE", conflicts_with = "login")]
+    token_file: Option<String>,
     /// How commands print their results with this profile [default: table]
     #[arg(id = "form", short = 'o', long = "output", value_name = "FORM")]
     output: Option<OutputForm>,
@@ -139,6 +142,7 @@ impl Report for Shown {
             ("cert key", &access.cert_key),
             ("user", &access.user),
             ("password", &access.password_file),
+            ("token", &access.token_file),
         ] {
             if let Some(path) = path {
                 table.row((name, path));
@@ -201,21 +205,24 @@ fn parse_address(text: &str) -> Result<String, &'static str> {
     }
 }
 
-/// Returns the path of a file that exists, from the root: the profile is used from any folder.
+/// Returns the path of a file that exists, from the root: the profile is used from any folder. Links are kept,
+/// because Kubernetes renews a file by pointing its link elsewhere.
 fn absolute(path: String) -> Result<String, CliError> {
-    let found = Path::new(&path).canonicalize();
+    let found = Path::new(&path).canonicalize().and_then(|_| std::path::absolute(&path));
     let found = found.map_err(|error| CliError::Usage(format!("cannot read {path}: {error}")))?;
     Ok(found.to_string_lossy().into_owned())
 }
 
 fn create(profiles: &mut Profiles, args: CreateArgs) -> Result<(), CliError> {
-    let CreateArgs { name, server, ca, cert, cert_key, user, password_file, output, is_current, force } = args;
+    let CreateArgs { name, server, ca, cert, cert_key, user, password_file, token_file, output, is_current, force } =
+        args;
     let access = Access {
         ca: ca.map(|ca| if ca == SYSTEM { Ok(ca) } else { absolute(ca) }).transpose()?,
         cert: cert.map(absolute).transpose()?,
         cert_key: cert_key.map(absolute).transpose()?,
         user,
         password_file: password_file.map(absolute).transpose()?,
+        token_file: token_file.map(absolute).transpose()?,
     };
     if !force && profiles.get(&name).is_ok() {
         return Err(CliError::Usage(format!("there is already a profile {name}; --force replaces it")));

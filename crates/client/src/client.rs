@@ -1,11 +1,12 @@
 //! The entry point: connects to a cluster and creates the producers, consumers and other handles.
 
+use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use crate::admin::Admin;
+use crate::authorization::{Authorization, Login};
 use crate::broadcast::BroadcastBuilder;
-use crate::channel::Authorization;
 use crate::connection::{ConnectOptions, Connections};
 use crate::consumer::ConsumerBuilder;
 use crate::error::ConnectionError;
@@ -135,7 +136,7 @@ pub struct ClientBuilder {
     servers: Vec<String>,
     listener: Option<Callback<ClientEvent>>,
     tls: Option<Tls>,
-    authorization: Option<Authorization>,
+    login: Option<Login>,
     connect_timeout: Duration,
     request_timeout: Duration,
     topics_refresh: Duration,
@@ -147,7 +148,7 @@ impl Default for ClientBuilder {
             servers: Vec::new(),
             listener: None,
             tls: None,
-            authorization: None,
+            login: None,
             connect_timeout: Duration::from_secs(5),
             request_timeout: Duration::from_secs(30),
             topics_refresh: Duration::from_secs(30),
@@ -176,7 +177,18 @@ impl ClientBuilder {
     /// Logs in as this user, for a cluster that has users. Without [encryption](Self::tls), others on the network can read
     /// the password. Default: no login.
     pub fn login(self, user: &str, password: &str) -> Self {
-        Self { authorization: Some(Authorization::new(user, password)), ..self }
+        Self { login: Some(Login::Password { user: user.to_owned(), password: password.to_owned() }), ..self }
+    }
+
+    /// Logs in with a bearer token of the cluster or of its identity provider, instead of a user and a password.
+    pub fn token(self, token: impl Into<String>) -> Self {
+        Self { login: Some(Login::Token(token.into())), ..self }
+    }
+
+    /// Logs in with the bearer token in a file, which is read again for each call. Producers, consumers and workers continue
+    /// when a token expires, if the file has a newer one by then.
+    pub fn token_file(self, path: impl Into<PathBuf>) -> Self {
+        Self { login: Some(Login::TokenFile(path.into())), ..self }
     }
 
     /// Sets how long to wait for a connection to one server. Default: 5 seconds.
@@ -256,8 +268,8 @@ impl ClientBuilder {
     }
 
     fn unconnected(self) -> Result<Client, ConnectError> {
-        let options =
-            ConnectOptions { timeout: self.connect_timeout, tls: self.tls, authorization: self.authorization };
+        let authorization = self.login.map(Authorization::new).transpose()?;
+        let options = ConnectOptions { timeout: self.connect_timeout, tls: self.tls, authorization };
         let connections = Arc::new(Connections::new(&self.servers, options, Events::new(self.listener))?);
         Ok(Client {
             shared: Arc::new(Shared {
@@ -306,6 +318,12 @@ pub enum ConnectError {
     /// The certificates cannot be used.
     #[error("the certificates cannot be used: {reason}")]
     Tls {
+        /// The reason.
+        reason: String,
+    },
+    /// The token, or its file, cannot be used.
+    #[error("the token cannot be used: {reason}")]
+    Token {
         /// The reason.
         reason: String,
     },

@@ -18,7 +18,8 @@ use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
 
 use self::reachability::Reachability;
-use crate::channel::{Authorization, Channel};
+use crate::authorization::Authorization;
+use crate::channel::Channel;
 use crate::client::ConnectError;
 use crate::clock;
 use crate::error::{ConnectionError, Failure, describe_transport};
@@ -325,7 +326,7 @@ fn endpoint(server: &str, options: &ConnectOptions) -> Result<Endpoint, ConnectE
     let endpoint = match &options.tls {
         Some(tls) => endpoint
             .tls_config(tls.config())
-            .map_err(|error| ConnectError::Tls { reason: describe_transport(&error) })?,
+            .map_err(|error| ConnectError::Tls { reason: tls.explain(&describe_transport(&error)) })?,
         None => endpoint,
     };
     Ok(endpoint

@@ -30,6 +30,7 @@
 mod guide {}
 
 mod admin;
+mod authorization;
 mod backoff;
 mod broadcast;
 mod channel;

@@ -40,6 +40,25 @@ impl Tls {
         Self { certificate: Some((certificate.into(), key.into())), ..self }
     }
 
+    /// Adds the likely cause to the reason for which the TLS library refuses these settings.
+    pub(crate) fn explain(&self, reason: &str) -> String {
+        match &self.certificate {
+            Some((_, key)) if String::from_utf8_lossy(key).contains("ENCRYPTED") => {
+                "the private key is encrypted; decrypt it with 'openssl pkey -in KEY -out FILE'".to_owned()
+            }
+            Some(_) if reason.contains("UnsupportedCertVersion") => {
+                "the client certificate is of X.509 version 1; sign \
+                it again with 'openssl x509 -req -extfile <(echo extendedKeyUsage=clientAuth)'"
+                    .to_owned()
+            }
+            Some(_) if reason.contains("private key") => format!(
+                "{reason}; it must be in PEM, and RSA, P-256, P-384 or Ed25519, such as one from 'openssl genpkey \
+                 -algorithm EC -pkeyopt ec_paramgen_curve:P-256'"
+            ),
+            _ => reason.to_owned(),
+        }
+    }
+
     pub(crate) fn config(&self) -> ClientTlsConfig {
         let config = match &self.authority {
             Some(pem) => ClientTlsConfig::new().ca_certificate(Certificate::from_pem(pem)),

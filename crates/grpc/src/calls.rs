@@ -54,10 +54,12 @@ async fn call(grpc: &Grpc, guest: &Guest, request: http::Request<Body>) -> Resul
 async fn log_in(guest: &Guest, headers: &HeaderMap) -> Result<Client> {
     let header = |name: &str| headers.get(name).map(HeaderValue::as_bytes);
     let forwarded = header(PROXIED_METADATA_KEY);
+    let (guest, proxied) = guest.of_request(headers);
     let origin = match (forwarded, header(REDIRECT_METADATA_KEY)) {
         (Some(_), _) => Origin::Node,
-        (None, Some(_)) => Origin::LeaderAwareClient,
-        (None, None) => Origin::Client,
+        // A proxy chooses the node itself, so its clients cannot follow a redirect to the leader.
+        (None, Some(_)) if proxied.is_none() => Origin::LeaderAwareClient,
+        (None, _) => Origin::Client,
     };
     let session = guest.login_by_header(header("authorization")).await?;
     session.request(RequestHead { origin, client_id: "", forwarded, traceparent: header(TRACEPARENT) }).await

@@ -10,6 +10,10 @@ use prost::Message;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
 
+/// The longest message. Clients close the connection at headers beyond 8 KiB, and these have the message twice, once with
+/// up to three bytes for each of its own.
+const MESSAGE_BYTES_MAX: usize = 1_500;
+
 /// Maps each error code to a gRPC code. gRPC libraries retry `UNAVAILABLE` by themselves, so it is used only when the
 /// request surely had no effect.
 fn grpc_code(code: ErrorCode) -> Code {
@@ -57,8 +61,18 @@ fn grpc_code(code: ErrorCode) -> Code {
     }
 }
 
+/// Leaves out the middle of a long message, which repeats a name from the request. Its end says what to do.
+fn shorten(message: &mut String) {
+    if message.len() > MESSAGE_BYTES_MAX {
+        let start = message.floor_char_boundary(MESSAGE_BYTES_MAX / 2);
+        let end = message.ceil_char_boundary(message.len() - MESSAGE_BYTES_MAX / 2);
+        message.replace_range(start..end, &format!("… ({} bytes left out) …", end - start));
+    }
+}
+
 /// Converts an error to the status that ends a call, with the details in its metadata.
-pub(super) fn status_of(error: ApiError) -> Status {
+pub(super) fn status_of(mut error: ApiError) -> Status {
+    shorten(&mut error.message);
     let details = error.to_message().encode_to_vec();
     let mut status = Status::new(grpc_code(error.code), error.message.clone());
     status.metadata_mut().insert_bin(ERROR_METADATA_KEY, MetadataValue::from_bytes(&Bytes::from(details)));
@@ -79,6 +93,16 @@ mod tests {
             assert!(code.is_retryable(), "{code}");
             assert!(!matches!(code, ErrorCode::OutcomeUnknown | ErrorCode::StorageFailed), "{code}");
         }
+    }
+
+    #[test]
+    fn an_error_about_a_huge_name_fits_into_the_headers() {
+        let status = status_of(ApiError::invalid(format!("group '{}' is too long", "ä".repeat(100_000))));
+        assert!(status.message().starts_with("group 'ä") && status.message().ends_with("ä' is too long"));
+        assert!(
+            status.into_http::<()>().headers().values().map(tonic::codegen::http::HeaderValue::len).sum::<usize>()
+                < 7_500
+        );
     }
 
     #[test]

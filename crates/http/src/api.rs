@@ -16,13 +16,15 @@ mod work;
 use axum::Router;
 use axum::http::{Method, StatusCode, Uri};
 use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
-use utoipa::openapi::{Content, OpenApi, Ref, ResponseBuilder};
+use utoipa::openapi::{Content, OpenApi, Ref, ResponseBuilder, Server};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use self::extract::Json;
+use crate::client::Client;
 use crate::problem::{self, Problem};
 
+pub(crate) use self::events::keep_event_source;
 pub(crate) use self::extract::parse_form;
 pub(crate) use self::groups::state_name;
 pub(crate) use self::queues::QueueCounts;
@@ -67,7 +69,14 @@ pub(crate) fn routes() -> Router {
 
 /// Returns this specification.
 #[utoipa::path(get, path = "/v1/openapi.json", tag = "api", responses((status = 200, description = "OpenAPI 3.1.", body = Object)))]
-async fn specification() -> Json<OpenApi> {
+async fn specification(client: Client) -> Json<OpenApi> {
+    let servers = (!client.path_prefix.is_empty()).then(|| vec![Server::new(&*client.path_prefix)]);
+    let mut specification = described();
+    specification.servers = servers;
+    Json(specification)
+}
+
+fn described() -> OpenApi {
     let mut specification = described_routes().into_openapi();
     let components = specification.components.get_or_insert_default();
     for (name, scheme) in [("password", HttpAuthScheme::Basic), ("token", HttpAuthScheme::Bearer)] {
@@ -81,7 +90,7 @@ async fn specification() -> Json<OpenApi> {
             operation.responses.responses.insert("default".to_owned(), failed.clone().into());
         }
     }
-    Json(specification)
+    specification
 }
 
 async fn no_such_method(method: Method, uri: Uri) -> Problem {
@@ -103,12 +112,12 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test]
-    async fn every_route_stands_in_the_specification_and_on_its_page() {
+    #[test]
+    fn every_route_stands_in_the_specification_and_on_its_page() {
         // The router lists its paths only in this form.
         let router = format!("{:?}", routes());
         let routed: BTreeSet<_> = router.split('"').filter(|text| text.starts_with("/v1")).collect();
-        let Json(specification) = specification().await;
+        let specification = described();
         assert_eq!(routed, specification.paths.paths.keys().map(String::as_str).collect());
         assert!(routed.len() > 20);
         for path in routed {

@@ -22,6 +22,8 @@ pub(crate) type MoveDead =
 pub(crate) struct Client {
     pub(crate) service: highwater_service::Client,
     pub(crate) context: Arc<Context>,
+    /// What this client puts before every path. The gate adds it to headers and pages, but not to JSON.
+    pub(crate) path_prefix: Arc<str>,
 }
 
 impl Deref for Client {

@@ -1,7 +1,9 @@
-//! The one layer that every request passes: the name of the host, the origin, and the login. Routes get a
+//! The one layer that every request passes: proxies, the name of the host, the origin, and the login. Routes get a
 //! [`Client`] from here, and reach the service through nothing else.
 
 mod browsers;
+mod cors;
+mod site;
 
 use std::fmt;
 use std::sync::Arc;
@@ -18,6 +20,9 @@ use highwater_types::ErrorCode;
 use hyper::body::Body as _;
 use tower_service::Service as _;
 
+use self::cors::AllowedOrigin;
+use self::site::Site;
+pub use self::site::path_prefix;
 use crate::client::Client;
 use crate::monitoring::PageState;
 use crate::problem::{Problem, Result};
@@ -56,6 +61,16 @@ pub(crate) struct Visitor {
     pub(crate) is_admitted: AtomicBool,
 }
 
+/// The client of one request. Behind a proxy, a connection has the requests of many.
+struct Caller<'a> {
+    visitor: &'a Visitor,
+    guest: Guest,
+    site: Site,
+    /// The host that the client has asked a trusted proxy for.
+    forwarded_host: Option<&'a str>,
+    is_origin_allowed: bool,
+}
+
 /// The parts of the port, which differ in whom they let in and how they say no.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Area {
@@ -76,6 +91,12 @@ impl Area {
     }
 }
 
+/// Returns whether a path belongs to one of the port's own routes.
+#[must_use]
+pub fn is_own_path(path: &str) -> bool {
+    Area::of(path) != Area::Metrics || path.split('/').nth(1) == Some("metrics")
+}
+
 impl Gate {
     pub(crate) fn new(context: Arc<Context>) -> Self {
         let state = Arc::new(PageState::new());
@@ -85,16 +106,28 @@ impl Gate {
 
     pub(crate) async fn answer(&self, visitor: &Visitor, request: Request) -> Response {
         visitor.has_asked.store(true, Ordering::Relaxed);
-        let (area, uri) = (Area::of(request.uri().path()), request.uri().clone());
-        let mut response = match (self.pass(area, visitor, request).await, area) {
+        let ((mut head, body), options) = (request.into_parts(), &self.context.options);
+        let sent = head.headers.clone();
+        let (guest, proxied) = visitor.guest.of_request(&sent);
+        let site = match Site::of(&mut head, &options.path_prefix, visitor.is_encrypted, proxied) {
+            Ok(site) => site,
+            Err(problem) => return problem.into_response(),
+        };
+        let (area, uri) = (Area::of(head.uri.path()), head.uri.clone());
+        let origin = AllowedOrigin::of(&sent, &options.allowed_origins).filter(|_| area == Area::Api);
+        let forwarded_host = proxied.and_then(|proxied| proxied.host);
+        let caller = Caller { visitor, guest, site, forwarded_host, is_origin_allowed: origin.is_some() };
+        let response = match (self.pass(area, &caller, head, body).await, area) {
             (Ok(response), _) => response,
             (Err(problem), Area::Api) => problem.into_response(),
             (Err(problem), Area::Console) => console::refusal(problem, &uri),
             (Err(problem), Area::Health | Area::Metrics) => problem.into_text(),
         };
+        let mut response = caller.site.adapt(api::keep_event_source(&uri, &sent, response).await).await;
         let headers = response.headers_mut();
         headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
         headers.entry(header::CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
+        origin.into_iter().for_each(|origin| origin.grant(headers));
         if area == Area::Console {
             headers.insert(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(browsers::CONTENT_POLICY));
         }
@@ -104,40 +137,45 @@ impl Gate {
         response
     }
 
-    async fn pass(&self, area: Area, visitor: &Visitor, request: Request) -> Result<Response> {
-        let (mut head, body) = request.into_parts();
+    async fn pass(&self, area: Area, caller: &Caller<'_>, mut head: Parts, body: Body) -> Result<Response> {
+        let Caller { visitor, guest, .. } = caller;
         if visitor.is_on_this_machine {
-            browsers::check_host(&head.headers, &self.context.options.hosts)?;
+            browsers::check_host(&head.headers, caller.forwarded_host, &self.context.options.hosts)?;
+        }
+        // A browser asks without its certificate and its login.
+        if let Some(answer) = cors::preflight(&head, caller.is_origin_allowed).filter(|_| area == Area::Api) {
+            return answer;
         }
         if area != Area::Health && visitor.needs_certificate && !visitor.has_certificate {
             let text = "this page requires a client certificate; without one, only /healthz and /readyz are available";
             return Err(Problem::new(StatusCode::FORBIDDEN, "certificate-needed", text));
         }
         if matches!(area, Area::Health | Area::Metrics) {
-            return self.monitor(area, visitor, head, body).await;
+            return self.monitor(area, guest, head, body).await;
         }
-        browsers::check_origin(&head)?;
+        if !caller.is_origin_allowed {
+            browsers::check_origin(&head, caller.forwarded_host)?;
+        }
         if visitor.is_reserve {
             return Err(ApiError::new(ErrorCode::Overloaded, "the node has too many connections; retry later").into());
         }
         let context = Arc::clone(&self.context);
         if area == Area::Console && console::is_public(head.uri.path()) {
-            let (guest, is_encrypted) = (visitor.guest.clone(), visitor.is_encrypted);
-            head.extensions.insert(console::Browser { guest, is_encrypted });
+            head.extensions.insert(console::Browser { guest: guest.clone() });
             return Ok(call(&self.console, head, body).await);
         }
-        let session = self.login(area, visitor, &head).await?;
+        let session = self.login(area, caller, &head).await?;
         visitor.is_admitted.store(true, Ordering::Relaxed);
         let traceparent = head.headers.get(TRACEPARENT).map(HeaderValue::as_bytes);
         let service = session.request(RequestHead { traceparent, ..RequestHead::default() }).await?;
-        head.extensions.insert(Client { service, context });
+        head.extensions.insert(Client { service, context, path_prefix: Arc::clone(&caller.site.prefix) });
         let response = call(if area == Area::Api { &self.api } else { &self.console }, head, body).await;
         body::within_budget(&self.context, response).await
     }
 
-    async fn monitor(&self, area: Area, visitor: &Visitor, mut head: Parts, body: Body) -> Result<Response> {
+    async fn monitor(&self, area: Area, guest: &Guest, mut head: Parts, body: Body) -> Result<Response> {
         if area == Area::Metrics {
-            let scrape = visitor.guest.scrape(authorization(&head)).await?;
+            let scrape = guest.scrape(authorization(&head)).await?;
             head.extensions.insert(scrape);
         }
         if !body.is_end_stream() {
@@ -147,22 +185,22 @@ impl Gate {
         Ok(call(&self.monitoring, head, body).await)
     }
 
-    async fn login(&self, area: Area, visitor: &Visitor, head: &Parts) -> Result<Session> {
+    async fn login(&self, area: Area, caller: &Caller<'_>, head: &Parts) -> Result<Session> {
         // A browser's `EventSource` sends no headers, so the session of the console also reads from the API.
         let takes_cookie = authorization(head).is_none() && (area == Area::Console || head.method == Method::GET);
         let cookie = takes_cookie.then(|| console::session(&head.headers)).flatten();
-        if let Some(session) = cookie.and_then(|cookie| visitor.guest.login_with_cookie(cookie)) {
+        if let Some(session) = cookie.and_then(|cookie| caller.guest.login_with_cookie(cookie)) {
             return Ok(session);
         }
-        let login = visitor.guest.login_by_header(authorization(head)).await?;
-        if login.is_anonymous() && !visitor.has_certificate {
+        let login = caller.guest.login_by_header(authorization(head)).await?;
+        if login.is_anonymous() && !caller.visitor.has_certificate {
             if !self.context.options.is_api_open {
                 let text = "on this address the API and the console need a login: create one with 'highwater user create \
                             admin', or open them to everybody with the setting http.allow_insecure_api";
                 return Err(Problem::new(StatusCode::UNAUTHORIZED, "login-needed", text));
             }
             // Through the published port of a container, a browser on this machine has another address.
-            browsers::check_host(&head.headers, &self.context.options.hosts)?;
+            browsers::check_host(&head.headers, caller.forwarded_host, &self.context.options.hosts)?;
         }
         Ok(login)
     }

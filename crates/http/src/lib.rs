@@ -27,6 +27,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use gate::Gate;
+pub use gate::{is_own_path, path_prefix};
 use highwater_net::{Port, Trust};
 use highwater_runtime::admission::ByteBudget;
 use highwater_service::Client;
@@ -55,6 +56,10 @@ pub struct Options {
     pub is_api_open: bool,
     /// The names with a dot that are this port's own.
     pub hosts: Vec<String>,
+    /// What a proxy has before every path; empty for nothing.
+    pub path_prefix: Arc<str>,
+    /// The origins whose pages may use the API.
+    pub allowed_origins: Vec<String>,
     /// The private networks that webhooks may call.
     pub webhook_networks: Vec<ipnet::IpNet>,
     /// The topic that the console shows as the audit.

@@ -131,7 +131,10 @@ async fn accept(
     let envelope = call.envelope();
     let body = match (call.api, sasl.session()) {
         (Api::SaslHandshake, _) => sasl.handshake(call)?,
-        (Api::SaslAuthenticate, _) => sasl.authenticate(call).await?,
+        (Api::SaslAuthenticate, _) => {
+            let Some(body) = sasl.authenticate(call).await? else { return Ok(None) };
+            body
+        }
         (_, Some(session)) => {
             let client_id = call.client_id.as_deref().unwrap_or_default();
             let head = RequestHead { origin: Origin::LeaderAwareClient, client_id, ..RequestHead::default() };

@@ -91,10 +91,11 @@ impl Sasl {
     }
 
     /// Answers a message of the chosen mechanism. After a failure, the client may choose one again until its time is up.
-    pub(super) async fn authenticate(&mut self, mut call: Call) -> Result<Writer, Malformed> {
+    /// `None` closes the connection, because the login may succeed later: clients take every error for final.
+    pub(super) async fn authenticate(&mut self, mut call: Call) -> Result<Option<Writer>, Malformed> {
         let message = call.body.bytes()?;
         call.body.tags()?;
-        let answered = self.answer(&message).await;
+        let Some(answered) = self.answer(&message).await.transpose() else { return Ok(None) };
         if let Err(refusal) = &answered {
             (self.session, self.exchange) = (None, None);
             tracing::debug!(peer = %call.peer, reason = refusal.message, "Kafka SASL authentication failed");
@@ -109,7 +110,7 @@ impl Sasl {
             body.i64(lifetime.map_or(0, |lifetime| i64::try_from(lifetime.as_millis()).unwrap_or(i64::MAX).max(1)));
         }
         body.tags();
-        Ok(body)
+        Ok(Some(body))
     }
 
     /// Returns whether the next frame is a message of the chosen mechanism, instead of a request.
@@ -121,12 +122,13 @@ impl Sasl {
     pub(super) async fn authenticate_bare(&mut self, message: &[u8], peer: SocketAddr) -> Option<Outcome> {
         let failed =
             |refusal: &Refusal| tracing::debug!(%peer, reason = refusal.message, "Kafka SASL authentication failed");
-        let answer = self.answer(message).await.inspect_err(failed).ok()?;
+        let answer = self.answer(message).await.inspect_err(failed).ok()??;
         let length = i32::try_from(answer.len()).ok()?.to_be_bytes();
         Some(Outcome::Answer(vec![[length.as_slice(), &answer].concat().into()]))
     }
 
-    async fn answer(&mut self, message: &[u8]) -> Result<Bytes, Refusal> {
+    /// Returns `None` if the login cannot be checked at the moment.
+    async fn answer(&mut self, message: &[u8]) -> Result<Option<Bytes>, Refusal> {
         let failed = |error: ApiError| Refusal::new(KafkaCode::SASL_AUTHENTICATION_FAILED, error.message);
         let Some(exchange) = &mut self.exchange else {
             return Err(Refusal::new(KafkaCode::ILLEGAL_SASL_STATE, "SaslHandshake must be sent first"));
@@ -136,29 +138,18 @@ impl Sasl {
             Exchange::RefusedBearer(error) => return Err(failed(error.clone())),
             Exchange::Bearer => match self.guest.login_with_token(token_of(message)?).await {
                 Ok(login) => (Bytes::new(), Some(login)),
+                Err(error) if error.code.is_retryable() => return Ok(None),
                 Err(error) => {
                     self.exchange = Some(Exchange::RefusedBearer(error));
-                    return Ok(Bytes::from_static(INVALID_TOKEN));
+                    return Ok(Some(Bytes::from_static(INVALID_TOKEN)));
                 }
             },
             Exchange::Plain => {
-                let invalid = || {
-                    failed(ApiError::invalid(
-                        "a PLAIN message must consist of NUL, the user name, NUL and the password",
-                    ))
-                };
-                let text = std::str::from_utf8(message).map_err(|_| invalid())?;
-                let mut parts = text.split('\0');
-                let (Some(acts_for), Some(name), Some(password), None) =
-                    (parts.next(), parts.next(), parts.next(), parts.next())
-                else {
-                    return Err(invalid());
-                };
-                if !acts_for.is_empty() && acts_for != name {
-                    return Err(failed(ApiError::invalid("the authorization id must match the user name")));
+                let (name, password) = password_of(message).map_err(failed)?;
+                match self.guest.login_with_password(name, password).await {
+                    Err(error) if error.code.is_retryable() => return Ok(None),
+                    login => (Bytes::new(), Some(login.map_err(failed)?)),
                 }
-                let login = self.guest.login_with_password(name, password).await;
-                (Bytes::new(), Some(login.map_err(failed)?))
             }
         };
         if let Some(session) = login {
@@ -171,8 +162,22 @@ impl Sasl {
             (self.end, self.user, self.exchange) = (Some(session.ended()), user, None);
             self.session = Some(session);
         }
-        Ok(answer)
+        Ok(Some(answer))
     }
+}
+
+/// Returns the user and the password in the message of `PLAIN`.
+fn password_of(message: &[u8]) -> Result<(&str, &str), ApiError> {
+    let invalid = || ApiError::invalid("a PLAIN message must consist of NUL, the user name, NUL and the password");
+    let mut parts = std::str::from_utf8(message).map_err(|_| invalid())?.split('\0');
+    let (Some(acts_for), Some(name), Some(password), None) = (parts.next(), parts.next(), parts.next(), parts.next())
+    else {
+        return Err(invalid());
+    };
+    if !acts_for.is_empty() && acts_for != name {
+        return Err(ApiError::invalid("the authorization id must match the user name"));
+    }
+    Ok((name, password))
 }
 
 /// Returns the token in the first message of `OAUTHBEARER`: a header, and fields that end with 0x01 each.

@@ -6,7 +6,7 @@ use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use crate::port::Port;
+use crate::port::{Port, Trust};
 use crate::refusal;
 use crate::stream::Stream;
 use crate::tls::Tls;
@@ -32,6 +32,13 @@ pub enum ConnectError {
 impl Connector {
     pub(crate) fn new(tls: Tls, port: Port) -> Self {
         Self { tls, port }
+    }
+
+    /// Returns whether the port shows the certificate that nodes accept from each other. A port for clients may have one of
+    /// another CA, and for other names.
+    #[must_use]
+    pub fn can_verify(&self) -> bool {
+        self.port.trust == Trust::Nodes || !self.tls.has_cluster_certificate()
     }
 
     /// Connects to HOST:PORT. While this node's port takes both, so may those of others, and a node that does not know

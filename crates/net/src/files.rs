@@ -1,31 +1,48 @@
-//! The files of a node's certificates, and the configurations of the TLS library that they result in.
+//! The files of a node's certificates: reads them, and says what is wrong with one that cannot be used.
 #![allow(clippy::disallowed_methods, reason = "certificates are the operator's files; only data is on the node's disk")]
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use rustls::crypto::ring::{cipher_suite, kx_group};
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::server::WebPkiClientVerifier;
-use rustls::{ClientConfig, RootCertStore, ServerConfig};
+use rustls::sign::CertifiedKey;
 
-use crate::certificate::{self, CertificateError};
-use crate::port::{Port, Trust};
+use crate::certificate::{Certificate, CertificateError};
 
-/// The files of a node's certificates, all in PEM.
+/// The kinds of keys that the TLS library supports.
+pub(crate) const KEY_KINDS: &str = "RSA with 2,048 to 4,096 bits, P-256, P-384 or Ed25519";
+/// The command that creates such a key.
+pub(crate) const NEW_KEY: &str = "openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256";
+/// The options of OpenSSL that give a certificate extensions, and so version 3.
+pub(crate) const WITH_EXTENSIONS: &str = "openssl x509 -req -extfile <(echo subjectAltName=DNS:HOST)";
+
+/// A certificate and its key, both in PEM.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TlsFiles {
-    /// The node's certificate, followed by the intermediate ones.
+pub struct KeyFiles {
+    /// The certificate, followed by the intermediate ones.
     pub certificate: PathBuf,
     /// Its key.
     pub key: PathBuf,
+}
+
+/// The files of a node's certificates, all in PEM, and what they must say.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TlsFiles {
+    /// The certificate that the node shows to clients.
+    pub own: KeyFiles,
+    /// The certificate that it shows to other nodes, if that is another one.
+    pub cluster: Option<KeyFiles>,
     /// The authorities that sign the certificates of the nodes.
     pub authority: PathBuf,
+    /// The names of which the certificate of a node has one; empty if every certificate of `authority` is that of a node.
+    pub node_names: Vec<String>,
     /// The authorities that sign the certificates of clients; `None` if clients need no certificate.
     pub client_authority: Option<PathBuf>,
+    /// True if the node is known to connect to other nodes, for which its certificate must allow client authentication.
+    pub has_peers: bool,
 }
 
 /// The files of certificates cannot be used.
@@ -39,14 +56,6 @@ pub enum TlsError {
         /// The system's error.
         source: io::Error,
     },
-    /// A file does not have the expected content.
-    #[error("{path} has no {expected} in PEM, which begins with '-----BEGIN'")]
-    Content {
-        /// The file.
-        path: String,
-        /// The expected content.
-        expected: &'static str,
-    },
     /// A certificate cannot be interpreted.
     #[error("{path}: {source}")]
     Certificate {
@@ -55,165 +64,125 @@ pub enum TlsError {
         /// The error.
         source: CertificateError,
     },
-    /// The certificate and the key do not belong together, or are of an unknown kind.
-    #[error("the certificate {certificate} cannot be used with the key {key}: {source}")]
-    Pair {
-        /// The file with the certificate.
-        certificate: String,
-        /// The file with the key.
-        key: String,
-        /// The library's error.
-        source: rustls::Error,
-    },
-    /// An authority cannot be used.
-    #[error("the CA certificate {path} cannot be used: {reason}")]
-    Authority {
+    /// The content of a file is not suitable.
+    #[error("{path} {problem}")]
+    Unsuitable {
         /// The file.
         path: String,
-        /// The reason.
-        reason: String,
+        /// What is wrong, and what to do.
+        problem: String,
     },
+    /// The TLS library does not support its own algorithms.
+    #[error(transparent)]
+    Library(#[from] rustls::Error),
 }
 
-/// The content of the files.
+/// A file with its content.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct File {
+    path: String,
+    bytes: Vec<u8>,
+}
+
+/// The files of a certificate and its key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Pair {
+    pub(crate) certificate: File,
+    key: File,
+}
+
+/// The content of all files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Contents {
-    certificate: Vec<u8>,
-    key: Vec<u8>,
-    authority: Vec<u8>,
-    client_authority: Option<Vec<u8>>,
-}
-
-/// The configurations for all connections of a node.
-#[derive(Debug)]
-pub(crate) struct Configs {
-    for_nodes: ServerConfig,
-    for_clients: ServerConfig,
-    for_clients_or_nobody: ServerConfig,
-    pub(crate) to_nodes: Arc<ClientConfig>,
-    /// The end of the validity of the node's certificate, in seconds since 1970.
-    pub(crate) expires_at: i64,
+    pub(crate) own: Pair,
+    pub(crate) cluster: Option<Pair>,
+    pub(crate) authority: File,
+    pub(crate) client_authority: Option<File>,
 }
 
 impl TlsFiles {
     /// Reads the files.
     pub(crate) fn read(&self) -> Result<Contents, TlsError> {
+        let pair = |files: &KeyFiles| {
+            Ok::<_, TlsError>(Pair { certificate: read(&files.certificate)?, key: read(&files.key)? })
+        };
         Ok(Contents {
-            certificate: read(&self.certificate)?,
-            key: read(&self.key)?,
+            own: pair(&self.own)?,
+            cluster: self.cluster.as_ref().map(pair).transpose()?,
             authority: read(&self.authority)?,
             client_authority: self.client_authority.as_deref().map(read).transpose()?,
         })
     }
+}
 
-    /// Checks the content of the files, and converts it.
-    pub(crate) fn configure(&self, contents: &Contents) -> Result<Configs, TlsError> {
-        let chain = certificates(&self.certificate, &contents.certificate)?;
-        let expires_at = chain.first().map_or(Ok(0), |first| {
-            certificate::expires_at(first)
-                .map_err(|source| TlsError::Certificate { path: shown(&self.certificate), source })
-        })?;
-        let key = PrivateKeyDer::from_pem_slice(&contents.key)
-            .map_err(|_| TlsError::Content { path: shown(&self.key), expected: "private key" })?;
-        let nodes = self.roots(&[(&self.authority, &contents.authority)])?;
-        let mut of_clients = vec![(&self.authority, &contents.authority)];
-        of_clients.extend(self.client_authority.iter().zip(contents.client_authority.iter()));
-        let clients = self.roots(&of_clients)?;
-        let provider = provider();
-        let pair = |source| TlsError::Pair { certificate: shown(&self.certificate), key: shown(&self.key), source };
-        let server = |trust: Trust| {
-            let roots = if trust == Trust::Nodes { &nodes } else { &clients };
-            let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
-                .with_safe_default_protocol_versions()
-                .map_err(pair)?;
-            let builder = match self.client_authority.is_some() || trust == Trust::Nodes {
-                true => builder.with_client_cert_verifier(self.verifier(trust, roots, &provider)?),
-                false => builder.with_no_client_auth(),
-            };
-            let mut config = builder.with_single_cert(chain.clone(), key.clone_key()).map_err(pair)?;
-            config.ignore_client_order = true;
-            Ok(config)
-        };
-        let (for_nodes, for_clients) = (server(Trust::Nodes)?, server(Trust::Clients)?);
-        let for_clients_or_nobody = server(Trust::ClientsOrNobody)?;
-        let to_nodes = ClientConfig::builder_with_provider(Arc::clone(&provider))
-            .with_safe_default_protocol_versions()
-            .map_err(pair)?
-            .with_root_certificates(nodes)
-            .with_client_auth_cert(chain.clone(), key.clone_key())
-            .map_err(pair)?;
-        let mut to_nodes = to_nodes;
-        to_nodes.alpn_protocols = Port::GRPC.protocols();
-        Ok(Configs { for_nodes, for_clients, for_clients_or_nobody, to_nodes: Arc::new(to_nodes), expires_at })
+fn read(path: &Path) -> Result<File, TlsError> {
+    let shown = path.display().to_string();
+    match std::fs::read(path) {
+        Ok(bytes) => Ok(File { path: shown, bytes }),
+        Err(source) => Err(TlsError::Read { path: shown, source }),
+    }
+}
+
+impl File {
+    pub(crate) fn unsuitable(&self, problem: impl Into<String>) -> TlsError {
+        TlsError::Unsuitable { path: self.path.clone(), problem: problem.into() }
     }
 
-    fn roots(&self, files: &[(&PathBuf, &Vec<u8>)]) -> Result<Arc<RootCertStore>, TlsError> {
-        let mut roots = RootCertStore::empty();
-        for (path, contents) in files {
-            for certificate in certificates(path, contents)? {
-                let failed =
-                    |error: rustls::Error| TlsError::Authority { path: shown(path), reason: error.to_string() };
-                roots.add(certificate).map_err(failed)?;
-            }
+    fn lacks(&self, expected: &str) -> TlsError {
+        self.unsuitable(format!(
+            "has no {expected} in PEM, which begins with '-----BEGIN'; 'openssl pkcs12 -nodes -in FILE' converts a \
+             PKCS#12 file"
+        ))
+    }
+
+    /// Returns the content without the byte-order mark that editors on Windows add.
+    fn text(&self) -> &[u8] {
+        self.bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&self.bytes)
+    }
+
+    /// Returns the certificates, of which there is at least one.
+    pub(crate) fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+        let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(self.text()).collect();
+        certificates.ok().filter(|all| !all.is_empty()).ok_or_else(|| self.lacks("certificate"))
+    }
+
+    /// Returns the first certificate of a chain from this file.
+    pub(crate) fn first<'a>(&self, chain: &'a [CertificateDer<'_>]) -> Result<Certificate<'a>, TlsError> {
+        let first = chain.first().ok_or_else(|| self.lacks("certificate"))?;
+        Certificate::parse(first).map_err(|source| TlsError::Certificate { path: self.path.clone(), source })
+    }
+
+    fn key(&self) -> Result<PrivateKeyDer<'static>, TlsError> {
+        let text = String::from_utf8_lossy(self.text());
+        if text.contains("BEGIN ENCRYPTED PRIVATE KEY") || text.contains("Proc-Type: 4,ENCRYPTED") {
+            let path = &self.path;
+            return Err(self.unsuitable(format!(
+                "is encrypted, and a node cannot ask for its passphrase; decrypt it with 'openssl pkey -in {path} -out \
+                 FILE', and let only the node's account read that file"
+            )));
         }
-        Ok(Arc::new(roots))
-    }
-
-    /// Returns the check of client certificates.
-    fn verifier(
-        &self,
-        trust: Trust,
-        roots: &Arc<RootCertStore>,
-        provider: &Arc<CryptoProvider>,
-    ) -> Result<Arc<dyn rustls::server::danger::ClientCertVerifier>, TlsError> {
-        let builder = WebPkiClientVerifier::builder_with_provider(Arc::clone(roots), Arc::clone(provider));
-        let builder = if trust == Trust::ClientsOrNobody { builder.allow_unauthenticated() } else { builder };
-        let path = self.client_authority.as_ref().unwrap_or(&self.authority);
-        builder.build().map_err(|error| TlsError::Authority { path: shown(path), reason: error.to_string() })
+        PrivateKeyDer::from_pem_slice(self.text()).map_err(|_| self.lacks("private key"))
     }
 }
 
-impl Configs {
-    pub(crate) fn of(&self, port: Port) -> Arc<ServerConfig> {
-        let mut config = match port.trust {
-            Trust::Nodes => self.for_nodes.clone(),
-            Trust::Clients => self.for_clients.clone(),
-            Trust::ClientsOrNobody => self.for_clients_or_nobody.clone(),
-        };
-        config.alpn_protocols = port.protocols();
-        Arc::new(config)
+impl Pair {
+    /// Checks that the certificate and the key can be used together.
+    pub(crate) fn certified(&self, provider: &CryptoProvider) -> Result<Arc<CertifiedKey>, TlsError> {
+        let (chain, key) = (self.certificate.certificates()?, self.key.key()?);
+        if self.certificate.first(&chain)?.is_version_one() {
+            return Err(self.certificate.unsuitable(format!(
+                "is of X.509 version 1, which cannot contain the node's names; sign it again with '{WITH_EXTENSIONS}'"
+            )));
+        }
+        let key = provider.key_provider.load_private_key(key).map_err(|_| {
+            self.key.unsuitable(format!(
+                "has a kind of key that is not supported, such as P-521; use {KEY_KINDS}: create a key with \
+                 '{NEW_KEY}', and a new certificate for it"
+            ))
+        })?;
+        let certified = CertifiedKey::new(chain, key);
+        let other_key = |error| format!("cannot be used with the key {}: {error}", self.key.path);
+        certified.keys_match().map_err(|error| self.certificate.unsuitable(other_key(error)))?;
+        Ok(Arc::new(certified))
     }
-}
-
-/// Returns the algorithms without P-384. The library prefers it, and a handshake takes a node ten times as long with it;
-/// every client has one of the others. AES-128 comes first, because it is quicker than AES-256 and as strong as these
-/// curves.
-#[allow(deprecated, reason = "the provider with post-quantum algorithms needs CMake and minutes of compiling C")]
-fn provider() -> Arc<CryptoProvider> {
-    let kx_groups = vec![kx_group::X25519, kx_group::SECP256R1];
-    let quickest = [
-        cipher_suite::TLS13_AES_128_GCM_SHA256,
-        cipher_suite::TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,
-        cipher_suite::TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
-    ];
-    let mut provider = CryptoProvider { kx_groups, ..ring::default_provider() };
-    provider.cipher_suites.sort_by_key(|suite| !quickest.contains(suite));
-    Arc::new(provider)
-}
-
-fn read(path: impl AsRef<Path>) -> Result<Vec<u8>, TlsError> {
-    let path = path.as_ref();
-    std::fs::read(path).map_err(|source| TlsError::Read { path: shown(path), source })
-}
-
-fn certificates(path: &Path, contents: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(contents).collect();
-    match certificates {
-        Ok(certificates) if !certificates.is_empty() => Ok(certificates),
-        _ => Err(TlsError::Content { path: shown(path), expected: "certificate" }),
-    }
-}
-
-fn shown(path: &Path) -> String {
-    path.display().to_string()
 }

@@ -13,6 +13,7 @@
 
 mod acceptor;
 mod certificate;
+mod configs;
 mod connector;
 mod files;
 mod log_once;
@@ -20,7 +21,10 @@ mod places;
 mod port;
 mod refusal;
 mod stream;
+mod subject;
 mod tls;
+mod verifier;
+mod version_one;
 
 #[cfg(test)]
 mod tests;
@@ -28,7 +32,7 @@ mod tests;
 pub use acceptor::Acceptor;
 pub use certificate::CertificateError;
 pub use connector::{ConnectError, Connector};
-pub use files::{TlsError, TlsFiles};
+pub use files::{KeyFiles, TlsError, TlsFiles};
 pub use log_once::LogOnce;
 pub use places::{Place, Places, Pool};
 pub use port::{Port, Trust};

@@ -2,7 +2,10 @@
 
 use std::io;
 
-use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
+use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, OtherError};
+
+use crate::files::{KEY_KINDS, NEW_KEY, WITH_EXTENSIONS};
+use crate::verifier::NotANode;
 
 /// The kind of reason for which a connection is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,7 +52,10 @@ pub(crate) fn of_client(error: &io::Error) -> (Cause, String) {
     };
     let reason = match error {
         Error::NoCertificatesPresented => {
-            "the client has no certificate, and this port requires one; see tls.client_authority".to_owned()
+            format!(
+                "the client has no certificate, and this port requires one; see tls.client_authority. A client also \
+                 sends none if its key is not {KEY_KINDS}; '{NEW_KEY}' creates a suitable key"
+            )
         }
         Error::InvalidCertificate(problem) => format!("the client's certificate {}", of_certificate(problem)),
         Error::AlertReceived(alert) => format!("{}: it answered {alert:?}", of_alert(*alert)),
@@ -90,6 +96,21 @@ fn of_certificate(problem: &CertificateError) -> String {
         CertificateError::NotValidForName => "is for another name".to_owned(),
         CertificateError::NotValidForNameContext { expected, presented } => {
             format!("is for {}, not for {}", presented.join(", "), expected.to_str())
+        }
+        CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
+            "lacks the extended key usage for this side of a connection; that of a node needs both serverAuth and \
+             clientAuth, see tls.cluster_certificate"
+                .to_owned()
+        }
+        CertificateError::UnsupportedSignatureAlgorithmContext { .. }
+        | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => format!(
+            "was signed with an algorithm that is not supported, such as SHA-1 or P-521; sign it again with 'openssl \
+             x509 -req -sha256', by a CA whose key is {KEY_KINDS}"
+        ),
+        CertificateError::Other(OtherError(error)) if error.is::<NotANode>() => error.to_string(),
+        // The library passes this error on without a type of its own.
+        CertificateError::Other(OtherError(error)) if error.to_string() == "UnsupportedCertVersion" => {
+            format!("or one in its chain is of X.509 version 1; sign that again with '{WITH_EXTENSIONS}'")
         }
         other => format!("is not accepted: {other}"),
     }

@@ -11,7 +11,8 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::{client, server};
 
-use crate::certificate;
+use crate::certificate::Certificate;
+use crate::subject;
 
 /// A connection, encrypted or not.
 #[derive(Debug)]
@@ -64,7 +65,9 @@ impl Stream {
 
     pub(crate) fn accepted(stream: server::TlsStream<TcpStream>) -> Self {
         let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
-        let certificate_name = certificate.and_then(certificate::subject).map(Into::into);
+        let certificate_name = certificate
+            .and_then(|certificate| Certificate::parse(certificate).ok())
+            .map(|parsed| subject::text_of(parsed.0.subject()).into());
         let has_certificate = certificate.is_some();
         Self { inner: Either::Other(Box::new(stream)), is_encrypted: true, has_certificate, certificate_name }
     }

@@ -13,7 +13,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsConnector;
 
-use crate::{ConnectError, Port, Stream, Tls, TlsFiles};
+use crate::{ConnectError, KeyFiles, Port, Stream, Tls, TlsFiles};
 
 const HTTP: Port = Port { name: "http", alpn: Some("http/1.1"), trust: crate::Trust::ClientsOrNobody };
 const KAFKA: Port = Port { name: "kafka", alpn: None, trust: crate::Trust::Clients };
@@ -45,8 +45,10 @@ const LATER: (i32, u8, u8) = (2099, 1, 1);
 
 fn files(dir: &Path) -> TlsFiles {
     TlsFiles {
-        certificate: dir.join("node.crt"),
-        key: dir.join("node.key"),
+        own: KeyFiles { certificate: dir.join("node.crt"), key: dir.join("node.key") },
+        cluster: None,
+        node_names: Vec::new(),
+        has_peers: true,
         authority: dir.join("authority.crt"),
         client_authority: None,
     }
@@ -118,6 +120,30 @@ async fn nodes_of_one_authority_reach_each_other_and_others_do_not() {
     let (_dir, _, elsewhere) = node("node-1.example", Vec::new());
     let error = connect(&elsewhere, &elsewhere).await.0.unwrap_err().to_string();
     assert!(error.contains("its certificate is for") && error.contains("node-1.example"), "{error}");
+}
+
+#[tokio::test]
+async fn only_a_certificate_with_a_name_of_the_nodes_is_that_of_a_node() {
+    let (dir, authority, _) = node("127.0.0.1", Vec::new());
+    let named = |names: &[&str]| {
+        Tls::load(TlsFiles { node_names: names.iter().map(|&name| name.into()).collect(), ..files(dir.path()) }, vec![])
+    };
+    let strict = named(&["127.0.0.1", "*.nodes.example"]).unwrap();
+    let error = named(&["node-1"]).unwrap_err().to_string();
+    assert!(
+        error.ends_with(r#"node.crt is for ["127.0.0.1"], and none of these names is in tls.node_names"#),
+        "{error}"
+    );
+    for (name, is_node) in [
+        ("A.nodes.example", true),
+        ("*.nodes.example", true),
+        ("shop.example", false),
+        ("*.example", false),
+        ("a.b.nodes.example", false),
+    ] {
+        authority.issue(dir.path(), name, LATER);
+        assert_eq!(connect(&named(&[]).unwrap(), &strict).await.0.is_ok(), is_node, "{name}");
+    }
 }
 
 #[tokio::test]

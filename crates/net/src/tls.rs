@@ -3,8 +3,9 @@
 use std::sync::{Arc, PoisonError, RwLock};
 
 use crate::acceptor::Acceptor;
+use crate::configs::Configs;
 use crate::connector::Connector;
-use crate::files::{Configs, Contents, TlsError, TlsFiles};
+use crate::files::{Contents, TlsError, TlsFiles};
 use crate::port::Port;
 
 /// The certificates of a node, or none. Cheap to clone; clones share state.
@@ -29,7 +30,7 @@ impl Tls {
     /// When a file cannot be used; the error names it.
     pub fn load(files: TlsFiles, plain: Vec<String>) -> Result<Self, TlsError> {
         let contents = files.read()?;
-        let configs = Arc::new(files.configure(&contents)?);
+        let configs = Arc::new(Configs::new(&files, &contents)?);
         let current = Arc::new(RwLock::new(Some(Current { contents, configs })));
         Ok(Self { files: Some(Arc::new(files)), current, plain })
     }
@@ -46,12 +47,12 @@ impl Tls {
         if self.current.read().unwrap_or_else(PoisonError::into_inner).as_ref().is_some_and(is_same) {
             return Ok(false);
         }
-        let configs = Arc::new(files.configure(&contents)?);
+        let configs = Arc::new(Configs::new(files, &contents)?);
         *self.current.write().unwrap_or_else(PoisonError::into_inner) = Some(Current { contents, configs });
         Ok(true)
     }
 
-    /// Returns the time until the node's certificate expires, in seconds; `None` without one. `now` is in seconds since
+    /// Returns the time until a certificate of the node expires, in seconds; `None` without one. `now` is in seconds since
     /// 1970.
     #[must_use]
     pub fn seconds_left(&self, now: i64) -> Option<i64> {
@@ -68,6 +69,11 @@ impl Tls {
     #[must_use]
     pub fn needs_client_certificate(&self) -> bool {
         self.files.as_ref().is_some_and(|files| files.client_authority.is_some())
+    }
+
+    /// Returns whether the node shows other nodes another certificate than clients.
+    pub(crate) fn has_cluster_certificate(&self) -> bool {
+        self.files.as_ref().is_some_and(|files| files.cluster.is_some())
     }
 
     /// Returns what a port needs to accept connections.

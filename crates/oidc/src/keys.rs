@@ -1,65 +1,45 @@
 //! The keys of the identity provider: fetched once an hour in the background, and when a token has a new one.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "the age of the keys is real time, and the authority is the operator's file"
-)]
+#![allow(clippy::disallowed_methods, reason = "the age of the keys is real time, and their file is the operator's")]
 
-use std::net::IpAddr;
-use std::path::Path;
+use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
-use http_body_util::{BodyExt as _, Empty, Limited};
-use hyper::Uri;
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::rt::TokioExecutor;
 use jsonwebtoken::DecodingKey;
-use jsonwebtoken::jwk::{Jwk, JwkSet};
-use rustls::crypto::{CryptoProvider, ring};
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject as _;
-use rustls::{ClientConfig, RootCertStore};
+use jsonwebtoken::jwk::{Jwk, PublicKeyUse};
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
+use serde_json::Value;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use crate::ProviderOptions;
+use crate::fetch::Fetcher;
 use crate::signatures::key_of;
+use crate::{ProviderError, ProviderOptions, TokenError};
 
 /// The time after which the keys are fetched again.
 const AGE_MAX: Duration = Duration::from_secs(60 * 60);
 /// The pause between two fetches, so that tokens with invented keys do not keep the provider busy.
 const FETCH_PAUSE: Duration = Duration::from_secs(10);
-const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
-/// The largest answer of the provider.
-const ANSWER_BYTES_MAX: usize = 1 << 20;
+/// The pause after a fetch that failed, during which no client with a new key can log in.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// Shorter than the time that a Kafka connection has for its login.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(8);
 /// Where every provider describes itself.
 const DESCRIPTION: &str = "/.well-known/openid-configuration";
 
-/// The identity provider cannot be used.
-#[derive(Debug, thiserror::Error)]
-pub enum ProviderError {
-    /// The authorities of its certificate cannot be read.
-    #[error("the CA certificates of the identity provider cannot be read from {path}: {reason}")]
-    Authority {
-        /// The file, or the place in the system.
-        path: String,
-        /// The reason.
-        reason: String,
-    },
-    /// It does not answer, or with something else.
-    #[error("cannot fetch the identity provider's keys from {address}: {reason}")]
-    Answer {
-        /// The address.
-        address: String,
-        /// The reason.
-        reason: String,
-    },
+/// Where the keys are.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum KeySource {
+    /// At the address that the issuer's description names.
+    Discovery,
+    /// At this address.
+    Address(String),
+    /// In this file.
+    File(PathBuf),
 }
+
+/// The keys with their ids.
+type KeySet = Arc<[(String, DecodingKey)]>;
 
 /// The part of the provider's description that is needed.
 #[derive(Debug, Deserialize)]
@@ -71,7 +51,8 @@ struct Description {
 #[derive(Debug)]
 pub(crate) struct Keys {
     issuer: String,
-    client: Client<HttpsConnector<HttpConnector>, Empty<Bytes>>,
+    source: KeySource,
+    fetcher: Fetcher,
     /// Held by the one that fetches.
     turn: Arc<Semaphore>,
     current: RwLock<Current>,
@@ -79,10 +60,12 @@ pub(crate) struct Keys {
 
 #[derive(Clone, Debug, Default)]
 struct Current {
-    keys: Arc<[(String, DecodingKey)]>,
+    keys: KeySet,
     fetched_at: Option<Instant>,
     /// The end of the latest attempt.
     tried_at: Option<Instant>,
+    /// The reason why that attempt failed.
+    failure: Option<Arc<str>>,
 }
 
 impl Current {
@@ -97,35 +80,42 @@ impl Current {
     }
 
     fn may_fetch(&self) -> bool {
-        self.tried_at.is_none_or(|at| at.elapsed() >= FETCH_PAUSE)
+        let pause = if self.failure.is_some() { RETRY_PAUSE } else { FETCH_PAUSE };
+        self.tried_at.is_none_or(|at| at.elapsed() >= pause)
     }
 }
 
 impl Keys {
     pub(crate) fn new(options: &ProviderOptions) -> Result<Self, ProviderError> {
-        let builder = HttpsConnectorBuilder::new().with_tls_config(config(options.authority.as_deref())?);
-        let client = Client::builder(TokioExecutor::new()).build(builder.https_or_http().enable_http1().build());
-        let issuer = options.issuer.clone();
-        Ok(Self { issuer, client, turn: Arc::new(Semaphore::new(1)), current: RwLock::default() })
+        if let KeySource::File(path) = &options.keys {
+            let keys = std::fs::read(path).map_err(|error| error.to_string()).and_then(|text| parse(&text));
+            keys.map_err(|reason| ProviderError::Keys { place: path.display().to_string(), reason })?;
+        }
+        let (issuer, source, fetcher) = (options.issuer.clone(), options.keys.clone(), Fetcher::new(options)?);
+        Ok(Self { issuer, source, fetcher, turn: Arc::new(Semaphore::new(1)), current: RwLock::default() })
     }
 
     /// Returns the key with this id. Waits for the provider only if the key is unknown.
-    pub(crate) async fn find(self: &Arc<Self>, id: &str) -> Option<DecodingKey> {
+    pub(crate) async fn find(self: &Arc<Self>, id: &str) -> Result<DecodingKey, TokenError> {
         let known = self.current();
         if let Some(key) = known.find(id) {
-            if !known.is_fresh() {
+            if !known.is_fresh() || matches!(self.source, KeySource::File(_)) {
                 self.begin_fetch();
             }
-            return Some(key);
+            return Ok(key);
         }
         self.begin_fetch();
         let _fetched = self.turn.acquire().await;
-        self.current().find(id)
+        let known = self.current();
+        known.find(id).ok_or_else(|| match known.failure {
+            Some(_) => TokenError::KeysUnavailable,
+            None => TokenError::UnknownKey { id: id.to_owned() },
+        })
     }
 
     /// Starts a fetch, unless one is running or has just ended. It is a task of its own, so that a client that gives up
     /// does not cancel it. Without an answer, the earlier keys stay in use.
-    fn begin_fetch(self: &Arc<Self>) {
+    pub(crate) fn begin_fetch(self: &Arc<Self>) {
         if let Ok(turn) = Arc::clone(&self.turn).try_acquire_owned()
             && self.current().may_fetch()
         {
@@ -138,36 +128,45 @@ impl Keys {
     }
 
     async fn fetch(&self) {
-        let fetched = timeout(FETCH_TIMEOUT, async {
-            let description: Description =
-                self.get(&format!("{}{DESCRIPTION}", self.issuer.trim_end_matches('/'))).await?;
-            self.get::<JwkSet>(&description.jwks_uri).await
-        });
-        match fetched.await {
-            Ok(Ok(set)) => {
-                let key = |key: &Jwk| Some((key.common.key_id.clone().unwrap_or_default(), key_of(key)?));
-                let keys = set.keys.iter().filter_map(key).collect();
-                self.change(|current| (current.keys, current.fetched_at) = (keys, Some(Instant::now())));
-            }
-            Ok(Err(error)) => tracing::warn!("{error}"),
-            Err(_) => tracing::warn!(issuer = self.issuer, "the identity provider does not answer"),
+        let late = |_| ProviderError::Keys {
+            place: self.issuer.clone(),
+            reason: format!("no answer within {FETCH_TIMEOUT:?}"),
+        };
+        let fetched = timeout(FETCH_TIMEOUT, self.read()).await.map_err(late).flatten();
+        let failure: Option<Arc<str>> = fetched.as_ref().err().map(|error| error.to_string().into());
+        match (&failure, self.current().failure) {
+            (Some(now), before) if before.as_ref() != Some(now) => tracing::warn!("{now}"),
+            (None, Some(_)) => tracing::info!("the keys of the identity provider are available again"),
+            _ => {}
         }
-        self.change(|current| current.tried_at = Some(Instant::now()));
+        self.change(|current| {
+            (current.tried_at, current.failure) = (Some(Instant::now()), failure);
+            if let Ok(keys) = fetched {
+                (current.keys, current.fetched_at) = (keys, current.tried_at);
+            }
+        });
     }
 
-    async fn get<T: DeserializeOwned>(&self, address: &str) -> Result<T, ProviderError> {
-        let failed = |reason: String| ProviderError::Answer { address: address.to_owned(), reason };
-        let uri: Uri = address.parse().map_err(|_| failed("it is not a valid URL".to_owned()))?;
-        if !is_secure_address(address) {
-            return Err(failed("it does not begin with https://".to_owned()));
-        }
-        let answer = self.client.get(uri).await.map_err(|error| failed(whole(&error)))?;
-        if !answer.status().is_success() {
-            return Err(failed(format!("status {}", answer.status())));
-        }
-        let body = Limited::new(answer.into_body(), ANSWER_BYTES_MAX).collect().await;
-        let body = body.map_err(|error| failed(error.to_string()))?.to_bytes();
-        serde_json::from_slice(&body).map_err(|error| failed(error.to_string()))
+    async fn read(&self) -> Result<KeySet, ProviderError> {
+        let place = match &self.source {
+            KeySource::File(path) => {
+                let keys = tokio::fs::read(path).await.map_err(|error| error.to_string()).and_then(|text| parse(&text));
+                return keys.map_err(|reason| ProviderError::Keys { place: path.display().to_string(), reason });
+            }
+            KeySource::Address(address) => address.clone(),
+            KeySource::Discovery => self.discover().await?,
+        };
+        let keys = self.fetcher.get(&place).await.and_then(|text| parse(&text));
+        keys.map_err(|reason| ProviderError::Keys { place, reason })
+    }
+
+    /// Returns the address of the keys.
+    async fn discover(&self) -> Result<String, ProviderError> {
+        let place = format!("{}{DESCRIPTION}", self.issuer.trim_end_matches('/'));
+        let described =
+            |text: bytes::Bytes| serde_json::from_slice::<Description>(&text).map_err(|error| error.to_string());
+        let description = self.fetcher.get(&place).await.and_then(described);
+        description.map(|found| found.jwks_uri).map_err(|reason| ProviderError::Keys { place, reason })
     }
 
     fn current(&self) -> Current {
@@ -179,54 +178,21 @@ impl Keys {
     }
 }
 
-/// Returns whether keys may be fetched from an address: it uses HTTPS, or is on this machine. Whoever can change the keys
-/// on their way can log in as everybody.
-#[must_use]
-pub fn is_secure_address(address: &str) -> bool {
-    let Ok(uri) = address.parse::<Uri>() else { return false };
-    let Some(host) = uri.host() else { return false };
-    let ip = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>();
-    let is_local = host.eq_ignore_ascii_case("localhost") || ip.is_ok_and(|ip| ip.is_loopback());
-    uri.scheme_str() == Some("https") || (uri.scheme_str() == Some("http") && is_local)
-}
-
-/// Returns an error with its causes, of which the first says little.
-fn whole(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        text += &format!(": {error}");
-        cause = error.source();
+/// Reads a JSON Web Key Set. It may also have keys for encryption, and keys of kinds that are unknown here.
+fn parse(text: &[u8]) -> Result<KeySet, String> {
+    #[derive(Deserialize)]
+    struct Set {
+        keys: Vec<Value>,
     }
-    text
-}
 
-fn config(authority: Option<&Path>) -> Result<ClientConfig, ProviderError> {
-    let shown = || authority.map_or_else(|| "the system".to_owned(), |path| path.display().to_string());
-    let failed = |reason: String| ProviderError::Authority { path: shown(), reason };
-    let provider = Arc::new(provider());
-    let builder = ClientConfig::builder_with_provider(Arc::clone(&provider));
-    let builder = builder.with_safe_default_protocol_versions().map_err(|error| failed(error.to_string()))?;
-    let roots = match authority {
-        Some(path) => {
-            let text = std::fs::read(path).map_err(|error| failed(error.to_string()))?;
-            let certificates = CertificateDer::pem_slice_iter(&text).collect::<Result<Vec<_>, _>>();
-            certificates.map_err(|error| failed(error.to_string()))?
-        }
-        // A machine without authorities still reaches a provider without encryption.
-        None => rustls_native_certs::load_native_certs().certs,
-    };
-    let mut store = RootCertStore::empty();
-    let (added, _unusable) = store.add_parsable_certificates(roots);
-    if authority.is_some() && added == 0 {
-        return Err(failed("it contains no PEM certificate".to_owned()));
-    }
-    Ok(builder.with_root_certificates(store).with_no_client_auth())
-}
-
-#[allow(deprecated, reason = "the provider with post-quantum algorithms needs CMake and minutes of compiling C")]
-fn provider() -> CryptoProvider {
-    ring::default_provider()
+    let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
+    let Set { keys } =
+        serde_json::from_slice(text).map_err(|error| format!("it is not a JSON Web Key Set: {error}"))?;
+    let known = keys.into_iter().filter_map(|key| serde_json::from_value::<Jwk>(key).ok());
+    let signing = known.filter(|key| key.common.public_key_use != Some(PublicKeyUse::Encryption));
+    let keys: KeySet =
+        signing.filter_map(|key| Some((key.common.key_id.clone().unwrap_or_default(), key_of(&key)?))).collect();
+    if keys.is_empty() { Err("it has no RSA, P-256, P-384 or Ed25519 key for signatures".to_owned()) } else { Ok(keys) }
 }
 
 #[cfg(test)]
@@ -236,39 +202,15 @@ mod tests {
 
     use super::*;
 
-    fn keys_of(issuer: String) -> Arc<Keys> {
-        let options =
-            ProviderOptions { issuer, audience: "a".to_owned(), user_claim: "sub".to_owned(), authority: None };
-        Arc::new(Keys::new(&options).unwrap())
-    }
-
-    #[test]
-    fn only_this_machine_is_reached_without_https() {
-        for address in ["https://login.example/a", "http://localhost:8080/a", "http://127.0.0.2", "http://[::1]:1/"] {
-            assert!(is_secure_address(address), "{address}");
-        }
-        let others = ["localhost.login.invalid", "127.0.0.1.login.invalid", "localhost@login.invalid", "login.invalid"];
-        for address in others.map(|host| format!("http://{host}")) {
-            assert!(!is_secure_address(&address), "{address}");
-        }
-        assert!(["", "localhost", "https://", "ftp://localhost"].iter().all(|address| !is_secure_address(address)));
-    }
-
-    #[tokio::test]
-    async fn keys_are_not_fetched_without_https() {
-        // This address reaches only this machine, but is no loopback address.
-        let refused = keys_of(String::new()).get::<JwkSet>("http://0.0.0.0:1/keys").await.unwrap_err();
-        assert!(refused.to_string().ends_with("it does not begin with https://"), "{refused}");
-    }
-
     #[tokio::test]
     async fn a_known_key_does_not_wait_for_a_provider_that_hangs() {
         let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
         crate::signatures::install();
-        let keys = keys_of(format!("http://{}", silent.local_addr().unwrap()));
+        let keys =
+            Arc::new(Keys::new(&crate::tests::options(&format!("http://{}", silent.local_addr().unwrap()))).unwrap());
         keys.change(|current| current.keys = [("one".to_owned(), DecodingKey::from_secret(b"old").unwrap())].into());
         for _ in 0..3 {
-            assert!(keys.find("one").now_or_never().flatten().is_some());
+            assert!(keys.find("one").now_or_never().unwrap().is_ok());
         }
         timeout(Duration::from_secs(30), silent.accept()).await.expect("it is asked in the background").unwrap();
     }

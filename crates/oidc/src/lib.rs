@@ -5,6 +5,7 @@
 //! Never: asks the provider about a single token. A token is valid if one of the keys signed it, for this audience, and it
 //! has not expired.
 
+mod fetch;
 mod keys;
 mod signatures;
 
@@ -18,7 +19,8 @@ use serde_json::{Map, Value};
 use self::keys::Keys;
 use self::signatures::ALGORITHMS;
 
-pub use self::keys::{ProviderError, is_secure_address};
+pub use self::fetch::{Proxy, is_secure_address};
+pub use self::keys::KeySource;
 
 /// The difference between the clocks of the provider and the node that is accepted, in seconds.
 const LEEWAY_SECONDS: u64 = 30;
@@ -30,10 +32,39 @@ pub struct ProviderOptions {
     pub issuer: String,
     /// The name of the cluster at the provider.
     pub audience: String,
+    /// The claim that has to contain the audience.
+    pub audience_claim: String,
     /// The claim with the name of the user.
     pub user_claim: String,
     /// The file with the authorities that sign the provider's certificate; `None` for those of the system.
     pub authority: Option<PathBuf>,
+    /// Where its keys are.
+    pub keys: KeySource,
+    /// The file with a bearer token that the provider requires for its description and its keys.
+    pub token_file: Option<PathBuf>,
+    /// The proxy through which it is reached.
+    pub proxy: Option<Proxy>,
+}
+
+/// The identity provider cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum ProviderError {
+    /// The authorities of its certificate cannot be read.
+    #[error("the CA certificates of the identity provider cannot be read from {path}: {reason}")]
+    Authority {
+        /// The file, or the place in the system.
+        path: String,
+        /// The reason.
+        reason: String,
+    },
+    /// It does not answer, or with something else.
+    #[error("cannot get the identity provider's keys from {place}: {reason}")]
+    Keys {
+        /// The address or the file.
+        place: String,
+        /// The reason.
+        reason: String,
+    },
 }
 
 /// An identity provider. Cheap to clone; clones share the keys.
@@ -62,6 +93,21 @@ pub enum TokenError {
     /// It is not a token, or is expired, or is for somebody else, or has another signature.
     #[error("the token is invalid: {0}")]
     Invalid(#[from] jsonwebtoken::errors::Error),
+    /// It is for another service.
+    #[error(
+        "the token's claim '{claim}' does not contain '{audience}'; see auth.oidc_audience and auth.oidc_audience_claim"
+    )]
+    OtherAudience {
+        /// The claim.
+        claim: String,
+        /// The audience of this cluster.
+        audience: String,
+    },
+    /// It may be valid, but its key is unknown and the keys cannot be fetched at the moment.
+    #[error(
+        "the keys of the identity provider are not available, so the token cannot be checked; retry later. The node's log has the reason"
+    )]
+    KeysUnavailable,
     /// It does not name a user.
     #[error("the token has no claim '{claim}' with a name")]
     NoUser {
@@ -77,18 +123,23 @@ pub enum TokenError {
 }
 
 impl Provider {
-    /// Creates the provider. Its keys are fetched with the first token.
+    /// Creates the provider. Its keys are fetched by [`Provider::prepare`], or with the first token.
     ///
     /// # Errors
-    /// When the authorities cannot be read.
+    /// When the authorities or the file with the keys cannot be read.
     pub fn new(options: ProviderOptions) -> Result<Self, ProviderError> {
         signatures::install();
-        let mut validation = Validation { leeway: LEEWAY_SECONDS, validate_nbf: true, ..Validation::default() };
-        validation.set_required_spec_claims(&["exp", "iss", "aud"]);
+        let mut validation =
+            Validation { leeway: LEEWAY_SECONDS, validate_nbf: true, validate_aud: false, ..Validation::default() };
+        validation.set_required_spec_claims(&["exp", "iss"]);
         validation.set_issuer(&[&options.issuer]);
-        validation.set_audience(&[&options.audience]);
         let keys = Arc::new(Keys::new(&options)?);
         Ok(Self(Arc::new(Inner { options, validation, keys })))
+    }
+
+    /// Fetches the keys in the background, so that the log shows a wrong setting before a client meets it.
+    pub fn prepare(&self) {
+        self.0.keys.begin_fetch();
     }
 
     /// Checks a token. May fetch the keys of the provider.
@@ -103,9 +154,15 @@ impl Provider {
         }
         // The library accepts only keys that fit all algorithms of the validation.
         let validation = Validation { algorithms: vec![header.alg], ..validation.clone() };
-        let id = header.kid.unwrap_or_default();
-        let key = keys.find(&id).await.ok_or(TokenError::UnknownKey { id })?;
+        let key = keys.find(&header.kid.unwrap_or_default()).await?;
         let claims = decode::<Map<String, Value>>(token, &key, &validation)?.claims;
+        let audiences = claims
+            .get(&options.audience_claim)
+            .map(|one| one.as_array().map_or(std::slice::from_ref(one), Vec::as_slice));
+        if !audiences.unwrap_or_default().iter().any(|audience| *audience == options.audience) {
+            let (claim, audience) = (options.audience_claim.clone(), options.audience.clone());
+            return Err(TokenError::OtherAudience { claim, audience });
+        }
         let user = claims.get(&options.user_claim).and_then(Value::as_str).filter(|name| !name.is_empty());
         let user = user.ok_or_else(|| TokenError::NoUser { claim: options.user_claim.clone() })?.to_owned();
         // Some providers write the time with a fraction.

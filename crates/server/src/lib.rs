@@ -110,9 +110,10 @@ impl Server {
 
     async fn bind_and_start(config: Config, adjust: Adjust) -> Result<Self, StartError> {
         let (host, resources, mut connections) =
-            (Host::default(), resources(&config), Connections::new(&config.limits));
+            (Host::new(config.auth.proxies.clone()), resources(&config), Connections::new(&config.limits));
         let tls = certificates::load(&config)?;
         let login = login_options(&config.auth)?;
+        login.provider.iter().for_each(Provider::prepare);
         let mut ports = Ports::bind(&config, &host, &resources, &mut connections, &tls).await?;
         let peers = PeerListener::bind(config.cluster.listen)
             .await

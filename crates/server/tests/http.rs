@@ -4,6 +4,7 @@ mod access;
 mod console;
 mod messages;
 pub(crate) mod monitoring;
+mod proxies;
 mod queues;
 mod webhooks;
 

@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Sleep, sleep, timeout};
 
 use super::Service;
-use super::error::{ApiError, Result};
+use super::error::{ApiError, Cause, Result};
 
 /// The requests of a client on its stream, in order. An error is the last item.
 pub type Requests<Q> = Pin<Box<dyn Stream<Item = Result<Q>> + Send>>;
@@ -23,10 +23,8 @@ pub type Requests<Q> = Pin<Box<dyn Stream<Item = Result<Q>> + Send>>;
 /// log. Each piece of an answer costs a frame and a system call.
 pub const COPIED_BELOW_BYTES: usize = 16 * 1024;
 
-/// The error of a call that the client cancelled while its connection stayed open.
-const CANCELLED: &str = "the client cancelled the call but kept its connection";
-/// The beginning of the error of a call whose connection broke.
-const BROKEN: &str = "the client's connection broke";
+/// An answer up to this size counts as one without records, such as the answer to a heartbeat.
+const SMALL_ANSWER_BYTES: usize = 512;
 
 /// A message for a client, with the permit for the memory that it holds until it is sent.
 #[derive(Debug)]
@@ -72,7 +70,13 @@ impl<M> Answers<M> {
 
     fn charge(&self, answer: &Answer<M>) -> Duration {
         let Some(bytes_of) = self.bytes_of else { return Duration::ZERO };
-        self.service.charge(QuotaKind::ConsumerByteRate, &|| bytes_of(&answer.message))
+        let pause = self.service.charge(QuotaKind::ConsumerByteRate, &|| bytes_of(&answer.message));
+        // The pause has an upper limit, within which a stream of large answers would still exceed the quota.
+        if pause.is_zero() || bytes_of(&answer.message) <= SMALL_ANSWER_BYTES {
+            pause
+        } else {
+            self.service.consumer_debt()
+        }
     }
 
     /// Sends an answer. The result is an error if the client does not read its earlier answers within `limit`; `unread`
@@ -138,23 +142,23 @@ impl<M> Answers<M> {
 /// Returns the error that ends the requests of a client that cancelled its call but kept its connection.
 #[must_use]
 pub fn cancelled() -> ApiError {
-    ApiError::invalid(CANCELLED)
+    ApiError::invalid("the client cancelled the call but kept its connection").because(Cause::Cancelled)
 }
 
 /// Returns the error that ends the requests of a client whose connection broke.
 #[must_use]
 pub fn connection_broke(reason: &str) -> ApiError {
-    ApiError::invalid(format!("{BROKEN}: {reason}"))
+    ApiError::invalid(format!("the client's connection broke: {reason}")).because(Cause::ConnectionBroke)
 }
 
 /// Returns the result of a stream whose requests ended with an error: a refusal, unless the client is gone.
 pub(crate) fn ended_by(error: ApiError) -> Result<()> {
-    if is_cancel(&error) || error.message.starts_with(BROKEN) { Ok(()) } else { Err(error) }
+    if matches!(error.cause, Some(Cause::Cancelled | Cause::ConnectionBroke)) { Ok(()) } else { Err(error) }
 }
 
 /// Returns whether the client cancelled its call but kept its connection.
 pub(crate) fn is_cancel(error: &ApiError) -> bool {
-    error.message == CANCELLED
+    error.cause == Some(Cause::Cancelled)
 }
 
 /// Waits up to `limit` for the requests to end; returns whether the client cancelled its call but kept its connection.

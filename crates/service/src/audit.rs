@@ -11,11 +11,12 @@ use std::time::Duration;
 
 use highwater_metadata::Access;
 use highwater_proto::v1;
-use highwater_types::{ErrorCode, Operation, ResourceKind, TopicName};
+use highwater_types::{ErrorCode, ResourceKind, TopicName};
 use serde::Serialize;
 use tokio::sync::mpsc;
 
 use super::login::{Login, looks_like_token};
+use super::permissions::is_change;
 use super::{ApiError, ProduceCall, Result, Service};
 
 /// The events that wait to be stored.
@@ -26,8 +27,6 @@ const PAUSE: Duration = Duration::from_millis(5);
 const RETRY: Duration = Duration::from_secs(5);
 /// The longest text in a field. Clients choose the texts, also those without any permission.
 const FIELD_BYTES_MAX: usize = 4_096;
-/// The actions that change a group although they need only the permission to read.
-const SEEKS: [&str; 2] = ["seek_group", "validate_seek_group"];
 
 /// Takes events. Cheap to clone; clones share state.
 #[derive(Clone, Debug, Default)]
@@ -107,13 +106,6 @@ fn shorten(text: &mut String) {
         let kept: String = text.char_indices().take_while(|(at, _)| *at < FIELD_BYTES_MAX).map(|(_, c)| c).collect();
         *text = format!("{kept}… ({} bytes)", text.len());
     }
-}
-
-/// Returns whether an action that is allowed by this permission changes something other than records.
-fn is_change(action: &str, access: &Access<'_>) -> bool {
-    use Operation::{Alter, AlterConfigs, Create, Delete};
-    matches!(access.operation, Alter | AlterConfigs | Create | Delete)
-        || (access.resource == ResourceKind::Group && SEEKS.contains(&action))
 }
 
 /// The permission for one operation. The audit records a change when it ends, and as unknown if it is dropped before.

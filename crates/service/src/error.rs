@@ -38,6 +38,18 @@ pub struct ApiError {
     pub expected_sequence: Option<Sequence>,
     /// The index of the record in its batch, if a single record caused the error.
     pub record: Option<u32>,
+    pub(crate) cause: Option<Cause>,
+}
+
+/// A reason for the end of a request that the code of its error does not tell.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Cause {
+    /// The client has cancelled the call, and kept its connection.
+    Cancelled,
+    /// The client's connection broke.
+    ConnectionBroke,
+    /// The token with which the request began has expired or was revoked. The client may have a newer one.
+    TokenEnded,
 }
 
 impl ApiError {
@@ -51,7 +63,12 @@ impl ApiError {
             leader_address: None,
             expected_sequence: None,
             record: None,
+            cause: None,
         }
+    }
+
+    pub(crate) fn because(self, cause: Cause) -> Self {
+        Self { cause: Some(cause), ..self }
     }
 
     /// Returns the failure of an invalid request.

@@ -1,21 +1,27 @@
 //! A client before its login. A guest can do nothing but log in, and every login returns a [`Session`].
 
+use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use highwater_metadata::Access;
 use highwater_types::{ErrorCode, FeatureLevel, Operation};
+use tonic::codegen::http::HeaderMap;
 
 use crate::login::{Expulsion, Login, Mechanism, PendingLogin, ScramExchange};
 use crate::metrics::Scrape;
 use crate::service::{Service, Shared};
 use crate::session::Identity;
-use crate::{ApiError, Host, Result, Session};
+use crate::{ApiError, Host, Proxied, Result, Session};
 
 /// The client of one connection, before its login. Cheap to clone; clones share state.
 #[derive(Clone, Debug)]
-pub struct Guest(Arc<State>);
+pub struct Guest {
+    state: Arc<State>,
+    /// The client of one request, if the connection is that of a trusted proxy.
+    behind_proxy: Option<IpAddr>,
+}
 
 #[derive(Debug)]
 struct State {
@@ -35,37 +41,46 @@ pub struct ScramLogin {
 
 impl Guest {
     pub(crate) fn new(host: Host, identity: Identity) -> Self {
-        Self(Arc::new(State { host, identity, certificate_name: OnceLock::new(), pending: OnceLock::new() }))
+        let state = State { host, identity, certificate_name: OnceLock::new(), pending: OnceLock::new() };
+        Self { state: Arc::new(state), behind_proxy: None }
+    }
+
+    /// Returns the guest of a request with these headers, and what a trusted proxy says about it. Behind such a proxy, each
+    /// request of a connection may be from another client.
+    #[must_use]
+    pub fn of_request<'a>(&self, headers: &'a HeaderMap) -> (Self, Option<Proxied<'a>>) {
+        let proxied = self.state.identity.address.and_then(|peer| self.state.host.proxies().read(peer, headers));
+        (Self { behind_proxy: proxied.map(|proxied| proxied.client), ..self.clone() }, proxied)
     }
 
     pub(crate) fn expect_login(&self, shared: &Shared) -> Option<Expulsion> {
-        if self.0.pending.get().is_some() {
+        if self.state.pending.get().is_some() {
             return None;
         }
-        let (pending, expulsion) = shared.logins.expect(self.0.identity.protocol.login_timeout);
-        self.0.pending.set(pending).ok().map(|()| expulsion)
+        let (pending, expulsion) = shared.logins.expect(self.state.identity.protocol.login_timeout);
+        self.state.pending.set(pending).ok().map(|()| expulsion)
     }
 
     pub(crate) fn show_certificate(&self, name: Arc<str>) {
-        self.0.certificate_name.get_or_init(|| name);
+        self.state.certificate_name.get_or_init(|| name);
     }
 
     /// Returns the name of the listener; `None` for the main one.
     #[must_use]
     pub fn listener(&self) -> Option<Arc<str>> {
-        self.0.identity.listener.clone()
+        self.state.identity.listener.clone()
     }
 
     /// Returns what every node of the cluster understands, which clients ask before they log in.
     #[must_use]
     pub fn feature_level(&self) -> FeatureLevel {
-        self.0.host.shared().map(|shared| shared.router.image().feature_level()).unwrap_or_default()
+        self.state.host.shared().map(|shared| shared.router.image().feature_level()).unwrap_or_default()
     }
 
     /// Returns whether clients need a login, which they do while the node starts.
     #[must_use]
     pub fn needs_login(&self) -> bool {
-        self.0.host.shared().is_none_or(|shared| shared.needs_login())
+        self.state.host.shared().is_none_or(|shared| shared.needs_login())
     }
 
     /// Resolves when the node is cut off from its cluster. A protocol without an error that sends clients to another node
@@ -81,22 +96,26 @@ impl Guest {
     /// Returns whether the cluster has an administrator.
     #[must_use]
     pub fn has_admin(&self) -> bool {
-        self.0.host.shared().is_some_and(|shared| shared.router.image().has_admin())
+        self.state.host.shared().is_some_and(|shared| shared.router.image().has_admin())
     }
 
     /// Returns whether clients can log in with a token of an identity provider.
     #[must_use]
     pub fn has_provider(&self) -> bool {
-        self.0.host.shared().is_some_and(|shared| shared.logins.has_provider())
+        self.state.host.shared().is_some_and(|shared| shared.logins.has_provider())
     }
 
     /// Logs in with the value of HTTP's header `Authorization`; `None` if the client sent none.
     pub fn login_by_header<'a>(&'a self, authorization: Option<&'a [u8]>) -> BoxFuture<'a, Result<Session>> {
         Box::pin(async move {
-            let missing =
-                || ApiError::new(ErrorCode::Unauthenticated, "this cluster requires a user name and a password");
+            let missing = || {
+                ApiError::new(
+                    ErrorCode::Unauthenticated,
+                    "this cluster requires a user name and a password, or a token",
+                )
+            };
             let service = self.service()?;
-            match authorization.filter(|_| self.0.identity.login != Login::Local) {
+            match authorization.filter(|_| self.state.identity.login != Login::Local) {
                 Some(authorization) => Ok(self.session(&service, service.login_by_header(authorization).await?)),
                 None => self.login_without_password().ok_or_else(missing),
             }
@@ -106,10 +125,12 @@ impl Guest {
     /// Logs in by the certificate of the connection, or without anything if the client needs no login.
     #[must_use]
     pub fn login_without_password(&self) -> Option<Session> {
-        let shared = self.0.host.shared()?;
-        let login = match self.0.identity.login {
+        let shared = self.state.host.shared()?;
+        let login = match self.state.identity.login {
             Login::Local => Login::Local,
-            _ => shared.login_without_password(self.0.certificate_name.get().map(|name| &**name))?,
+            // The certificate of a proxy does not stand for its clients.
+            _ if self.behind_proxy.is_some() => shared.login_without_password(None)?,
+            _ => shared.login_without_password(self.state.certificate_name.get().map(|name| &**name))?,
         };
         Some(self.session_in(shared, login))
     }
@@ -146,8 +167,8 @@ impl Guest {
     /// Logs in to read the metrics. Before the node runs nobody can log in, and the metrics name nothing of it.
     pub fn scrape<'a>(&'a self, authorization: Option<&'a [u8]>) -> BoxFuture<'a, Result<Scrape>> {
         Box::pin(async move {
-            let scrape = self.0.host.metrics().scrape();
-            if self.0.host.shared().is_some() {
+            let scrape = self.state.host.metrics().scrape();
+            if self.state.host.shared().is_some() {
                 let session = self.login_by_header(authorization).await?;
                 session.service().check("metrics", &Access::cluster(Operation::Describe))?;
             }
@@ -158,7 +179,11 @@ impl Guest {
     /// Returns the service that checks a login. It never leaves this module, because it has no login itself.
     fn service(&self) -> Result<Service> {
         let starting = || ApiError::new(ErrorCode::LeaderUnavailable, "the node is starting; retry or use another one");
-        Ok(Service::of(self.0.host.shared().ok_or_else(starting)?, self.0.identity.clone()))
+        Ok(Service::of(self.state.host.shared().ok_or_else(starting)?, self.identity()))
+    }
+
+    fn identity(&self) -> Identity {
+        Identity { address: self.behind_proxy.or(self.state.identity.address), ..self.state.identity.clone() }
     }
 
     fn session(&self, service: &Service, login: Login) -> Session {
@@ -166,8 +191,8 @@ impl Guest {
     }
 
     fn session_in(&self, shared: Arc<Shared>, login: Login) -> Session {
-        self.0.pending.get().into_iter().for_each(PendingLogin::end);
-        Session::new(shared, Identity { login, ..self.0.identity.clone() })
+        self.state.pending.get().into_iter().for_each(PendingLogin::end);
+        Session::new(shared, Identity { login, ..self.identity() })
     }
 }
 

@@ -14,7 +14,7 @@ use crate::login::{Expulsion, Login, LoginOptions};
 use crate::metrics::{GroupSource, LinkSource, NodeSource, QueueSource, Source, Sources};
 use crate::service::{Service, Shared};
 use crate::session::Identity;
-use crate::{Client, Guest, Result, audit, traces};
+use crate::{Client, Guest, Result, TrustedProxies, audit, traces};
 
 /// The protocol of what the node asks of itself.
 pub(crate) const INTERNAL: Protocol = Protocol {
@@ -50,6 +50,7 @@ struct State {
     /// Set while the node runs.
     shared: RwLock<Option<Arc<Shared>>>,
     metrics: Sources,
+    proxies: TrustedProxies,
 }
 
 /// The service while its node runs.
@@ -57,6 +58,12 @@ struct State {
 pub struct Running(Service);
 
 impl Host {
+    /// Creates the service of a server that may be behind these proxies.
+    #[must_use]
+    pub fn new(proxies: TrustedProxies) -> Self {
+        Self(Arc::new(State { proxies, ..State::default() }))
+    }
+
     /// Begins to serve from a node that is ready.
     #[must_use]
     pub fn open(&self, node: &Node, options: ServiceOptions) -> Running {
@@ -125,6 +132,10 @@ impl Host {
 
     pub(crate) fn shared(&self) -> Option<Arc<Shared>> {
         self.0.shared.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(crate) fn proxies(&self) -> &TrustedProxies {
+        &self.0.proxies
     }
 
     pub(crate) fn metrics(&self) -> &Sources {

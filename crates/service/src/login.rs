@@ -25,7 +25,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_metadata::{MetadataImage, User};
-pub use highwater_oidc::{Provider, ProviderError, ProviderOptions, is_secure_address};
+pub use highwater_oidc::{KeySource, Provider, ProviderError, ProviderOptions, Proxy, is_secure_address};
 use highwater_runtime as runtime;
 use highwater_types::{ErrorCode, Timestamp};
 use tokio::sync::Semaphore;
@@ -248,6 +248,12 @@ impl Service {
         if let Some(login) = self.login_with_own_token(password, &image).filter(|login| login.name() == Some(name)) {
             return Ok(login);
         }
+        // Some clients can only send a password. A password may also look like a token.
+        let refusal = match self.login_with_provider(password).await {
+            Some(Ok(login)) if login.name() == Some(name) => return Ok(login),
+            Some(Err(error)) => error,
+            Some(Ok(_)) | None => refused(),
+        };
         let user = image.user(name).cloned();
         let digest = hash::digest(&self.logins.key, name, password);
         if let Some(user) = &user
@@ -276,8 +282,10 @@ impl Service {
                 Ok(Login::by_password(&user))
             }
             None => {
-                self.note_failed_login(name);
-                Err(refused())
+                if refusal.code == ErrorCode::Unauthenticated {
+                    self.note_failed_login(name);
+                }
+                Err(refusal)
             }
         }
     }

@@ -21,11 +21,11 @@ use futures_util::future::BoxFuture;
 use highwater_metadata::{Access, MetadataImage};
 use highwater_types::{ErrorCode, Operation, ResourceKind};
 
-pub(crate) use self::needs::Needs;
+pub(crate) use self::needs::{Needs, is_change};
 pub use self::rules::RuleFilter;
 use crate::Service;
 use crate::audit::Grant;
-use crate::error::{ApiError, Result};
+use crate::error::{ApiError, Cause, Result};
 use crate::login::{Login, Proof, withdrawn};
 
 impl Service {
@@ -159,7 +159,12 @@ impl Service {
 
     fn lost_login(&self) -> ApiError {
         self.request.has_lost_login.store(true, Ordering::Relaxed);
-        withdrawn()
+        match self.login() {
+            Login::User { by: Proof::Token(_) | Proof::External(Some(_)), .. } => {
+                withdrawn().because(Cause::TokenEnded)
+            }
+            _ => withdrawn(),
+        }
     }
 
     /// Returns the error for something that the client may not do, which is the same whether the thing exists or not.

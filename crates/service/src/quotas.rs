@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use highwater_metadata::{Command, QuotaChange};
 use highwater_proto::v1;
-use highwater_types::{QuotaEntity, QuotaKind};
+use highwater_types::{ErrorCode, QuotaEntity, QuotaKind, limits};
 use tokio::time::Instant;
 
 use super::Service;
@@ -106,6 +106,34 @@ impl Service {
         let debt = self.usage.debt(&(QuotaKind::ConsumerByteRate, entity), self.clock.instant());
         let bytes = if debt > PAUSE_MAX { 0 } else { limit.saturating_mul(BURST.as_secs()).max(1) };
         Some(usize::try_from(bytes).unwrap_or(usize::MAX))
+    }
+
+    /// Returns the time until the client has paid for the records that it got.
+    pub(crate) fn consumer_debt(&self) -> Duration {
+        let debt = |(entity, _)| self.usage.debt(&(QuotaKind::ConsumerByteRate, entity), self.clock.instant());
+        self.quota(QuotaKind::ConsumerByteRate).map_or(Duration::ZERO, debt)
+    }
+
+    /// Refuses a request for records while the client owes more than one pause.
+    pub(crate) fn check_consumer_quota(&self) -> Result<()> {
+        let debt = self.consumer_debt();
+        if debt <= PAUSE_MAX {
+            return Ok(());
+        }
+        let seconds = debt.as_secs();
+        let message = format!("the client is {seconds} s ahead of its quota consumer_byte_rate; retry later");
+        Err(ApiError::new(ErrorCode::Overloaded, message))
+    }
+
+    /// Lowers the size of the answers that a request asks for to what the client's quota allows; 0 asks for the default.
+    pub(crate) fn limit_answers(&self, bytes_max: &mut u32) {
+        if let Some((_, limit)) = self.quota(QuotaKind::ConsumerByteRate) {
+            let allowed = u32::try_from(limit.saturating_mul(BURST.as_secs())).unwrap_or(u32::MAX).max(1);
+            let asked = if *bytes_max == 0 { limits::ANSWER_BYTES_DEFAULT } else { *bytes_max as usize };
+            if asked > allowed as usize {
+                *bytes_max = allowed;
+            }
+        }
     }
 
     /// Returns the limit that applies to the client, with the clients that share it.

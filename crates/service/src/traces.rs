@@ -174,6 +174,9 @@ impl Notes {
 
 /// Starts the task; `None` if the settings are wrong, which is logged.
 fn start(clock: Clock) -> Option<Arc<Notes>> {
+    for warning in switch::unsupported(|name| std::env::var(name).ok()) {
+        tracing::warn!("{warning}");
+    }
     let spans = match Spans::start() {
         Ok(spans) => Arc::new(spans),
         Err(error) => {

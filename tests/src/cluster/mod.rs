@@ -337,6 +337,15 @@ impl Cluster {
         settings.clone_into(&mut self.settings);
     }
 
+    /// Adds lines to a section of one node's configuration, such as `kafka`, for its next start.
+    ///
+    /// # Panics
+    /// If its file cannot be read or written.
+    pub fn add_settings(&self, id: u64, section: &str, lines: &str) {
+        let text = std::fs::read_to_string(&self.member(id).config).expect("the configuration file");
+        self.configure(id, &text.replace(&format!("[{section}]\n"), &format!("[{section}]\n{lines}\n")));
+    }
+
     /// Sets the binary for nodes that are started from now on.
     pub fn use_binary(&mut self, binary: &Path) {
         binary.clone_into(&mut self.binary);

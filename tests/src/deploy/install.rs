@@ -11,6 +11,8 @@ use crate::compose::root;
 pub enum Tools {
     /// `prometheus` and `promtool`.
     Prometheus,
+    /// `nginx`, and beside it `ngx_stream_module.so`.
+    Nginx,
     /// Helm, kubectl, and the programs of a Kubernetes cluster.
     Kubernetes,
 }
@@ -29,6 +31,7 @@ pub fn installed(tools: Tools, folder: &Path) -> Result<PathBuf, String> {
     turn.lock().expect("a file can be locked");
     let name = match tools {
         Tools::Prometheus => "prometheus",
+        Tools::Nginx => "nginx",
         Tools::Kubernetes => "kubernetes",
     };
     let mut install = Command::new(root().join("tests/deploy/install"));

@@ -6,7 +6,7 @@ import contextlib
 import os
 from collections.abc import AsyncGenerator, Mapping
 
-from highwater._access import Access
+from highwater._access import Access, Login
 from highwater._connection import Connection
 from highwater._errors import HighwaterError
 from highwater._record import Data, Headers, Position, Record, to_wire
@@ -21,10 +21,11 @@ class AsyncClient(contextlib.AbstractAsyncContextManager["AsyncClient", None]):
     `servers` is `HOST:PORT` of any node, or a comma-separated list of them, so that one may be down. Without it, the
     variable HIGHWATER_SERVER is used, or else 127.0.0.1:7400.
 
-    `user` logs in with `password`, which may be a token. `ca` enables TLS: it is the CA certificate file (PEM),
-    or "system". `certificate` and `certificate_key` are the client certificate and its private key.
-    What is missing comes from HIGHWATER_USER, HIGHWATER_PASSWORD, HIGHWATER_PASSWORD_FILE, HIGHWATER_CA,
-    HIGHWATER_CERT and HIGHWATER_CERT_KEY.
+    `user` logs in with `password`. `token` is a bearer token of the cluster or of its identity provider instead, and
+    `token_file` a file with one, which is read again when it changes. `ca` enables TLS: it is the CA certificate file
+    (PEM), or "system". `certificate` and `certificate_key` are the client certificate and its private key.
+    What is missing comes from HIGHWATER_USER, HIGHWATER_PASSWORD, HIGHWATER_PASSWORD_FILE, HIGHWATER_TOKEN,
+    HIGHWATER_TOKEN_FILE, HIGHWATER_CA, HIGHWATER_CERT and HIGHWATER_CERT_KEY.
     """
 
     def __init__(
@@ -33,11 +34,14 @@ class AsyncClient(contextlib.AbstractAsyncContextManager["AsyncClient", None]):
         *,
         user: str | None = None,
         password: str | None = None,
+        token: str | None = None,
+        token_file: str | os.PathLike[str] | None = None,
         ca: str | os.PathLike[str] | None = None,
         certificate: str | os.PathLike[str] | None = None,
         certificate_key: str | os.PathLike[str] | None = None,
     ) -> None:
-        self._connection = Connection(servers, Access(user, password, ca, certificate, certificate_key))
+        login = Login(user, password, token, token_file)
+        self._connection = Connection(servers, Access(login, ca, certificate, certificate_key))
 
     async def __aexit__(self, *_: object) -> None:
         await self.close()

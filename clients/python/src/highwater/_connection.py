@@ -100,7 +100,7 @@ class Connection:
             server, timeout = self._servers[0], max(0.001, min(_ATTEMPT_SECONDS, until - time.monotonic()))
             call = self._channel(server).unary_unary(_METHODS[kind], _encode, kind.FromString)
             try:
-                answer: A = await call(request, timeout=timeout, metadata=self._access.metadata)
+                answer: A = await call(request, timeout=timeout, metadata=self._access.login.metadata())
             except grpc.aio.AioRpcError as failure:
                 error = self._failed(server, failure)
             else:
@@ -121,7 +121,7 @@ class Connection:
         while True:
             server = self._servers[0]
             method = self._channel(server).stream_stream(_METHODS[kind], _encode, kind.FromString)
-            call = method(metadata=self._access.metadata)
+            call = method(metadata=self._access.login.metadata())
             sender = asyncio.create_task(_send(call, requests()))
             try:
                 async for answer in call:

@@ -121,12 +121,21 @@ class Client(contextlib.AbstractContextManager["Client", None]):
         *,
         user: str | None = None,
         password: str | None = None,
+        token: str | None = None,
+        token_file: str | os.PathLike[str] | None = None,
         ca: str | os.PathLike[str] | None = None,
         certificate: str | os.PathLike[str] | None = None,
         certificate_key: str | os.PathLike[str] | None = None,
     ) -> None:
         self._client = AsyncClient(
-            servers, user=user, password=password, ca=ca, certificate=certificate, certificate_key=certificate_key
+            servers,
+            user=user,
+            password=password,
+            token=token,
+            token_file=token_file,
+            ca=ca,
+            certificate=certificate,
+            certificate_key=certificate_key,
         )
 
     def __exit__(self, *_: object) -> None:

@@ -7,6 +7,7 @@ use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
     PKCS_ECDSA_P256_SHA256, date_time_ymd,
 };
+use x509_parser::extensions::GeneralName;
 
 pub(super) use rcgen::Error as IssueError;
 
@@ -63,6 +64,21 @@ impl Authority {
         params.use_authority_key_identifier_extension = true;
         Ok(Pair { certificate: params.signed_by(&key, &self.0)?.pem(), key: key.serialize_pem() })
     }
+}
+
+/// Returns the host names in a certificate (PEM); none if it is that of a client or a CA.
+pub(super) fn host_names(certificate: &[u8]) -> Vec<String> {
+    let names = || {
+        let (_, pem) = x509_parser::pem::parse_x509_pem(certificate).ok()?;
+        let certificate = pem.parse_x509().ok()?;
+        let names = certificate.subject_alternative_name().ok()??.value.general_names.iter();
+        Some(
+            names
+                .filter_map(|name| if let GeneralName::DNSName(name) = name { Some((*name).to_owned()) } else { None })
+                .collect(),
+        )
+    };
+    names().unwrap_or_default()
 }
 
 fn params(name: &str, names: Vec<String>, days: u16) -> Result<CertificateParams, IssueError> {

@@ -8,6 +8,7 @@ use std::ffi::OsString;
 use clap::{Command, ValueEnum as _};
 
 use super::option;
+use crate::args::TOKEN;
 use crate::error::CliError;
 use crate::nearest::nearest;
 use crate::output::OutputForm;
@@ -21,6 +22,7 @@ const CERT: &str = "HIGHWATER_CERT";
 const CERT_KEY: &str = "HIGHWATER_CERT_KEY";
 const USER: &str = "HIGHWATER_USER";
 const PASSWORD_FILE: &str = "HIGHWATER_PASSWORD_FILE";
+const TOKEN_FILE: &str = "HIGHWATER_TOKEN_FILE";
 
 /// The values of options that the user did not give.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -34,7 +36,15 @@ pub(crate) struct Defaults {
 impl Defaults {
     /// Collects the defaults for a command line.
     pub(crate) fn load(words: &[OsString]) -> Result<Self, CliError> {
-        Self::of(option(words, "--profile"), |name| std::env::var(name).ok(), Profiles::load)
+        let mut defaults = Self::of(option(words, "--profile"), |name| std::env::var(name).ok(), Profiles::load)?;
+        // One kind of login on the command line replaces the other kind.
+        if option(words, "--token-file").is_some() {
+            defaults.access.user = None;
+        }
+        if option(words, "--user").is_some() {
+            defaults.access.token_file = None;
+        }
+        Ok(defaults)
     }
 
     fn of(
@@ -44,12 +54,15 @@ impl Defaults {
     ) -> Result<Self, CliError> {
         let of_environment = Self::of_environment(&variable)?;
         let is_named = named.is_some();
-        let profile = match named.or_else(|| variable(PROFILE)) {
+        let mut profile = match named.or_else(|| variable(PROFILE)) {
             // An empty name means none, also where the file with the profiles cannot be read.
             Some(name) if name.is_empty() => Profile::default(),
             Some(name) => profiles()?.get(&name).cloned().map_err(CliError::Usage)?,
             None => profiles()?.current().cloned().unwrap_or_default(),
         };
+        if !is_named && variable(TOKEN).is_some_and(|token| !token.is_empty()) {
+            (profile.access.user, profile.access.token_file) = (None, None);
+        }
         let of_profile = Self {
             server: Some(profile.server).filter(|server| !server.is_empty()),
             output: profile.output,
@@ -73,6 +86,7 @@ impl Defaults {
             cert_key: set(CERT_KEY),
             user: set(USER),
             password_file: set(PASSWORD_FILE),
+            token_file: set(TOKEN_FILE),
         };
         Ok(Self { server, output: output.transpose()?, access })
     }

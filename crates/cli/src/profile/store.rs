@@ -45,12 +45,13 @@ struct Fields {
     cert_key: Option<String>,
     user: Option<String>,
     password_file: Option<String>,
+    token_file: Option<String>,
 }
 
 impl From<Fields> for Profile {
     fn from(fields: Fields) -> Self {
-        let Fields { server, output, ca, cert, cert_key, user, password_file } = fields;
-        Self { server, output, access: Access { ca, cert, cert_key, user, password_file } }
+        let Fields { server, output, ca, cert, cert_key, user, password_file, token_file } = fields;
+        Self { server, output, access: Access { ca, cert, cert_key, user, password_file, token_file } }
     }
 }
 
@@ -72,6 +73,9 @@ pub(crate) struct Access {
     /// The file with the user's password.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) password_file: Option<String>,
+    /// The file with a bearer token.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) token_file: Option<String>,
 }
 
 impl Access {
@@ -83,6 +87,7 @@ impl Access {
             "cert_key" => self.cert_key.as_deref(),
             "user" => self.user.as_deref(),
             "password_file" => self.password_file.as_deref(),
+            "token_file" => self.token_file.as_deref(),
             _ => None,
         }
     }

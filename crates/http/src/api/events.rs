@@ -9,12 +9,13 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use axum::body::Body;
-use axum::http::HeaderMap;
+use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use highwater_proto::v1;
 use highwater_runtime::admission::BytePermit;
 use highwater_service::{Answer, ApiError, ReadableTopic};
 use highwater_types::{ErrorCode, TopicId};
+use http_body_util::BodyExt as _;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -35,6 +36,10 @@ const PIECE_BYTES: u32 = 64 << 10;
 const READ_WAIT_MS: u32 = 20_000;
 /// The silence after which a comment keeps proxies from closing the stream.
 const KEEP_ALIVE: Duration = Duration::from_secs(5);
+const MEDIA_TYPE: &str = "text/event-stream";
+const HEADERS: [(&str, &str); 2] = [("content-type", MEDIA_TYPE), ("x-accel-buffering", "no")];
+/// Tells browsers after how many milliseconds they connect again.
+const RETRY: &str = "retry: 1000";
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 #[derive(Deserialize, IntoParams)]
@@ -108,7 +113,7 @@ pub(super) async fn follow(
     };
     follower.add(positions.collect()).await?;
     // An id without a message, so that a client that loses the stream before the first one misses nothing.
-    let first = format!("retry: 1000\nid: {}\n\n", follower.id());
+    let first = format!("{RETRY}\nid: {}\n\n", follower.id());
     let pieces = futures_util::stream::unfold((follower, Some(first)), |(mut follower, first)| async move {
         let piece = match first {
             Some(first) => first,
@@ -120,8 +125,21 @@ pub(super) async fn follow(
         };
         Some((Ok::<_, Infallible>(piece), (follower, None)))
     });
-    let headers = [("content-type", "text/event-stream"), ("x-accel-buffering", "no")];
-    Ok((headers, Body::from_stream(pieces)).into_response())
+    Ok((HEADERS, Body::from_stream(pieces)).into_response())
+}
+
+/// Turns a refusal that may pass into a stream that ends at once. A browser's `EventSource` connects again after the end
+/// of a stream, but never after a status other than 200.
+pub(crate) async fn keep_event_source(uri: &Uri, request: &HeaderMap, response: Response) -> Response {
+    let text = |name| header_text(request, name).ok().flatten().unwrap_or_default();
+    let may_pass = matches!(response.status(), StatusCode::SERVICE_UNAVAILABLE | StatusCode::INTERNAL_SERVER_ERROR);
+    if !may_pass || !uri.path().ends_with("/events") || !text("accept").contains(MEDIA_TYPE) {
+        return response;
+    }
+    let problem = response.into_body().collect().await.unwrap_or_default().to_bytes();
+    // The id is repeated, because an event without one may make the client forget it.
+    let (id, problem) = (text("last-event-id"), String::from_utf8_lossy(&problem));
+    (HEADERS, format!("{RETRY}\nid: {id}\nevent: problem\ndata: {}\n\n", problem.trim_end())).into_response()
 }
 
 impl Follower {

@@ -47,6 +47,7 @@ pub(super) async fn submit_job(
     let group = utf8_percent_encode(&group, SEGMENT);
     let location = format!("/v1/jobs/{topic}/{group}/{}/{}", published.partition, published.offset);
     let headers = [(header::LOCATION, location.clone())];
+    let location = format!("{}{location}", client.path_prefix);
     Ok((StatusCode::ACCEPTED, headers, Json(Accepted { location, stored: published.into() })).into_response())
 }
 

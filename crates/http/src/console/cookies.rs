@@ -25,8 +25,9 @@ fn get<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     cookies.find_map(|cookie| cookie.trim().strip_prefix(name)?.strip_prefix('=')).filter(|value| !value.is_empty())
 }
 
+/// Sets a cookie. The gate adds its path, and `Secure`.
 fn set(response: &mut Response, name: &str, value: &str, attributes: &str) {
-    if let Ok(cookie) = HeaderValue::try_from(format!("{name}={value}; Path=/; HttpOnly; SameSite=Lax{attributes}")) {
+    if let Ok(cookie) = HeaderValue::try_from(format!("{name}={value}; HttpOnly; SameSite=Lax{attributes}")) {
         response.headers_mut().append(header::SET_COOKIE, cookie);
     }
 }
@@ -36,10 +37,9 @@ pub(crate) fn session(headers: &HeaderMap) -> Option<&str> {
 }
 
 /// Gives the browser a session, or takes it away.
-pub(super) fn set_session(response: &mut Response, session: Option<&str>, is_encrypted: bool) {
+pub(super) fn set_session(response: &mut Response, session: Option<&str>) {
     let seconds = session.map_or(Duration::ZERO, |_| SESSION_LIFETIME).as_secs();
-    let secure = if is_encrypted { "; Secure" } else { "" };
-    set(response, SESSION, session.unwrap_or_default(), &format!("; Max-Age={seconds}{secure}"));
+    set(response, SESSION, session.unwrap_or_default(), &format!("; Max-Age={seconds}"));
 }
 
 /// A random text that stands in a cookie and in each form. Another site can make a browser send the cookie, but cannot

@@ -72,6 +72,7 @@ fn document(view: &View, header: &Markup, notice: Option<&Notice>) -> Html<Strin
                 meta charset="utf-8";
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 title { (view.title) " · Highwater" }
+                link rel="icon" href="/favicon.ico";
                 link rel="stylesheet" href="/console/style.css";
                 script src="/console/script.js" defer {}
             }

@@ -23,7 +23,6 @@ pub(super) const LOGOUT_PATH: &str = "/console/logout";
 #[derive(Clone)]
 pub(crate) struct Browser {
     pub(crate) guest: Guest,
-    pub(crate) is_encrypted: bool,
 }
 
 #[derive(Default, Deserialize)]
@@ -53,15 +52,15 @@ pub(super) async fn log_in(Extension(browser): Extension<Browser>, request: Requ
     let is_own_page = form.next.starts_with("/console") && form.next.parse::<Uri>().is_ok();
     let next = if is_own_page { &form.next } else { Section::Overview.path() };
     match login {
-        Ok(login) => browser.leave(next, login.cookie().as_deref()),
+        Ok(login) => leave(next, login.cookie().as_deref()),
         Err(error) => browser.page(&token, &form, Some(error.into())),
     }
 }
 
-pub(super) async fn log_out(Extension(browser): Extension<Browser>, request: Request) -> Response {
+pub(super) async fn log_out(request: Request) -> Response {
     let uri = request.uri().clone();
     match read_form(&FormToken::of(request.headers()), request).await {
-        Ok(_) => browser.leave(PATH, None),
+        Ok(_) => leave(PATH, None),
         Err(problem) => super::refusal(problem, &uri),
     }
 }
@@ -72,13 +71,13 @@ async fn read_form(token: &FormToken, request: Request) -> Result<LoginForm> {
     parse_form(&form)
 }
 
-impl Browser {
-    fn leave(&self, next: &str, session: Option<&str>) -> Response {
-        let mut response = Redirect::to(next).into_response();
-        set_session(&mut response, session, self.is_encrypted);
-        response
-    }
+fn leave(next: &str, session: Option<&str>) -> Response {
+    let mut response = Redirect::to(next).into_response();
+    set_session(&mut response, session);
+    response
+}
 
+impl Browser {
     fn page(&self, token: &FormToken, form: &LoginForm, problem: Option<Problem>) -> Response {
         let body = html! {
             @if let Some(problem) = &problem { p.notice.bad role="alert" { (sentence(&problem.detail)) } }

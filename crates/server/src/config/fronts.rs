@@ -49,6 +49,8 @@ impl Config {
             has_port: self.http.listen.is_some(),
             is_api_open: self.http.is_api_open,
             hosts: self.http.hosts.clone(),
+            path_prefix: self.http.path_prefix.as_str().into(),
+            allowed_origins: self.http.allowed_origins.clone(),
             webhook_networks: self.http.webhook_networks.clone(),
             audit_topic: self.auth.audit_topic.clone(),
         }

@@ -154,10 +154,12 @@ impl Layer {
         }
     }
 
-    /// Creates a layer with a single key from a variable or flag. The text is parsed as a TOML value if possible;
-    /// otherwise it is a string.
+    /// Creates a layer with a single key from a variable or flag. The text is parsed as a TOML value if possible,
+    /// unless the setting is a string.
     fn single(source: String, key: &str, text: &str) -> Self {
         let value = match text.parse::<Value>() {
+            // The id of a client at an identity provider may be a number, and a rule or a path may have brackets.
+            Ok(value) if value.as_str().is_none() && is_text(key) => text.into(),
             Ok(value) => value,
             Err(never) => match never {},
         };
@@ -197,6 +199,10 @@ impl Provider for Layer {
     fn data(&self) -> figment::Result<Map<Profile, Dict>> {
         Ok(Map::from([(Profile::Default, self.data.clone())]))
     }
+}
+
+fn is_text(key: &str) -> bool {
+    OPTIONS.iter().any(|option| option.key == key && ["String", "PathBuf"].contains(&option.kind))
 }
 
 fn leaf_keys(data: &Dict, prefix: &str) -> Vec<String> {

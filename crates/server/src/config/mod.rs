@@ -31,6 +31,7 @@ use std::time::Duration;
 pub use error::ConfigError;
 pub use fronts::ClientPort;
 use highwater_net::TlsFiles;
+use highwater_service::TrustedProxies;
 use highwater_service::login::{CertificateRule, ProviderOptions};
 use highwater_storage::SyncFilesystem;
 pub use layer::{Flag, Sources};
@@ -104,6 +105,10 @@ pub struct HttpConfig {
     pub is_api_open: bool,
     /// The names with a dot that are this port's own.
     pub hosts: Vec<String>,
+    /// What a proxy has before every path; empty for nothing.
+    pub path_prefix: String,
+    /// The origins whose pages may use the API.
+    pub allowed_origins: Vec<String>,
     /// The private networks that webhooks may call.
     pub webhook_networks: Vec<ipnet::IpNet>,
 }
@@ -169,6 +174,8 @@ pub struct AuthConfig {
     pub certificate_users: Vec<CertificateRule>,
     /// The identity provider whose tokens log in, too.
     pub oidc: Option<ProviderOptions>,
+    /// The proxies whose headers name the client.
+    pub proxies: TrustedProxies,
     /// The time after which a connection of Kafka's protocol needs another login; `None` if a login has no end of its own.
     pub login_lifetime: Option<Duration>,
     /// The topic that records changes and refusals.

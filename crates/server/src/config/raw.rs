@@ -5,6 +5,7 @@
 
 use std::path::PathBuf;
 
+use highwater_service::ProxyHeaders;
 use serde::Deserialize;
 
 use super::units::{Auto, ByteSize, List, Period, Rules};
@@ -22,6 +23,8 @@ pub struct ConfigOption {
     pub documentation: &'static [&'static str],
     /// The default, as the file would contain it.
     pub default: &'static str,
+    /// The name of its type.
+    pub(super) kind: &'static str,
 }
 
 macro_rules! options {
@@ -46,6 +49,7 @@ macro_rules! options {
             name: stringify!($name),
             documentation: &[$($doc,)+],
             default: $default,
+            kind: stringify!($kind),
         },)+)+];
     };
 }
@@ -120,6 +124,12 @@ options! {
         /// machine. Other such names are refused, to prevent DNS rebinding attacks. In an environment variable or a
         /// flag, use a comma-separated list.
         hosts: List = "[]";
+        /// The path under which a proxy serves this port, such as "/highwater". Requests are accepted with and without
+        /// it, and the links of the console begin with it. A trusted proxy's `X-Forwarded-Prefix` takes precedence.
+        path_prefix: String = "\"\"";
+        /// The origins whose web pages may use the API (CORS), such as `https://shop.example.com`. In an environment
+        /// variable or a flag, use a comma-separated list.
+        allowed_origins: List = "[]";
         /// Private networks that webhooks may call, such as "10.0.0.0/8". They may always call public addresses. In an
         /// environment variable or a flag, use a comma-separated list.
         webhook_networks: List = "[]";
@@ -174,9 +184,17 @@ options! {
         certificate: String = "\"\"";
         /// The private key file (PEM) of `tls.certificate`.
         key: String = "\"\"";
-        /// The CA certificate file (PEM) for the nodes' certificates. Any program with a certificate signed by these
-        /// CAs can take part in the cluster.
+        /// The certificate file (PEM) for connections between nodes, if `tls.certificate` is only for clients, such as
+        /// one of a public CA. It must allow server and client authentication. Empty: `tls.certificate`.
+        cluster_certificate: String = "\"\"";
+        /// The private key file (PEM) of `tls.cluster_certificate`.
+        cluster_key: String = "\"\"";
+        /// The CA certificate file (PEM) for the certificates that nodes show to each other.
         authority: String = "\"\"";
+        /// The names that identify a node: its certificate must have one of these host names, IP addresses or URIs as
+        /// a subject alternative name. "*.nodes.example.com" matches any first label. Empty: any program with a
+        /// certificate from `tls.authority` can take part in the cluster.
+        node_names: List = "[]";
         /// The CA certificate file (PEM) for client certificates. If it is set, clients must present a certificate for
         /// everything but health checks. Empty: no client certificate is required.
         client_authority: String = "\"\"";
@@ -201,10 +219,28 @@ options! {
         oidc_issuer: String = "\"\"";
         /// The audience that these tokens must have.
         oidc_audience: String = "\"\"";
+        /// The claim that must contain the audience, such as "client_id" for the access tokens of Amazon Cognito.
+        oidc_audience_claim: String = "\"aud\"";
         /// The claim with the name of the user. Choose one that users cannot change themselves.
         oidc_user_claim: String = "\"sub\"";
         /// The CA certificate file (PEM) for the provider's certificate. Empty: the system's CAs.
         oidc_authority: String = "\"\"";
+        /// The provider's keys (JWKS), as a URL or as the path of a file. Empty: the URL in the issuer's discovery
+        /// document.
+        oidc_jwks: String = "\"\"";
+        /// The file with a bearer token that the provider requires for its discovery document and its keys, as
+        /// Kubernetes does. It is read for every request. Empty: none.
+        oidc_token_file: String = "\"\"";
+        /// The HTTP proxy through which the provider is reached, as `http://HOST:PORT` or
+        /// `http://USER:PASSWORD@HOST:PORT`. Empty: none.
+        oidc_proxy: String = "\"\"";
+        /// The addresses or networks of the proxies in front of the HTTP and gRPC ports, such as "10.0.0.0/24". Their
+        /// headers give the client's address for rules, the audit and login delays. In an environment variable or a
+        /// flag, use a comma-separated list.
+        trusted_proxies: List = "[]";
+        /// The headers that these proxies set: "x-forwarded" (`X-Forwarded-For`, `-Proto` and `-Host`) or "forwarded"
+        /// (RFC 7239). The other kind is not read, because a client could forge it.
+        proxy_headers: ProxyHeaders = "\"x-forwarded\"";
         /// The time after which a Kafka connection must re-authenticate, which clients do without reconnecting. 0s: a
         /// login lasts as long as the password or the token.
         login_lifetime: Period = "\"0s\"";

@@ -1,5 +1,6 @@
 //! Merges the layers, converts every value to its final type and checks its range. No other code does this.
 
+mod proxies;
 mod security;
 
 use std::collections::BTreeSet;
@@ -47,7 +48,7 @@ pub(super) fn resolve(layers: Vec<Layer>) -> Result<Config, ConfigError> {
     let figment = layers.into_iter().fold(Figment::new(), Figment::merge);
     let raw: Raw = figment.extract().map_err(|error| wrong_type(&figment, error))?;
     let mut check = Check { settings: settings_of(&figment), tls: None, auth: AuthConfig::default() };
-    check.tls = check.tls(raw.tls)?;
+    check.tls = check.tls(raw.tls, raw.cluster.first_voters.0.len() > 1 || !raw.cluster.join.0.is_empty())?;
     check.auth = check.auth(raw.auth)?;
     let limits = check.limits(&raw.limits)?;
     let grpc = check.grpc(&raw.grpc)?;
@@ -106,13 +107,13 @@ impl Check {
         let is_open = raw.allow_insecure_network || raw.allow_insecure_api;
         let listen =
             (!raw.listen.is_empty()).then(|| self.listen("http", "http.listen", &raw.listen, is_open)).transpose()?;
-        let networks: Result<_, _> = raw.webhook_networks.0.iter().map(|network| network.parse()).collect();
-        let allowed = || "a list of networks, such as 10.0.0.0/8 or 192.168.1.7/32".to_owned();
         Ok(HttpConfig {
             listen,
             is_api_open: raw.allow_insecure_api || listen.is_some_and(|listen| listen.ip().is_loopback()),
             hosts: raw.hosts.0.clone(),
-            webhook_networks: networks.map_err(|_| self.not_allowed("http.webhook_networks", allowed()))?,
+            path_prefix: self.path_prefix(&raw.path_prefix)?,
+            allowed_origins: self.origins(&raw.allowed_origins)?,
+            webhook_networks: self.networks("http.webhook_networks", &raw.webhook_networks)?,
         })
     }
 

@@ -305,3 +305,31 @@ fn a_comma_in_a_mapping_rule_does_not_split_it() {
     assert_eq!(rules("").unwrap(), 0);
     assert!(rules("DEFAULT,other").is_err());
 }
+
+#[test]
+fn a_string_may_look_like_a_number() {
+    let sources = Sources::default().with_flag("--set", "auth.oidc_issuer", "https://login.example");
+    let config = Config::load(&sources.with_flag("--set", "auth.oidc_audience", "0123456789")).unwrap();
+    assert_eq!(config.auth.oidc.unwrap().audience, "0123456789");
+}
+
+#[test]
+fn settings_for_proxies_and_providers_that_cannot_work_are_refused() {
+    let provider = "auth.oidc_issuer = 'https://login.example'\nauth.oidc_audience = 'a'\n";
+    for (text, key) in [
+        ("http.path_prefix = 'highwater'", "http.path_prefix"),
+        ("http.path_prefix = '/console/a'", "http.path_prefix"),
+        ("http.allowed_origins = ['*']", "http.allowed_origins"),
+        ("http.allowed_origins = ['https://shop.example/app']", "http.allowed_origins"),
+        ("auth.trusted_proxies = ['ingress']", "auth.trusted_proxies"),
+        ("auth.proxy_headers = 'x-real-ip'", "auth.proxy_headers"),
+        ("auth.oidc_jwks = 'keys.json'", "auth.oidc_issuer"),
+        (&format!("{provider}auth.oidc_jwks = 'http://login.example/keys'"), "auth.oidc_jwks"),
+        (&format!("{provider}auth.oidc_proxy = 'proxy:3128'"), "auth.oidc_proxy"),
+        ("tls.node_names = ['node']", "tls.certificate"),
+        ("[tls]\ncertificate = 'a'\nkey = 'b'\nauthority = 'c'\ncluster_key = 'd'", "tls.cluster_certificate"),
+    ] {
+        let refusal = message(from_file(text));
+        assert!(refusal.contains(key), "{text}: {refusal}");
+    }
+}

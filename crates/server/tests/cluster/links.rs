@@ -89,6 +89,12 @@ fn an_isolated_node_says_so_and_sends_its_clients_away() {
             assert_eq!(alone.get(path).await.is(503)["retryable"], true, "{path}");
         }
         assert!(alone.get("/console").await.text.contains("is cut off"));
+        let source = alone.with("accept", "text/event-stream").with("last-event-id", "0:7");
+        let refused = source.get("/v1/topics/orders/events").await;
+        assert!(
+            refused.status == 200 && refused.text.starts_with("retry: 1000\nid: 0:7\nevent: problem\n"),
+            "{refused:?}"
+        );
         let soon = Duration::from_secs(5);
         assert!(timeout(soon, Http::finish(events)).await.unwrap().text.contains("is cut off"));
         assert_eq!(timeout(soon, connection.read(&mut [0])).await.unwrap().unwrap(), 0);

@@ -95,6 +95,19 @@ async fn quotas_slow_a_client_down() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_read_has_no_more_than_a_second_of_the_quota() {
+    let fixture = Fixture::new().await;
+    let (admin, http) = (users::create(fixture.server.address()).await, fixture.http().as_user("allowed"));
+    for _ in 0..40 {
+        http.post(PUBLISH, json!("x".repeat(10_000))).await.is(201);
+    }
+    let entity = QuotaEntity { user: Some("allowed".to_owned()), ..Default::default() };
+    admin.alter_quota(entity, [(QuotaKind::ConsumerByteRate, Some(25_000))]).await.unwrap();
+    let page = http.get("/v1/topics/orders/0/messages").await.is(200);
+    assert_eq!(page["messages"].as_array().unwrap().len(), 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn pages_of_other_sites_cannot_act() {
     let fixture = Fixture::with(&[("http.hosts", "broker.example")]).await;
     let http = fixture.http();

@@ -57,9 +57,28 @@ async fn a_token_of_the_provider_is_a_login_until_it_expires() {
         let last = refused.call(2, &SaslAuthenticateRequest::default().with_auth_bytes("\u{1}".into()));
         assert_eq!(last.error_code, 58);
         let message = last.error_message.unwrap();
-        assert!(message.contains("InvalidAudience"), "{message:?}");
+        assert!(message.contains("claim 'aud' does not contain 'orders'"), "{message:?}");
     };
     fixture.client(test).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_token_that_cannot_be_checked_closes_the_connection_so_that_the_client_retries() {
+    let issuer = Issuer::start();
+    let (keys, token) = (format!("{}/private/keys", issuer.address), issuer.token(&json!({})));
+    let settings =
+        [("auth.oidc_issuer", &*issuer.address), ("auth.oidc_audience", AUDIENCE), ("auth.oidc_jwks", &keys)];
+    let test = move |client: Client| {
+        let messages =
+            [("OAUTHBEARER", format!("n,,\u{1}auth=Bearer {token}\u{1}\u{1}")), ("PLAIN", format!("\0ann\0{token}"))];
+        for (mechanism, message) in messages {
+            let mut client = client.another();
+            client.call(1, &SaslHandshakeRequest::default().with_mechanism(text(mechanism)));
+            client.send(2, 1, &SaslAuthenticateRequest::default().with_auth_bytes(message.into()));
+            assert!(client.answer().is_none(), "{mechanism}");
+        }
+    };
+    Fixture::with(&settings).await.client(test).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

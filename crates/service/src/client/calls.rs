@@ -39,12 +39,14 @@ macro_rules! calls {
 /// Defines operations whose answers carry records, which count against the quota of consumers. They change nothing that
 /// lasts, and some of them wait, so they end as soon as a permission is withdrawn.
 macro_rules! deliveries {
-    ($($(#[$doc:meta])+ $name:ident($Request:ident) -> $Response:ty, $bytes:expr;)+) => {
+    ($($(#[$doc:meta])+ $name:ident($Request:ident $(, $size:ident)?) -> $Response:ty, $bytes:expr;)+) => {
         impl Client {$(
             $(#[$doc])+
             pub fn $name(&self, request: v1::$Request) -> BoxFuture<'_, Result<$Response>> {
                 Box::pin(async move {
                     self.0.hold(stringify!($name), &request)?;
+                    self.0.check_consumer_quota()?;
+                    $(let mut request = request; self.0.limit_answers(&mut request.$size);)?
                     let answer = self.0.while_allowed(self.0.$name(request)).await?;
                     let bytes: fn(&$Response) -> usize = $bytes;
                     self.0.pay(QuotaKind::ConsumerByteRate, || bytes(&answer)).await;
@@ -62,7 +64,7 @@ macro_rules! deliveries {
 
 deliveries! {
     /// Reads records once.
-    read(ReadRequest) -> Answer<v1::ReadResponse>, |answer| answer.message.encoded_len();
+    read(ReadRequest, bytes_max) -> Answer<v1::ReadResponse>, |answer| answer.message.encoded_len();
     /// Returns the messages of a queue that are available now, or the first ones that arrive.
     receive_messages(ReceiveRequest) -> v1::ReceiveResponse, Message::encoded_len;
     /// Returns messages of a queue without leasing them.

@@ -1,8 +1,8 @@
 //! The operations that stream: they take the client's requests, and send typed answers into a channel that the front reads
 //! as fast as the connection takes them. A stream ends when a permission that one of its requests needed is withdrawn.
 
-use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
+use futures_util::{StreamExt, TryStreamExt};
 use highwater_proto::v1;
 use prost::Message;
 use tokio::sync::mpsc::Sender;
@@ -36,6 +36,10 @@ impl Client {
     ) -> BoxFuture<'static, Result<()>> {
         let unknown = "a read stream request must be `open` or `credit`";
         let requests = self.checked("read_stream", requests, |request| request.kind, unknown);
+        let requests = self.limited(requests, |request| match request {
+            v1::read_stream_request::Kind::Open(open) => Some(&mut open.bytes_max),
+            v1::read_stream_request::Kind::Credit(_) => None,
+        });
         let served = self.0.clone().read_stream(requests, self.charged(answers));
         self.stream(Box::pin(served))
     }
@@ -48,6 +52,10 @@ impl Client {
     ) -> BoxFuture<'static, Result<()>> {
         let unknown = "unknown session request; upgrade all nodes to the client's version";
         let requests = self.checked("group_session", requests, |request| request.kind, unknown);
+        let requests = self.limited(requests, |request| match request {
+            v1::session_request::Kind::Open(open) => Some(&mut open.bytes_max),
+            _ => None,
+        });
         let served = self.0.clone().group_session(requests, self.charged(answers));
         self.stream(Box::pin(served))
     }
@@ -81,6 +89,15 @@ impl Client {
             let request = request?;
             service.hold(action, &request)?;
             content(request).ok_or_else(|| ApiError::invalid(unknown))
+        }))
+    }
+
+    /// Limits the size of answers that requests ask for to the client's quota.
+    fn limited<K: 'static>(&self, requests: Requests<K>, size: fn(&mut K) -> Option<&mut u32>) -> Requests<K> {
+        let service = self.0.clone();
+        Box::pin(requests.map_ok(move |mut request| {
+            size(&mut request).into_iter().for_each(|bytes_max| service.limit_answers(bytes_max));
+            request
         }))
     }
 

@@ -3,7 +3,7 @@
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, NodeId, Offset, OffsetRange, Sequence};
 
-use super::ApiError;
+use super::{ApiError, Cause};
 
 impl ApiError {
     /// Converts the error to a message.
@@ -12,7 +12,7 @@ impl ApiError {
         v1::Error {
             code: self.code.number(),
             message: self.message.clone(),
-            retryable: self.code.is_retryable(),
+            retryable: self.code.is_retryable() || self.cause == Some(Cause::TokenEnded),
             valid_start: self.valid.map(|range| range.start.to_wire()),
             valid_end: self.valid.map(|range| range.end.to_wire()),
             leader_node: self.leader.map(NodeId::get),
@@ -35,6 +35,7 @@ impl ApiError {
             leader_address: error.leader_address,
             expected_sequence: error.expected_sequence.map(Sequence::new),
             record: None,
+            cause: None,
         }
     }
 }

@@ -1,5 +1,5 @@
 //! Opens a connection to the client API of another node: at its address for clients, or over the link between the nodes
-//! if that is relayed or the address cannot be reached from here.
+//! if that is relayed, if the address cannot be reached from here, or if it has a certificate that is only for clients.
 
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -26,7 +26,7 @@ pub(super) struct Dial {
 
 impl Dial {
     async fn open(self, address: String) -> Result<Stream, ConnectError> {
-        if self.peers.is_relayed(self.node)
+        if (self.peers.is_relayed(self.node) || !self.connector.can_verify())
             && let Some(tunnel) = self.tunnel().await
         {
             return Ok(tunnel);

@@ -4,16 +4,19 @@ use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use highwater_metadata::{Command, MetadataImage, Token};
+use highwater_oidc::TokenError;
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, Timestamp};
 
 use super::hash::{Digest, Mechanism, random};
-use super::{Login, Proof, refused};
+use super::{Login, Proof};
 use crate::Service;
 use crate::error::{ApiError, Result};
 
 /// The beginning of every token of the cluster, by which tools that search for secrets find one in the wrong place.
 const PREFIX: &str = "hw_";
+/// The encoded `{` with which every JSON Web Token begins, if no white space follows it.
+const JWT_PREFIX: &str = "eyJ";
 const SECRET_BYTES: usize = 32;
 
 /// Returns the hash by which a token is known.
@@ -25,42 +28,52 @@ fn digest(secret: &str) -> Digest {
 
 /// Returns whether a text may contain a token of the cluster, or one of an identity provider.
 pub(crate) fn looks_like_token(text: &str) -> bool {
-    /// The encoded `{"` with which every JSON Web Token begins.
-    const JWT_PREFIX: &str = "eyJ";
     [PREFIX, JWT_PREFIX]
         .iter()
         .any(|prefix| text.split_once(prefix).is_some_and(|(_, rest)| rest.len() >= SECRET_BYTES))
+}
+
+fn refused_token() -> ApiError {
+    ApiError::new(ErrorCode::Unauthenticated, "the token is unknown, has expired or was revoked")
 }
 
 impl Service {
     /// Logs in with a token of the cluster or of the identity provider.
     ///
     /// # Errors
-    /// When the token is invalid, expired or withdrawn.
+    /// When the token is invalid, expired or withdrawn, or cannot be checked at the moment.
     pub(crate) async fn login_with_token(&self, token: &str) -> Result<Login> {
-        let from = self.address();
-        // Every HTTP request logs in, and even a sleep of no length lasts until the timer's next tick.
-        let pause = self.logins.failures.pause(from);
-        if !pause.is_zero() {
+        let login = match self.login_with_own_token(token, &self.router.image()) {
+            Some(login) => Ok(login),
+            None => self.login_with_provider(token).await.unwrap_or_else(|| Err(refused_token())),
+        };
+        // Nobody guesses a token, so a valid one need not wait for the failures of others from its address.
+        if login.as_ref().is_err_and(|error| error.code == ErrorCode::Unauthenticated) {
+            let pause = self.logins.failures.pause(self.address());
+            self.note_failed_login("");
             tokio::time::sleep(pause).await;
         }
-        let login = match (self.login_with_own_token(token, &self.router.image()), &self.logins.options.provider) {
-            (Some(login), _) => Ok(login),
-            (None, Some(provider)) if !token.starts_with(PREFIX) => match provider.check(token).await {
-                Ok(identity) => {
-                    let end = i64::try_from(identity.expires_at_seconds.saturating_mul(1_000)).unwrap_or(i64::MAX);
-                    let by = Proof::External(Some(Timestamp::from_ms(end)));
-                    Ok(Login::User { name: identity.user.into(), by })
-                }
-                Err(error) => Err(ApiError::new(ErrorCode::Unauthenticated, error.to_string())),
-            },
-            (None, _) => Err(refused()),
-        };
-        match login.is_ok() {
-            true => self.logins.failures.forget(from),
-            false => self.note_failed_login(""),
-        }
         login
+    }
+
+    /// Logs in with a token of the identity provider; `None` if there is no provider, or the text is no such token.
+    pub(super) async fn login_with_provider(&self, token: &str) -> Option<Result<Login>> {
+        let provider = self
+            .logins
+            .options
+            .provider
+            .as_ref()
+            .filter(|_| !token.starts_with(PREFIX) && token.split('.').count() == 3)?;
+        Some(match provider.check(token).await {
+            Ok(identity) => {
+                let end = i64::try_from(identity.expires_at_seconds.saturating_mul(1_000)).unwrap_or(i64::MAX);
+                Ok(Login::User { name: identity.user.into(), by: Proof::External(Some(Timestamp::from_ms(end))) })
+            }
+            Err(error @ TokenError::KeysUnavailable) => {
+                Err(ApiError::new(ErrorCode::LeaderUnavailable, error.to_string()))
+            }
+            Err(error) => Err(ApiError::new(ErrorCode::Unauthenticated, error.to_string())),
+        })
     }
 
     /// Returns the login of a token of the cluster.

@@ -148,6 +148,13 @@ needs! {
     ListQuotasRequest(_) => [Access::cluster(DescribeConfigs)];
 }
 
+/// Returns whether an action that is allowed by this permission changes something other than records. Seeking a group
+/// does, although it needs only the permission to read, as in Kafka.
+pub(crate) fn is_change(action: &str, access: &Access<'_>) -> bool {
+    let is_seek = access.resource == highwater_types::ResourceKind::Group && action.ends_with("seek_group");
+    is_seek || matches!(access.operation, Alter | AlterConfigs | Create | Delete)
+}
+
 /// Returns what it takes to do something to a group's offsets in some topics.
 fn in_group<'a>(
     operation: highwater_types::Operation,

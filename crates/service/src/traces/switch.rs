@@ -19,6 +19,29 @@ pub(super) fn is_on(get: impl Fn(&str) -> Option<String>) -> bool {
     }
 }
 
+/// Returns a warning for each variable that has no effect. The library falls back to its defaults without a word.
+pub(super) fn unsupported(get: impl Fn(&str) -> Option<String>) -> Vec<String> {
+    let supported: [(&str, &[&str]); 5] = [
+        ("COMPRESSION", &["gzip", "none"]),
+        ("PROTOCOL", &["grpc", "http/protobuf"]),
+        ("CERTIFICATE", &[]),
+        ("CLIENT_CERTIFICATE", &[]),
+        ("CLIENT_KEY", &[]),
+    ];
+    let variables = ["", "TRACES_"]
+        .into_iter()
+        .flat_map(|signal| supported.map(|(option, values)| (format!("OTEL_EXPORTER_OTLP_{signal}{option}"), values)));
+    let warning = |(name, values): (String, &[&str])| {
+        let is_supported = |value: &str| value.is_empty() || values.iter().any(|one| one.eq_ignore_ascii_case(value));
+        let value = get(&name).filter(|value| !is_supported(value.trim()))?;
+        Some(match values {
+            [] => format!("{name} has no effect: spans are sent without TLS, so run a collector beside the node"),
+            _ => format!("{name} has no effect: it is {value:?}, and the supported values are {values:?}"),
+        })
+    };
+    variables.filter_map(warning).collect()
+}
+
 /// Returns whether the environment names the service.
 pub(super) fn has_service_name(get: impl Fn(&str) -> Option<String>) -> bool {
     get("OTEL_SERVICE_NAME").is_some_and(|name| !name.is_empty())
@@ -45,6 +68,19 @@ mod tests {
         assert!(!is_on(with(&[endpoint, ("OTEL_TRACES_EXPORTER", "none")])));
         assert!(!is_on(with(&[endpoint, ("OTEL_TRACES_EXPORTER", "zipkin")])));
         assert!(!is_on(with(&[endpoint, ("OTEL_SDK_DISABLED", "TRUE")])));
+    }
+
+    #[test]
+    fn a_variable_without_an_effect_is_named() {
+        assert!(unsupported(with(&[("OTEL_EXPORTER_OTLP_COMPRESSION", "GZIP")])).is_empty());
+        let warnings = unsupported(with(&[
+            ("OTEL_EXPORTER_OTLP_TRACES_COMPRESSION", "zstd"),
+            ("OTEL_EXPORTER_OTLP_CERTIFICATE", "ca.crt"),
+        ]));
+        assert!(
+            matches!(&warnings[..], [tls, zstd] if tls.contains("without TLS") && zstd.contains(r#"it is "zstd""#)),
+            "{warnings:?}"
+        );
     }
 
     #[test]

@@ -1,0 +1,103 @@
+//! The subject of a certificate as text, spelled as Java spells it for Kafka (RFC 2253), so that ACLs and mapping rules
+//! that were copied from Kafka match.
+
+use std::fmt::Write as _;
+
+use x509_parser::asn1_rs::{Any, Tag, ToDer as _};
+use x509_parser::x509::{AttributeTypeAndValue, X509Name};
+
+/// The attribute types that have a keyword. All others are written as their object identifier.
+const KEYWORDS: [(&str, &str); 9] = [
+    ("2.5.4.3", "CN"),
+    ("2.5.4.6", "C"),
+    ("2.5.4.7", "L"),
+    ("2.5.4.8", "ST"),
+    ("2.5.4.9", "STREET"),
+    ("2.5.4.10", "O"),
+    ("2.5.4.11", "OU"),
+    ("0.9.2342.19200300.100.1.1", "UID"),
+    ("0.9.2342.19200300.100.1.25", "DC"),
+];
+
+/// Returns a name as text, such as `CN=billing,O=Example`.
+pub(crate) fn text_of(name: &X509Name<'_>) -> String {
+    let parts = name.iter().map(|part| part.iter().map(attribute).collect::<Vec<_>>().join("+"));
+    let mut parts: Vec<String> = parts.collect();
+    parts.reverse();
+    parts.join(",")
+}
+
+fn attribute(attribute: &AttributeTypeAndValue<'_>) -> String {
+    let (id, value) = (attribute.attr_type().to_id_string(), attribute.attr_value());
+    let keyword = KEYWORDS.iter().find(|(known, _)| *known == id).map(|(_, keyword)| *keyword);
+    if let Some((keyword, text)) = keyword.zip(decoded(value)) {
+        return format!("{keyword}={}", escaped(&text));
+    }
+    let mut text = format!("{}=#", keyword.unwrap_or(&id));
+    for byte in value.to_der_vec().unwrap_or_default() {
+        let _infallible = write!(text, "{byte:02x}");
+    }
+    text
+}
+
+fn decoded(value: &Any<'_>) -> Option<String> {
+    match value.tag() {
+        Tag::Utf8String => String::from_utf8(value.data.to_vec()).ok(),
+        Tag::PrintableString | Tag::Ia5String | Tag::T61String | Tag::GeneralString => {
+            Some(value.data.iter().copied().map(char::from).collect())
+        }
+        Tag::BmpString => {
+            let (units, []) = value.data.as_chunks::<2>() else { return None };
+            char::decode_utf16(units.iter().copied().map(u16::from_be_bytes)).collect::<Result<_, _>>().ok()
+        }
+        _ => None,
+    }
+}
+
+fn escaped(value: &str) -> String {
+    let is_blank = |c: char| c == ' ' || c == '\r';
+    let inner = value.len() - value.trim_start_matches(is_blank).len()..value.trim_end_matches(is_blank).len();
+    let mut text = String::with_capacity(value.len());
+    for (at, c) in value.char_indices() {
+        match c {
+            '\0' => text.push_str("\\00"),
+            _ if ",=+<>#;\"\\".contains(c) || !inner.contains(&at) => text.extend(['\\', c]),
+            _ => text.push(c),
+        }
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use rcgen::{CertificateParams, DistinguishedName, DnType, DnValue, KeyPair};
+
+    use super::*;
+    use crate::certificate::Certificate;
+
+    fn subject(attributes: Vec<(DnType, DnValue)>) -> String {
+        let mut params = CertificateParams::default();
+        params.distinguished_name = DistinguishedName::new();
+        attributes.into_iter().for_each(|(kind, value)| params.distinguished_name.push(kind, value));
+        let certificate = params.self_signed(&KeyPair::generate().unwrap()).unwrap();
+        text_of(Certificate::parse(certificate.der()).unwrap().0.subject())
+    }
+
+    /// The expected texts are those of Java's `X500Principal.getName()`.
+    #[test]
+    fn a_subject_is_spelled_as_kafka_spells_it() {
+        let custom = |id: &[u64]| DnType::CustomDnType(id.to_vec());
+        let with_mail = vec![
+            (custom(&[0, 9, 2342, 19_200_300, 100, 1, 1]), "u1".into()),
+            (DnType::CommonName, "app".into()),
+            (custom(&[1, 2, 840, 113_549, 1, 9, 1]), DnValue::Ia5String("a@b.test".try_into().unwrap())),
+        ];
+        assert_eq!(subject(with_mail), "1.2.840.113549.1.9.1=#16086140622e74657374,CN=app,UID=u1");
+        let unusual = vec![
+            (DnType::StateOrProvinceName, DnValue::BmpString("Zürich".try_into().unwrap())),
+            (custom(&[2, 5, 4, 5]), DnValue::PrintableString("7".try_into().unwrap())),
+            (DnType::OrganizationName, " A, B=#1 ".into()),
+        ];
+        assert_eq!(subject(unusual), r"O=\ A\, B\=\#1\ ,2.5.4.5=#130137,ST=Zürich");
+    }
+}
