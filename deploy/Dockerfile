@@ -1,4 +1,4 @@
-# The image of Highwater: one static binary and its settings. No shell, no libraries, no root.
+# The image of Highwater: one static binary, its settings and the public CA certificates. No shell, no libraries, no root.
 #
 #   with a registry:      docker build -t highwater -f deploy/Dockerfile .
 #   without a registry:   deploy/image            (cargo builds the binary on this machine; target "host-binary")
@@ -37,3 +37,5 @@ RUN triple="$(rustc -vV | sed -n 's/^host: //p')" \
 
 FROM base AS release
 COPY --from=build /highwater /usr/bin/highwater
+# For webhooks and identity providers with HTTPS.
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/

@@ -13,6 +13,7 @@ x-environment: &environment
   HIGHWATER_SERVER: "unix:/var/lib/highwater/data/local.sock"
   HIGHWATER_AUTH__FIRST_USER: "admin"
   HIGHWATER_TLS__AUTHORITY: "/etc/highwater/tls/certs/authority.crt"
+  HIGHWATER_TLS__NODE_NAMES: "node-1,node-2,node-3,highwater-node"
   HIGHWATER_GRPC__ALLOW_INSECURE_NETWORK: "false"
   HIGHWATER_CLUSTER__ALLOW_INSECURE_NETWORK: "false"
   HIGHWATER_HTTP__ALLOW_INSECURE_NETWORK: "false"

@@ -21,14 +21,26 @@ cluster:
 # Certificates and logins. Without them, every client that reaches the ports has full access.
 security:
   # The name of a secret with tls.crt, tls.key and ca.crt, as cert-manager creates it. The certificate must be valid for
-  # server and client authentication, and for the names *.RELEASE-nodes.NAMESPACE.svc and RELEASE.NAMESPACE.svc.
+  # server and client authentication, and for the names *.RELEASE-nodes.NAMESPACE.svc and RELEASE.NAMESPACE.svc. Only
+  # certificates for the first of these names can join the cluster.
   certificateSecret: ""
   # The first user, an administrator, and the name of a secret with its password under the key "password".
   firstUser: ""
   passwordSecret: ""
+  # The user and group of the pods, and the group of their volumes. With null, and always on OpenShift, the platform
+  # assigns them.
+  userId: 10001
 
 # Settings of every node (docs/settings.md), such as {limits: {connections: 2000}}
 settings: {}
+# The same in TOML, as the documentation shows settings. `settings` takes precedence. This value needs Helm 3.17.
+config: ""
+
+# Further variables, volumes and mounts of the nodes, as in the specification of a pod.
+extraEnv: []
+extraEnvFrom: []
+extraVolumes: []
+extraVolumeMounts: []
 
 storage:
   # Empty: the default class of the Kubernetes cluster. Local or block storage; no NFS.
@@ -72,9 +84,11 @@ service:
 # plugin that enforces policies.
 networkPolicy:
   enabled: true
-  # Further clients, as in `from` of a NetworkPolicy, such as [{namespaceSelector: {matchLabels: {team: shop}}}]
+  # Further clients of gRPC, HTTP and Kafka's protocol, such as an ingress controller, as in `from` of a NetworkPolicy:
+  # [{namespaceSelector: {matchLabels: {team: shop}}}]
   clients: []
-  # Who may read metrics, in the same form. Empty: every pod of the Kubernetes cluster.
+  # Who may reach only the HTTP port, to read metrics, in the same form. That port also serves the API and the console.
+  # Empty: the pods with the label app.kubernetes.io/name=prometheus, in every namespace.
   metrics: []
 
 # For the Prometheus operator, and for Grafana with the sidecar that loads dashboards from ConfigMaps.

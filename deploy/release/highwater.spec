@@ -5,6 +5,7 @@ Release: 1
 Summary: Message broker and event log in one program
 License: MIT OR Apache-2.0
 Requires(post): /usr/sbin/useradd
+Recommends: ca-certificates
 # The binary is finished: nothing is stripped, compressed or searched for libraries here.
 AutoReqProv: no
 %global debug_package %{nil}

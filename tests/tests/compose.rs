@@ -56,6 +56,8 @@ fn one_command_starts_a_node_that_keeps_its_data() {
         assert!(Instant::now() < deadline, "the health check fails");
         std::thread::sleep(Duration::from_millis(100));
     }
+    let authorities = docker(&["cp", &format!("{}:/etc/ssl/certs/ca-certificates.crt", container.name()), "-"]);
+    assert!(authorities.contains("BEGIN CERTIFICATE"), "webhooks and identity providers need them for HTTPS");
     container.stop();
 
     // This container takes the address of the first one, so the next one gets another.

@@ -188,6 +188,7 @@ fn install(kubernetes: &Kubernetes, image: &str) -> String {
 fn the_chart_starts_a_cluster_in_kubernetes() {
     let Some((kubernetes, image)) = kubernetes("the Helm chart in Kubernetes") else { return };
     accepts_the_manifests(&kubernetes, &chart());
+    follows_the_platform_and_the_settings(&kubernetes, &chart());
     assert_eq!(kubernetes.ok(&install(&kubernetes, &image)), "tea\n");
 }
 
@@ -266,12 +267,40 @@ fn accepts_the_manifests(kubernetes: &Kubernetes, chart: &str) {
     for (values, why) in [
         ("replica=3", "'replica' not allowed"),
         ("replicas=1", "set cluster.firstVoters to 1"),
+        ("config=[auth", "config is not valid TOML"),
         ("security.firstUser=a", "needs security.passwordSecret"),
     ] {
         let refused = kubernetes.run(&format!("helm template highwater {chart} --set {values}"));
         let said = String::from_utf8_lossy(&refused.stderr);
         assert!(!refused.status.success() && said.contains(why), "{values}: {said}");
     }
+}
+
+/// Writes the values of the manual's section on other settings to a file.
+fn documented_values() -> tempfile::NamedTempFile {
+    let page = std::fs::read_to_string(root().join("docs/kubernetes.md")).expect("the manual");
+    let values = page.split("```").find_map(|block| block.strip_prefix("yaml\nconfig:")).expect("its example");
+    let file = tempfile::NamedTempFile::new().expect("a temporary file");
+    std::fs::write(file.path(), format!("config:{values}")).expect("a file can be written");
+    file
+}
+
+fn follows_the_platform_and_the_settings(kubernetes: &Kubernetes, chart: &str) {
+    let (values, file) = (documented_values(), tempfile::NamedTempFile::new().expect("a temporary file"));
+    let manifests = |options: &str| kubernetes.ok(&format!("helm template highwater {chart} {options}"));
+    let variables = "extraEnv[0].name=TZ,extraEnv[0].value=UTC,extraEnvFrom[0].secretRef.name=otel";
+    let documented = manifests(&format!("-f {} --set {variables}", values.path().display()));
+    std::fs::write(file.path(), &documented).expect("a file can be written");
+    kubernetes.ok(&format!("kubectl apply --dry-run=server --validate=strict -f {}", file.path().display()));
+    for part in ["HIGHWATER_HTTP__PATH_PREFIX", "/etc/highwater/kubernetes", "name: TZ", "runAsUser: 10001", "h2c"] {
+        assert!(documented.contains(part), "{part}: {documented}");
+    }
+    for options in ["--set security.userId=null", "--api-versions security.openshift.io/v1"] {
+        assert!(!manifests(options).contains("10001"), "{options}");
+    }
+    assert!(manifests("--set security.certificateSecret=tls").contains(r#""*.highwater-nodes.default.svc""#));
+    let encrypted = manifests("--set settings.tls.certificate=/etc/own/tls.crt");
+    assert!(encrypted.contains("scheme: HTTPS") && !encrypted.contains("h2c"), "{encrypted}");
 }
 
 /// Returns whether the first pod passes its probes for liveness and readiness, by the same requests that Kubernetes makes.

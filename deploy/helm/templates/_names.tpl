@@ -32,7 +32,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- toJson $voters }}
 {{- end }}
 
-{{- /* The settings of every node as environment variables; values.settings overrides the chart's own. */}}
+{{- /* The settings of every node as environment variables; the values override the chart's own. */}}
 {{- define "highwater.settings" -}}
 {{- $own := printf "$(POD_NAME).%s-nodes.%s.svc" (include "highwater.name" .) .Release.Namespace }}
 {{- $all := dict
@@ -47,12 +47,21 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 }}
 {{- with .Values.security.certificateSecret }}
 {{- $_ := set $all "tls" (dict "certificate" "/etc/highwater/tls/tls.crt" "key" "/etc/highwater/tls/tls.key"
-  "authority" "/etc/highwater/tls/ca.crt") }}
+  "authority" "/etc/highwater/tls/ca.crt" "node_names" (list (replace "$(POD_NAME)" "*" $own))) }}
 {{- end }}
 {{- with .Values.security.firstUser }}
 {{- $_ := set $all "auth" (dict "first_user" . "first_password_file" "/etc/highwater/first-user/password") }}
 {{- end }}
-{{- range $section, $settings := mustMergeOverwrite $all (deepCopy .Values.settings) }}
+{{- $config := dict }}
+{{- if .Values.config }}
+{{- /* Evaluated only here, because Helm before 3.17 lacks this function. */}}
+{{- $config = tpl "{{ fromToml .Values.config | toJson }}" . | fromJson }}
+{{- with $config.Error }}{{ fail (printf "config is not valid TOML: %s" .) }}{{ end }}
+{{- range $section, $settings := $config }}
+{{- if not (kindIs "map" $settings) }}{{ fail (printf "config has %s outside of a section such as [auth]" $section) }}{{ end }}
+{{- end }}
+{{- end }}
+{{- range $section, $settings := mustMergeOverwrite $all $config (deepCopy .Values.settings) }}
 {{- range $name, $value := $settings }}
 {{- /* Helm reads integers in a values file as floats, and large ones would be written with an exponent. */}}
 {{- if kindIs "float64" $value }}{{ $value = int64 $value }}{{ end }}
@@ -60,4 +69,15 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{ printf "HIGHWATER_%s__%s" (upper $section) (upper $name) }}: {{ toString $value | quote }}
 {{- end }}
 {{- end }}
+{{- end }}
+
+{{- /* Not empty if the ports use TLS, through whichever value. */}}
+{{- define "highwater.tls" -}}
+{{- (include "highwater.settings" . | fromYaml).HIGHWATER_TLS__CERTIFICATE | default "" }}
+{{- end }}
+
+{{- /* Not empty if the settings make clients log in. */}}
+{{- define "highwater.login" -}}
+{{- $all := include "highwater.settings" . | fromYaml }}
+{{- coalesce $all.HIGHWATER_AUTH__FIRST_USER $all.HIGHWATER_AUTH__OIDC_ISSUER $all.HIGHWATER_AUTH__CERTIFICATE_USERS | default "" }}
 {{- end }}

@@ -17,7 +17,7 @@ spec:
     - port: http
       path: /metrics
       interval: {{ $monitoring.serviceMonitor.interval }}
-      {{- if .Values.security.certificateSecret }}
+      {{- if include "highwater.tls" . }}
       scheme: https
       {{- end }}
       {{- with $monitoring.serviceMonitor.endpoint }}{{ toYaml . | nindent 6 }}{{ end }}

@@ -16,6 +16,7 @@ spec:
             matchLabels: {{- include "highwater.selector" . | nindent 14 }}
     - ports:
         - port: grpc
+        - port: http
         - port: kafka
       from:
         - podSelector: {}
@@ -27,5 +28,8 @@ spec:
         {{- toYaml .Values.networkPolicy.metrics | nindent 8 }}
         {{- else }}
         - namespaceSelector: {}
+          podSelector:
+            matchLabels:
+              app.kubernetes.io/name: prometheus
         {{- end }}
 {{- end }}

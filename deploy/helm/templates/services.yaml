@@ -1,4 +1,5 @@
 {{- $name := include "highwater.name" . }}
+{{- $tls := not (empty (include "highwater.tls" .)) }}
 # For the first connection of clients: any node that is ready.
 apiVersion: v1
 kind: Service
@@ -15,13 +16,14 @@ spec:
     - name: grpc
       port: 7400
       targetPort: grpc
-      appProtocol: kubernetes.io/h2c
+      appProtocol: {{ ternary "https" "kubernetes.io/h2c" $tls }}
     - name: kafka
       port: 9092
       targetPort: kafka
     - name: http
       port: 7480
       targetPort: http
+      appProtocol: {{ ternary "https" "http" $tls }}
 ---
 # A DNS name for each node. Nodes must find each other before any is ready.
 apiVersion: v1
@@ -39,13 +41,14 @@ spec:
     - name: grpc
       port: 7400
       targetPort: grpc
-      appProtocol: kubernetes.io/h2c
+      appProtocol: {{ ternary "https" "kubernetes.io/h2c" $tls }}
     - name: nodes
       port: 7401
       targetPort: nodes
     - name: http
       port: 7480
       targetPort: http
+      appProtocol: {{ ternary "https" "http" $tls }}
     - name: kafka
       port: 9092
       targetPort: kafka

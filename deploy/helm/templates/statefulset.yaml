@@ -1,10 +1,10 @@
 {{- $name := include "highwater.name" . }}
-{{- $security := or .Values.security.certificateSecret .Values.security.firstUser }}
+{{- $security := or (include "highwater.tls" .) (include "highwater.login" .) }}
 {{- if and .Values.security.firstUser (not .Values.security.passwordSecret) }}
 {{- fail "security.firstUser needs security.passwordSecret, the name of a secret with the key password" }}
 {{- end }}
 {{- $own := printf "$(POD_NAME).%s-nodes.%s.svc" $name .Release.Namespace }}
-{{- $scheme := ternary "HTTPS" "HTTP" (not (empty .Values.security.certificateSecret)) }}
+{{- $scheme := ternary "HTTPS" "HTTP" (not (empty (include "highwater.tls" .))) }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -38,9 +38,13 @@ spec:
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
-        runAsUser: 10001
-        runAsGroup: 10001
-        fsGroup: 10001
+        {{- if not (.Capabilities.APIVersions.Has "security.openshift.io/v1") }}
+        {{- with .Values.security.userId }}
+        runAsUser: {{ int64 . }}
+        runAsGroup: {{ int64 . }}
+        fsGroup: {{ int64 . }}
+        {{- end }}
+        {{- end }}
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
           type: RuntimeDefault
@@ -66,6 +70,10 @@ spec:
             - name: {{ $variable }}
               value: {{ $value | quote }}
             {{- end }}
+            {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
+          {{- with .Values.extraEnvFrom }}
+          envFrom: {{- toYaml . | nindent 12 }}
+          {{- end }}
           ports:
             - name: grpc
               containerPort: 7400
@@ -128,6 +136,7 @@ spec:
               mountPath: /etc/highwater/first-user
               readOnly: true
             {{- end }}
+            {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
         - name: pods
           configMap:
@@ -142,6 +151,7 @@ spec:
           secret:
             secretName: {{ .Values.security.passwordSecret }}
         {{- end }}
+        {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
       {{- with .Values.image.pullSecrets }}
       imagePullSecrets:
         {{- range . }}
