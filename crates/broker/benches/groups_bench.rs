@@ -69,6 +69,7 @@ async fn open(node: &Node, number: u64, clock: &Clock, partition: u32) -> Result
     let first_voters = if is_first { (1..=NODES).map(NodeId::new).collect() } else { Vec::new() };
     let opened = Partition::open(PartitionSpec {
         name: format!("bench-{partition}"),
+        topic: "bench".into(),
         key,
         log,
         votes: Arc::clone(node.data.votes()),

@@ -61,6 +61,7 @@ async fn open(options: &Options, clock: &Clock) -> Result<(DataDir, Partition), 
     let (log, _) = data.open_log(key, LogOptions::default())?;
     let partition = Partition::open(PartitionSpec {
         name: "bench-0".to_owned(),
+        topic: "bench".into(),
         key,
         log,
         votes: Arc::clone(data.votes()),

@@ -63,6 +63,11 @@ pub(crate) trait Decider: Sized + Send {
     /// Decides a request, and adds the records to the batch.
     fn decide(&mut self, state: &mut Self::State, batch: &mut Batch<Self>, request: Self::Request);
 
+    /// Returns whether requests from outside are taken now. Otherwise they wait.
+    fn takes_requests(&self, _state: &Self::State) -> bool {
+        true
+    }
+
     /// Returns when [`Decider::tick`] is due.
     fn next_tick(&self, state: &Self::State) -> Option<Instant>;
 
@@ -112,7 +117,7 @@ pub(crate) trait Record: Sized + Send {
 /// The records of one or more decisions that share a log entry.
 pub(crate) struct Batch<D: Decider> {
     pub(crate) records: Vec<D::Record>,
-    bytes: usize,
+    pub(crate) bytes: usize,
     pub(crate) on_commit: D::OnCommit,
 }
 

@@ -18,7 +18,9 @@ mod active;
 mod decider;
 mod error;
 mod handle;
+mod handover;
 mod headers;
+mod priorities;
 mod retained;
 mod scan;
 

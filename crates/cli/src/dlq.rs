@@ -8,7 +8,6 @@
 mod change;
 mod filter;
 mod list;
-mod rate_limit;
 mod show;
 
 use clap::{Args, Subcommand};

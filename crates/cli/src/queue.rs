@@ -23,7 +23,7 @@ use crate::args::OnCluster;
 use crate::error::{About as _, CliError, Subject};
 use crate::output::OutputArgs;
 use crate::position::parse_moment;
-use crate::text::time;
+use crate::text::{count, time};
 
 /// The subcommands of `highwater queue`.
 #[derive(Debug, Subcommand)]
@@ -61,6 +61,16 @@ pub(crate) enum QueueVerb {
         #[command(flatten)]
         output: OutputArgs,
     },
+    /// Cancel all messages that wait; dead and leased ones stay
+    Purge {
+        #[command(flatten)]
+        queue: QueueName,
+        /// Confirm the purge, which cannot be undone; without it, the messages are only counted
+        #[arg(short, long)]
+        yes: bool,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
     /// Stop the delivery of messages until 'queue resume'
     Pause {
         #[command(flatten)]
@@ -78,7 +88,7 @@ pub(crate) enum QueueVerb {
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// Cancel a message that no worker has: it counts as done
+    /// Cancel a message that no worker has
     #[command(override_usage = "\
 highwater queue cancel <TOPIC> --group <GROUP>
            --partition <PARTITION> --offset <OFFSET>")]
@@ -171,6 +181,7 @@ pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<QueueVerb>) -> Re
             admin.delete_queue(queue.topic.as_str(), &queue.group).await.about(&queue)?;
             output.done(format_args!("deleted {queue}"), &queue.with(json!({"deleted": true})))
         }
+        QueueVerb::Purge { queue, yes, output } => purge(&admin, &queue, yes, output).await,
         QueueVerb::Pause { queue, reason, output } => pause(&admin, &queue, &reason, output).await,
         QueueVerb::Resume { queue, output } => resume(&admin, &queue, output).await,
         QueueVerb::Cancel(MessageArgs { queue, partition, offset, output }) => {
@@ -190,6 +201,16 @@ pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<QueueVerb>) -> Re
             output.done(text, &queue.with(what))
         }
     }
+}
+
+/// Purges a queue group, or reports how many messages that would cancel.
+async fn purge(admin: &Admin, queue: &QueueName, is_confirmed: bool, output: OutputArgs) -> Result<(), CliError> {
+    let messages = admin.purge_queue(queue.topic.as_str(), &queue.group, !is_confirmed).await.about(queue)?;
+    let text = match (is_confirmed, count(messages, "message")) {
+        (true, messages) => format!("{queue}: purged {messages}"),
+        (false, messages) => format!("{queue}: would purge {messages}; use --yes to do it"),
+    };
+    output.done(text, &queue.with(json!({"done": is_confirmed, "messages": messages})))
 }
 
 /// Pauses a queue group.

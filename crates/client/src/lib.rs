@@ -65,7 +65,7 @@ mod wire;
 mod worker;
 
 pub use admin::{
-    Admin, Cluster, ConfigValue, DeadFilter, DeadMessage, DeadPage, DeadPages, Death, DeathCause, Gap,
+    Admin, Cluster, ConfigValue, DeadFilter, DeadMessage, DeadPage, DeadPages, DeadPass, Death, DeathCause, Gap,
     GroupDescription, GroupGeneration, GroupListing, GroupMember, GroupOffset, GroupState, LocateBy, LocatedMessage,
     MessageState, MessageStatus, MovedDead, NewTopic, Node, NodeState, NodeUsage, OnExpiry, Partition, PartitionOffset,
     PausedBy, PeekQueue, PeekedMessage, PlannedMove, Problem, QueueAttempt, QueueBackoff, QueueBreaker,

@@ -16,7 +16,7 @@
 //!                                                         └────────── released when committed ◄──────────┘
 //! ```
 //!
-//! Never: reads the log, or keeps anything about a message that is done.
+//! Never: reads the log, or keeps more about a message that is done than how it ended.
 //!
 //! Invariants:
 //! - While a record about a message is in flight, the message is locked: it is not leased, and no other record about it
@@ -29,12 +29,14 @@
 pub mod command;
 pub mod config;
 pub mod entry;
+pub mod handover;
 pub mod ids;
 pub mod image;
 pub mod lease_table;
 pub mod limits;
 pub mod message;
 pub mod outbox;
+pub mod priorities;
 pub mod ranges;
 pub mod record;
 mod results;
@@ -42,12 +44,13 @@ mod results;
 pub use crate::stream::ids::{GroupId, Moment, Ticket};
 pub use command::{Acquired, Answer, Command, Context, Decision, Lease, Outcome, Reply, Settled, Stall};
 pub use config::{Backoff, BreakerConfig, OnExpiry, Order, QueueConfig};
-pub use entry::{Attempt, DeathCause, DropCause, Entry, EntryState};
+pub use entry::{Attempt, DeathCause, DropCause, Ending, Entry, EntryState};
 pub use ids::{AckToken, KeyHash, Nonce, Priority, Reason, Serial, Tenant, WorkerId};
 pub use image::{Queue, QueuesImage};
 pub use lease_table::{LeaseTable, MessageState, Stats};
 pub use message::{Message, Scan, Unreadable};
 pub use outbox::Outbox;
+pub use priorities::PriorityIndex;
 pub use ranges::RangeSet;
 pub use record::{Change, DecodeError, Pause, PausedBy, QueueRecord};
 pub use results::MessageResult;

@@ -5,6 +5,7 @@ mod coordinator;
 mod format_checks;
 mod formats;
 mod model;
+mod queue_backlog;
 mod queue_formats;
 mod queue_leader;
 mod queue_model;

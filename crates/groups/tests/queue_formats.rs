@@ -2,10 +2,12 @@
 //! Also checks the data that is refused.
 
 use crate::format_checks::{check_bytes, check_refused_formats, check_refused_records, damaged};
+use crate::queue_leader::Leader;
 use bytes::Bytes;
 use highwater_groups::queue::{
-    Attempt, Backoff, BreakerConfig, Change, DeathCause, DropCause, GroupId, OnExpiry, Order, Pause, PausedBy,
-    QueueConfig, QueueRecord, QueuesImage, Reason, WorkerId, record,
+    Attempt, Backoff, BreakerConfig, Change, Command, DeathCause, DropCause, Ending, GroupId, KeyHash, Message,
+    OnExpiry, Order, Pause, PausedBy, Priority, PriorityIndex, QueueConfig, QueueRecord, QueuesImage, Reason, Scan,
+    WorkerId, record,
 };
 use highwater_types::{LogIndex, Offset, OffsetRange, Timestamp};
 
@@ -14,6 +16,10 @@ const IMAGE: &str = include_str!("fixtures/v1/queue_image.hex");
 /// The values of optional fields that the other fixtures do not contain.
 const OPTIONAL: &str = include_str!("fixtures/v1/queue_optional.hex");
 const OPTIONAL_IMAGE: &str = include_str!("fixtures/v1/queue_optional_image.hex");
+/// With the fields of feature level 7.
+const IMAGE_7: &str = include_str!("fixtures/v1/queue_image_7.hex");
+const HANDOVER: &str = include_str!("fixtures/v1/queue_handover.hex");
+const HANDOVER_IMAGE: &str = include_str!("fixtures/v1/queue_handover_image.hex");
 
 fn at(offset: u64) -> Offset {
     Offset::new(offset).unwrap()
@@ -125,24 +131,57 @@ fn image() -> QueuesImage {
 #[test]
 fn records_and_images_have_the_bytes_of_format_1() {
     check_bytes(("queue_records", RECORDS), records(), &record::encode(&records()), record::decode);
+    check_bytes(("queue_image_7", IMAGE_7), image(), &image().to_bytes(), QueuesImage::from_bytes);
+}
+
+#[test]
+fn an_image_without_endings_loses_nothing_and_calls_no_message_acked_by_mistake() {
     // The release that wrote the image counted absent offsets as dropped messages.
-    let mut counted = records();
-    for record in &mut counted {
-        if let Change::Dropped { cause: cause @ DropCause::Absent, .. } = &mut record.change {
-            *cause = DropCause::Cancelled;
+    for (hex, mut records) in [(IMAGE, records()), (OPTIONAL_IMAGE, optional())] {
+        for record in &mut records {
+            if let Change::Dropped { cause: cause @ DropCause::Absent, .. } = &mut record.change {
+                *cause = DropCause::Cancelled;
+            }
+        }
+        let (old, mut new) =
+            (QueuesImage::from_bytes(&highwater_golden::hex::decode(hex)).unwrap(), QueuesImage::default());
+        records.iter().for_each(|record| new.replay(record));
+        assert_eq!(old.queues().len(), new.queues().len());
+        for (group, new) in new.queues() {
+            let old = old.queue(group).unwrap();
+            assert_eq!((old.config(), old.pause(), old.counts()), (new.config(), new.pause(), new.counts()));
+            for offset in (0..5_002).map(at) {
+                assert_eq!((old.entry(offset), old.retained(offset)), (new.entry(offset), new.retained(offset)));
+                assert_eq!(old.ending(offset), new.ending(offset).map(|_| Ending::Unknown));
+            }
         }
     }
-    let mut image = QueuesImage::default();
-    image.replay_entry(LogIndex::new(7), &counted);
-    check_bytes(("queue_image", IMAGE), image.clone(), &image.to_bytes(), QueuesImage::from_bytes);
+}
+
+#[test]
+fn leases_and_the_priority_index_have_the_bytes_of_feature_level_7() {
+    let mut leader = Leader::new(config(), 1_700_000_000_000);
+    let message =
+        Message { key: Some(KeyHash::new(77)), expires_at: Some(Timestamp::from_ms(1 << 41)), ..Message::plain(at(0)) };
+    leader.log_end = 1;
+    let _ = leader.scan(|range| Scan { range, messages: vec![message], ..Scan::default() });
+    let _ = leader.decide(Command::Acquire { worker: WorkerId::new("worker-7").unwrap(), max: 1 });
+    leader.now_ms += 1_500;
+    let mut index = PriorityIndex::default();
+    index.add(Priority::new(0), range(0, 900));
+    index.add(Priority::MAX, range(900, 901));
+    index.extend_to(at(901));
+    let mut records = vec![of("g", Change::HandedOver { handover: None }), of("g", Change::Indexed { index })];
+    records.extend(leader.decide(Command::HandOver).1.records);
+    check_bytes(("queue_handover", HANDOVER), records.clone(), &record::encode(&records), record::decode);
+    let mut image = leader.image;
+    records.iter().for_each(|record| image.replay(record));
+    check_bytes(("queue_handover_image", HANDOVER_IMAGE), image.clone(), &image.to_bytes(), QueuesImage::from_bytes);
 }
 
 #[test]
 fn optional_fields_have_the_bytes_of_format_1() {
     check_bytes(("queue_optional", OPTIONAL), optional(), &record::encode(&optional()), record::decode);
-    let mut image = QueuesImage::default();
-    optional().iter().for_each(|record| image.replay(record));
-    check_bytes(("queue_optional_image", OPTIONAL_IMAGE), image.clone(), &image.to_bytes(), QueuesImage::from_bytes);
 }
 
 #[test]

@@ -2,19 +2,21 @@
 //!
 //! - A leader never leases a message to two workers, nor two messages of one key; no cap is exceeded.
 //! - A message whose ack was confirmed is never leased again; only the token of a valid lease has an effect.
-//! - Each recorded failure adds one attempt, and only a redrive resets them; a crash does not.
+//! - Each recorded failure adds one attempt, except that of a probe. Only a redrive resets them; a crash does not.
+//! - Leases survive a planned change of leader, but a lease whose end anybody has learned of never comes back.
+//! - Only a message that was acked reads as acked.
 //! - No message is leased before its delivery time, after its time to live, or while the queue group is paused.
 //! - An unreadable message is dead and blocks no other; each message is counted once, also after a crash.
 //! - Every message ends acked, dropped, dead, or deleted by retention, and the counts add up.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::queue_leader::{Leader, offset, read};
 use crate::queue_ops::{Op, config, is_unreadable, ops, outcome};
 use bytes::Bytes;
 use highwater_groups::queue::{
-    AckToken, Answer, Change, Command, Decision, Entry, EntryState, KeyHash, Message, Moment, Order, Outcome, PausedBy,
-    Priority, QueueConfig, QueueRecord, Reply, Settled, Tenant, Ticket, WorkerId,
+    AckToken, Answer, Change, Command, DeathCause, Decision, Ending, Entry, EntryState, KeyHash, Message, Moment,
+    Order, Outcome, PausedBy, Priority, QueueConfig, QueueRecord, Reply, Settled, Tenant, Ticket, WorkerId,
 };
 use highwater_types::{Holes, Offset, OffsetRange, Timestamp};
 use proptest::prelude::*;
@@ -40,13 +42,21 @@ struct World {
     /// The tokens of each settle request that waits for its answer.
     settling: BTreeMap<Ticket, Vec<AckToken>>,
     confirmed: BTreeSet<Offset>,
-    /// The dead messages whose records the image retains.
+    /// The messages whose records the image retains.
     retained: BTreeSet<Offset>,
     /// The failed attempts, counted from the records alone.
     attempts: BTreeMap<Offset, u32>,
     /// The latest time that the wall clock has shown.
     latest_ms: i64,
+    /// The messages that were ever leased as a probe, and the one that is a probe now.
+    probes: (BTreeSet<Offset>, Option<AckToken>),
+    endings: BTreeMap<Offset, Ending>,
+    /// The leases in the image, and those in records that are in flight.
+    handed: (Option<Handed>, VecDeque<Handed>),
 }
+
+/// Leases as they were at a time of the monotonic clock and of the wall clock.
+type Handed = (BTreeMap<Offset, Lease>, u64, i64);
 
 fn worker_id(worker: usize) -> WorkerId {
     WorkerId::new(&format!("w{worker}")).unwrap()
@@ -65,6 +75,12 @@ impl World {
     }
 
     fn take(&mut self, decision: Decision) {
+        let is_handover = |record: &QueueRecord| matches!(record.change, Change::HandedOver { handover: Some(_) });
+        if decision.records.iter().any(is_handover) {
+            self.handed.1.push_back((self.leases.clone(), self.leader.now_ms, self.leader.wall_ms));
+        }
+        let may_come_back = self.handed.0.is_some() || !self.handed.1.is_empty();
+        assert!(decision.now.is_empty() || !may_come_back, "an answer does not wait for the withdrawal of leases");
         let replies = self.leader.propose(decision);
         self.check_replies(replies);
     }
@@ -114,10 +130,11 @@ impl World {
             }
             Op::Cancel { pick: number } => self.send(Command::Cancel { offset: pick(number, self.leader.log_end) }),
             Op::Send(command) => self.send(command),
-            Op::RetainDead { by } => {
-                let dead = self.leader.queue().dead_in_log(offset(self.log_start + by));
-                let records = dead.map(|offset| (offset, Bytes::from_static(b"its record"))).collect();
-                self.send(Command::RetainDead { records });
+            Op::Retain { by } => {
+                let open =
+                    self.leader.queue().unfinished_in_log(offset((self.log_start + by).min(self.leader.log_end)));
+                let records = open.map(|range| (range.start, Bytes::from_static(b"its record"))).collect();
+                self.send(Command::Retain { records });
             }
             Op::Trim { by } => {
                 self.log_start = (self.log_start + by).min(self.leader.log_end);
@@ -131,6 +148,13 @@ impl World {
             }
             Op::CommitLog(count) => (0..count).for_each(|_| self.commit()),
             Op::Crash => self.crash(),
+            Op::HandOver { succeeds } => {
+                self.send(Command::HandOver);
+                if succeeds {
+                    self.commit_all();
+                    self.crash();
+                }
+            }
         }
     }
 
@@ -148,11 +172,16 @@ impl World {
         self.scan();
         self.end_leases();
         let (_, decision) = self.leader.decide(Command::Acquire { worker: worker_id(worker), max });
-        let Answer::Acquire(acquired) = &decision.now[0].answer else { panic!("the acquisition waits") };
+        let reply = decision.now.iter().chain(&decision.then).next().unwrap();
+        let Answer::Acquire(acquired) = &reply.answer else { panic!("no answer") };
         assert!(acquired.leases.len() <= max);
         match self.leader.queue().pause().map(|pause| pause.by) {
             Some(PausedBy::Operator) => assert!(acquired.leases.is_empty()),
-            Some(PausedBy::Breaker) => assert!(acquired.leases.len() <= 1),
+            Some(PausedBy::Breaker) => {
+                assert!(acquired.leases.len() <= 1);
+                self.probes.0.extend(acquired.leases.first().map(|lease| lease.offset));
+                self.probes.1 = acquired.leases.first().map(|lease| lease.token).or(self.probes.1);
+            }
             None => {}
         }
         for lease in &acquired.leases {
@@ -216,6 +245,13 @@ impl World {
         for (token, result) in tokens.iter().zip(results) {
             let is_valid = |lease: &&mut Lease| lease.token == *token && lease.worker == worker;
             let lease = self.leases.get_mut(&token.offset).filter(is_valid);
+            if self.probes.1 == Some(*token) {
+                assert_ne!(
+                    *result,
+                    Ok(Settled::Dead { cause: DeathCause::AttemptsSpent }),
+                    "a probe used up an attempt"
+                );
+            }
             match result {
                 Ok(Settled::Extended { deadline }) => lease.unwrap().deadline = *deadline,
                 Ok(Settled::AlreadyDone) | Err(_) => {}
@@ -259,17 +295,31 @@ impl World {
                 if !queue.is_done(*offset) =>
             {
                 let before = self.attempts.insert(*offset, *attempts).unwrap_or(0);
-                assert_eq!(*attempts, before + 1, "{offset}");
+                assert!(*attempts == before + 1 || *attempts == before && self.probes.0.contains(offset), "{offset}");
+            }
+            Change::Paused { .. } => self.probes.1 = None,
+            Change::HandedOver { handover } => {
+                self.handed.0 = handover.as_ref().and_then(|_| self.handed.1.pop_front())
             }
             Change::Redriven { ranges, .. } => {
                 let dead = ranges.iter().flat_map(|range| queue.dead(*range)).map(|(offset, _)| offset);
                 self.attempts.extend(dead.map(|offset| (offset, 0)));
             }
-            Change::Retained { offset, .. } if queue.entry(*offset).is_some() => drop(self.retained.insert(*offset)),
+            Change::Retained { offset, .. } if !queue.is_done(*offset) => drop(self.retained.insert(*offset)),
             Change::Acked { ranges } | Change::Dropped { ranges, .. } => {
                 self.retained.retain(|offset| !ranges.iter().any(|range| range.contains(*offset)));
             }
             _ => {}
+        }
+        let (ending, ranges) = match change {
+            Change::Acked { ranges } => (Ending::Acked, ranges.clone()),
+            Change::Dropped { cause, ranges } => ((*cause).into(), ranges.clone()),
+            Change::Trimmed { start } => (Ending::Trimmed, vec![OffsetRange::new(Offset::ZERO, *start)]),
+            _ => (Ending::Unknown, Vec::new()),
+        };
+        let ended = ranges.iter().flat_map(|range| range.start.get()..range.end.get()).map(offset);
+        for at in ended.filter(|at| !self.retained.contains(at)) {
+            self.endings.entry(at).or_insert(ending);
         }
         if let Change::Dropped { ranges, .. } | Change::Redriven { ranges, .. } = change {
             let is_moved = |offset: &Offset| ranges.iter().any(|range| range.contains(*offset));
@@ -290,7 +340,10 @@ impl World {
             assert!(entry.journal.iter().zip(1..).all(|(attempt, number)| attempt.number == number));
         }
         let is_retained = |offset: &Offset| queue.retained(*offset).is_some() && !queue.is_done(*offset);
-        assert!(self.retained.iter().all(is_retained), "a dead message is lost");
+        assert!(self.retained.iter().all(is_retained), "a retained message is lost");
+        for at in (0..self.leader.log_end).map(offset) {
+            assert_eq!(queue.ending(at), self.endings.get(&at).copied(), "{at}");
+        }
         assert_eq!(queue.dead(everything).count(), queue.dead_count());
         let open = queue.first_open();
         assert!(!queue.is_done(open) && !queue.entry(open).is_some_and(Entry::is_dead));
@@ -306,8 +359,18 @@ impl World {
 
     fn crash(&mut self) {
         self.settling.clear();
-        self.leases.clear();
+        (self.handed.1, self.probes.1) = (VecDeque::new(), None);
         let _ = self.leader.crash();
+        let (leases, then_ms, then_wall_ms) = self.handed.0.clone().unwrap_or_default();
+        let passed_ms = u64::try_from(self.leader.wall_ms - then_wall_ms).unwrap_or(0);
+        let restored = |(at, lease): (Offset, Lease)| {
+            let left_ms = lease.deadline.get().saturating_sub(then_ms + passed_ms);
+            let deadline = Moment::new(self.leader.now_ms + left_ms);
+            (left_ms > 0 && !self.leader.queue().is_done(at)).then_some((at, Lease { deadline, ..lease }))
+        };
+        self.leases = leases.into_iter().filter_map(restored).collect();
+        let stats = self.leader.leases().stats(self.leader.queue(), &self.leader.context(), &Holes::default());
+        assert_eq!(stats.leased, self.leases.len(), "the new leader has other leases");
         self.check_image();
     }
 

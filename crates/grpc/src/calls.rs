@@ -107,6 +107,7 @@ calls! {
     "/highwater.v1.QueueService/PeekQueue" => peek_queue,
     "/highwater.v1.QueueService/PauseQueue" => pause_queue,
     "/highwater.v1.QueueService/ResumeQueue" => resume_queue,
+    "/highwater.v1.QueueService/PurgeQueue" => purge_queue,
     "/highwater.v1.QueueService/Reschedule" => reschedule_message,
     "/highwater.v1.QueueService/Cancel" => cancel_message,
     "/highwater.v1.QueueService/ListDead" => list_dead,

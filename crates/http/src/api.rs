@@ -7,6 +7,7 @@ mod extract;
 mod groups;
 mod jobs;
 mod publish;
+mod purge;
 mod queues;
 mod read;
 mod topics;
@@ -49,6 +50,7 @@ fn described_routes() -> OpenApiRouter {
         .routes(routes!(queues::describe_queue, queues::set_queue, queues::delete_queue))
         .routes(routes!(work::receive))
         .routes(routes!(work::settle))
+        .routes(routes!(purge::purge_queue))
         .routes(routes!(dead::list_dead))
         .routes(routes!(dead::redrive))
         .routes(routes!(dead::drop_dead))

@@ -16,6 +16,7 @@ mod outcomes;
 mod partitions;
 mod receive;
 mod records;
+mod redrive;
 mod settings;
 mod status;
 mod token;

@@ -105,6 +105,11 @@ impl Holes {
         inside.map(move |run| run.within(range)).filter(|run| run.holes > 0)
     }
 
+    /// Returns the ranges that surely have no record.
+    pub fn empty_ranges(&self) -> impl Iterator<Item = OffsetRange> {
+        self.runs.iter().filter(|run| run.records() == 0).map(|run| run.range)
+    }
+
     /// Returns the holes that surely lie in a range.
     #[must_use]
     pub fn within(&self, range: OffsetRange) -> Self {

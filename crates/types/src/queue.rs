@@ -34,4 +34,13 @@ pub mod headers {
     pub const TENANT: &str = "tenant";
     /// An id by which the message can be found.
     pub const MESSAGE_ID: &str = "message-id";
+    /// The only queue group of a topic that delivers the message, as [`queue_address`] names it.
+    pub const QUEUE: &str = "highwater-queue";
+
+    /// Returns the value of [`QUEUE`]. It includes the topic, so that it has no effect on a copy of the message in
+    /// another topic.
+    #[must_use]
+    pub fn queue_address(topic: &str, group: &str) -> String {
+        format!("{topic}/{group}")
+    }
 }

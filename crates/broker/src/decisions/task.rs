@@ -107,6 +107,7 @@ impl<D: Decider> DecisionTask<D> {
             let has_room = leading.in_flight.len() < IN_FLIGHT_ENTRIES_MAX
                 && leading.in_flight.bytes() < D::LIMITS.in_flight_bytes
                 && !is_paused;
+            let takes_requests = has_room && self.decider.takes_requests(&leading.state);
             let next_tick = self.decider.next_tick(&leading.state).map(|due| due.max(full_until));
             tokio::select! {
                 biased;
@@ -126,7 +127,7 @@ impl<D: Decider> DecisionTask<D> {
                 }
                 // Never closes while the task runs: the replica holds the sender, and this task holds the replica.
                 _ = self.writes_paused.changed() => {}
-                count = self.requests.queue.recv_many(&mut taken, BATCH_REQUESTS), if has_room => {
+                count = self.requests.queue.recv_many(&mut taken, BATCH_REQUESTS), if takes_requests => {
                     if count == 0 {
                         return None;
                     }

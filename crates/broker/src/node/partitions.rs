@@ -324,8 +324,13 @@ impl Partitions {
         log: Log,
         first_voters: Vec<NodeId>,
     ) -> Result<Partition, ReplicaError> {
+        let topic = match name {
+            GroupName::Partition { topic, .. } => topic.as_str(),
+            GroupName::Metadata => "",
+        };
         Partition::open(PartitionSpec {
             name: name.to_string(),
+            topic: topic.into(),
             key: log_key(id),
             log,
             votes: Arc::clone(self.spec.data.votes()),

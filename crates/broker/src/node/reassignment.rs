@@ -38,8 +38,8 @@ use crate::controller::health::node_list;
 use crate::disk_gate::DiskGate;
 use crate::peer::Peers;
 use crate::planted::{Bug, is_planted};
-use crate::raft::{MembershipError, Replica, ReplicaStatus};
-use crate::router::OpenPartitions;
+use crate::raft::{MembershipError, Replica, ReplicaStatus, TransferError};
+use crate::router::{Open, OpenPartitions};
 
 use disk_space::DiskSpace;
 use steps::{Action, History, Step, find_steps};
@@ -143,8 +143,8 @@ impl ReassignmentExecutor {
                 return left.len();
             }
             stream::iter(left)
-                .for_each_concurrent(HAND_OVERS_MAX, |(replica, to)| async move {
-                    if let Err(error) = replica.transfer_leader(to).await {
+                .for_each_concurrent(HAND_OVERS_MAX, |(id, replica, to)| async move {
+                    if let Err(error) = self.transfer_leader(id, &replica, to).await {
                         tracing::debug!(group = replica.group(), %to, %error, "leadership was not transferred");
                     }
                 })
@@ -153,19 +153,33 @@ impl ReassignmentExecutor {
         }
     }
 
+    /// Transfers the leadership of a Raft group, with the leases of its queues if it is a partition.
+    async fn transfer_leader(
+        &self,
+        id: Option<TopicPartition>,
+        replica: &Replica,
+        to: NodeId,
+    ) -> Result<(), TransferError> {
+        let open = id.and_then(|id| self.partitions.borrow().get(&id).cloned());
+        match open {
+            Some(Open::Partition(handle)) => handle.queues().keeping_leases(replica.transfer_leader(to)).await,
+            Some(Open::Coordinator(_)) | None => replica.transfer_leader(to).await,
+        }
+    }
+
     /// Returns the Raft groups that this node leads and another one could lead. The metadata group comes last, because
     /// the others need it for their moves.
-    fn to_hand_over(&self, image: &MetadataImage) -> Vec<(Replica, NodeId)> {
+    fn to_hand_over(&self, image: &MetadataImage) -> Vec<(Option<TopicPartition>, Replica, NodeId)> {
         let mut left = Vec::new();
         for (id, handle) in self.partitions.borrow().iter() {
             let replica = handle.replica();
             if let Some(assignment) = image.assignment(*id).filter(|_| replica.leadership().borrow().is_leader)
                 && let Some(to) = self.better_partition_leader(image, assignment, &replica.status())
             {
-                left.push((replica.clone(), to));
+                left.push((Some(*id), replica.clone(), to));
             }
         }
-        left.extend(self.better_metadata_leader(image).map(|to| (self.metadata.clone(), to)));
+        left.extend(self.better_metadata_leader(image).map(|to| (None, self.metadata.clone(), to)));
         left
     }
 
@@ -206,7 +220,7 @@ impl ReassignmentExecutor {
             Action::TransferLeadership { to } if !self.disk_space.is_available_at(to).await => {
                 tracing::debug!(group, %to, "leadership is not transferred to a node whose disk is full");
             }
-            Action::TransferLeadership { to } => match replica.transfer_leader(to).await {
+            Action::TransferLeadership { to } => match self.transfer_leader(Some(partition), &replica, to).await {
                 Ok(()) => tracing::info!(group, %to, "transferred leadership"),
                 Err(error) => tracing::debug!(group, %to, %error, "leadership transfer failed; trying again"),
             },

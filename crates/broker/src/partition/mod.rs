@@ -81,6 +81,8 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct PartitionSpec {
     /// The partition's name in log messages and errors.
     pub name: String,
+    /// The name of its topic.
+    pub topic: Arc<str>,
     /// The key of the partition's log.
     pub key: LogKey,
     /// The partition's log; the partition closes it.
@@ -123,8 +125,8 @@ impl Partition {
     /// # Errors
     /// When the replica cannot start from the data on disk.
     pub async fn open(spec: PartitionSpec) -> Result<Self, ReplicaError> {
-        let PartitionSpec { name, key, log, votes, node, first_voters, network, clock, producers: limits, cold_reads } =
-            spec;
+        let PartitionSpec { name, key, log, votes, node, first_voters, network, clock, cold_reads, .. } = spec;
+        let (topic, limits) = (spec.topic, spec.producers);
         let disk_gate = network.disk_gate().clone();
         let (producers, queues) = (SharedProducers::new(limits), SharedQueues::default());
         let deleted_below = DeletedBelow::default();
@@ -159,7 +161,7 @@ impl Partition {
             Writer::new(&reader, clock.clone(), producers.clone(), keys, space.clone(), disk_gate.clone());
         let deleter = Deleter::new(space.clone());
         let (asked, questions) = mpsc::channel(REQUESTS_WAITING_MAX);
-        let queue_task = QueueTask::new(reader.clone(), space, queues.clone(), clock.clone(), questions);
+        let queue_task = QueueTask::new(topic, reader.clone(), space, queues.clone(), clock.clone(), questions);
         let queues = QueueHandle::new(asked, queues, replica.clone());
         let future_limit = FutureTimestampLimit::default();
         let handle = PartitionHandle {
@@ -230,7 +232,7 @@ impl Partition {
     /// Stops the partition: refuses new batches, waits for those in flight, writes a last checkpoint and closes the
     /// log.
     pub async fn shutdown(mut self) {
-        self.stop.cancel();
+        self.handle.queues.keeping_leases(async { self.stop.cancel() }).await;
         if tokio::time::timeout(DRAIN_TIMEOUT, &mut self.writer).await.is_err() {
             tracing::debug!(partition = self.replica.group(), "batches still in flight after the shutdown timeout");
         }

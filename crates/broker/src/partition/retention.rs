@@ -1,7 +1,8 @@
-//! Retention: removes whole segments of committed records, once the queues have a copy of the dead messages in them.
+//! Retention: removes whole segments of committed records, once the queues no longer need them.
 //!
-//! Invariant: while the disk has space, no replica cuts its log past a dead message unless the queues' image has a copy
-//! of its record, or the queue group ran out of room for it and dropped it.
+//! Invariant: while the disk has space, no replica cuts its log past an unfinished message unless the queues' image has a
+//! copy of its record, or the leader has recorded its loss. The leader does that for `retention.bytes`, and for
+//! `retention.ms` only when its disk is full.
 
 use std::fmt::Display;
 use std::sync::atomic::Ordering;
@@ -47,17 +48,20 @@ impl Partition {
     pub async fn apply_retention(&self, policy: RetentionPolicy, queues: &QueueRetention) -> Result<(), ReplicaError> {
         let (log, now) = (&self.handle.reader.log, self.clock.trusted());
         let committed = *self.handle.reader.committed.borrow();
-        let by_policy = log.retention_boundary(&policy, now, committed);
-        let all = RetentionPolicy { age_ms_max: None, bytes_max: Some(0) };
-        let all_below = |below: Offset| log.retention_boundary(&all, now, below.min(committed));
+        let end_by =
+            |policy: &RetentionPolicy, below: Offset| log.retention_boundary(policy, now, below.min(committed));
+        let all_below = |below: Offset| end_by(&RetentionPolicy { age_ms_max: None, bytes_max: Some(0) }, below);
+        // A queue group that nobody works on must not stop the node's other topics.
+        let is_full = self.handle.disk_gate.check().is_err() || log.reserve(SPACE_TO_WAIT_BYTES).is_err();
         if self.handle.leadership().serves_writes {
-            let policy_end = by_policy.as_ref().map(|boundary| boundary.next_offset);
-            let queues_end =
-                self.handle.queues.open_below(queues).and_then(all_below).map(|boundary| boundary.next_offset);
-            self.prepare_queues(policy_end, queues_end).await;
+            let binding = RetentionPolicy { age_ms_max: policy.age_ms_max.filter(|_| is_full), ..policy };
+            let open_end = self.handle.queues.open_below(queues).and_then(all_below);
+            let ends = [end_by(&policy, committed), end_by(&binding, committed), open_end];
+            self.prepare_queues(ends.map(|end| end.map(|boundary| boundary.next_offset))).await;
         }
         let waits = |below| self.handle.queues.dead_in_log(below) > 0 && log.reserve(SPACE_TO_WAIT_BYTES).is_ok();
-        let by_policy = by_policy.filter(|boundary| !waits(boundary.next_offset));
+        let needed_from = self.handle.queues.done_below(&QueueRetention::Interest).filter(|_| !is_full);
+        let by_policy = end_by(&policy, needed_from.unwrap_or(committed)).filter(|end| !waits(end.next_offset));
         // Uses this replica's own state, which holds only what is committed.
         let by_queues = self.handle.queues.done_below(queues).and_then(all_below);
         let by_deletion = all_below(self.handle.reader.deleted_below.get());
@@ -72,17 +76,21 @@ impl Partition {
         }
     }
 
-    /// Makes the queues copy their dead messages before the log is cut, and drop all others where the policy removes
-    /// them. The next maintenance round retries whatever failed.
-    async fn prepare_queues(&self, policy_end: Option<Offset>, queues_end: Option<Offset>) {
-        let queues = &self.handle.queues;
+    /// Makes the queues copy their unfinished messages before the log is cut, and drop those that the binding part of the
+    /// policy removes all the same. The next maintenance round retries whatever failed.
+    async fn prepare_queues(&self, [policy_end, binding_end, queues_end]: [Option<Offset>; 3]) {
+        let (queues, reader) = (&self.handle.queues, &self.handle.reader);
         if let Some(end) = policy_end.max(queues_end)
-            && let Err(error) = queues.retain_dead(&self.handle.reader, end).await
+            && let Err(error) = queues.retain_dead(reader, end).await
         {
-            self.log_retry(&error, "could not yet save the dead messages that retention removes; retrying");
-            return;
+            return self.log_retry(&error, "could not yet save the dead messages that retention removes; retrying");
         }
         if let Some(end) = policy_end
+            && let Err(error) = queues.retain_open(reader, end).await
+        {
+            return self.log_retry(&error, "could not yet save the waiting messages that retention removes; retrying");
+        }
+        if let Some(end) = binding_end
             && let Err(error) = queues.trim_to(end).await
         {
             self.log_retry(&error, "queues could not yet drop messages that retention removes; retrying");

@@ -49,6 +49,7 @@ impl Running {
     async fn open(rig: Rig, log: Log) -> Self {
         let spec = PartitionSpec {
             name: "orders-0".to_owned(),
+            topic: "orders".into(),
             key: KEY,
             log,
             votes: Arc::clone(rig.data.votes()),

@@ -14,11 +14,14 @@ use tokio::time::Instant;
 
 use super::decider::QueueGroups;
 use super::error::QueueError;
-use super::scan::Scanned;
+use super::scan::{Purpose, Scanned};
 use crate::decisions::{Batch, PendingReplies, ReplySender};
 
 /// The pause before the log is read again after a scan gave nothing.
 const SCAN_PAUSE: Duration = Duration::from_millis(500);
+
+/// The pause after the priority index has reached the end of the log, so that it is not extended for every batch.
+const INDEX_PAUSE: Duration = Duration::from_millis(100);
 
 /// A read-only function on a queue group's lease table, its queue and the time, or on the reason why it cannot run.
 pub(crate) type Inspection = Box<dyn FnOnce(Inspected<'_>) + Send>;
@@ -34,7 +37,14 @@ pub(super) struct ActiveGroup {
     /// True while a part of the log is being read for this queue group.
     is_scanning: bool,
     /// The time before which the log is not read again, because the last read gave nothing.
-    pub(super) scans_after: Option<Instant>,
+    scans_after: Option<Instant>,
+    /// The same two for the priority index, which is built beside the scans.
+    is_indexing: bool,
+    indexes_after: Option<Instant>,
+    /// The end of the log when the last read for the index began.
+    indexing_to: Offset,
+    /// The number of messages lost to retention that the node's log has reported.
+    pub(super) trimmed_reported: u64,
 }
 
 struct WaitingWorker {
@@ -51,7 +61,7 @@ struct PendingInspection {
 }
 
 impl ActiveGroup {
-    pub(super) fn new(name: GroupId, leases: LeaseTable) -> Self {
+    pub(super) fn new(name: GroupId, leases: LeaseTable, queue: &Queue) -> Self {
         Self {
             name,
             leases,
@@ -61,6 +71,10 @@ impl ActiveGroup {
             inspections: Vec::new(),
             is_scanning: false,
             scans_after: None,
+            is_indexing: false,
+            indexes_after: None,
+            indexing_to: Offset::ZERO,
+            trimmed_reported: queue.counts().2,
         }
     }
 
@@ -97,35 +111,70 @@ impl ActiveGroup {
         replies.into_iter().for_each(|Reply { to, answer }| self.replies.answer(to, answer));
     }
 
-    /// Returns the part of the log that has to be read next, if any, and notes that it is being read.
-    pub(super) fn next_scan(&mut self, queue: &Queue, context: &Context, now: Instant) -> Option<OffsetRange> {
-        if self.is_scanning || self.scans_after.is_some_and(|after| now < after) {
+    /// Returns the part of the log that has to be scanned next, if any, and notes that it is being read.
+    pub(super) fn next_scan(
+        &mut self,
+        queue: &Queue,
+        context: &Context,
+        now: Instant,
+    ) -> Option<(Purpose, OffsetRange)> {
+        self.scans_after = self.scans_after.filter(|after| now < *after);
+        if self.is_scanning || self.scans_after.is_some() {
             return None;
         }
-        self.scans_after = None;
-        let wanted = self.leases.next_scan(queue, context);
+        let in_order = self.leases.next_scan(queue, context).map(|range| (Purpose::InOrder, range));
+        let ahead = || self.leases.next_scan_ahead(queue, context).map(|(level, range)| (Purpose::Ahead(level), range));
+        let wanted = in_order.or_else(ahead);
         self.is_scanning = wanted.is_some();
         wanted
+    }
+
+    /// Does the same for the priority index.
+    pub(super) fn next_to_index(
+        &mut self,
+        queue: &Queue,
+        context: &Context,
+        now: Instant,
+    ) -> Option<(Purpose, OffsetRange)> {
+        let is_awaited = !self.inspections.is_empty() && self.scans_after.is_none();
+        self.indexes_after = self.indexes_after.filter(|after| now < *after && !is_awaited);
+        if self.is_indexing || self.indexes_after.is_some() || self.scans_after.is_some() {
+            return None;
+        }
+        let wanted = self.leases.next_to_index(queue, context);
+        (self.is_indexing, self.indexing_to) = (wanted.is_some(), context.log_end);
+        wanted.map(|range| (Purpose::Index, range))
+    }
+
+    /// Returns when a pause in reading ends, or an inspection has waited long enough.
+    pub(super) fn next_wake(&self) -> Option<Instant> {
+        let inspection = self.inspections.first().map(|pending| pending.until);
+        [self.scans_after, self.indexes_after, inspection].into_iter().flatten().min()
     }
 
     /// Takes the result of a scan.
     pub(super) fn scanned(
         &mut self,
         queue: &Queue,
-        scanned: Scanned,
+        (purpose, scanned): (Purpose, Scanned),
         context: &Context,
         now: Instant,
         batch: &mut Batch<QueueGroups>,
     ) {
-        self.is_scanning = false;
-        match scanned {
-            Scanned::Read(scan) => {
+        *(if purpose == Purpose::Index { &mut self.is_indexing } else { &mut self.is_scanning }) = false;
+        match (scanned, purpose) {
+            (Scanned::Read(scan), Purpose::Ahead(level)) => self.leases.offer_ahead(queue, level, &scan, context),
+            (Scanned::Read(scan), _) => {
                 let decision = self.leases.offer(queue, &scan, context);
                 self.take_in(decision, batch);
             }
-            Scanned::Trimmed(start) => self.decide(queue, Command::Trim { start }, None, context, batch),
+            (Scanned::Indexed(index, bytes), _) => {
+                self.leases.offer_index(&index, bytes);
+                self.indexes_after = (index.end() >= self.indexing_to).then(|| now + INDEX_PAUSE);
+            }
+            (Scanned::Trimmed(start), _) => self.decide(queue, Command::Trim { start }, None, context, batch),
             // An immediate retry might repeat without end.
-            Scanned::Nothing => self.scans_after = Some(now + SCAN_PAUSE),
+            (Scanned::Nothing, _) => self.scans_after = Some(now + SCAN_PAUSE),
         }
     }
 
@@ -138,9 +187,12 @@ impl ActiveGroup {
         if self.inspections.is_empty() {
             return;
         }
-        let is_all_read = self.scans_after.is_some() || self.leases.next_scan(queue, context).is_none();
+        let leases = &self.leases;
+        let is_scanned = leases.next_scan(queue, context).is_none() && leases.next_scan_ahead(queue, context).is_none();
+        let indexed_to = leases.next_to_index(queue, context).map_or(Offset::MAX, |range| range.start);
         let is_due = |pending: &mut PendingInspection| {
-            is_all_read || now >= pending.until || self.leases.has_scanned_to(queue, pending.log_end)
+            let is_read = is_scanned && indexed_to >= pending.log_end || leases.has_scanned_to(queue, pending.log_end);
+            is_read || self.scans_after.is_some() || now >= pending.until
         };
         for pending in self.inspections.extract_if(.., is_due) {
             (pending.inspection)(Ok((&self.leases, queue, context)));

@@ -1,28 +1,32 @@
 //! Decides for the queue groups of a partition, with the engine of crate `groups`.
 //!
-//! A queue group gets its lease table with its first request in a term, so a partition with idle queues costs nothing,
-//! also after an election.
+//! A queue group gets its lease table with its first request or the first new record in a term, so an idle partition
+//! costs nothing, also after an election.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use highwater_groups::queue::handover::Handover;
 use highwater_groups::queue::outbox::Position;
 use highwater_groups::queue::{
-    Answer, Change, Command, Context, GroupId, LeaseTable, Nonce, QueueConfig, QueueRecord, QueuesImage, WorkerId,
-    record,
+    Answer, Change, Command, Context, GroupId, LeaseTable, Nonce, Queue, QueueConfig, QueueRecord, QueuesImage,
+    WorkerId, record,
 };
 use highwater_storage::EntryKind;
-use highwater_types::Offset;
+use highwater_types::{FeatureLevel, Offset};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
 use super::active::{ActiveGroup, Inspection};
 use super::error::QueueError;
+use super::handover::HandoverRequest;
+use super::headers::QueueName;
 use super::retained::scan_retained;
-use super::scan::{Scanned, scan};
+use super::scan::{Purpose, Scanned, scan};
 use crate::clock::Clock;
 use crate::decisions::{
     Batch, Decider, DecisionTask, Limits, Record, Refusable, Refusal, ReplySender, SharedImage, TaskClock,
@@ -34,6 +38,9 @@ pub(crate) const REQUESTS_WAITING_MAX: usize = 256;
 
 /// The most queue groups of one topic; each of them reads the log separately.
 const GROUPS_MAX: usize = 256;
+
+/// The size of an entry with leases at which no further queue group adds its own.
+const HANDOVER_ENTRY_BYTES: usize = 1 << 20;
 
 /// The longest time that an [`Inspection`] waits for more of the log to be read.
 const INSPECTION_TIMEOUT: Duration = Duration::from_millis(500);
@@ -53,6 +60,10 @@ pub(crate) enum Request {
     Create { group: GroupId, config: QueueConfig, from_end: bool, reply: ReplySender<bool, QueueError> },
     /// Reports that the log's start has moved.
     Trimmed,
+    /// Announces a planned change of leader. No further request is taken until it is over.
+    PrepareHandover(HandoverRequest),
+    /// Records the leases for the announced change, after all requests that were taken before it.
+    HandOver(oneshot::Sender<()>),
 }
 
 /// A request about one queue group.
@@ -64,19 +75,22 @@ pub(crate) enum GroupRequest {
     /// Registers a worker that waits for messages.
     Wait(WorkerId, oneshot::Sender<()>),
     /// Reports a part of the log that was read for the queue group.
-    Scanned(Scanned),
+    Scanned(Purpose, Scanned),
 }
 
 impl Refusable for Request {
     fn may_write(&self) -> bool {
-        matches!(self, Self::Group(_, GroupRequest::Command(..)) | Self::Create { .. } | Self::Trimmed)
+        matches!(
+            self,
+            Self::Group(_, GroupRequest::Command(..)) | Self::Create { .. } | Self::Trimmed | Self::HandOver(_)
+        )
     }
 
     fn refuse(self, refusal: Refusal) {
         match self {
             Self::Group(_, request) => request.refuse(refusal.into()),
             Self::Create { reply, .. } => drop(reply.send(Err(refusal.into()))),
-            Self::Trimmed => {}
+            Self::Trimmed | Self::PrepareHandover(_) | Self::HandOver(_) => {}
         }
     }
 }
@@ -87,13 +101,14 @@ impl GroupRequest {
             Self::Command(_, Some(reply)) => drop(reply.send(Err(error))),
             Self::Inspect(inspection) => inspection(Err(error)),
             // A waiting worker wakes up, sends a command and gets the reason in the answer.
-            Self::Command(_, None) | Self::Wait(..) | Self::Scanned(_) => {}
+            Self::Command(_, None) | Self::Wait(..) | Self::Scanned(..) => {}
         }
     }
 }
 
 /// The decider of a partition's queues.
 pub(crate) struct QueueGroups {
+    topic: Arc<str>,
     reader: Reader,
     space: Space,
     image: SharedQueues,
@@ -105,7 +120,13 @@ pub(crate) struct QueueGroups {
 #[derive(Default)]
 pub(crate) struct State {
     groups: BTreeMap<GroupId, ActiveGroup>,
-    scans: FuturesUnordered<BoxFuture<'static, (GroupId, Scanned)>>,
+    scans: FuturesUnordered<BoxFuture<'static, (GroupId, Purpose, Scanned)>>,
+    /// The end of the log when the term began.
+    first_log_end: Offset,
+    /// The recipient of the news that the leases are recorded, until they are proposed.
+    handover_due: Option<oneshot::Sender<()>>,
+    /// Resolves when the planned change of leader has failed.
+    handover_over: Option<oneshot::Receiver<()>>,
 }
 
 /// Everything that has to happen once an entry is committed.
@@ -114,6 +135,7 @@ pub(crate) struct OnCommit {
     /// The last decision of each queue group.
     pub(super) positions: BTreeMap<GroupId, Position>,
     created: Vec<ReplySender<bool, QueueError>>,
+    handed_over: Option<oneshot::Sender<()>>,
 }
 
 impl Decider for QueueGroups {
@@ -125,7 +147,7 @@ impl Decider for QueueGroups {
     const LIMITS: Limits = Limits { entry_bytes: 256 << 10, in_flight_bytes: 8 << 20, headroom_bytes: 256 << 10 };
 
     fn begin(&mut self) -> (State, Vec<Request>) {
-        (State::default(), vec![Request::Trimmed])
+        (State { first_log_end: self.reader.last_stable(), ..State::default() }, vec![Request::Trimmed])
     }
 
     fn decide(&mut self, state: &mut State, batch: &mut Batch<Self>, request: Request) {
@@ -152,18 +174,26 @@ impl Decider for QueueGroups {
                     self.decide_for(state, batch, group, GroupRequest::Command(Command::Trim { start }, None));
                 }
             }
+            Request::PrepareHandover(HandoverRequest { recorded, over }) => {
+                (state.handover_due, state.handover_over) = (Some(recorded), Some(over));
+            }
+            Request::HandOver(recorded) => self.hand_over(state, batch, recorded),
         }
     }
 
+    fn takes_requests(&self, state: &State) -> bool {
+        state.handover_over.is_none()
+    }
+
     fn next_tick(&self, state: &State) -> Option<Instant> {
-        if state.groups.is_empty() {
+        if state.groups.is_empty() || state.handover_over.is_some() {
             return None;
         }
         let (context, image) = (self.context(), self.image.lock());
         let due = |(name, group): (&GroupId, &ActiveGroup)| {
             let deadline = image.queue(name).and_then(|queue| group.leases.next_deadline(queue, &context));
             let deadline = deadline.map(|deadline| self.time.instant_of(deadline, TICK_WAIT_MAX));
-            deadline.into_iter().chain(group.scans_after).min()
+            deadline.into_iter().chain(group.next_wake()).min()
         };
         state.groups.iter().filter_map(due).min()
     }
@@ -184,6 +214,7 @@ impl Decider for QueueGroups {
             let Some(group) = state.groups.get_mut(&name) else { continue };
             if let Some(queue) = image.queue(&name) {
                 group.leases.committed(queue, &batch.records, &context);
+                self.report_trimmed(&name, queue, group);
             }
             group.release(position);
         }
@@ -195,33 +226,51 @@ impl Decider for QueueGroups {
         for reply in batch.on_commit.created {
             let _gone = reply.send(Ok(true));
         }
+        if let Some(recorded) = batch.on_commit.handed_over {
+            let _gone = recorded.send(());
+        }
     }
 
     async fn next_requests(&mut self, state: &mut State) -> Vec<Request> {
+        if let Some(recorded) = state.handover_due.take() {
+            return vec![Request::HandOver(recorded)];
+        }
+        if let Some(over) = &mut state.handover_over {
+            let _dropped = over.await;
+            state.handover_over = None;
+            return Vec::new();
+        }
+        let has_queues = self.image.lock().queues().len() > 0;
         tokio::select! {
             biased;
-            Some((group, scanned)) = state.scans.next(), if !state.scans.is_empty() => {
-                vec![Request::Group(group, GroupRequest::Scanned(scanned))]
+            Some((group, purpose, scanned)) = state.scans.next(), if !state.scans.is_empty() => {
+                vec![Request::Group(group, GroupRequest::Scanned(purpose, scanned))]
             }
             // More of the log can be read.
-            Ok(()) = self.committed.changed(), if !state.groups.is_empty() => Vec::new(),
+            Ok(()) = self.committed.changed(), if has_queues => Vec::new(),
             else => std::future::pending().await,
         }
     }
 
     /// Wakes waiting workers, reads the log ahead, and runs the inspections for which enough is read.
     fn advance(&mut self, state: &mut State) {
-        if state.groups.is_empty() {
+        if self.image.lock().queues().len() == 0 {
             return;
         }
         let (context, now, image) = (self.context(), self.time.clock.instant(), self.image.lock());
+        // Also a queue group without workers has to pass the jobs of others, and to index its backlog.
+        if context.log_end > state.first_log_end && state.groups.len() < image.queues().len() {
+            image.queues().for_each(|(name, queue)| _ = self.activate(state, name.clone(), queue, &context));
+        }
         for (name, group) in &mut state.groups {
             let Some(queue) = image.queue(name) else { continue };
             group.wake(queue, &context);
-            if let Some(wanted) = group.next_scan(queue, &context, now) {
-                let log_start = self.reader.log_start();
-                let retained = (wanted.start < log_start).then(|| scan_retained(queue, wanted, log_start));
-                state.scans.push(Box::pin(scan(self.reader.clone(), name.clone(), wanted, retained)));
+            let reads = [group.next_scan(queue, &context, now), group.next_to_index(queue, &context, now)];
+            for (purpose, wanted) in reads.into_iter().flatten() {
+                let (name, log_start) =
+                    (QueueName { topic: Arc::clone(&self.topic), group: name.clone() }, self.reader.log_start());
+                let retained = (wanted.start < log_start).then(|| scan_retained(queue, &name, wanted, log_start));
+                state.scans.push(Box::pin(scan(self.reader.clone(), name, (purpose, wanted), retained)));
             }
             group.inspect(queue, &context, now);
         }
@@ -237,6 +286,7 @@ pub(crate) struct QueueTask(DecisionTask<QueueGroups>);
 
 impl QueueTask {
     pub(crate) fn new(
+        topic: Arc<str>,
         reader: Reader,
         space: Space,
         image: SharedQueues,
@@ -244,7 +294,7 @@ impl QueueTask {
         requests: mpsc::Receiver<Request>,
     ) -> Self {
         let (replica, log, committed) = (reader.replica.clone(), reader.log.clone(), reader.committed.clone());
-        let decider = QueueGroups { reader, space, image, time: TaskClock::new(clock.clone()), committed };
+        let decider = QueueGroups { topic, reader, space, image, time: TaskClock::new(clock.clone()), committed };
         Self(DecisionTask::new(decider, replica, log, clock, requests))
     }
 
@@ -261,15 +311,54 @@ impl QueueGroups {
         let Some(queue) = image.queue(&name) else {
             return request.refuse(QueueError::UnknownGroup { group: name });
         };
-        let leases = |name: &GroupId| LeaseTable::new(name.clone(), self.nonce(), queue, &context);
-        let group = state.groups.entry(name).or_insert_with_key(|name| ActiveGroup::new(name.clone(), leases(name)));
+        let group = self.activate(state, name, queue, &context);
         match request {
             GroupRequest::Command(command, reply) => group.decide(queue, command, reply, &context, batch),
             GroupRequest::Inspect(inspection) => {
                 group.inspect_later(inspection, context.log_end, now + INSPECTION_TIMEOUT);
             }
             GroupRequest::Wait(worker, wake) => group.wait(worker, wake),
-            GroupRequest::Scanned(scanned) => group.scanned(queue, scanned, &context, now, batch),
+            GroupRequest::Scanned(purpose, scanned) => {
+                group.scanned(queue, (purpose, scanned), &context, now, batch);
+                if purpose != Purpose::InOrder && self.reader.replica.feature_level() >= FeatureLevel::SEVEN {
+                    let decision = group.leases.record_index(queue, &context);
+                    group.take_in(decision, batch);
+                }
+            }
+        }
+    }
+
+    /// Returns a queue group, which gets its lease table if it has none.
+    fn activate<'a>(
+        &self,
+        state: &'a mut State,
+        name: GroupId,
+        queue: &Queue,
+        context: &Context,
+    ) -> &'a mut ActiveGroup {
+        let leases = |name: &GroupId| LeaseTable::new(name.clone(), self.nonce(), queue, context);
+        state.groups.entry(name).or_insert_with_key(|name| ActiveGroup::new(name.clone(), leases(name), queue))
+    }
+
+    /// Records the leases of all queue groups. Without records, `recorded` is dropped, which ends the wait as well.
+    fn hand_over(&self, state: &mut State, batch: &mut Batch<Self>, recorded: oneshot::Sender<()>) {
+        for name in state.groups.keys().cloned().collect::<Vec<_>>() {
+            // The leases share one entry. Those that do not fit end with the term.
+            if batch.bytes < HANDOVER_ENTRY_BYTES {
+                self.decide_for(state, batch, name, GroupRequest::Command(Command::HandOver, None));
+            }
+        }
+        batch.on_commit.handed_over = Some(recorded).filter(|_| !batch.records.is_empty());
+    }
+
+    /// Logs the unfinished messages that a queue group has lost since the last report.
+    fn report_trimmed(&self, name: &GroupId, queue: &Queue, group: &mut ActiveGroup) {
+        let (.., trimmed) = queue.counts();
+        let messages = trimmed.saturating_sub(std::mem::replace(&mut group.trimmed_reported, trimmed));
+        if messages > 0 {
+            tracing::warn!(partition = self.reader.replica.group(), group = %name, messages, "messages were deleted \
+                before the queue group had finished them, by retention.bytes, by a request to delete records, or to \
+                free a full disk; add workers, or raise the limit");
         }
     }
 
@@ -308,6 +397,8 @@ impl Record for QueueRecord {
             }
             Change::ResultKept { result, .. } => HEAD + result.value.len() + result.content_type.len(),
             Change::Retained { record, .. } => record.len(),
+            Change::HandedOver { handover } => handover.as_ref().map_or(0, Handover::weight_bytes),
+            Change::Indexed { index } => HEAD + index.range_count() * 8,
             Change::Failed { attempt, .. } => HEAD + attempt.reason.as_str().len(),
             Change::Died { attempt, .. } => HEAD + attempt.as_ref().map_or(0, |attempt| attempt.reason.as_str().len()),
             Change::Configured { .. }

@@ -22,9 +22,9 @@ pub type Reply = oneshot::Receiver<Result<Answer, QueueError>>;
 /// A handle to the queues of a partition of this node. Cheap to clone; clones share state.
 #[derive(Clone, Debug)]
 pub struct QueueHandle {
-    requests: mpsc::Sender<Request>,
-    image: SharedQueues,
-    replica: Replica,
+    pub(super) requests: mpsc::Sender<Request>,
+    pub(super) image: SharedQueues,
+    pub(super) replica: Replica,
 }
 
 impl QueueHandle {

@@ -3,17 +3,18 @@
 //! Owns: the parsing of their values. An unreadable value counts as absent, because
 //! stream readers may use the same name for something else, and such a message must not block a queue.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_groups::queue::{KeyHash, Message, Priority, Tenant};
+use highwater_groups::queue::{GroupId, KeyHash, Message, Priority, Tenant};
 use highwater_types::Timestamp;
 use highwater_types::batch::Record;
-use highwater_types::queue::headers::{DELAY, DELIVER_AT, MESSAGE_ID, PRIORITY, TENANT, TTL};
+use highwater_types::queue::headers::{DELAY, DELIVER_AT, MESSAGE_ID, PRIORITY, QUEUE, TENANT, TTL};
 
 /// Extracts what a queue needs to know about a record.
-pub(super) fn message_of(record: &Record) -> Message {
-    let mut message =
-        Message { key: record.key.as_deref().map(|key| KeyHash::new(hash(key))), ..Message::plain(record.offset) };
+fn message_of(record: &Record) -> Message {
+    let key = record.key.as_deref().map(|key| KeyHash::new(hash(key)));
+    let mut message = Message { key, priority: priority_of(record), ..Message::plain(record.offset) };
     for header in &record.headers {
         let Some(value) = header.value.as_deref() else { continue };
         let text = std::str::from_utf8(value).map(str::trim).unwrap_or_default();
@@ -22,12 +23,39 @@ pub(super) fn message_of(record: &Record) -> Message {
             DELIVER_AT => message.deliver_at = date_of(text).or(message.deliver_at),
             DELAY => message.deliver_at = span_ms(text).and_then(later).or(message.deliver_at),
             TTL => message.expires_at = span_ms(text).and_then(later).or(message.expires_at),
-            PRIORITY => message.priority = text.parse().map(Priority::new).unwrap_or(message.priority),
             TENANT => message.tenant = Tenant::new(hash(value)),
             _ => {}
         }
     }
     message
+}
+
+/// Returns the priority of a record: the last one that can be read.
+pub(super) fn priority_of(record: &Record) -> Priority {
+    let mut levels = texts(record, PRIORITY).filter_map(|text| text.trim().parse().ok());
+    levels.next_back().map_or(Priority::DEFAULT, Priority::new)
+}
+
+/// The names of a queue group and its topic.
+#[derive(Clone, Debug)]
+pub(super) struct QueueName {
+    pub(super) topic: Arc<str>,
+    pub(super) group: GroupId,
+}
+
+impl QueueName {
+    /// Returns a record as a message of this queue group; `None` if it is a job for another one of the topic.
+    pub(super) fn message_of(&self, record: &Record) -> Option<Message> {
+        let group =
+            texts(record, QUEUE).filter_map(|text| text.strip_prefix(&*self.topic)?.strip_prefix('/')).next_back();
+        group.is_none_or(|group| group == self.group.as_str()).then(|| message_of(record))
+    }
+}
+
+/// Returns the values of the headers with a name, as far as they are text.
+fn texts<'a>(record: &'a Record, name: &'static str) -> impl DoubleEndedIterator<Item = &'a str> {
+    let named = record.headers.iter().filter(move |header| header.name.as_str() == name);
+    named.filter_map(|header| std::str::from_utf8(header.value.as_deref()?).ok())
 }
 
 /// Returns the name of the header that queues act on and that equals `name` apart from letter case; `None` for all

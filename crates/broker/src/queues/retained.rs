@@ -1,22 +1,24 @@
-//! Retained dead letters: copies of dead messages that outlive the log's retention.
+//! Retained messages: copies of dead and other unfinished messages that outlive the log's retention.
 //!
 //! Owns: the encoding of such a copy (a batch of one record with its offset), and the work that precedes retention.
 //!
-//! Never: retains a message that is not dead. If retention removes a message before a queue is done with it, the topic's
-//! retention is too short.
+//! Never: copies a backlog. A few messages are copied so that the log around them can go; many keep their segments.
 
 use bytes::Bytes;
 use highwater_groups::queue::{Command, GroupId, Queue, Scan, limits};
 use highwater_types::batch::{self, BatchBuilder, BatchError, Compression, Record, stamp};
-use highwater_types::{LeaderEpoch, Offset, OffsetRange};
+use highwater_types::{FeatureLevel, LeaderEpoch, Offset, OffsetRange};
 
 use super::error::QueueError;
 use super::handle::QueueHandle;
-use super::headers::message_of;
+use super::headers::QueueName;
 use super::scan::unreadable;
 use crate::partition::{Reader, RecordsError};
 
-/// The reason why dead messages were not retained.
+/// The most unfinished messages of a queue group that are copied instead of keeping their segments.
+const COPIED_MAX: usize = 10_000;
+
+/// The reason why messages were not retained.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RetainError {
     #[error(transparent)]
@@ -43,32 +45,65 @@ pub fn from_bytes(bytes: &Bytes) -> Result<Option<Record>, BatchError> {
 }
 
 /// Scans the part of a range that is before the log's start, from the retained copies.
-pub(super) fn scan_retained(queue: &Queue, wanted: OffsetRange, log_start: Offset) -> Scan {
+pub(super) fn scan_retained(queue: &Queue, name: &QueueName, wanted: OffsetRange, log_start: Offset) -> Scan {
     let range = OffsetRange::new(wanted.start, wanted.end.min(log_start));
     let mut scan = Scan { range, ..Scan::default() };
-    for (offset, _) in queue.entries(range) {
-        match queue.retained(offset).map(from_bytes).transpose() {
-            Ok(record) => scan.messages.extend(record.flatten().map(|record| message_of(&record))),
+    for (offset, bytes) in queue.retained_in(range) {
+        match from_bytes(bytes) {
+            Ok(record) => scan.messages.extend(record.and_then(|record| name.message_of(&record))),
             Err(error) => scan.unreadable.push(unreadable(offset, &error)),
         }
     }
     scan
 }
 
+/// Returns the unfinished messages that need the log before `below`, or none if they are many, and the size of the copies
+/// that the queue has.
+fn few_open(queue: &Queue, below: Offset) -> (Vec<Offset>, usize) {
+    let offsets =
+        queue.unfinished_in_log(below).flat_map(|range| (range.start.get()..range.end.get()).filter_map(Offset::new));
+    let open: Vec<Offset> = offsets.take(COPIED_MAX + 1).collect();
+    (if open.len() > COPIED_MAX { Vec::new() } else { open }, queue.retained_bytes())
+}
+
 impl QueueHandle {
     /// Makes every queue group retain copies of its dead messages before `below`, as far as it has room.
     pub(crate) async fn retain_dead(&self, reader: &Reader, below: Offset) -> Result<(), RetainError> {
-        let image = self.image();
-        for (group, queue) in image.queues() {
+        for (group, queue) in self.image().queues() {
             let dead: Vec<Offset> = queue.dead_in_log(below).collect();
-            let mut room = limits::RETAINED_BYTES_MAX.saturating_sub(queue.retained_bytes());
-            // In small portions, because the messages may be many and large.
-            for some in dead.chunks(64) {
-                if room == 0 {
-                    break;
-                }
-                room = self.retain(group, reader, some, room).await?;
+            let room = limits::RETAINED_BYTES_MAX.saturating_sub(queue.retained_bytes());
+            self.retain_all(group, reader, &dead, room).await?;
+        }
+        Ok(())
+    }
+
+    /// Does the same for the other unfinished messages, if they are few. They leave half of the room to dead ones.
+    pub(crate) async fn retain_open(&self, reader: &Reader, below: Offset) -> Result<(), RetainError> {
+        if reader.replica.feature_level() < FeatureLevel::SEVEN {
+            return Ok(());
+        }
+        for group in self.image().behind(below) {
+            // An inspection also makes an idle queue group pass the offsets that hold no message for it.
+            let (open, retained_bytes) = self.inspect(group, move |_, queue, _| few_open(queue, below)).await?;
+            let room = (limits::RETAINED_BYTES_MAX / 2).saturating_sub(retained_bytes);
+            self.retain_all(group, reader, &open, room).await?;
+        }
+        Ok(())
+    }
+
+    async fn retain_all(
+        &self,
+        group: &GroupId,
+        reader: &Reader,
+        offsets: &[Offset],
+        mut room: usize,
+    ) -> Result<(), RetainError> {
+        // In small portions, because the messages may be many and large.
+        for some in offsets.chunks(64) {
+            if room == 0 {
+                break;
             }
+            room = self.retain(group, reader, some, room).await?;
         }
         Ok(())
     }
@@ -86,9 +121,9 @@ impl QueueHandle {
             let offset = record.offset;
             let record = match to_bytes(&record) {
                 Ok(record) => record,
-                // Retention removes this message. It must hold up neither retention nor the other messages.
+                // It must not hold up the other messages.
                 Err(error) => {
-                    tracing::warn!(%group, %offset, %error, "cannot save a dead message that retention removes");
+                    tracing::warn!(%group, %offset, %error, "cannot copy an unfinished message before retention");
                     continue;
                 }
             };
@@ -97,14 +132,14 @@ impl QueueHandle {
                 break;
             };
             if bytes > 0 && bytes + record.len() > limits::REQUEST_RETAINED_BYTES_MAX {
-                self.ask(group, Command::RetainDead { records: std::mem::take(&mut records) }).await?;
+                self.ask(group, Command::Retain { records: std::mem::take(&mut records) }).await?;
                 bytes = 0;
             }
             (room, bytes) = (left, bytes + record.len());
             records.push((offset, record));
         }
         if !records.is_empty() {
-            self.ask(group, Command::RetainDead { records }).await?;
+            self.ask(group, Command::Retain { records }).await?;
         }
         Ok(room)
     }

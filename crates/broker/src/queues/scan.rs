@@ -6,20 +6,34 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_groups::queue::{GroupId, Reason, Scan, Unreadable};
+use highwater_groups::queue::{GroupId, Priority, PriorityIndex, Reason, Scan, Unreadable};
 use highwater_types::batch::{BatchError, BatchHeader, each_record};
 use highwater_types::{Offset, OffsetRange};
 
-use super::headers::message_of;
+use super::headers::QueueName;
+use super::priorities::index;
 use crate::partition::{ReadError, ReadFrom, Reader, RecordsError, decode_batches};
 
 /// The most bytes for each read.
 const BYTES_MAX: usize = 1 << 20;
 
+/// The reason for reading a part of the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// Its messages are next.
+    InOrder,
+    /// It has messages of this priority.
+    Ahead(Priority),
+    /// Its priorities are not known yet.
+    Index,
+}
+
 /// The result of a scan.
 pub(crate) enum Scanned {
     /// The part of the range that was read.
     Read(Scan),
+    /// The index of the part that was read, and the size of that part in bytes.
+    Indexed(PriorityIndex, u64),
     /// The start of the log, which is after the start of the range.
     Trimmed(Offset),
     /// The read failed, or returned nothing although the range is committed.
@@ -29,17 +43,18 @@ pub(crate) enum Scanned {
 /// Reads the start of a range for a queue group, as much of it as one read returns, unless `retained` has it already.
 pub(super) async fn scan(
     reader: Reader,
-    group: GroupId,
-    wanted: OffsetRange,
+    name: QueueName,
+    (purpose, wanted): (Purpose, OffsetRange),
     retained: Option<Scan>,
-) -> (GroupId, Scanned) {
-    let scan = match retained {
-        Some(scan) => Ok(scan),
-        None => read(&reader, wanted).await,
+) -> (GroupId, Purpose, Scanned) {
+    let group = name.group.clone();
+    let scanned = match (retained, purpose) {
+        (Some(scan), Purpose::Index) => Ok(Scanned::Indexed(PriorityIndex::of_scan(&scan), 0)),
+        (Some(scan), _) => Ok(Scanned::Read(scan)),
+        (None, _) => read(&reader, name, purpose, wanted).await,
     };
-    let scanned = match scan {
-        Ok(scan) if scan.range.is_empty() => Scanned::Nothing,
-        Ok(scan) => Scanned::Read(scan),
+    let scanned = match scanned {
+        Ok(scanned) => scanned,
         Err(RecordsError::Read(ReadError::OffsetOutOfRange { valid, .. })) if valid.start > wanted.start => {
             Scanned::Trimmed(valid.start)
         }
@@ -49,10 +64,15 @@ pub(super) async fn scan(
             Scanned::Nothing
         }
     };
-    (group, scanned)
+    (group, purpose, scanned)
 }
 
-async fn read(reader: &Reader, wanted: OffsetRange) -> Result<Scan, RecordsError> {
+async fn read(
+    reader: &Reader,
+    name: QueueName,
+    purpose: Purpose,
+    wanted: OffsetRange,
+) -> Result<Scanned, RecordsError> {
     let request =
         ReadFrom { from: wanted.start, bytes_max: BYTES_MAX, bytes_min: 1, wait: Duration::ZERO, may_follow: false };
     let read = reader.read(request).await?;
@@ -61,16 +81,25 @@ async fn read(reader: &Reader, wanted: OffsetRange) -> Result<Scan, RecordsError
     let empty_below = first
         .map_or(wanted.start, |first| if first.record_count == 0 { first.next_offset() } else { first.base_offset });
     let range = OffsetRange::new(wanted.start, read.next_offset.min(wanted.end.max(empty_below)).max(wanted.start));
-    let taken = decode_batches(read.batches, move |batches| taken(batches, range)).await;
-    Ok(taken.map_err(|_| RecordsError::BrokenOff)??)
+    if range.is_empty() {
+        return Ok(Scanned::Nothing);
+    }
+    let mut batches = read.batches;
+    batches.retain(|batch| !BatchHeader::read(batch).is_ok_and(|head| head.base_offset >= range.end));
+    let bytes = u64::try_from(batches.iter().map(Bytes::len).sum::<usize>()).unwrap_or(u64::MAX);
+    let decode = move |batches| match purpose {
+        Purpose::Index => index(batches, range).map(|index| Scanned::Indexed(index, bytes)),
+        Purpose::InOrder | Purpose::Ahead(_) => taken(batches, range, &name).map(Scanned::Read),
+    };
+    Ok(decode_batches(batches, decode).await.map_err(|_| RecordsError::BrokenOff)??)
 }
 
-fn taken(batches: Vec<Bytes>, range: OffsetRange) -> Result<Scan, BatchError> {
+fn taken(batches: Vec<Bytes>, range: OffsetRange, name: &QueueName) -> Result<Scan, BatchError> {
     let mut scan = Scan { range, ..Scan::default() };
     for bytes in batches {
         for (offset, record) in each_record(bytes)?.filter(|(offset, _)| range.contains(*offset)) {
             match record {
-                Ok(record) => scan.messages.push(message_of(&record)),
+                Ok(record) => scan.messages.extend(name.message_of(&record)),
                 Err(error) => scan.unreadable.push(unreadable(offset, &error)),
             }
         }
@@ -99,7 +128,8 @@ mod tests {
         let mut bytes = builder.finish().unwrap().to_vec();
         bytes[HEADER_BYTES] ^= 0xff;
         let range = OffsetRange::new(Offset::new(1).unwrap(), Offset::new(3).unwrap());
-        let scan = taken(vec![bytes.into()], range).unwrap();
+        let name = QueueName { topic: "t".into(), group: GroupId::new("g").unwrap() };
+        let scan = taken(vec![bytes.into()], range, &name).unwrap();
         let offsets: Vec<u64> = scan.unreadable.iter().map(|unreadable| unreadable.offset.get()).collect();
         assert_eq!((scan.range, scan.messages.len(), offsets), (range, 0, vec![1, 2]));
         assert!(scan.unreadable[0].reason.as_str().contains("decompress"), "{:?}", scan.unreadable);

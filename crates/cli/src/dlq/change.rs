@@ -2,24 +2,20 @@
 //!
 //! Invariant: the reported number of messages is correct, also after an interruption or a failure half way.
 
-use std::time::Duration;
+use std::num::NonZeroU32;
+use std::pin::pin;
 
 use clap::Args;
-use highwater_client::MovedDead;
+use highwater_client::{DeadPass, MovedDead};
 use serde::Serialize;
 
-use super::rate_limit::{Step, next_step};
 use super::{DeadArgs, DeadMessages};
-use crate::clock;
 use crate::console::{Progress, remark};
 use crate::error::{About as _, CliError};
 use crate::output::{OutputArgs, Page, Report};
 use crate::queue::QueueName;
 use crate::signals::Signals;
 use crate::text::count;
-
-/// The pause before messages that could not be moved are requested again.
-const BUSY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Arguments of `dlq redrive` and `dlq drop`.
 #[derive(Debug, Args)]
@@ -60,42 +56,37 @@ impl Change {
 }
 
 impl DeadMessages {
-    async fn change(&self, change: Change, max: Option<u32>, is_dry_run: bool) -> Result<MovedDead, CliError> {
+    async fn count(&self, change: Change, max: Option<u32>) -> Result<MovedDead, CliError> {
         let (QueueName { topic, group }, filter) = (&self.queue, &self.filter);
         let moved = match change {
-            Change::Redrive => self.admin.redrive(topic.as_str(), group, filter, max, is_dry_run).await,
-            Change::Drop => self.admin.drop_dead(topic.as_str(), group, filter, max, is_dry_run).await,
+            Change::Redrive => self.admin.redrive(topic.as_str(), group, filter, max, true).await,
+            Change::Drop => self.admin.drop_dead(topic.as_str(), group, filter, max, true).await,
         };
         moved.about(&self.queue)
     }
 
     /// Changes the messages step by step. `done` holds the number so far, also after an error.
     async fn change_all(&self, change: Change, args: &ChangeArgs, done: &mut u64) -> Result<(), CliError> {
-        let started = clock::now();
-        let mut progress = Progress::start(change.words().1);
-        loop {
-            let left = args.max.unwrap_or(u64::MAX).saturating_sub(*done);
-            if left == 0 {
-                return Ok(());
+        let (QueueName { topic, group }, filter) = (&self.queue, &self.filter);
+        let pass = match change {
+            Change::Redrive => self.admin.redrive_pass(topic.as_str(), group, filter),
+            Change::Drop => self.admin.drop_dead_pass(topic.as_str(), group, filter),
+        };
+        let narrow = |number: u64| NonZeroU32::new(u32::try_from(number).unwrap_or(u32::MAX));
+        let mut pass = args.rate.and_then(narrow).into_iter().fold(pass.about(&self.queue)?, DeadPass::rate);
+        let (mut signals, mut progress) = (Signals::listen()?, Progress::start(change.words().1));
+        while let Some(left) = narrow(args.max.unwrap_or(u64::MAX).saturating_sub(*done)) {
+            let mut step = pin!(async { pass.next_step(left).await.about(&self.queue) });
+            let moved = signals.interrupt(step.as_mut()).await;
+            if matches!(moved, Err(CliError::Interrupted)) {
+                // The step in flight is awaited, unless a second signal comes, so that its messages are counted.
+                *done += signals.interrupt(step).await?.unwrap_or(0);
             }
-            let count = match next_step(args.rate, clock::now() - started, *done, left) {
-                Step::Request(count) => count,
-                Step::Wait(wait) => {
-                    tokio::time::sleep(wait).await;
-                    continue;
-                }
-            };
-            let moved = self.change(change, Some(count), false).await?;
-            *done += moved.messages;
+            let Some(messages) = moved? else { break };
+            *done += messages;
             progress.show_messages(*done);
-            if !moved.has_more {
-                return Ok(());
-            }
-            if moved.messages == 0 {
-                // The remaining messages are being moved or settled right now.
-                tokio::time::sleep(BUSY_PAUSE).await;
-            }
         }
+        Ok(())
     }
 }
 
@@ -104,13 +95,13 @@ pub(super) async fn run(dead: &DeadMessages, args: &ChangeArgs, change: Change) 
     let mut changed = Changed::new(&dead.queue, change);
     if !args.yes {
         let max = args.max.map(|max| u32::try_from(max).unwrap_or(u32::MAX));
-        let moved = dead.change(change, max, true).await?;
+        let moved = dead.count(change, max).await?;
         changed.messages = moved.messages;
         changed.has_more = moved.has_more && args.max.is_none_or(|max| moved.messages < max);
         return args.output.print(&changed);
     }
     changed.done = true;
-    let ended = Signals::listen()?.interrupt(dead.change_all(change, args, &mut changed.messages)).await;
+    let ended = dead.change_all(change, args, &mut changed.messages).await;
     if ended.is_err() {
         remark(format_args!("{} messages were {}; the others stay dead", changed.messages, change.words().1));
     }

@@ -61,6 +61,12 @@ impl StatusRow {
         };
         row.state = match &status.state {
             MessageState::Done => "done",
+            MessageState::Dropped => "dropped",
+            MessageState::Cancelled => "cancelled",
+            MessageState::Expired => "expired",
+            MessageState::Trimmed => "trimmed",
+            MessageState::Skipped => "skipped",
+            MessageState::Forgotten => "forgotten",
             MessageState::Dead(death) => {
                 row.cause = Some(CAUSES.name(death.cause));
                 row.dead_at = Some(time(death.at));
@@ -99,6 +105,9 @@ impl StatusRow {
             "resting" => format!("retried in {left}"),
             "delayed" => format!("until {}", text(&self.deliver_at)),
             "dead" => format!("{}, since {}", self.cause.unwrap_or("unknown"), text(&self.dead_at)),
+            "trimmed" => "deleted from the topic before it was finished".to_owned(),
+            "skipped" => "not for this queue group".to_owned(),
+            "forgotten" => "finished too long ago to say how".to_owned(),
             _ => "-".to_owned(),
         }
     }

@@ -9,6 +9,7 @@
 mod dead;
 mod locate;
 mod model;
+mod pass;
 mod settings;
 mod status;
 
@@ -19,7 +20,7 @@ use super::Admin;
 use crate::request::{RequestError, RetryPolicy, topic_name};
 use crate::wire::Required;
 
-pub use {dead::*, locate::*, model::*, settings::*, status::*};
+pub use {dead::*, locate::*, model::*, pass::DeadPass, settings::*, status::*};
 
 /// The default number of messages to peek at.
 const PEEK_DEFAULT: u32 = 100;
@@ -166,6 +167,17 @@ impl Admin {
         let (topic, group) = queue_name(topic, group)?;
         let message = v1::ResumeQueueRequest { topic, group, ..v1::ResumeQueueRequest::default() };
         self.call(RetryPolicy::Idempotent, message, drop).await
+    }
+
+    /// Cancels all messages that wait in a queue group, and returns their number. Dead messages and those that a worker
+    /// has stay. With `validate_only` nothing is changed.
+    ///
+    /// # Errors
+    /// Fails if the topic or queue group does not exist, or if the request fails.
+    pub async fn purge_queue(&self, topic: &str, group: &str, validate_only: bool) -> Result<u64, RequestError> {
+        let (topic, group) = queue_name(topic, group)?;
+        let message = v1::PurgeQueueRequest { topic, group, partition: None, validate_only };
+        self.call(RetryPolicy::idempotent_if(validate_only), message, |answer| answer.purged).await
     }
 
     /// Sets a new delivery time for a message that no worker has; it need not have had one before. A time in the past

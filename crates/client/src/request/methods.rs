@@ -80,6 +80,7 @@ methods! {
     peek_queue, PEEK_QUEUE(PeekQueueRequest) -> PeekQueueResponse;
     pause_queue, PAUSE_QUEUE(PauseQueueRequest) -> PauseQueueResponse;
     resume_queue, RESUME_QUEUE(ResumeQueueRequest) -> ResumeQueueResponse;
+    purge_queue, PURGE_QUEUE(PurgeQueueRequest) -> PurgeQueueResponse;
     reschedule, RESCHEDULE(RescheduleRequest) -> RescheduleResponse;
     cancel, CANCEL(CancelRequest) -> CancelResponse;
     list_dead, LIST_DEAD(ListDeadRequest) -> ListDeadResponse;

@@ -101,7 +101,7 @@ impl Work {
         loop {
             match self.next().await.expect("the stream lives") {
                 Request::Settle(batch) => return batch,
-                Request::Credit(_) | Request::Drain(_) => {}
+                Request::Credit(_) | Request::Drain(_) | Request::Keep(_) => {}
                 Request::Open(_) => panic!("it is open"),
             }
         }
@@ -239,6 +239,10 @@ impl QueueService for Service {
         self.answer(&call, v1::PauseQueueResponse {})
     }
 
+    async fn purge_queue(&self, call: Call<v1::PurgeQueueRequest>) -> Answer<v1::PurgeQueueResponse> {
+        self.answer(&call, v1::PurgeQueueResponse::default())
+    }
+
     async fn resume_queue(&self, call: Call<v1::ResumeQueueRequest>) -> Answer<v1::ResumeQueueResponse> {
         self.answer(&call, v1::ResumeQueueResponse {})
     }
@@ -263,12 +267,12 @@ impl QueueService for Service {
 
     async fn redrive(&self, call: Call<v1::MoveDeadRequest>) -> Answer<v1::MoveDeadResponse> {
         let messages = call.get_ref().messages_max.into();
-        self.answer(&call, v1::MoveDeadResponse { messages, has_more: true })
+        self.answer(&call, v1::MoveDeadResponse { messages, has_more: true, next: None })
     }
 
     async fn drop_dead(&self, call: Call<v1::MoveDeadRequest>) -> Answer<v1::MoveDeadResponse> {
         let messages = call.get_ref().messages_max.into();
-        self.answer(&call, v1::MoveDeadResponse { messages, has_more: false })
+        self.answer(&call, v1::MoveDeadResponse { messages, has_more: false, next: None })
     }
 
     super::unimplemented::unimplemented_methods! {

@@ -3,7 +3,7 @@
 mod error;
 
 use bytes::Bytes;
-use highwater_types::{Offset, OffsetRange, Timestamp};
+use highwater_types::{Holes, Offset, OffsetRange, Timestamp};
 
 use super::config::{ConfigError, QueueConfig};
 use super::entry::DeathCause;
@@ -56,6 +56,15 @@ pub enum Command {
         /// The message.
         offset: Offset,
     },
+    /// Cancels all messages that wait. Dead messages and those that a worker has stay.
+    Purge {
+        /// The first offset that is not affected.
+        end: Offset,
+        /// The offsets of the partition that hold no message.
+        holes: Holes,
+    },
+    /// Records the leases, so that they stay valid under the next leader. Any later command withdraws the record.
+    HandOver,
     /// Makes dead messages deliverable again, with a new budget of attempts.
     Redrive {
         /// The ranges to search. Messages in them that are not dead are unaffected.
@@ -78,9 +87,9 @@ pub enum Command {
         /// The new settings.
         config: QueueConfig,
     },
-    /// Copies the records of dead messages into the image before retention deletes them. Messages that are not dead, or
+    /// Copies the records of unfinished messages into the image before retention deletes them. Messages that are done, or
     /// do not fit into [`RETAINED_BYTES_MAX`](super::limits::RETAINED_BYTES_MAX), are skipped.
-    RetainDead {
+    Retain {
         /// The offsets and their records, in an encoding that the caller chooses.
         records: Vec<(Offset, Bytes)>,
     },
@@ -107,6 +116,8 @@ pub enum Outcome {
     Release,
     /// The message never reached the worker. It goes back at once and counts neither as an attempt nor as a release.
     Unsent,
+    /// Compaction has removed the record since it was scanned. The message is done, but not acked.
+    Vanished,
     /// The attempt failed and counts.
     Fail {
         /// The reason.
@@ -201,12 +212,12 @@ pub enum Settled {
     },
 }
 
-/// The result of a redrive or a drop of dead messages.
+/// The result of a redrive or a drop of dead messages, or of a purge.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Moved {
     /// The number of messages.
     pub messages: usize,
-    /// `true` if the ranges hold more dead messages, so that the request has to be repeated.
+    /// `true` if the ranges hold more such messages, so that the request has to be repeated.
     pub has_more: bool,
 }
 
@@ -221,6 +232,8 @@ pub enum Answer {
     Move(Result<(), MoveError>),
     /// To [`Command::Redrive`] and [`Command::DropDead`].
     Dead(Result<Moved, TooLarge>),
+    /// To [`Command::Purge`].
+    Purge(Moved),
     /// To [`Command::Configure`].
     Configure(Result<(), ConfigError>),
     /// To all other commands.

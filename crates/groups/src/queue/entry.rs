@@ -51,6 +51,25 @@ pub enum DropCause {
 
 codes! { DropCause { Expired = 1, Cancelled = 2, Discarded = 3, Absent = 4 } }
 
+/// How a message that is done came to its end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ending {
+    /// A worker acked it.
+    Acked,
+    /// It was dead, and an operator dropped it.
+    Dropped,
+    /// It was cancelled, alone or by a purge.
+    Cancelled,
+    /// Its time to live expired.
+    Expired,
+    /// It was deleted from the log first.
+    Trimmed,
+    /// It was no message of this queue: it precedes the queue's start, is a job for another queue, or has no record.
+    Skipped,
+    /// The queue no longer knows.
+    Unknown,
+}
+
 /// The state of a message that has an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EntryState {

@@ -64,6 +64,11 @@ impl Priority {
         if value > Self::MAX.0 { Self::MAX } else { Self(value) }
     }
 
+    /// Returns all priorities, the highest first.
+    pub(super) fn descending() -> impl Iterator<Item = Self> {
+        (0..=PRIORITY_MAX).rev().map(Self)
+    }
+
     /// Returns the number, 0 to 9.
     #[must_use]
     pub const fn get(self) -> u8 {
@@ -93,6 +98,10 @@ impl KeyHash {
             Some(hash) => Self(hash),
             None => Self(NonZeroU64::MAX),
         }
+    }
+
+    pub(super) const fn get(self) -> u64 {
+        self.0.get()
     }
 }
 

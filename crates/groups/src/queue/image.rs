@@ -3,7 +3,7 @@
 //! Owns: for each queue group its settings, its window, its pause, and the entries of messages that failed, were
 //! rescheduled or are dead; [`QueuesImage::replay`], its only mutation; and (in `snapshot`) its encoding.
 //!
-//! Never: holds leases, workers, or messages to which nothing has happened yet.
+//! Never: holds messages to which nothing has happened yet, or leases except during a planned change of leader.
 //!
 //! Invariants:
 //! - `replay` is total: a record about a message that is done or gone, or about a queue group that does not exist,
@@ -13,6 +13,7 @@
 //! - No offset is both done and has an entry.
 //! - A cloned image never changes: queues are behind `Arc`s and are copied on the first write.
 
+mod endings;
 mod entries;
 mod snapshot;
 
@@ -23,12 +24,15 @@ use bytes::Bytes;
 use highwater_types::{Holes, LogIndex, Offset, OffsetRange, Timestamp};
 
 use super::config::{ConfigError, QueueConfig};
-use super::entry::{Attempt, DropCause, Entry, EntryState};
+use super::entry::{Attempt, DropCause, Ending, Entry, EntryState};
+use super::handover::Handover;
+use super::priorities::PriorityIndex;
 use super::ranges::RangeSet;
 use super::record::{Change, Pause, QueueRecord};
 use super::results::{MessageResult, Results};
 use crate::stream::ids::GroupId;
 use crate::transaction::{Transaction, TransactionalId};
+use endings::Endings;
 use entries::Entries;
 
 /// The committed state of one queue: one queue group of one partition.
@@ -39,17 +43,22 @@ pub struct Queue {
     /// The done messages above `start`; never includes `start` itself.
     done: RangeSet,
     entries: Entries,
-    /// The records of messages that have an entry and that the log has lost, or is about to lose.
+    /// The records of unfinished messages that the log has lost, or is about to lose.
     retained: BTreeMap<Offset, Bytes>,
     pause: Option<Pause>,
     acked: u64,
     dropped: u64,
     trimmed: u64,
+    endings: Arc<Endings>,
+    priorities: Arc<PriorityIndex>,
+    handover: Option<Arc<Handover>>,
 }
 
 impl Queue {
     pub(super) fn new(config: QueueConfig, start: Offset) -> Self {
-        Self { config, start, ..Self::default() }
+        let mut endings = Endings::default();
+        endings.note(Ending::Skipped, OffsetRange::new(Offset::ZERO, start));
+        Self { config, start, endings: Arc::new(endings), ..Self::default() }
     }
 
     /// Returns the settings.
@@ -96,6 +105,11 @@ impl Queue {
         self.retained.get(&offset)
     }
 
+    /// Returns the retained records in a range.
+    pub fn retained_in(&self, range: OffsetRange) -> impl Iterator<Item = (Offset, &Bytes)> {
+        self.retained.range(range.start..range.end).map(|(offset, record)| (*offset, record))
+    }
+
     /// Returns the total size of the retained records in bytes.
     #[must_use]
     pub fn retained_bytes(&self) -> usize {
@@ -106,6 +120,27 @@ impl Queue {
     pub fn dead_in_log(&self, below: Offset) -> impl Iterator<Item = Offset> {
         let dead = self.dead(OffsetRange::new(self.start.min(below), below)).map(|(offset, _)| offset);
         dead.filter(|offset| !self.retained.contains_key(offset))
+    }
+
+    /// Returns the messages below an offset that are not done, and whose records would be lost if the log began there.
+    pub fn unfinished_in_log(&self, below: Offset) -> impl Iterator<Item = OffsetRange> {
+        self.unfinished(OffsetRange::new(Offset::ZERO, below)).flat_map(|range| self.not_retained(range))
+    }
+
+    /// Returns the parts of a range that are not done.
+    pub(super) fn unfinished(&self, range: OffsetRange) -> impl Iterator<Item = OffsetRange> {
+        let range = OffsetRange::new(range.start.max(self.start), range.end);
+        let done = self.done.within(range).chain([OffsetRange::new(range.end, range.end)]);
+        let before = |next: &mut Offset, done: OffsetRange| {
+            Some(OffsetRange::new(std::mem::replace(next, done.end), done.start))
+        };
+        done.scan(range.start, before).filter(|part| !part.is_empty())
+    }
+
+    /// Returns the first offset from `from` on that is not done.
+    pub(super) fn first_unfinished(&self, from: Offset) -> Offset {
+        let from = from.max(self.start);
+        self.done.range_of(from).map_or(from, |range| range.end)
     }
 
     /// Returns the parts of a range whose records are not retained: they are lost with the log.
@@ -130,6 +165,20 @@ impl Queue {
     #[must_use]
     pub fn is_done(&self, offset: Offset) -> bool {
         offset < self.start || self.done.range_of(offset).is_some()
+    }
+
+    /// Returns how a message ended; `None` if it is not done.
+    #[must_use]
+    pub fn ending(&self, offset: Offset) -> Option<Ending> {
+        self.is_done(offset).then(|| self.endings.of(offset))
+    }
+
+    pub(super) fn priorities(&self) -> &PriorityIndex {
+        &self.priorities
+    }
+
+    pub(super) fn handover(&self) -> Option<&Handover> {
+        self.handover.as_deref()
     }
 
     /// Returns the entry of a message.
@@ -211,8 +260,10 @@ impl Queue {
             Change::Configured { config, .. } => self.config = *config,
             Change::Acked { ranges } => self.acked = self.acked.saturating_add(self.finish(ranges)),
             // Markers, aborted and compacted records, and gaps are no messages.
-            Change::Dropped { cause: DropCause::Absent, ranges } => _ = self.finish(ranges),
-            Change::Dropped { ranges, .. } => self.dropped = self.dropped.saturating_add(self.finish(ranges)),
+            Change::Dropped { cause: DropCause::Absent, ranges } => _ = self.finish_as(Ending::Skipped, ranges),
+            Change::Dropped { cause, ranges } => {
+                self.dropped = self.dropped.saturating_add(self.finish_as((*cause).into(), ranges));
+            }
             Change::Failed { offset, attempts, retry_at, attempt } => {
                 self.fail(*offset, EntryState::Retry(*retry_at), *attempts, Some(attempt));
             }
@@ -227,11 +278,16 @@ impl Queue {
             Change::Redriven { ranges, at } => self.redrive(ranges, *at),
             Change::Paused { pause } => self.pause.clone_from(pause),
             Change::Retained { offset, record } => {
-                if self.entry(*offset).is_some() {
+                if !self.is_done(*offset) {
                     self.retained.insert(*offset, record.clone());
                 }
             }
-            Change::Trimmed { start } => self.trim(*start),
+            Change::Trimmed { start } => {
+                let gone = self.not_retained(OffsetRange::new(self.start, *start));
+                self.trimmed = self.trimmed.saturating_add(self.finish_as(Ending::Trimmed, &gone));
+            }
+            Change::HandedOver { handover } => self.handover = handover.clone().map(Arc::new),
+            Change::Indexed { index } => self.priorities = Arc::new(index.clone()),
             Change::ResultKept { .. } | Change::AckedIn { .. } | Change::Deleted => {}
         }
     }
@@ -248,9 +304,18 @@ impl Queue {
         fresh
     }
 
-    /// Removes the entries in a range.
+    /// Does the same for messages that end without an ack.
+    fn finish_as(&mut self, ending: Ending, ranges: &[OffsetRange]) -> u64 {
+        for range in ranges.iter().flat_map(|range| self.unfinished(*range)).collect::<Vec<_>>() {
+            Arc::make_mut(&mut self.endings).note(ending, range);
+        }
+        self.finish(ranges)
+    }
+
+    /// Removes the entries and the retained records in a range.
     fn forget(&mut self, range: OffsetRange) {
-        while let Some(offset) = self.entries.remove_first(range) {
+        while self.entries.remove_first(range).is_some() {}
+        while let Some((offset, _)) = { self.retained_in(range).next() } {
             self.retained.remove(&offset);
         }
     }
@@ -283,14 +348,6 @@ impl Queue {
                 });
             }
         }
-    }
-
-    fn trim(&mut self, start: Offset) {
-        for range in self.not_retained(OffsetRange::new(self.start, start)) {
-            self.trimmed = self.trimmed.saturating_add(self.done.insert(range));
-            self.forget(range);
-        }
-        self.advance();
     }
 }
 

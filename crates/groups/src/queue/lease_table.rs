@@ -11,17 +11,21 @@
 //!   A slot that is being settled is in none.
 //! - Leases and back-offs end by a monotonic clock; only delivery times and times to live use the wall clock.
 //! - A table is never rolled back in part: when a record cannot be committed, `Outbox::fail`
-//!   discards the whole table, and [`LeaseTable::new`] creates another one. That ends all leases.
+//!   discards the whole table, and [`LeaseTable::new`] creates another one. That ends all leases, except
+//!   those of a [`Command::HandOver`].
 
 mod acquire;
 mod attempts;
+mod backlog;
 mod breaker;
 mod commit;
 mod deadlines;
+mod handover;
 mod index;
 mod inspect;
 mod keys;
 mod operate;
+mod purge;
 mod ready;
 mod scan;
 mod settle;
@@ -41,11 +45,13 @@ use super::ranges::RangeSet;
 use super::record::Change;
 use crate::stream::ids::{GroupId, Moment, Ticket};
 use attempts::FailedAttempts;
+use backlog::Backlog;
 use breaker::Breaker;
+use handover::Handed;
 use keys::Keys;
 use ready::ReadyMessages;
 use slots::Slots;
-use step::Step;
+use step::{Step, View};
 use workers::Workers;
 
 pub use inspect::{MessageState, Stats};
@@ -80,14 +86,17 @@ pub struct LeaseTable {
     locked: BTreeSet<Offset>,
     /// The number of messages leased since the last one that went first because of its age.
     leased_since_oldest: u32,
+    backlog: Backlog,
+    handed: Handed,
 }
 
 impl LeaseTable {
-    /// Creates a lease table for a queue, without leases. The image must include everything that was committed before
-    /// this leader took over. The nonce must be unique among the lease tables of all queues: use 64 random bits.
+    /// Creates a lease table for a queue, with the leases that were handed over. The image must include everything that
+    /// was committed before this leader took over. The nonce must be unique among the lease tables of all queues: use
+    /// 64 random bits.
     #[must_use]
     pub fn new(group: GroupId, nonce: Nonce, queue: &Queue, context: &Context) -> Self {
-        Self {
+        let mut table = Self {
             group,
             nonce,
             serial: Serial::default(),
@@ -105,12 +114,17 @@ impl LeaseTable {
             rescans: RangeSet::default(),
             locked: BTreeSet::new(),
             leased_since_oldest: 0,
-        }
+            backlog: Backlog::new(queue),
+            handed: Handed::default(),
+        };
+        table.take_over(View { queue, context });
+        table
     }
 
     /// Decides a command against the committed queue. Events that are due are handled first.
     pub fn decide(&mut self, queue: &Queue, ticket: Ticket, command: Command, context: &Context) -> Decision {
         let mut step = Step::new(&self.group, queue, context);
+        self.withdraw_handover(&mut step);
         self.advance(&mut step);
         match command {
             Command::Acquire { worker, max } => {
@@ -120,12 +134,14 @@ impl LeaseTable {
             Command::Settle { worker, outcomes } => self.settle(&mut step, ticket, &worker, outcomes),
             Command::Reschedule { offset, deliver_at } => self.reschedule(&mut step, ticket, offset, deliver_at),
             Command::Cancel { offset } => self.cancel(&mut step, ticket, offset),
+            Command::Purge { end, holes } => self.purge(&mut step, ticket, end, &holes),
+            Command::HandOver => self.hand_over(&mut step, ticket),
             Command::Redrive { ranges } => self.redrive(&mut step, ticket, &ranges),
             Command::DropDead { ranges } => self.drop_dead(&mut step, ticket, &ranges),
             Command::Pause { reason } => operate::pause(&mut step, ticket, reason),
             Command::Resume => operate::change(&mut step, ticket, Change::Paused { pause: None }),
             Command::Configure { config } => operate::configure(&mut step, ticket, config),
-            Command::RetainDead { records } => operate::retain_dead(&mut step, ticket, records),
+            Command::Retain { records } => operate::retain(&mut step, ticket, records),
             Command::Trim { start } => operate::trim(&mut step, ticket, start),
             Command::Delete => operate::change(&mut step, ticket, Change::Deleted),
         }
@@ -137,6 +153,7 @@ impl LeaseTable {
     /// after `now`.
     pub fn tick(&mut self, queue: &Queue, context: &Context) -> Decision {
         let mut step = Step::new(&self.group, queue, context);
+        self.withdraw_handover(&mut step);
         self.advance(&mut step);
         step.finish()
     }

@@ -37,9 +37,27 @@ pub const SCAN_OFFSETS_MIN: usize = 256;
 /// merge ranges.
 pub const SLOTS_MIN: usize = 1_024;
 
-/// The most bytes of records of dead messages that one queue keeps after retention deleted them from the log. They are
-/// in memory and in every snapshot.
+/// The most bytes of records of unfinished messages that one queue keeps after retention deleted them from the log.
+/// They are in memory and in every snapshot.
 pub const RETAINED_BYTES_MAX: usize = 16 << 20;
+
+/// The most ranges of messages that a queue remembers for each ending other than an ack.
+pub const ENDING_RANGES_MAX: usize = 10_000;
+
+/// The most ranges of messages that one purge cancels; the answer says whether more remain.
+pub const PURGE_RANGES_MAX: usize = 50_000;
+
+/// The most ranges of one priority in the priority index.
+pub const INDEX_RANGES_MAX: usize = 1_024;
+
+/// The priority index is recorded whenever this many offsets were read for it, which bounds what a new leader reads again.
+pub const INDEX_RECORD_OFFSETS: u64 = 50_000;
+
+/// The same bound in bytes, for large messages.
+pub const INDEX_RECORD_BYTES: u64 = 32 << 20;
+
+/// The most bytes of leases that a queue passes to the next leader: about 50,000 leases. The others end.
+pub const HANDOVER_BYTES_MAX: usize = 4 << 20;
 
 /// The most bytes of results that the queue groups of a partition keep together.
 pub const RESULTS_BYTES_MAX: usize = 32 << 20;
@@ -57,4 +75,5 @@ const ATTEMPT_BYTES_MAX: usize =
     WORKER_ID_BYTES_MAX + REASON_BYTES_MAX + 64 + crate::stream::limits::GROUP_ID_BYTES_MAX;
 // Every decision also handles the events that are due.
 const _: () = assert!((REQUEST_OUTCOMES_MAX + TICK_EVENTS_MAX) * ATTEMPT_BYTES_MAX < ENTRY_BYTES_MAX);
+const _: () = assert!(HANDOVER_BYTES_MAX + PURGE_RANGES_MAX * 20 < ENTRY_BYTES_MAX);
 const _: () = assert!((REQUEST_RANGES_MAX + REQUEST_DEAD_MAX) * 32 < ENTRY_BYTES_MAX / 8);

@@ -40,6 +40,26 @@ impl RangeSet {
         self.ranges.first_key_value().map(|(start, end)| OffsetRange { start: *start, end: *end })
     }
 
+    /// Returns the last range.
+    #[must_use]
+    pub fn last(&self) -> Option<OffsetRange> {
+        self.ranges.last_key_value().map(|(start, end)| OffsetRange { start: *start, end: *end })
+    }
+
+    /// Returns the parts of a range that are in the set, in order.
+    pub fn within(&self, range: OffsetRange) -> impl Iterator<Item = OffsetRange> {
+        let later = self.from(range.start.saturating_add(1)).take_while(move |found| found.start < range.end);
+        let parts = self.range_of(range.start).into_iter().chain(later).map(move |found| found.intersection(range));
+        parts.filter(|part| !part.is_empty())
+    }
+
+    /// Removes a range, and returns the parts of it that were in the set.
+    pub fn take(&mut self, range: OffsetRange) -> Vec<OffsetRange> {
+        let parts = self.within(range).collect();
+        self.remove(range);
+        parts
+    }
+
     /// Returns the range that contains an offset.
     #[must_use]
     pub fn range_of(&self, offset: Offset) -> Option<OffsetRange> {

@@ -4,7 +4,7 @@
 //!
 //! Invariants:
 //! - A record carries absolute values: replaying it again, alone or with all that follow it, gives the same image.
-//! - Leases, acquisitions and the arrival or loss of workers are never recorded.
+//! - Acquisitions and the arrival or loss of workers are never recorded, and leases only for a planned change of leader.
 //! - A record concerns one queue group only, even though all groups of a partition share its log.
 
 use std::fmt;
@@ -14,7 +14,9 @@ use highwater_types::{Offset, OffsetRange, Timestamp, codes, message, oneof, wir
 
 use super::config::QueueConfig;
 use super::entry::{Attempt, DeathCause, DropCause};
+use super::handover::Handover;
 use super::ids::Reason;
+use super::priorities::PriorityIndex;
 use super::ranges::columns;
 use super::results::MessageResult;
 use crate::stream::ids::GroupId;
@@ -99,7 +101,8 @@ pub enum Change {
         /// The reason of the pause.
         pause: Option<Pause>,
     },
-    /// The image keeps the record of a dead message, because retention is about to delete it from the log.
+    /// The image keeps the record of an unfinished message, because retention is about to delete it from the log. Below
+    /// feature level 7, the message is a dead one.
     Retained {
         /// The message.
         offset: Offset,
@@ -125,6 +128,16 @@ pub enum Change {
         /// The first offset that remains.
         start: Offset,
     },
+    /// The next leader takes over these leases, or none when `handover` is `None`. Needs feature level 7.
+    HandedOver {
+        /// The leases.
+        handover: Option<Handover>,
+    },
+    /// The backlog has its priorities in these places. Needs feature level 7.
+    Indexed {
+        /// The whole index.
+        index: PriorityIndex,
+    },
     /// The queue group is deleted.
     Deleted,
 }
@@ -144,6 +157,8 @@ oneof! {
         Retained { offset = 1, record = 2 } = 12,
         ResultKept { offset = 1, result = 2, at = 3 } = 13,
         AckedIn { transaction = 1 } = 14,
+        HandedOver { handover = 1 } = 16,
+        Indexed { index = 1 } = 17,
     }
 }
 
@@ -255,6 +270,11 @@ impl fmt::Display for QueueRecord {
                 write!(f, "result group={group} offset={offset} at={at} bytes={}", result.value.len())
             }
             Change::AckedIn { transaction } => write!(f, "acked-in group={group} {transaction}"),
+            Change::HandedOver { handover } => {
+                let workers = handover.iter().flat_map(|handover| &handover.workers);
+                write!(f, "handed-over group={group} leases={}", workers.map(|(_, leases)| leases.len()).sum::<usize>())
+            }
+            Change::Indexed { index } => write!(f, "indexed group={group} end={}", index.end()),
             Change::Trimmed { start } => write!(f, "trimmed group={group} start={start}"),
             Change::Deleted => write!(f, "deleted group={group}"),
         }

@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 
 use highwater_groups::queue::outbox::Position;
 use highwater_groups::queue::{
-    Command, Context, Decision, GroupId, LeaseTable, Message, Moment, Nonce, Outbox, Queue, QueueConfig, QueueRecord,
-    QueuesImage, Reason, Reply, Scan, Ticket, Unreadable, record,
+    Command, Context, Decision, GroupId, LeaseTable, Message, Moment, Nonce, Outbox, PriorityIndex, Queue, QueueConfig,
+    QueueRecord, QueuesImage, Reason, Reply, Scan, Ticket, Unreadable, record,
 };
 use highwater_types::{LogIndex, Offset, OffsetRange, Timestamp};
 
@@ -73,8 +73,17 @@ impl Leader {
     /// Offers the next part of the log that the queue wants, if any. `read` returns its messages.
     pub(crate) fn scan(&mut self, read: impl FnOnce(OffsetRange) -> Scan) -> Option<Decision> {
         self.with_leases(|leases, queue, context| {
-            let range = leases.next_scan(queue, context)?;
-            Some(leases.offer(queue, &read(range), context))
+            if let Some(range) = leases.next_scan(queue, context) {
+                return Some(leases.offer(queue, &read(range), context));
+            }
+            match leases.next_to_index(queue, context) {
+                Some(range) => leases.offer_index(&PriorityIndex::of_scan(&read(range)), 0),
+                None => {
+                    let (priority, range) = leases.next_scan_ahead(queue, context)?;
+                    leases.offer_ahead(queue, priority, &read(range), context);
+                }
+            }
+            Some(leases.record_index(queue, context))
         })
     }
 

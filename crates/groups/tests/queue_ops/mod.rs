@@ -3,7 +3,7 @@
 use highwater_groups::queue::{
     Backoff, BreakerConfig, Command, Message, OnExpiry, Order, Outcome, Priority, QueueConfig, Reason, Tenant,
 };
-use highwater_types::OffsetRange;
+use highwater_types::{Holes, OffsetRange};
 use proptest::prelude::*;
 
 use crate::queue_leader::offset;
@@ -39,10 +39,10 @@ pub(crate) enum Op {
     Cancel {
         pick: u64,
     },
-    /// An operator redrives or drops dead messages, pauses the queue, or resumes it.
+    /// An operator redrives or drops dead messages, purges or pauses the queue, or resumes it.
     Send(Command),
-    /// Retains the records of the dead messages that a trim would remove.
-    RetainDead {
+    /// Retains the records of the unfinished messages that a trim would remove.
+    Retain {
         by: u64,
     },
     Trim {
@@ -53,6 +53,10 @@ pub(crate) enum Op {
     Wall(i64),
     CommitLog(usize),
     Crash,
+    /// The leader records its leases; it may go on leading all the same.
+    HandOver {
+        succeeds: bool,
+    },
 }
 
 fn range(from: u64, count: u64) -> Vec<OffsetRange> {
@@ -78,13 +82,15 @@ pub(crate) fn ops() -> impl Strategy<Value = Vec<Op>> {
         1 => (0..40_u64, 1..4_u64).prop_map(|(from, count)| Op::Send(Command::DropDead { ranges: range(from, count) })),
         1 => Just(Op::Send(Command::Pause { reason: Reason::new("later") })),
         2 => Just(Op::Send(Command::Resume)),
-        1 => (1..12_u64).prop_map(|by| Op::RetainDead { by }),
+        1 => (1..12_u64).prop_map(|by| Op::Retain { by }),
         1 => (1..6_u64).prop_map(|by| Op::Trim { by }),
         1 => (0..4_usize).prop_map(Op::Configure),
         5 => prop_oneof![Just(1), Just(99), Just(500), Just(1_000), Just(3_000)].prop_map(Op::Wait),
         1 => prop_oneof![Just(-2_000_i64), Just(5_000)].prop_map(Op::Wall),
         12 => (1..4_usize).prop_map(Op::CommitLog),
         1 => Just(Op::Crash),
+        2 => any::<bool>().prop_map(|succeeds| Op::HandOver { succeeds }),
+        1 => (0..40_u64).prop_map(|end| Op::Send(Command::Purge { end: offset(end), holes: Holes::default() })),
     ];
     prop::collection::vec(op, 1..160)
 }

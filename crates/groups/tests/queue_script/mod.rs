@@ -192,11 +192,13 @@ impl Script {
             "redrive" => Command::Redrive { ranges: ranges() },
             "drop-dead" => Command::DropDead { ranges: ranges() },
             "pause" => Command::Pause { reason },
+            "purge" => Command::Purge { end: Offset::MAX, holes: words.plain.iter().map(|text| range(text)).collect() },
+            "hand-over" => Command::HandOver,
             "resume" => Command::Resume,
             "configure" => Command::Configure { config: config(words) },
             "keep" => {
                 let record = |at: &&str| (Offset::new(at.parse().unwrap()).unwrap(), Bytes::from_static(b"its record"));
-                Command::RetainDead { records: words.plain.iter().map(record).collect() }
+                Command::Retain { records: words.plain.iter().map(record).collect() }
             }
             "trim" => Command::Trim { start: words.offset() },
             "delete" => Command::Delete,

@@ -23,12 +23,15 @@ fn answer(answer: &Answer) -> String {
             texts.join("; ")
         }),
         Answer::Move(answer) => result(answer, done),
-        Answer::Dead(answer) => result(answer, |Moved { messages, has_more }| {
-            format!("{messages} messages{}", if *has_more { " and more" } else { "" })
-        }),
+        Answer::Dead(answer) => result(answer, moved),
+        Answer::Purge(answer) => moved(answer),
         Answer::Configure(answer) => result(answer, done),
         Answer::Done => "done".to_owned(),
     }
+}
+
+fn moved(Moved { messages, has_more }: &Moved) -> String {
+    format!("{messages} messages{}", if *has_more { " and more" } else { "" })
 }
 
 fn leases(acquired: &Acquired) -> String {

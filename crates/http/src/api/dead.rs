@@ -1,7 +1,5 @@
 //! Dead letters: lists them with their attempts, redrives them, or drops them.
 
-use std::time::Duration;
-
 use axum::response::{IntoResponse, Response};
 use highwater_proto::v1;
 use serde::{Deserialize, Serialize};
@@ -11,10 +9,7 @@ use super::extract::{Json, Path, Query, count};
 use super::queues::QueuePath;
 use crate::client::{Client, MoveDead};
 use crate::message::{Message, time};
-use crate::problem::{Outcome, Problem, Result};
-
-/// The seconds for which one request moves messages at a rate.
-const PACED_SECONDS_MAX: u32 = 25;
+use crate::problem::{Problem, Result};
 
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
@@ -174,38 +169,16 @@ async fn move_dead(client: &Client, call: MoveDead, queue: QueuePath, selection:
     if rate == Some(0) {
         return Err(Problem::invalid("rate must be at least 1"));
     }
-    let (mut left, rate) = (count(max, u32::MAX, u32::MAX)?, rate.filter(|_| !dry_run));
-    let mut filter = v1::DeadFilter {
-        start: offset,
-        end: offset.map(|offset| offset.saturating_add(1)),
-        ..filter(reason, key, partition)
+    let end = offset.map(|offset| offset.saturating_add(1));
+    let request = v1::MoveDeadRequest {
+        topic: queue.topic,
+        group: queue.group,
+        filter: Some(v1::DeadFilter { start: offset, end, ..filter(reason, key, partition) }),
+        messages_max: count(max, u32::MAX, u32::MAX)?,
+        validate_only: dry_run,
+        rate: rate.unwrap_or(0),
+        from: None,
     };
-    let (mut moved, started) = (Moved { messages: 0, has_more: false, dry_run }, client.clock().instant());
-    for second in 1.. {
-        let (topic, group, messages_max) = (queue.topic.clone(), queue.group.clone(), left.min(rate.unwrap_or(left)));
-        let request =
-            v1::MoveDeadRequest { topic, group, filter: Some(filter.clone()), messages_max, validate_only: dry_run };
-        let step = call(client, request).await.map_err(|error| {
-            let mut problem = Problem::from(error);
-            // Earlier steps and other partitions may be done.
-            if !dry_run && (second > 1 || problem.retryable) {
-                problem.outcome = Outcome::Unknown;
-            }
-            problem
-        })?;
-        (moved.messages, moved.has_more) = (moved.messages + step.messages, step.has_more);
-        left = left.saturating_sub(u32::try_from(step.messages).unwrap_or(u32::MAX));
-        if rate.is_none()
-            || !step.has_more
-            || left == 0
-            || second == PACED_SECONDS_MAX
-            || client.context.resources.shutdown.is_requested()
-        {
-            break;
-        }
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        // A message that has died again since is not taken twice.
-        filter.dead_for_ms_min = Some(highwater_notation::text::ms(client.clock().instant() - started));
-    }
-    Ok(Json(moved))
+    let moved = call(client, request).await?;
+    Ok(Json(Moved { messages: moved.messages, has_more: moved.has_more, dry_run }))
 }

@@ -3,7 +3,8 @@
 use axum::extract::Request;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use highwater_proto::v1::{self, MessageState};
+use highwater_proto::v1::{self, MessageEnding, MessageState};
+use highwater_types::queue::headers::{QUEUE, queue_address};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -27,7 +28,7 @@ struct Accepted {
     stored: Stored,
 }
 
-/// Publishes the body as a job for a queue group, which is created if it is missing.
+/// Publishes the body as a job for a queue group, which is created if it is missing. The topic's other queue groups skip it.
 #[utoipa::path(
     post, path = "/v1/queues/{topic}/{group}/jobs", tag = "jobs",
     params(QueuePath, MessageOptions, ("Idempotency-Key" = Option<String>, Header)),
@@ -41,7 +42,10 @@ pub(super) async fn submit_job(
     request: Request,
 ) -> Result<Response> {
     let QueuePath { topic, group } = queue;
-    let message = one_message(&client, topic.clone(), options, request).await?;
+    let mut message = one_message(&client, topic.clone(), options, request).await?;
+    for (_, record) in &mut message.messages {
+        record.headers.push(v1::Header { name: QUEUE.to_owned(), value: Some(queue_address(&topic, &group).into()) });
+    }
     client.prepare_job(&topic, &group).await?;
     let published = client.publish_one(message).await?;
     let group = utf8_percent_encode(&group, SEGMENT);
@@ -63,13 +67,14 @@ pub(super) struct JobPath {
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 pub(super) struct JobOptions {
-    /// How long to wait until the job is done or dead, up to `30s`.
+    /// How long to wait until the job has ended or is dead, up to `30s`.
     wait: Option<Period>,
 }
 
 #[derive(Serialize, ToSchema)]
 struct Job<'a> {
-    /// `waiting`, `running`, `done` or `dead`.
+    /// `waiting`, `running`, `done` (acked), `dead`, `dropped`, `cancelled`, `expired`, `trimmed` (deleted from the topic
+    /// first), `skipped` (not for this queue group) or `forgotten` (finished too long ago to say how).
     state: &'static str,
     /// The worker that has it.
     #[serde(skip_serializing_if = "str::is_empty")]
@@ -87,6 +92,20 @@ struct Job<'a> {
     history: History<'a>,
 }
 
+/// Returns the state of a finished message.
+pub(crate) const fn ending_name(ending: MessageEnding) -> &'static str {
+    match ending {
+        // A node of an older version does not say how a message ended.
+        MessageEnding::Acked | MessageEnding::Unspecified => "done",
+        MessageEnding::Dropped => "dropped",
+        MessageEnding::Cancelled => "cancelled",
+        MessageEnding::Expired => "expired",
+        MessageEnding::Trimmed => "trimmed",
+        MessageEnding::Skipped => "skipped",
+        MessageEnding::Forgotten => "forgotten",
+    }
+}
+
 /// Returns the state of a job, or of any other message.
 #[utoipa::path(
     get, path = "/v1/jobs/{topic}/{group}/{partition}/{offset}", tag = "jobs", params(JobPath, JobOptions),
@@ -102,7 +121,7 @@ pub(super) async fn describe_job(
     let answer = client.describe_message(request).await?;
     let status = answer.status.unwrap_or_default();
     let (state, not_before_ms) = match status.state() {
-        MessageState::Done => ("done", None),
+        MessageState::Done => (ending_name(status.ending()), None),
         MessageState::Dead => ("dead", None),
         MessageState::Leased | MessageState::Settling => ("running", None),
         MessageState::Delayed => ("waiting", Some(status.deliver_at_ms)),

@@ -110,6 +110,8 @@ calls! {
     pause_queue(PauseQueueRequest) -> PauseQueueResponse;
     /// Starts the delivery of messages again.
     resume_queue(ResumeQueueRequest) -> ResumeQueueResponse;
+    /// Cancels all messages that wait in a queue group.
+    purge_queue(PurgeQueueRequest) -> PurgeQueueResponse;
     /// Changes the time at which a message is delivered.
     reschedule_message(RescheduleRequest) -> RescheduleResponse;
     /// Cancels a message.

@@ -88,6 +88,7 @@ needs! {
     SetQueueRequest(it) about(it) format!("topic:{}", it.topic)
         => if it.if_missing { queue!(Read, Read, it) } else { queue!(AlterConfigs, Describe, it) };
     DeleteQueueRequest(it) about(it) format!("topic:{}", it.topic) => queue!(Delete, Describe, it);
+    PurgeQueueRequest(it) [validate_only] about(it) format!("topic:{}", it.topic) => queue!(Delete, Describe, it);
     ListQueuesRequest(it) => match it.topic.as_str() {
         "" => Vec::new(),
         topic => vec![Access::topic(Describe, topic)],

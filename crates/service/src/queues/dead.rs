@@ -1,23 +1,18 @@
-//! Dead letters: lists them with their journals, retries them or drops them.
+//! Dead letters: finds them, and lists them with their journals.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use highwater_groups::queue::ranges::from_sorted;
-use highwater_groups::queue::{Answer, Command, Context, Entry, EntryState, GroupId};
-use highwater_proto::{Method, methods, v1};
-use highwater_types::{Offset, OffsetRange, TopicName};
+use highwater_groups::queue::{Context, Entry, EntryState, GroupId};
+use highwater_proto::{methods, v1};
+use highwater_types::{Offset, OffsetRange};
 
 use super::limits::{Part, messages_max};
-use super::outcomes::mismatched;
 use super::partitions::{LedPartition, PartitionRequest, offset_of};
 use super::records::{read, read_by_offset};
 use super::status::{cause_to_wire, status_of};
 use crate::Service;
 use crate::error::Result;
-use crate::forward::done_in_part;
 
-/// The maximum number of messages that one call moves in a partition.
-const MOVE_MAX: usize = 10_000;
 /// The number of records that are read in one step to compare their keys.
 const KEYS_AT_ONCE: usize = 500;
 
@@ -33,55 +28,6 @@ impl Service {
             v1::ListDeadResponse { messages, has_more }
         };
         self.at_partitions(methods::LIST_DEAD, request, list, merge).await
-    }
-
-    /// Has dead letters delivered again.
-    pub(crate) async fn redrive(&self, request: v1::MoveDeadRequest) -> Result<v1::MoveDeadResponse> {
-        self.move_dead(methods::REDRIVE, request, |ranges| Command::Redrive { ranges }).await
-    }
-
-    /// Drops dead letters.
-    pub(crate) async fn drop_dead(&self, request: v1::MoveDeadRequest) -> Result<v1::MoveDeadResponse> {
-        self.move_dead(methods::DROP_DEAD, request, |ranges| Command::DropDead { ranges }).await
-    }
-
-    /// Moves dead letters, one partition after the other, until the requested number is reached.
-    async fn move_dead(
-        &self,
-        method: Method<v1::MoveDeadRequest, v1::MoveDeadResponse>,
-        request: v1::MoveDeadRequest,
-        command: fn(Vec<OffsetRange>) -> Command,
-    ) -> Result<v1::MoveDeadResponse> {
-        let topic = self.router.topic(&TopicName::new(&request.topic)?)?;
-        let partitions =
-            request.partition().map_or(0..topic.partition_count(), |partition| partition..partition.saturating_add(1));
-        let mut moved = v1::MoveDeadResponse::default();
-        for partition in partitions {
-            let mut part = request.clone();
-            part.set_partition(partition);
-            if request.messages_max > 0 {
-                let done = u32::try_from(moved.messages).unwrap_or(u32::MAX);
-                part.messages_max = request.messages_max.saturating_sub(done);
-                if part.messages_max == 0 {
-                    moved.has_more = true;
-                    break;
-                }
-            }
-            let part = &part;
-            let run = |led: LedPartition| async move { led.move_dead(part, command).await };
-            let answer = match self.at_partition(&part.topic, partition, method, part, run).await {
-                Err(error) if moved.messages > 0 && !request.validate_only => {
-                    return Err(done_in_part(
-                        &format!("{} messages of other partitions are done", moved.messages),
-                        &error,
-                    ));
-                }
-                answer => answer?,
-            };
-            moved.messages += answer.messages;
-            moved.has_more |= answer.has_more;
-        }
-        Ok(moved)
     }
 }
 
@@ -136,7 +82,7 @@ impl Filter {
 
 impl LedPartition {
     /// Returns up to `max` dead messages that match a filter, with their status, and whether more match.
-    async fn dead(
+    pub(super) async fn dead(
         &self,
         group: &GroupId,
         filter: Option<&v1::DeadFilter>,
@@ -192,31 +138,5 @@ impl LedPartition {
         });
         let Part { messages, has_more } = Part::of(messages.collect(), max, has_more);
         Ok(v1::ListDeadResponse { messages, has_more })
-    }
-
-    async fn move_dead(
-        &self,
-        request: &v1::MoveDeadRequest,
-        command: fn(Vec<OffsetRange>) -> Command,
-    ) -> Result<v1::MoveDeadResponse> {
-        let group = GroupId::new(&request.group)?;
-        let max = match request.messages_max {
-            0 => MOVE_MAX,
-            max => usize::try_from(max).unwrap_or(MOVE_MAX).min(MOVE_MAX),
-        };
-        let (dead, has_more) = self.dead(&group, request.filter.as_ref(), max).await?;
-        let messages = u64::try_from(dead.len()).unwrap_or(u64::MAX);
-        if request.validate_only || dead.is_empty() {
-            return Ok(v1::MoveDeadResponse { messages, has_more });
-        }
-        let ranges = from_sorted(dead.into_iter().map(|(offset, _)| offset));
-        match self.handle.queues().ask(&group, command(ranges)).await? {
-            Answer::Dead(moved) => {
-                let moved = moved?;
-                let messages = u64::try_from(moved.messages).unwrap_or(u64::MAX);
-                Ok(v1::MoveDeadResponse { messages, has_more: has_more || moved.has_more })
-            }
-            other => Err(mismatched(&other)),
-        }
     }
 }

@@ -20,6 +20,9 @@ mod leased;
 mod local;
 mod remote;
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use highwater_broker::partition::PartitionHandle;
 use highwater_groups::queue::{AckToken, GroupId, Reason, WorkerId};
 use highwater_proto::v1::{self, outcome};
@@ -115,6 +118,8 @@ pub(super) struct Delivery {
     pub(super) worker: WorkerId,
     /// True if messages stay with the worker when the session ends.
     keeps_messages: bool,
+    /// The same, if it was requested after the session began.
+    keeps_later: Arc<AtomicBool>,
 }
 
 /// The channels of a running delivery.
@@ -154,7 +159,18 @@ impl Delivery {
             topic: service.router.topic(&TopicName::new(&topic)?)?.id,
             partition: PartitionId::new(0),
         };
-        Ok(Self { service, topic, id, group, worker, keeps_messages })
+        Ok(Self { service, topic, id, group, worker, keeps_messages, keeps_later: Arc::default() })
+    }
+
+    /// Makes the messages stay with the worker when the session ends.
+    pub(super) fn keep_messages(&self) {
+        self.keeps_later.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns whether the messages stay with the worker if the session ends now. When this node stops, the worker is still
+    /// at work, and another one must not start on the same messages.
+    fn leaves_messages(&self) -> bool {
+        self.keeps_messages || self.keeps_later.load(Ordering::Relaxed) || self.service.shutdown.is_requested()
     }
 
     /// Makes the spans of messages that go to the worker.

@@ -73,9 +73,13 @@ impl Service {
         };
         let _still_open = timeout(wait, ended).await;
         let status = queues.inspect(group, move |leases, queue, context| status_of(leases, queue, offset, context));
-        let status = status.await?;
+        let mut status = status.await?;
         let result =
             queues.result(group, offset, self.clock.now()).filter(|_| status.state() == v1::MessageState::Done);
+        // Only an ack leaves a result, so it tells the ending that the queue may have forgotten.
+        if result.is_some() {
+            status.set_ending(v1::MessageEnding::Acked);
+        }
         let result = result.map(|kept| v1::MessageResult {
             value: kept.value,
             content_type: kept.content_type,

@@ -1,9 +1,9 @@
-//! Operations on queue groups: creates, configures, pauses and deletes them, and reschedules or cancels single
+//! Operations on queue groups: creates, configures, pauses, purges and deletes them, and reschedules or cancels single
 //! messages.
 
 use highwater_groups::queue::{Answer, Command, GroupId, QueueConfig, Reason};
 use highwater_proto::{Method, methods, v1};
-use highwater_types::{ErrorCode, Timestamp, TopicName};
+use highwater_types::{ErrorCode, FeatureLevel, Timestamp, TopicName};
 use prost::Message;
 
 use super::outcomes::mismatched;
@@ -11,6 +11,7 @@ use super::partitions::{LedPartition, PartitionRequest, offset_of};
 use super::settings;
 use crate::Service;
 use crate::error::Result;
+use crate::forward::done_in_part;
 
 impl Service {
     /// Creates a queue group or changes its settings. All partitions get the settings of the first partition, with the
@@ -30,6 +31,17 @@ impl Service {
     /// Deletes a queue group.
     pub(crate) async fn delete_queue(&self, request: v1::DeleteQueueRequest) -> Result<v1::DeleteQueueResponse> {
         self.run_command(methods::DELETE_QUEUE, &request, &request.group, Command::Delete).await
+    }
+
+    /// Cancels all messages that wait.
+    pub(crate) async fn purge_queue(&self, request: v1::PurgeQueueRequest) -> Result<v1::PurgeQueueResponse> {
+        let (group, validate_only) = (&GroupId::new(&request.group)?, request.validate_only);
+        let purge = |led: LedPartition| async move { purge_in(&led, group, validate_only).await };
+        let sum = |answers: Vec<v1::PurgeQueueResponse>| v1::PurgeQueueResponse {
+            purged: answers.iter().map(|answer| answer.purged).sum(),
+        };
+        self.require(FeatureLevel::SEVEN, "purging a queue group")?;
+        self.at_partitions(methods::PURGE_QUEUE, &request, purge, sum).await
     }
 
     /// Stops the delivery of messages.
@@ -129,6 +141,29 @@ impl Service {
         let first = |answers: Vec<_>| answers.into_iter().next().unwrap_or_default();
         self.at_partitions(methods::SET_QUEUE, request, set, first).await
     }
+}
+
+/// Purges a queue group in one partition, up to the messages that it has at the call.
+async fn purge_in(led: &LedPartition, group: &GroupId, validate_only: bool) -> Result<v1::PurgeQueueResponse> {
+    let (queues, handle) = (led.handle.queues(), led.handle.clone());
+    let look = queues.inspect(group, move |leases, queue, context| {
+        let holes = handle.holes();
+        (validate_only.then(|| leases.waiting_count(queue, context.log_end, &holes)), context.log_end, holes)
+    });
+    let (counted, end, holes) = look.await?;
+    let (mut purged, mut has_more) = (counted.unwrap_or(0), !validate_only);
+    while has_more {
+        let step = match queues.ask(group, Command::Purge { end, holes: holes.clone() }).await {
+            Ok(Answer::Purge(step)) => step,
+            Ok(other) => return Err(mismatched(&other)),
+            Err(error) if purged > 0 => {
+                return Err(done_in_part(&format!("{purged} messages are purged"), &error.into()));
+            }
+            Err(error) => return Err(error.into()),
+        };
+        (purged, has_more) = (purged + u64::try_from(step.messages).unwrap_or(0), step.has_more);
+    }
+    Ok(v1::PurgeQueueResponse { purged })
 }
 
 /// Creates a queue group in one partition, or changes its settings there.

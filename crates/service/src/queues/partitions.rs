@@ -52,7 +52,7 @@ macro_rules! partition_requests {
 
 partition_requests! {
     CancelRequest DeleteQueueRequest DescribeQueueRequest ListQueuesRequest LocateRequest PauseQueueRequest
-    PeekQueueRequest RescheduleRequest ResumeQueueRequest SetQueueRequest
+    PeekQueueRequest PurgeQueueRequest RescheduleRequest ResumeQueueRequest SetQueueRequest
 }
 
 impl Service {

@@ -1,6 +1,6 @@
 //! The status of a message, as shown to operators.
 
-use highwater_groups::queue::{Attempt, Context, DeathCause, Entry, LeaseTable, MessageState, Queue};
+use highwater_groups::queue::{Attempt, Context, DeathCause, Ending, Entry, LeaseTable, MessageState, Queue};
 use highwater_proto::v1;
 use highwater_types::Offset;
 
@@ -19,7 +19,9 @@ pub(super) fn status(state: &MessageState, entry: Option<&Entry>) -> v1::Message
     };
     let with = |state: v1::MessageState| v1::MessageStatus { state: state.into(), ..base.clone() };
     match state {
-        MessageState::Done => with(v1::MessageState::Done),
+        MessageState::Done(ending) => {
+            v1::MessageStatus { ending: ending_to_wire(*ending).into(), ..with(v1::MessageState::Done) }
+        }
         MessageState::Dead { cause, at } => v1::MessageStatus {
             death: Some(v1::Death { cause: cause_to_wire(*cause).into(), at_ms: at.as_ms() }),
             ..with(v1::MessageState::Dead)
@@ -50,6 +52,18 @@ fn attempt(attempt: &Attempt) -> v1::QueueAttempt {
         duration_ms: attempt.duration_ms,
         reason: attempt.reason.to_string(),
         number: attempt.number,
+    }
+}
+
+const fn ending_to_wire(ending: Ending) -> v1::MessageEnding {
+    match ending {
+        Ending::Acked => v1::MessageEnding::Acked,
+        Ending::Dropped => v1::MessageEnding::Dropped,
+        Ending::Cancelled => v1::MessageEnding::Cancelled,
+        Ending::Expired => v1::MessageEnding::Expired,
+        Ending::Trimmed => v1::MessageEnding::Trimmed,
+        Ending::Skipped => v1::MessageEnding::Skipped,
+        Ending::Unknown => v1::MessageEnding::Forgotten,
     }
 }
 

@@ -24,7 +24,7 @@ pub fn leased(acquired: &Acquired) -> Answer {
 
 pub fn outcomes(outcomes: &[(AckToken, Outcome)]) -> Vec<(Token, queue::Outcome)> {
     let translate = |outcome: &Outcome| match outcome {
-        Outcome::Ack | Outcome::AckWithResult(_) | Outcome::AckIn(_) => queue::Outcome::Ack,
+        Outcome::Ack | Outcome::AckWithResult(_) | Outcome::AckIn(_) | Outcome::Vanished => queue::Outcome::Ack,
         Outcome::Release | Outcome::Unsent => queue::Outcome::Release,
         Outcome::Fail { .. } | Outcome::Lost { .. } => queue::Outcome::Fail,
         Outcome::Reject { .. } => queue::Outcome::Reject,

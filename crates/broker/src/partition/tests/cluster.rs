@@ -44,6 +44,7 @@ impl Three {
             tokio::spawn(peer_network.clone().run_timers(rig.clock.clone(), std::future::pending()));
             let spec = PartitionSpec {
                 name: "orders-0".to_owned(),
+                topic: "orders".into(),
                 key: KEY,
                 log: rig.log(),
                 votes: Arc::clone(rig.data.votes()),

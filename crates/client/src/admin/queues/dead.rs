@@ -247,7 +247,7 @@ impl Admin {
         self.call(RetryPolicy::idempotent_if(validate_only), message, |answer| answer).await
     }
 
-    /// Drops dead messages permanently: the queue group treats them as done. The parameters are those of
+    /// Drops dead messages permanently. The parameters are those of
     /// [`Admin::redrive`].
     ///
     /// # Errors
@@ -266,7 +266,7 @@ impl Admin {
 }
 
 /// Returns the message of both requests. Repeating it could process more messages than the caller wanted.
-fn move_dead(
+pub(super) fn move_dead(
     topic: &str,
     group: &str,
     filter: &DeadFilter,
@@ -275,5 +275,5 @@ fn move_dead(
 ) -> Result<v1::MoveDeadRequest, RequestError> {
     let (topic, group) = queue_name(topic, group)?;
     let (filter, messages_max) = (Some(filter.0.clone()), messages_max.unwrap_or_default());
-    Ok(v1::MoveDeadRequest { topic, group, filter, messages_max, validate_only })
+    Ok(v1::MoveDeadRequest { topic, group, filter, messages_max, validate_only, rate: 0, from: None })
 }

@@ -11,8 +11,20 @@ use crate::wire::{FromWire, Missing, wire_enums, wire_structs};
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum MessageState {
-    /// The message was acked, dropped, or deleted by retention.
+    /// A worker acked the message.
     Done,
+    /// The message was dead, and an operator dropped it.
+    Dropped,
+    /// The message was cancelled, alone or by a purge.
+    Cancelled,
+    /// The message's time to live expired, and the queue group drops such messages.
+    Expired,
+    /// The message was deleted from the topic before the queue group had finished it.
+    Trimmed,
+    /// The message is not for this queue group: it precedes the group's start, or is a job for another group.
+    Skipped,
+    /// The message was finished too long ago for the queue group to know how.
+    Forgotten,
     /// The message is dead: it is not retried unless it is redriven.
     Dead(Death),
     /// The queue group has not processed the message yet.
@@ -110,7 +122,15 @@ impl FromWire<v1::MessageStatus> for MessageStatus {
         let (held, left) = (Duration::from_millis(status.held_ms), Duration::from_millis(status.left_ms));
         let state = match status.state() {
             v1::MessageState::Unspecified => MessageState::Unknown,
-            v1::MessageState::Done => MessageState::Done,
+            v1::MessageState::Done => match status.ending() {
+                v1::MessageEnding::Acked | v1::MessageEnding::Unspecified => MessageState::Done,
+                v1::MessageEnding::Dropped => MessageState::Dropped,
+                v1::MessageEnding::Cancelled => MessageState::Cancelled,
+                v1::MessageEnding::Expired => MessageState::Expired,
+                v1::MessageEnding::Trimmed => MessageState::Trimmed,
+                v1::MessageEnding::Skipped => MessageState::Skipped,
+                v1::MessageEnding::Forgotten => MessageState::Forgotten,
+            },
             v1::MessageState::Dead => MessageState::Dead(FromWire::from_wire(status.death.unwrap_or_default())?),
             v1::MessageState::Unseen => MessageState::Unseen,
             v1::MessageState::Ready => MessageState::Ready,

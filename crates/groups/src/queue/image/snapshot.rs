@@ -1,9 +1,11 @@
 //! The encoding of the image. Equal images have equal encodings.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use highwater_types::{Offset, OffsetRange, message, wire};
 
-use super::{Queue, QueuesImage};
+use super::{Endings, Queue, QueuesImage};
 use crate::queue::record::{DecodeError, FORMAT};
 use crate::queue::results;
 
@@ -13,6 +15,7 @@ message! { QueuesImage { revision = 1, queues = 2 with queues, results = 3 with 
 message! {
     Queue {
         config = 2, start = 3, done = 4, entries = 5, pause = 6, acked = 7, dropped = 8, trimmed = 9, retained = 10,
+        endings = 11, priorities = 12, handover = 13,
     }.check()
 }
 
@@ -53,12 +56,20 @@ mod queues {
     }
 
     pub(super) fn read(fields: &Fields<'_>, number: u32) -> Result<Queues, DecodeError> {
-        let queue = |raw| Ok((Field::read(&Fields::of(raw)?, 1)?, Value::decode(raw)?));
+        let queue = |raw| Ok((Field::read(&Fields::of(raw)?, 1)?, Arc::new(Queue::decode(raw)?.upgraded())));
         fields.all(number).map(queue).collect()
     }
 }
 
 impl Queue {
+    /// Completes a queue from a version that counted the messages that ended without an ack, but did not note which.
+    fn upgraded(mut self) -> Self {
+        if (self.dropped, self.trimmed) != (0, 0) && *self.endings == Endings::default() {
+            self.endings = Arc::new(Endings::unknown_below(self.done.last().map_or(self.start, |last| last.end)));
+        }
+        self
+    }
+
     /// Checks the invariants that tie the done messages, the entries, the retained records and `start` together.
     fn check(&self) -> Result<(), &'static str> {
         let everything = OffsetRange::new(Offset::ZERO, Offset::MAX);
@@ -66,8 +77,8 @@ impl Queue {
         if !is_behind || self.entries.range(everything).any(|(offset, _)| self.is_done(offset)) {
             return Err("the done messages of a queue contradict its entries or its start");
         }
-        if self.retained.keys().any(|offset| self.entries.get(*offset).is_none()) {
-            return Err("a queue keeps the record of a message that has no entry");
+        if self.retained.keys().any(|offset| self.is_done(*offset)) {
+            return Err("a queue keeps the record of a message that is done");
         }
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! Acquisition: selects the messages for a worker and leases them.
 
-use highwater_types::Offset;
+use highwater_types::{Offset, OffsetRange};
 
 use super::LeaseTable;
 use super::breaker::Permit;
@@ -42,7 +42,7 @@ impl LeaseTable {
         let (mut offsets, mut expired) = (Vec::new(), 0);
         // Expired messages are skipped. Their number is bounded; the next tick handles the rest at once.
         while offsets.len() < max.min(room) && expired < limits::TICK_EVENTS_MAX {
-            let Some(offset) = self.take(view) else { break };
+            let Some(offset) = (if is_probe { self.take_probe() } else { self.take(view) }) else { break };
             if self.slots.get(offset).and_then(Slot::expires_at).is_some_and(|at| at <= view.wall()) {
                 self.expire(step, offset);
                 expired += 1;
@@ -87,6 +87,20 @@ impl LeaseTable {
         }
     }
 
+    /// Removes the next probe from its lane. Probes use up no attempts, so bad messages must not keep the queue paused:
+    /// they go through the messages in turn, and every second one is the newest.
+    fn take_probe(&mut self) -> Option<Offset> {
+        let ready_from = |from: Offset| {
+            self.slots.range(OffsetRange::new(from, Offset::MAX)).filter(|slot| slot.state == State::Ready)
+        };
+        let slot = *match self.breaker.next_probe_from() {
+            Some(from) => ready_from(from).next().or_else(|| ready_from(Offset::ZERO).next()),
+            None => ready_from(Offset::ZERO).last(),
+        }?;
+        self.ready.remove(&slot);
+        Some(slot.offset)
+    }
+
     fn lease(&mut self, view: View<'_>, worker: &WorkerId, offsets: &[Offset]) -> Vec<Lease> {
         if offsets.is_empty() {
             return Vec::new();
@@ -97,6 +111,7 @@ impl LeaseTable {
             let offset = *offset;
             self.serial = Serial::new(self.serial.get() + 1);
             let serial = self.serial;
+            self.handed.nonces.remove(&offset);
             if let Some(at) = self.slots.get(offset).and_then(Slot::expires_at) {
                 self.expiries.remove(&(at, offset));
             }

@@ -48,6 +48,9 @@ pub(super) struct Breaker {
     before: Outcomes,
     current: Outcomes,
     current_ends: Moment,
+    /// The offset at which the probes that go through the messages in turn continue.
+    probes_from: Offset,
+    probes_newest: bool,
 }
 
 impl Breaker {
@@ -77,11 +80,24 @@ impl Breaker {
 
     pub(super) fn start_probe(&mut self, offset: Offset) {
         self.phase = Phase::Probing(offset);
+        if !self.probes_newest {
+            self.probes_from = offset.saturating_add(1);
+        }
+        self.probes_newest = !self.probes_newest;
+    }
+
+    /// Returns the offset from which the next probe is taken; `None` if it is the newest message.
+    pub(super) fn next_probe_from(&self) -> Option<Offset> {
+        (!self.probes_newest).then_some(self.probes_from)
+    }
+
+    pub(super) fn is_probe(&self, offset: Offset) -> bool {
+        self.phase == Phase::Probing(offset)
     }
 
     /// Notes that a message went back without an outcome. If it was the probe, another one may follow at once.
     pub(super) fn released(&mut self, offset: Offset, now: Moment) {
-        if self.phase == Phase::Probing(offset) {
+        if self.is_probe(offset) {
             self.phase = Phase::Open(now);
         }
     }
@@ -89,7 +105,7 @@ impl Breaker {
     /// Notes that a worker never reported an outcome. This does not count; if the message was the probe, another one
     /// follows after the delay.
     pub(super) fn worker_lost(&mut self, queue: &Queue, offset: Offset, now: Moment) {
-        if self.phase == Phase::Probing(offset) {
+        if self.is_probe(offset) {
             self.phase = Phase::Open(probe_at(queue.config().breaker, now));
         }
     }

@@ -36,7 +36,14 @@ impl LeaseTable {
                     self.remove_range(view, gone);
                 }
             }
-            Change::Retained { .. } | Change::ResultKept { .. } | Change::AckedIn { .. } => {}
+            Change::HandedOver { handover: None } => {
+                self.handed.withdrawals = self.handed.withdrawals.saturating_sub(1)
+            }
+            Change::Retained { .. }
+            | Change::ResultKept { .. }
+            | Change::AckedIn { .. }
+            | Change::HandedOver { .. }
+            | Change::Indexed { .. } => {}
             Change::Died { offset, .. } => {
                 self.locked.remove(offset);
                 self.remove(view, *offset);
@@ -89,7 +96,9 @@ impl LeaseTable {
     /// Schedules messages that were dead for another scan: they have no slots, and their headers are needed again.
     fn rescan(&mut self, view: View<'_>, range: OffsetRange) {
         self.unlock(range);
-        for (offset, entry) in view.queue.entries(range).filter(|(offset, _)| *offset < self.cursor) {
+        let scanned_to =
+            self.cursor.max(if self.order == Order::None { self.backlog.scanned_to } else { Offset::ZERO });
+        for (offset, entry) in view.queue.entries(range).filter(|(offset, _)| *offset < scanned_to) {
             if !entry.is_dead() && self.slots.get(offset).is_none() {
                 self.rescans.insert(OffsetRange::new(offset, offset.saturating_add(1)));
             }
@@ -99,6 +108,7 @@ impl LeaseTable {
     /// Applies a new order, under which messages hold other keys. Several messages of one key may be in flight already;
     /// the first of them holds the key.
     fn reorder(&mut self, view: View<'_>, order: Order) {
+        self.forget_scanned_ahead(view);
         let everything = OffsetRange::new(Offset::ZERO, Offset::MAX);
         let slots: Vec<_> = self.slots.range(everything).copied().collect();
         let is_moved = |state: State| matches!(state, State::Ready | State::Blocked | State::BackingOff { .. });

@@ -50,7 +50,10 @@ impl LeaseTable {
     /// Ends a lease or a back-off.
     fn end_lease_or_backoff(&mut self, step: &mut Step<'_>, offset: Offset) {
         let Some(slot) = self.slots.get(offset).copied() else { return };
-        if let State::Leased { serial, since, .. } = slot.state {
+        if self.handed.unconfirmed.contains(&offset) {
+            // The message may not have reached its worker before the previous leader stopped.
+            self.release(step, offset, 0);
+        } else if let State::Leased { serial, since, .. } = slot.state {
             // The worker may be gone. Others may have the message at once: it has waited for a whole lease already.
             let lease = ActiveLease { slot, serial, since };
             self.fail(step, &lease, Reason::new("the lease expired"), Failure::WorkerLost);

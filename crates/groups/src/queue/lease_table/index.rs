@@ -75,6 +75,7 @@ impl LeaseTable {
             State::Leased { worker, deadline, .. } => {
                 self.deadlines.remove(&(deadline, offset));
                 self.workers.release(worker, 1);
+                self.handed.unconfirmed.remove(&offset);
             }
             State::Settling { .. } => {}
         }
@@ -88,6 +89,7 @@ impl LeaseTable {
     pub(super) fn remove(&mut self, view: View<'_>, offset: Offset) {
         self.unindex(offset, State::LOCKED);
         if let Some(slot) = self.slots.remove(offset) {
+            self.handed.nonces.remove(&offset);
             self.breaker.released(offset, view.now());
             self.free_key(view, &slot);
         }

@@ -6,15 +6,15 @@ use super::LeaseTable;
 use super::slots::{Slot, State};
 use super::step::View;
 use crate::queue::command::Context;
-use crate::queue::entry::{DeathCause, Entry, EntryState};
+use crate::queue::entry::{DeathCause, Ending, Entry, EntryState};
 use crate::queue::ids::{Priority, WorkerId};
 use crate::queue::image::Queue;
 
 /// The state of a message. Its attempts and their journal are in [`Queue::entry`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MessageState {
-    /// It is acked, dropped, or gone with the start of the log.
-    Done,
+    /// It is finished.
+    Done(Ending),
     /// It is dead.
     Dead {
         /// The cause.
@@ -88,8 +88,8 @@ impl LeaseTable {
     /// Returns the state of a message.
     #[must_use]
     pub fn state_of(&self, queue: &Queue, offset: Offset, context: &Context) -> MessageState {
-        if queue.is_done(offset) {
-            return MessageState::Done;
+        if let Some(ending) = queue.ending(offset) {
+            return MessageState::Done(ending);
         }
         if let Some(Entry { state: EntryState::Dead { cause, at }, .. }) = queue.entry(offset) {
             return MessageState::Dead { cause: *cause, at: *at };

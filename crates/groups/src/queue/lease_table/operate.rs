@@ -120,11 +120,11 @@ pub(super) fn configure(step: &mut Step<'_>, ticket: Ticket, config: QueueConfig
     step.answer(ticket, Answer::Configure(Ok(())));
 }
 
-pub(super) fn retain_dead(step: &mut Step<'_>, ticket: Ticket, records: Vec<(Offset, Bytes)>) {
+pub(super) fn retain(step: &mut Step<'_>, ticket: Ticket, records: Vec<(Offset, Bytes)>) {
     let queue = step.view.queue;
     let mut room = limits::RETAINED_BYTES_MAX.saturating_sub(queue.retained_bytes());
     for (offset, record) in records {
-        let is_needed = queue.entry(offset).is_some_and(Entry::is_dead) && queue.retained(offset).is_none();
+        let is_needed = !queue.is_done(offset) && queue.retained(offset).is_none();
         if is_needed && record.len() <= room {
             room -= record.len();
             step.record(Change::Retained { offset, record });

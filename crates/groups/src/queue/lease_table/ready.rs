@@ -11,12 +11,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use highwater_types::Offset;
 
 use super::slots::Slot;
+use crate::queue::ids::Priority;
 
 #[derive(Debug, Default)]
 struct Tenants {
     lanes: BTreeMap<u16, BTreeSet<Offset>>,
     /// The lane that was served last.
     served: u16,
+    count: usize,
 }
 
 impl Tenants {
@@ -29,7 +31,9 @@ impl Tenants {
     /// Removes a message from a lane, and the lane with its last one.
     fn remove<T>(&mut self, lane: u16, remove: impl FnOnce(&mut BTreeSet<Offset>) -> T) -> Option<T> {
         let offsets = self.lanes.get_mut(&lane)?;
+        let before = offsets.len();
         let removed = remove(offsets);
+        self.count -= before - offsets.len();
         if offsets.is_empty() {
             self.lanes.remove(&lane);
         }
@@ -45,7 +49,7 @@ pub(super) struct ReadyMessages {
 impl ReadyMessages {
     pub(super) fn insert(&mut self, slot: &Slot) {
         if let Some(tenants) = self.by_priority.get_mut(usize::from(slot.priority.get())) {
-            tenants.lanes.entry(slot.lane).or_default().insert(slot.offset);
+            tenants.count += usize::from(tenants.lanes.entry(slot.lane).or_default().insert(slot.offset));
         }
     }
 
@@ -53,6 +57,10 @@ impl ReadyMessages {
         if let Some(tenants) = self.by_priority.get_mut(usize::from(slot.priority.get())) {
             tenants.remove(slot.lane, |offsets| offsets.remove(&slot.offset));
         }
+    }
+
+    pub(super) fn count(&self, priority: Priority) -> usize {
+        self.by_priority.get(usize::from(priority.get())).map_or(0, |tenants| tenants.count)
     }
 
     /// Takes the message that is next in order.
@@ -78,7 +86,7 @@ impl ReadyMessages {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::queue::ids::{Priority, Tenant};
+    use crate::queue::ids::Tenant;
     use crate::queue::message::Message;
 
     fn slot(offset: u64, priority: u8, tenant: u64) -> Slot {

@@ -28,9 +28,12 @@ impl LeaseTable {
         if room == 0 || start >= context.log_end {
             return None;
         }
-        let next_done = queue.done().next_after(start).map_or(Offset::MAX, |range| range.start);
         let room = u64::try_from(room).unwrap_or(u64::MAX).min(limits::SCAN_OFFSETS_MAX);
-        Some(OffsetRange::new(start, start.saturating_add(room).min(context.log_end).min(next_done)))
+        let end = start.saturating_add(room).min(context.log_end);
+        // Urgent messages that are done leave many short ranges. Reading past them is cheaper than a read for each gap.
+        let done = queue.done().from(start).take_while(|done| done.start < end);
+        let mut long = done.filter(|done| usize::try_from(done.len()).is_ok_and(|len| len >= limits::SCAN_OFFSETS_MIN));
+        Some(OffsetRange::new(start, long.next().map_or(end, |done| done.start)))
     }
 
     /// Returns whether all messages before `end` are scanned.
@@ -62,10 +65,7 @@ impl LeaseTable {
         let offsets_max =
             if scan.messages.is_empty() && scan.unreadable.is_empty() { u64::MAX } else { limits::SCAN_OFFSETS_MAX };
         let end = scan.range.end.min(next.saturating_add(offsets_max)).min(context.log_end);
-        let mut accepted: Vec<OffsetRange> = self.rescans_in(scan.range);
-        for range in &accepted {
-            self.rescans.remove(*range);
-        }
+        let mut accepted: Vec<OffsetRange> = self.rescans.take(scan.range);
         if scan.range.start <= next && next < end {
             accepted.push(OffsetRange::new(next, end));
             self.cursor = end;
@@ -95,7 +95,7 @@ impl LeaseTable {
         step.finish()
     }
 
-    fn add_scanned(&mut self, view: View<'_>, message: &Message) {
+    pub(super) fn add_scanned(&mut self, view: View<'_>, message: &Message) {
         let offset = message.offset;
         let is_dead = view.queue.entry(offset).is_some_and(Entry::is_dead);
         if is_dead || view.queue.is_done(offset) || self.slots.get(offset).is_some() {
@@ -136,21 +136,16 @@ impl LeaseTable {
 
     /// Returns how many messages are neither done nor dead and not scanned yet.
     pub(super) fn unscanned_count(&self, queue: &Queue, context: &Context, holes: &Holes) -> u64 {
-        let again: u64 = self.rescans.iter().map(|range| range.len()).sum();
-        queue.open_between(self.cursor, context.log_end, holes).saturating_add(again)
-    }
-
-    /// Returns the parts of a range that are scheduled for another scan.
-    fn rescans_in(&self, range: OffsetRange) -> Vec<OffsetRange> {
-        let inside = self.rescans.iter().take_while(|rescan| rescan.start < range.end);
-        let cut = inside.map(|rescan| OffsetRange::new(rescan.start.max(range.start), rescan.end.min(range.end)));
-        cut.filter(|range| !range.is_empty()).collect()
+        let again: u64 =
+            self.rescans.within(OffsetRange::new(Offset::ZERO, self.cursor)).map(|range| range.len()).sum();
+        let ahead = self.slots.range(OffsetRange::new(self.cursor, Offset::MAX)).count();
+        let open = queue.open_between(self.cursor, context.log_end, holes).saturating_add(again);
+        open.saturating_sub(u64::try_from(ahead).unwrap_or(u64::MAX))
     }
 
     /// Returns the first offset that is neither scanned nor done.
     fn next_unscanned(&self, queue: &Queue) -> Offset {
-        let cursor = self.cursor.max(queue.start());
-        queue.done().range_of(cursor).map_or(cursor, |range| range.end)
+        queue.first_unfinished(self.cursor)
     }
 
     /// Returns whether the window is full. A reserve of messages may always be scanned, because only acks of scanned
@@ -163,7 +158,7 @@ impl LeaseTable {
 
     /// Returns the size of the window: scanned messages, entries that are not dead (dead ones have a limit of their
     /// own), and ranges of done messages.
-    fn weight(&self, view: View<'_>) -> usize {
+    pub(super) fn weight(&self, view: View<'_>) -> usize {
         let queue = view.queue;
         self.slots.len() + queue.entries_count() - queue.dead_count() + queue.done().len()
     }
@@ -175,10 +170,7 @@ impl LeaseTable {
 
 /// Adds the offsets from `start` to `end` that are not done.
 fn add_open(set: &mut RangeSet, queue: &Queue, start: Offset, end: Offset) {
-    let start = start.max(queue.start());
     if start < end {
-        set.insert(OffsetRange::new(start, end));
-        let later = queue.done().from(start).take_while(|done| done.start < end);
-        queue.done().range_of(start).into_iter().chain(later).for_each(|done| set.remove(done));
+        queue.unfinished(OffsetRange::new(start, end)).for_each(|range| _ = set.insert(range));
     }
 }

@@ -8,9 +8,10 @@ use super::slots::{Slot, State};
 use super::step::Step;
 use crate::planted::{Bug, is_planted};
 use crate::queue::command::{Answer, Outcome, SettleError, Settled, TooLarge};
-use crate::queue::entry::{Attempt, DeathCause, Entry};
+use crate::queue::entry::{Attempt, DeathCause, DropCause, Entry};
 use crate::queue::ids::{AckToken, Reason, Serial, WorkerId};
 use crate::queue::limits;
+use crate::queue::ranges::from_sorted;
 use crate::queue::record::{Change, Pause, PausedBy};
 use crate::stream::ids::{Moment, Ticket};
 
@@ -82,6 +83,11 @@ impl LeaseTable {
                 Ok(self.release(step, token.offset, backoff_ms))
             }
             Outcome::Unsent => Ok(self.release(step, token.offset, 0)),
+            Outcome::Vanished => {
+                self.lock(&lease, false, Moment::default());
+                step.record(Change::Dropped { cause: DropCause::Absent, ranges: from_sorted([token.offset]) });
+                Ok(Settled::AlreadyDone)
+            }
             Outcome::Fail { reason, retry_after_ms } => {
                 Ok(self.fail(step, &lease, reason, Failure::Retry { after_ms: retry_after_ms }))
             }
@@ -98,8 +104,8 @@ impl LeaseTable {
         Settled::Acked
     }
 
-    /// Returns a message to the queue. This needs no record, because all leases end with a change of leader anyway.
-    fn release(&mut self, step: &Step<'_>, offset: Offset, backoff_ms: u64) -> Settled {
+    /// Returns a message to the queue. This needs no record, because the image has no lease of it.
+    pub(super) fn release(&mut self, step: &Step<'_>, offset: Offset, backoff_ms: u64) -> Settled {
         let now = step.view.now();
         self.unindex(offset, State::LOCKED);
         self.index(step.view, offset, None, Some(now.plus_ms(backoff_ms)));
@@ -129,7 +135,7 @@ impl LeaseTable {
         {
             return Ok(Some(ActiveLease { slot: *slot, serial, since }));
         }
-        if token.nonce != self.nonce {
+        if token.nonce != self.nonce_of(token.offset) {
             return Err(SettleError::Stale);
         }
         match slot.state {
@@ -165,13 +171,16 @@ impl LeaseTable {
     ) -> Settled {
         let (view, offset) = (step.view, lease.slot.offset);
         let entry = view.queue.entry(offset);
-        let attempts = self.attempts.count(view.queue, offset).saturating_add(1);
+        // A probe is expected to fail while the outage lasts, which says nothing about its message.
+        let is_probe = self.breaker.is_probe(offset);
+        let attempts = self.attempts.count(view.queue, offset).saturating_add(u32::from(!is_probe));
+        let may_retry = is_probe || attempts < view.config().attempts_max;
         let attempt = self.attempt(step, lease, entry.map_or(1, Entry::next_number), reason);
         let after_ms = match failure {
-            Failure::Retry { after_ms } if attempts < view.config().attempts_max => {
-                Some(after_ms.unwrap_or(view.config().backoff.after_ms(attempts)).min(limits::BACKOFF_MS_MAX))
+            Failure::Retry { after_ms } if may_retry => {
+                Some(after_ms.unwrap_or(view.config().backoff.after_ms(attempts.max(1))).min(limits::BACKOFF_MS_MAX))
             }
-            Failure::WorkerLost if attempts < view.config().attempts_max => Some(0),
+            Failure::WorkerLost if may_retry => Some(0),
             _ => None,
         };
         self.lock(lease, false, view.now().plus_ms(after_ms.unwrap_or(0)));
@@ -227,6 +236,7 @@ impl LeaseTable {
             return Err(SettleError::Stale);
         };
         let (offset, deadline) = (lease.slot.offset, now.plus_ms(lease_ms));
+        self.handed.unconfirmed.remove(&offset);
         self.deadlines.remove(&(was, offset));
         self.deadlines.insert((deadline, offset));
         self.slots.set(offset, State::Leased { serial, worker, since, deadline });

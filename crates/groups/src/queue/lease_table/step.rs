@@ -39,6 +39,8 @@ pub(super) struct Step<'a> {
     pub(super) acked: Vec<Offset>,
     /// The messages to drop because their time to live expired. They share one record as well.
     pub(super) expired: Vec<Offset>,
+    /// True if every answer has to wait for the records in flight.
+    pub(super) holds_answers: bool,
 }
 
 impl<'a> Step<'a> {
@@ -49,6 +51,7 @@ impl<'a> Step<'a> {
             decision: Decision::default(),
             acked: Vec::new(),
             expired: Vec::new(),
+            holds_answers: false,
         }
     }
 
@@ -64,7 +67,8 @@ impl<'a> Step<'a> {
 
     /// Adds an answer to send at once, because no record in flight can change it.
     pub(super) fn answer_now(&mut self, to: Ticket, answer: Answer) {
-        self.decision.now.push(Reply { to, answer });
+        let replies = if self.holds_answers { &mut self.decision.then } else { &mut self.decision.now };
+        replies.push(Reply { to, answer });
     }
 
     pub(super) fn finish(mut self) -> Decision {

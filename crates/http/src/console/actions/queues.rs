@@ -99,8 +99,8 @@ impl MoveDeadLetters {
                 topic: self.topic.clone(),
                 group: self.group.clone(),
                 filter,
-                messages_max: 0,
                 validate_only,
+                ..Default::default()
             };
             let moved = call(client, request).await?;
             (count, has_more) = (count + moved.messages, has_more || moved.has_more);

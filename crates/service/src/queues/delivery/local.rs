@@ -94,8 +94,8 @@ impl Delivery {
         while let Some((number, results)) = settling.next().await {
             channels.send_settled(number, results.into_iter()).await;
         }
-        // Leases end with the leader that granted them, so there is nothing to return when the leader has changed.
-        if matches!(stopped, Stopped::Ended) && !self.keeps_messages {
+        // When the leader has changed, this node can return nothing.
+        if matches!(stopped, Stopped::Ended) && !self.leaves_messages() {
             let returned = self.return_messages(handle, &channels.leased);
             let _late = tokio::time::timeout(RETURN_TIMEOUT, returned).await;
         }
@@ -164,7 +164,7 @@ impl Delivery {
         let permit = self.service.reader_memory.acquire(expected_bytes).await?;
         let delivered = deliver(handle, &self.topic, self.id.partition, leases, lease_ms).await?;
         if !delivered.compacted.is_empty() {
-            let outcomes = delivered.compacted.into_iter().map(|token| (token, Outcome::Ack)).collect();
+            let outcomes = delivered.compacted.into_iter().map(|token| (token, Outcome::Vanished)).collect();
             let _results = settle(handle.queues(), &self.group, &self.worker, outcomes).await;
         }
         Ok((delivered.messages, permit))
@@ -202,13 +202,9 @@ impl Delivery {
         })
     }
 
-    /// Returns the messages of a disconnected worker to the queue. The attempt does not count as failed when this node
-    /// shuts down.
+    /// Returns the messages of a disconnected worker to the queue.
     async fn return_messages(&self, handle: &PartitionHandle, leased: &LeasedMessages) {
-        let outcome = match self.service.shutdown.is_requested() {
-            true => Outcome::Release,
-            false => Outcome::Lost { reason: Reason::new("the worker's connection ended") },
-        };
+        let outcome = Outcome::Lost { reason: Reason::new("the worker's connection ended") };
         let mut tokens = leased.tokens().peekable();
         while tokens.peek().is_some() {
             let some = tokens.by_ref().take(SETTLE_MAX).map(|token| (token, outcome.clone()));

@@ -1,5 +1,5 @@
 //! Delivers messages of a partition that another node leads, by a stream to that node. When the stream ends, the leader
-//! returns the worker's messages to the queue.
+//! returns the worker's messages to the queue, unless it is told to leave them with the worker.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -74,7 +74,11 @@ impl Delivery {
                         // The session has ended; its last outcomes still have to reach the leader.
                         None => {
                             has_ended = true;
-                            continue;
+                            if self.keeps_messages || !self.leaves_messages() || channels.leased.count() == 0 {
+                                continue;
+                            }
+                            // The answer to an empty request shows that the leader has the one before it.
+                            vec![Kind::Keep(v1::WorkKeep {}), unanswered.settle(u64::MAX, Vec::new())]
                         }
                         Some(Request::Grant(grant)) => vec![unanswered.grant(grant)],
                         Some(Request::Settle(number, outcomes)) => vec![unanswered.settle(number, outcomes)],

@@ -183,6 +183,7 @@ impl Session {
             WorkRequest::Credit(credit) if self.options.credit_lapses => self.grant_once(credit),
             WorkRequest::Credit(credit) => self.credit = self.credit.saturating_add(credit.messages.into()),
             WorkRequest::Drain(v1::WorkDrain {}) => self.is_draining = true,
+            WorkRequest::Keep(v1::WorkKeep {}) => self.delivery.keep_messages(),
             WorkRequest::Settle(settle) => self.settle(settle),
         }
         Ok(())

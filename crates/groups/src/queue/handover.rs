@@ -1,0 +1,44 @@
+//! The leases that a leader records before a planned change of leader or a restart, so that they stay valid.
+
+use highwater_types::{Timestamp, message};
+
+use super::ids::{AckToken, WorkerId};
+
+/// The leases of a queue at one time.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Handover {
+    /// The time from which the durations count.
+    pub at: Timestamp,
+    /// The leases of each worker.
+    pub workers: Vec<(WorkerId, Vec<HandedLease>)>,
+}
+
+message! { Handover { at = 1, workers = 2 } }
+
+/// A lease, with the properties of its message, which the next leader may not have scanned when the lease ends.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HandedLease {
+    pub(super) token: AckToken,
+    pub(super) held_ms: u64,
+    pub(super) left_ms: u64,
+    pub(super) key: Option<u64>,
+    pub(super) priority: u32,
+    pub(super) lane: u64,
+    pub(super) expires_at: Option<Timestamp>,
+}
+
+message! { HandedLease { token = 1, held_ms = 2, left_ms = 3, key = 4, priority = 5, lane = 6, expires_at = 7 } }
+
+impl Handover {
+    /// The most bytes of one encoded lease.
+    pub(super) const LEASE_BYTES_MAX: usize = 80;
+
+    /// Returns an upper bound of the encoded size.
+    #[must_use]
+    pub fn weight_bytes(&self) -> usize {
+        let of_worker = |(worker, leases): &(WorkerId, Vec<HandedLease>)| {
+            worker.as_str().len() + (leases.len() + 1) * Self::LEASE_BYTES_MAX
+        };
+        self.workers.iter().map(of_worker).sum()
+    }
+}

@@ -1,0 +1,138 @@
+//! Priorities over the whole backlog. When the look-ahead is full, the rest of the log is only indexed by priority, and
+//! messages that outrank the deliverable ones are scanned ahead of their turn.
+//!
+//! Owns: the ranges beyond the cursor that are not scanned for each priority yet.
+//!
+//! Invariants:
+//! - A message whose order matters is never scanned ahead: an earlier one with its key may not be scanned yet.
+//! - Scanning ahead only adds slots. The cursor passes every offset later, so a wrong index delays but loses nothing.
+
+use highwater_types::{Offset, OffsetRange};
+
+use super::LeaseTable;
+use super::slots::State;
+use super::step::{Step, View};
+use crate::queue::command::{Context, Decision};
+use crate::queue::config::Order;
+use crate::queue::ids::Priority;
+use crate::queue::image::Queue;
+use crate::queue::limits;
+use crate::queue::message::{Message, Scan};
+use crate::queue::priorities::PriorityIndex;
+use crate::queue::record::Change;
+
+#[derive(Debug)]
+pub(super) struct Backlog {
+    unscanned: PriorityIndex,
+    /// The end of the last range that was scanned ahead.
+    pub(super) scanned_to: Offset,
+    /// The reading that a new leader would have to repeat, in offsets and in bytes.
+    unrecorded: (u64, u64),
+}
+
+impl Backlog {
+    pub(super) fn new(queue: &Queue) -> Self {
+        Self { unscanned: queue.priorities().clone(), scanned_to: Offset::ZERO, unrecorded: (0, 0) }
+    }
+}
+
+impl LeaseTable {
+    /// Returns the part of the log to index next; `None` while scanning in order keeps up with the log.
+    #[must_use]
+    pub fn next_to_index(&self, queue: &Queue, context: &Context) -> Option<OffsetRange> {
+        let start = queue.first_unfinished(self.backlog.unscanned.end().max(self.cursor));
+        let is_needed = start < context.log_end && self.has_backlog(View { queue, context });
+        is_needed.then(|| OffsetRange::new(start, context.log_end))
+    }
+
+    /// Takes the index of a part of the log, which has a size of `bytes`.
+    pub fn offer_index(&mut self, index: &PriorityIndex, bytes: u64) {
+        let (offsets_before, bytes_before) = self.backlog.unrecorded;
+        let offsets = index.end().records_since(self.backlog.unscanned.end().max(self.cursor));
+        self.backlog.unrecorded = (offsets_before.saturating_add(offsets), bytes_before.saturating_add(bytes));
+        self.backlog.unscanned.add_all(index);
+    }
+
+    /// Returns the highest priority that has few deliverable messages and more in the backlog, with the part of the log
+    /// to scan for it.
+    #[must_use]
+    pub fn next_scan_ahead(&self, queue: &Queue, context: &Context) -> Option<(Priority, OffsetRange)> {
+        let view = View { queue, context };
+        if self.backlog.unscanned.end() <= self.cursor || !self.has_backlog(view) {
+            return None;
+        }
+        let mut ready = 0;
+        for priority in Priority::descending() {
+            ready += self.ready.count(priority);
+            // Messages that are done out of order take room in the window. Each priority leaves some to higher ones.
+            let room = view.config().entries_max.saturating_mul(usize::from(priority.get()) + 11) / 20;
+            if ready.saturating_mul(2) > view.config().look_ahead || self.weight(view) >= room {
+                return None;
+            }
+            let offsets_max = u64::try_from(room - self.weight(view)).unwrap_or(u64::MAX);
+            if let Some(range) = self.first_unscanned(queue, priority, offsets_max.min(limits::SCAN_OFFSETS_MAX)) {
+                return Some((priority, range));
+            }
+        }
+        None
+    }
+
+    /// Takes a part of the log that was scanned ahead for a priority.
+    pub fn offer_ahead(&mut self, queue: &Queue, priority: Priority, scan: &Scan, context: &Context) {
+        let (order, cursor) = (self.order, self.cursor);
+        let is_free = |message: &Message| order == Order::None || order == Order::Key && message.key.is_none();
+        let is_wanted = |message: &&Message| message.priority == priority && message.offset >= cursor;
+        for message in scan.messages.iter().filter(is_wanted).filter(|message| is_free(message)) {
+            self.add_scanned(View { queue, context }, message);
+        }
+        self.backlog.unscanned.remove(priority, OffsetRange::new(Offset::ZERO, scan.range.end));
+        self.backlog.scanned_to = self.backlog.scanned_to.max(scan.range.end);
+        self.backlog.unrecorded.0 = self.backlog.unrecorded.0.saturating_add(scan.range.len());
+    }
+
+    /// Records the index for the next leader if enough was read since the last time.
+    pub fn record_index(&mut self, queue: &Queue, context: &Context) -> Decision {
+        let mut step = Step::new(&self.group, queue, context);
+        let (offsets, bytes) = self.backlog.unrecorded;
+        if offsets >= limits::INDEX_RECORD_OFFSETS || bytes >= limits::INDEX_RECORD_BYTES {
+            self.backlog.unrecorded = (0, 0);
+            // The next leader has none of the slots.
+            let mut index = PriorityIndex::default();
+            for slot in self.slots.range(OffsetRange::new(self.cursor, Offset::MAX)) {
+                index.add_one(slot.priority, slot.offset);
+            }
+            for priority in Priority::descending() {
+                index.add(priority, OffsetRange::new(queue.start(), self.cursor));
+            }
+            index.add_all(&self.backlog.unscanned);
+            step.record(Change::Indexed { index });
+        }
+        step.finish()
+    }
+
+    /// Forgets the messages that were scanned ahead and that no worker has, because their order matters from now on.
+    pub(super) fn forget_scanned_ahead(&mut self, view: View<'_>) {
+        let ahead = self.slots.range(OffsetRange::new(self.cursor, Offset::MAX));
+        let idle = ahead.filter(|slot| !matches!(slot.state, State::Leased { .. } | State::Settling { .. }));
+        for slot in idle.copied().collect::<Vec<_>>() {
+            self.remove(view, slot.offset);
+            self.backlog.unscanned.add_one(slot.priority, slot.offset);
+        }
+    }
+
+    /// Returns whether scanning in order has stopped before the end of the log because the look-ahead is full.
+    fn has_backlog(&self, view: View<'_>) -> bool {
+        self.order != Order::Partition && self.ready_count().saturating_mul(2) > view.config().look_ahead
+    }
+
+    /// Returns the first offsets beyond the cursor that may hold open messages of a priority.
+    fn first_unscanned(&self, queue: &Queue, priority: Priority, offsets_max: u64) -> Option<OffsetRange> {
+        let (ranges, mut start) = (self.backlog.unscanned.of(priority)?, queue.first_unfinished(self.cursor));
+        while ranges.range_of(start).is_none() {
+            start = queue.first_unfinished(ranges.next_after(start)?.start);
+        }
+        let limit = start.saturating_add(offsets_max);
+        let last = ranges.from(start).take_while(|range| range.start < limit).last().or(ranges.range_of(start))?;
+        Some(OffsetRange::new(start, last.end.min(limit)))
+    }
+}

@@ -1,0 +1,116 @@
+//! Passes leases to the next leader through the image, and takes over those of the previous one.
+//!
+//! Invariant: a lease that has ended never comes back. The recorded leases are valid only while nothing has happened to
+//! them, so the first command after a handover, on whichever node, withdraws the record, and no answer is sent until
+//! that is committed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use highwater_types::{Offset, OffsetRange};
+
+use super::LeaseTable;
+use super::slots::{Slot, State};
+use super::step::{Step, View};
+use crate::queue::command::Answer;
+use crate::queue::handover::{HandedLease, Handover};
+use crate::queue::ids::{AckToken, KeyHash, Nonce, Priority, Tenant, WorkerId};
+use crate::queue::limits;
+use crate::queue::message::Message;
+use crate::queue::record::Change;
+use crate::stream::ids::{Moment, Ticket};
+
+/// What a lease table knows about recorded leases.
+#[derive(Debug, Default)]
+pub(super) struct Handed {
+    /// The nonces of the leases that earlier lease tables gave out.
+    pub(super) nonces: BTreeMap<Offset, Nonce>,
+    /// The messages of those leases whose workers have not reported since.
+    pub(super) unconfirmed: BTreeSet<Offset>,
+    /// True if the image has leases, or will have when the records in flight are committed.
+    is_recorded: bool,
+    /// The number of withdrawals in flight.
+    pub(super) withdrawals: usize,
+}
+
+impl LeaseTable {
+    /// Records the leases, as many as fit into one log entry.
+    pub(super) fn hand_over(&mut self, step: &mut Step<'_>, ticket: Ticket) {
+        let (mut workers, mut bytes) = (BTreeMap::<WorkerId, Vec<HandedLease>>::new(), 0);
+        for slot in self.slots.range(OffsetRange::new(Offset::ZERO, Offset::MAX)) {
+            let Some((worker, lease)) = self.lease_of(slot, step.view.now()) else { continue };
+            let head = if workers.contains_key(worker) { 0 } else { limits::WORKER_ID_BYTES_MAX };
+            bytes += head + Handover::LEASE_BYTES_MAX;
+            if bytes > limits::HANDOVER_BYTES_MAX {
+                break;
+            }
+            workers.entry(worker.clone()).or_default().push(lease);
+        }
+        if !workers.is_empty() {
+            let handover = Handover { at: step.view.wall(), workers: workers.into_iter().collect() };
+            step.record(Change::HandedOver { handover: Some(handover) });
+            self.handed.is_recorded = true;
+        }
+        step.answer(ticket, Answer::Done);
+    }
+
+    fn lease_of(&self, slot: &Slot, now: Moment) -> Option<(&WorkerId, HandedLease)> {
+        let State::Leased { serial, worker, since, deadline } = slot.state else { return None };
+        let lease = HandedLease {
+            token: AckToken { offset: slot.offset, nonce: self.nonce_of(slot.offset), serial },
+            held_ms: now.get().saturating_sub(since.get()),
+            left_ms: deadline.get().saturating_sub(now.get()),
+            key: slot.key.map(KeyHash::get),
+            priority: slot.priority.get().into(),
+            lane: slot.lane.into(),
+            expires_at: slot.expires_at(),
+        };
+        Some((self.workers.name(worker)?, lease))
+    }
+
+    /// Returns the nonce in the token of a message's current lease.
+    pub(super) fn nonce_of(&self, offset: Offset) -> Nonce {
+        self.handed.nonces.get(&offset).copied().unwrap_or(self.nonce)
+    }
+
+    /// Takes over the recorded leases that have not expired since.
+    pub(super) fn take_over(&mut self, view: View<'_>) {
+        let Some(handover) = view.queue.handover() else { return };
+        self.handed.is_recorded = true;
+        let passed_ms = view.wall().ms_since(handover.at);
+        for (worker, leases) in &handover.workers {
+            // Retention may have removed a message since.
+            let is_valid = |lease: &&HandedLease| lease.left_ms > passed_ms && !view.queue.is_done(lease.token.offset);
+            leases.iter().filter(is_valid).for_each(|lease| self.restore(view.now(), worker, lease, passed_ms));
+        }
+    }
+
+    fn restore(&mut self, now: Moment, worker: &WorkerId, lease: &HandedLease, passed_ms: u64) {
+        let AckToken { offset, nonce, serial } = lease.token;
+        let slot = Slot::new(&Message {
+            key: lease.key.map(KeyHash::new),
+            priority: Priority::new(u8::try_from(lease.priority).unwrap_or(u8::MAX)),
+            tenant: Tenant::new(lease.lane),
+            expires_at: lease.expires_at,
+            ..Message::plain(offset)
+        });
+        let since = Moment::new(now.get().saturating_sub(lease.held_ms.saturating_add(passed_ms)));
+        let (worker, deadline) = (self.workers.add(worker, 1), now.plus_ms(lease.left_ms - passed_ms));
+        self.slots.insert(slot);
+        self.slots.set(offset, State::Leased { serial, worker, since, deadline });
+        self.deadlines.insert((deadline, offset));
+        self.handed.nonces.insert(offset, nonce);
+        self.handed.unconfirmed.insert(offset);
+        if let Some(key) = self.key_of(&slot) {
+            self.keys.hold(key, offset);
+        }
+    }
+
+    /// Withdraws the recorded leases before a step that may end one of them.
+    pub(super) fn withdraw_handover(&mut self, step: &mut Step<'_>) {
+        if std::mem::take(&mut self.handed.is_recorded) {
+            step.record(Change::HandedOver { handover: None });
+            self.handed.withdrawals += 1;
+        }
+        step.holds_answers = self.handed.withdrawals > 0;
+    }
+}

@@ -1,0 +1,60 @@
+//! Purging: cancels every message that waits, scanned or not. Dead messages and those that a worker has stay.
+
+use highwater_types::{Holes, Offset, OffsetRange};
+
+use super::LeaseTable;
+use super::slots::State;
+use super::step::Step;
+use crate::queue::command::{Answer, Moved};
+use crate::queue::entry::DropCause;
+use crate::queue::image::Queue;
+use crate::queue::limits;
+use crate::queue::ranges::RangeSet;
+use crate::queue::record::Change;
+use crate::stream::ids::Ticket;
+
+impl LeaseTable {
+    /// Returns how many messages before `end` a purge would cancel.
+    #[must_use]
+    pub fn waiting_count(&self, queue: &Queue, end: Offset, holes: &Holes) -> u64 {
+        self.waiting(queue, end).iter().map(|range| holes.records(range)).sum()
+    }
+
+    pub(super) fn purge(&mut self, step: &mut Step<'_>, ticket: Ticket, end: Offset, holes: &Holes) {
+        let end = end.min(step.view.context.log_end);
+        let mut waiting = self.waiting(step.view.queue, end);
+        let rest = waiting.iter().nth(limits::PURGE_RANGES_MAX).map(|range| range.start);
+        let end = rest.unwrap_or(end);
+        waiting.remove(OffsetRange::new(end, Offset::MAX));
+        for range in waiting.iter() {
+            for offset in self.slots.range(range).map(|slot| slot.offset).collect::<Vec<_>>() {
+                self.unindex(offset, State::LOCKED);
+            }
+            self.rescans.remove(range);
+        }
+        // Keeps the messages that are not scanned from being delivered while the record is in flight.
+        self.cursor = self.cursor.max(end);
+        let messages = usize::try_from(waiting.iter().map(|range| holes.records(range)).sum::<u64>());
+        let absent: Vec<OffsetRange> = holes.empty_ranges().flat_map(|empty| waiting.take(empty)).collect();
+        for (cause, ranges) in [(DropCause::Absent, absent), (DropCause::Cancelled, waiting.iter().collect())] {
+            if !ranges.is_empty() {
+                step.record(Change::Dropped { cause, ranges });
+            }
+        }
+        let purged = Moved { messages: messages.unwrap_or(usize::MAX), has_more: rest.is_some() };
+        step.answer(ticket, Answer::Purge(purged));
+    }
+
+    /// Returns the offsets before `end` that are not finished, dead, leased, or locked by a record in flight.
+    fn waiting(&self, queue: &Queue, end: Offset) -> RangeSet {
+        let (all, mut waiting) = (OffsetRange::new(queue.start(), end), RangeSet::default());
+        queue.unfinished(all).for_each(|range| _ = waiting.insert(range));
+        let busy =
+            self.slots.range(all).filter(|slot| matches!(slot.state, State::Leased { .. } | State::Settling { .. }));
+        let dead = queue.dead(all).map(|(offset, _)| offset);
+        for offset in busy.map(|slot| slot.offset).chain(dead).chain(self.locked.iter().copied()) {
+            waiting.remove(OffsetRange::new(offset, offset.saturating_add(1)));
+        }
+        waiting
+    }
+}

@@ -1,0 +1,106 @@
+//! Priorities hold over a backlog of any length, with a bounded window, also after a change of leader.
+
+use std::cell::Cell;
+
+use highwater_groups::queue::{Answer, Command, Message, Order, Outcome, Priority, QueueConfig, Scan, WorkerId};
+use highwater_groups::queue::{KeyHash, Stats};
+use highwater_types::{Holes, OffsetRange};
+use proptest::prelude::*;
+
+use crate::queue_leader::{Leader, offset};
+
+/// A leader whose log is computed from the offsets, so that it may be of any length.
+struct Backlog<F> {
+    leader: Leader,
+    message: F,
+    /// The number of offsets that were read.
+    read: Cell<u64>,
+}
+
+impl<F: Fn(u64) -> Message> Backlog<F> {
+    fn new(config: QueueConfig, count: u64, message: F) -> Self {
+        let mut leader = Leader::new(QueueConfig { oldest_every: 0, ..config }, 0);
+        leader.log_end = count;
+        Self { leader, message, read: Cell::new(0) }
+    }
+
+    /// Reads what the queue wants, then leases and acks one message.
+    fn work(&mut self) -> Option<u64> {
+        let read = |wanted: OffsetRange| {
+            let range = OffsetRange::new(wanted.start, wanted.end.min(wanted.start.saturating_add(10_000)));
+            self.read.set(self.read.get() + range.len());
+            Scan {
+                range,
+                messages: (range.start.get()..range.end.get()).map(&self.message).collect(),
+                ..Scan::default()
+            }
+        };
+        while let Some(decision) = self.leader.scan(read) {
+            let _ = self.leader.propose(decision);
+        }
+        let worker = WorkerId::new("w").unwrap();
+        let (_, decision) = self.leader.decide(Command::Acquire { worker: worker.clone(), max: 1 });
+        let Answer::Acquire(acquired) = &decision.now[0].answer else { panic!("no answer") };
+        let lease = *acquired.leases.first()?;
+        let (_, decision) = self.leader.decide(Command::Settle { worker, outcomes: vec![(lease.token, Outcome::Ack)] });
+        let _ = self.leader.propose(decision);
+        while self.leader.commit().is_some() {}
+        Some(lease.offset.get())
+    }
+
+    fn stats(&self) -> Stats {
+        self.leader.leases().stats(self.leader.queue(), &self.leader.context(), &Holes::default())
+    }
+}
+
+fn with_priority(at: u64, level: u8) -> Message {
+    Message { priority: Priority::new(level), ..Message::plain(offset(at)) }
+}
+
+#[test]
+fn a_new_leader_finds_an_urgent_message_without_reading_the_backlog_again() {
+    const COUNT: u64 = 1_000_000;
+    let message = |at| with_priority(at, if [500_000, 700_000, COUNT].contains(&at) { 9 } else { 4 });
+    let mut backlog = Backlog::new(QueueConfig::default(), COUNT, message);
+    assert_eq!(backlog.work(), Some(500_000));
+    let stats = backlog.stats();
+    assert!(stats.ready <= 10_000 && stats.ready as u64 + stats.unseen == COUNT - 1, "{stats:?}");
+    let _ = backlog.leader.crash();
+    backlog.leader.log_end += 1;
+    backlog.read.set(0);
+    assert_eq!([backlog.work(), backlog.work(), backlog.work()], [Some(700_000), Some(COUNT), Some(0)]);
+    assert!(backlog.read.get() < 100_000, "{} offsets were read", backlog.read.get());
+}
+
+#[test]
+fn an_urgent_message_never_passes_an_earlier_one_with_its_key() {
+    let message = |at| match at {
+        50 => Message { key: Some(KeyHash::new(7)), ..with_priority(at, 4) },
+        80 => Message { key: Some(KeyHash::new(7)), ..with_priority(at, 9) },
+        _ => with_priority(at, if at == 90 { 9 } else { 4 }),
+    };
+    let config = QueueConfig { order: Order::Key, look_ahead: 4, ..QueueConfig::default() };
+    let mut backlog = Backlog::new(config, 100, message);
+    let order: Vec<u64> = std::iter::from_fn(|| backlog.work()).filter(|at| [0, 50, 80, 90].contains(at)).collect();
+    assert_eq!(order, [90, 0, 50, 80]);
+}
+
+proptest! {
+    #[test]
+    fn messages_leave_in_the_order_of_their_priorities(
+        steps in prop::collection::vec((0..10_u8, prop::bool::weighted(0.05)), 1..300),
+        look_ahead in 1..20_usize,
+    ) {
+        let level = |at: u64| steps[usize::try_from(at).unwrap()].0;
+        let config = QueueConfig { look_ahead, ..QueueConfig::default() };
+        let mut backlog = Backlog::new(config, steps.len() as u64, |at| with_priority(at, level(at)));
+        let mut levels = Vec::new();
+        for (_, crashes) in &steps {
+            if *crashes {
+                let _ = backlog.leader.crash();
+            }
+            levels.push(level(backlog.work().unwrap()));
+        }
+        prop_assert!(levels.is_sorted_by(|first, second| first >= second), "{levels:?}");
+    }
+}
