@@ -109,6 +109,19 @@ groups:
             `highwater dlq list {{ $labels.topic }} --group {{ $labels.group }}` shows them and their reasons
             (docs/queues.md, "When messages die").
 
+      - alert: HighwaterQueueMessagesDeleted
+        expr: |
+          max by (job, topic, partition, group) (highwater_queue_messages_trimmed_total) > (
+            max by (job, topic, partition, group) (last_over_time(highwater_queue_messages_trimmed_total[5m] offset 10m))
+            or 0 * max by (job, topic, partition, group) (highwater_queue_messages_trimmed_total)
+          )
+        labels: {severity: critical}
+        annotations:
+          summary: "Messages of {{ $labels.topic }} were deleted before queue group {{ $labels.group }} had finished them ({{ $labels.job }})"
+          description: >-
+            The cause is retention.bytes, a request to delete records, or a full disk. Add workers, or raise the limit
+            (docs/queues.md, "Retention").
+
       - alert: HighwaterQueuePaused
         expr: max by (job, topic, group) (highwater_queue_paused) == 1
         for: 1m

@@ -127,6 +127,7 @@ tests:
       - {series: 'highwater_queue_messages_dead{job="highwater", instance="a", group="old", topic="mail", partition="0"}', values: '2x22 3x20'}
       - {series: 'highwater_queue_messages_dead{job="highwater", instance="a", group="new", topic="mail", partition="0"}', values: '_x22 3x20'}
       - {series: 'highwater_queue_paused{job="highwater", instance="a", group="old", topic="mail", partition="0"}', values: '0x22 1x20'}
+      - {series: 'highwater_queue_messages_trimmed_total{job="highwater", instance="a", group="old", topic="mail", partition="0"}', values: '5x22 9x20'}
     alert_rule_test:
       - alertname: HighwaterGroupLag
         eval_time: 10m
@@ -143,6 +144,7 @@ tests:
           - {labels: '{alertname="HighwaterDeadLetters", group="old"}', value: 1}
           - {labels: '{alertname="HighwaterDeadLetters", group="new"}', value: 1}
           - {labels: '{alertname="HighwaterQueuePaused", group="old"}', value: 1}
+          - {labels: '{alertname="HighwaterQueueMessagesDeleted", group="old"}', value: 1}
       # Ten minutes later, nobody needs to hear of them again.
       - {expr: 'ALERTS{alertname="HighwaterDeadLetters"}', eval_time: 38m, exp_samples: []}
 

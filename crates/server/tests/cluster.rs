@@ -11,6 +11,7 @@ mod full_disk;
 mod groups;
 mod harness;
 mod http;
+mod leases;
 mod links;
 mod operations;
 mod queues;

@@ -2,12 +2,14 @@
 
 mod access;
 mod console;
+mod jobs;
 mod messages;
 pub(crate) mod monitoring;
 mod proxies;
 mod queues;
 mod webhooks;
 
+use highwater_client::Client;
 use highwater_tests::http::Http;
 use serde_json::Value;
 
@@ -19,6 +21,10 @@ const BATCH: &str = "/v1/topics/orders/batch";
 impl Fixture {
     fn http(&self) -> Http {
         Http::new(self.server.address_of("http").unwrap())
+    }
+
+    async fn client(&self) -> Client {
+        Client::builder().servers([self.server.address().to_string()]).connect().await.unwrap()
     }
 }
 

@@ -37,7 +37,8 @@ impl FeatureLevel {
     pub const FIVE: Self = Self::new(5);
     /// Level with `flush.messages` and `flush.ms`.
     pub const SIX: Self = Self::new(6);
-    /// Level with links through other nodes, generations of replicas, and joined entries of compacted logs.
+    /// Level with links through other nodes, generations of replicas, joined entries of compacted logs, and queues that
+    /// record leases, priorities and copies of waiting messages.
     pub const SEVEN: Self = Self::new(7);
 
     /// Highest level that this version supports.

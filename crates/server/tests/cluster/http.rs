@@ -37,7 +37,7 @@ fn keys_results_events_and_webhooks_outlive_their_leader() {
         let topic = http(&cluster, 1).get("/v1/topics/orders").await.is(200);
         let leader = cluster.number_of(node(topic["partitions"][0]["leader"].as_u64().unwrap())).unwrap();
         let [one, other] = [0, 1].map(|step| http(&cluster, (leader + step) % 3 + 1));
-        let events = one.open("GET", "/v1/topics/orders/events?from=start&max=2", ().into()).await;
+        let events = one.open("GET", "/v1/topics/orders/events?from=start&max=3", ().into()).await;
         let received = one.post("/v1/queues/orders/pdf/receive", json!({"wait": "20s"})).await.is(200);
         other
             .post(
@@ -46,6 +46,7 @@ fn keys_results_events_and_webhooks_outlive_their_leader() {
             )
             .await
             .is(200);
+        one.post("/v1/topics/orders/messages", 3).await.is(201);
         one.put("/v1/webhooks/shop", json!({"topic": "orders", "url": format!("http://127.0.0.1:{}", receiver.port)}))
             .await
             .is(201);
@@ -59,8 +60,8 @@ fn keys_results_events_and_webhooks_outlive_their_leader() {
             json!({"location": "/v1/jobs/orders/pdf/0/0", "partition": 0, "offset": 0, "duplicate": true})
         );
         assert_eq!(one.get("/v1/jobs/orders/pdf/0/0").await.is(200), json!({"state": "done", "result": 7}));
-        assert_eq!(event_lines(&Http::finish(events).await.text, "id"), ["0:0", "0:1", "0:2"]);
-        assert_eq!(one.get("/v1/topics/orders/0/messages").await.is(200)["high_watermark"], 2);
+        assert_eq!(event_lines(&Http::finish(events).await.text, "id"), ["0:0", "0:1", "0:2", "0:3"]);
+        assert_eq!(one.get("/v1/topics/orders/0/messages").await.is(200)["high_watermark"], 3);
         cluster.stop_all().await;
     });
 }

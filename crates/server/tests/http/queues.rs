@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use highwater_client::{Client, MessageOutcome};
+use highwater_client::MessageOutcome;
 use highwater_tests::http::Http;
 use highwater_tests::wait::until;
 use serde_json::{Value, json};
@@ -84,7 +84,7 @@ async fn a_job_says_how_it_ended_and_keeps_its_result_for_its_time() {
 async fn a_worker_in_rust_leaves_a_result() {
     let fixture = Fixture::new().await;
     let (http, job) = (fixture.http(), submit(&fixture.http()).await + "?wait=30s");
-    let client = Client::builder().servers([fixture.server.address().to_string()]).connect().await.unwrap();
+    let client = fixture.client().await;
     let handle =
         |_| async { MessageOutcome::AckWithResult { value: "[7]".into(), keep_for: Duration::from_secs(600) } };
     tokio::select! {

@@ -169,7 +169,7 @@ async fn a_message_can_be_taken_and_settled_without_a_stream() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn after_a_restart_what_was_acked_is_done_and_what_was_leased_comes_again() {
+async fn after_a_restart_what_was_acked_is_done_and_what_was_leased_stays_with_its_worker() {
     let fixture = filled().await;
     let mut worker = fixture.work(open("one", 20)).await;
     let messages = worker.messages(20).await;
@@ -177,6 +177,10 @@ async fn after_a_restart_what_was_acked_is_done_and_what_was_leased_comes_again(
     worker.settle(done.iter().map(ack).collect()).await;
     let fixture = fixture.again().await;
     let mut worker = fixture.work(open("two", 30)).await;
+    worker.is_quiet().await;
+    let released = held.iter().map(|message| outcome(message, Kind::Release(v1::Release::default()))).collect();
+    let results = fixture.work(open("one", 0)).await.settle(released).await;
+    assert!(results.iter().all(|result| result.state() == v1::SettledState::Released), "{results:?}");
     let again: BTreeSet<_> = worker.messages(12).await.iter().map(value).collect();
     assert_eq!(again, held.iter().map(value).collect());
     worker.is_quiet().await;

@@ -135,7 +135,11 @@ impl Session {
                         self.end(is_cancel(&error));
                         return ended_by(error);
                     }
-                    None => return Ok(()),
+                    // A client that gives up a stream may close its requests just before it cancels the call.
+                    None => {
+                        self.end(true);
+                        return Ok(());
+                    }
                 },
                 changed = self.images.changed() => {
                     if changed.is_err() {
