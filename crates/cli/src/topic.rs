@@ -6,12 +6,14 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use highwater_client::{Admin, NewTopic, TopicChange, TopicDescription};
+use highwater_service::topics::{Setting, Unit};
 use highwater_types::TopicName;
 use serde_json::json;
 
 use self::report::{Description, TopicRow, created};
 use crate::args::OnCluster;
 use crate::clock;
+use crate::console::remark;
 use crate::error::{About as _, CliError};
 use crate::key_value::KeyValue;
 use crate::output::{OutputArgs, OutputForm, print_line};
@@ -119,6 +121,7 @@ pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<TopicVerb>) -> Re
 }
 
 async fn create(admin: &Admin, args: CreateArgs) -> Result<(), CliError> {
+    warn_of_no_effect(&args.config);
     let new = NewTopic::new(args.topic.as_str())
         .partitions(args.partitions.unwrap_or_default())
         .replicas(args.replicas.unwrap_or_default());
@@ -132,6 +135,7 @@ async fn create(admin: &Admin, args: CreateArgs) -> Result<(), CliError> {
 }
 
 async fn alter(admin: &Admin, args: AlterArgs) -> Result<(), CliError> {
+    warn_of_no_effect(&args.config);
     let change = args.config.into_iter().fold(TopicChange::new(), |change, pair| change.set(pair.key, pair.value));
     let mut change = args.unset.into_iter().fold(change, TopicChange::unset);
     if let Some(count) = args.partitions {
@@ -142,6 +146,18 @@ async fn alter(admin: &Admin, args: AlterArgs) -> Result<(), CliError> {
     }
     admin.alter_topic(args.topic.as_str(), change).await.about(&args.topic)?;
     args.output.print(&Description::new(describe_in_sync(admin, &args.topic).await?))
+}
+
+/// Kafka's tools send these settings, so the cluster stores them, but a person should not rely on them.
+fn warn_of_no_effect(config: &[KeyValue]) {
+    let is_unused = |name: &str| {
+        Setting::ALL.iter().map(|setting| setting.definition()).any(|it| it.name == name && it.unit == Unit::Unused)
+    };
+    for KeyValue { key, value } in config {
+        if is_unused(key) || (key == "compression.type" && value != "producer") {
+            remark(format_args!("{key} is stored for compatibility with Kafka, and has no effect"));
+        }
+    }
 }
 
 /// Describes the topic once its leaders report all replicas as in sync. Immediately after a change a leader may not

@@ -40,6 +40,10 @@ impl Service {
             v1::LocateResponse { messages, has_more }
         };
         let mut answer = self.at_partitions(methods::LOCATE, request, locate, merge).await?;
+        if request.messages_max > FOUND_MAX && answer.messages.len() >= found_max(request) {
+            let message = format!("the search found its limit of {FOUND_MAX} messages; request at most that many");
+            return Err(ApiError::invalid(message));
+        }
         for message in &mut answer.messages {
             message.groups.retain(|status| self.sees_group(&status.group));
         }
@@ -90,6 +94,10 @@ async fn search(request: &v1::LocateRequest, handle: &PartitionHandle) -> Result
     let marks = handle.watermarks();
     let back = if request.look_back == 0 { SEARCHED_DEFAULT } else { request.look_back.min(SEARCHED_MAX) };
     let first = Offset::new(marks.committed.get().saturating_sub(back)).unwrap_or(Offset::ZERO).max(marks.log_start);
+    if request.look_back > SEARCHED_MAX && first > marks.log_start {
+        let message = format!("the look-back must be at most {SEARCHED_MAX} records, not {}", request.look_back);
+        return Err(ApiError::invalid(message));
+    }
     let most = found_max(request);
     let mut found: Vec<v1::Record> = Vec::new();
     let mut from = first;

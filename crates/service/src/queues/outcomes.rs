@@ -10,6 +10,7 @@ use highwater_groups::transaction::QueueAck;
 use highwater_metadata::Access;
 use highwater_proto::v1;
 use highwater_proto::v1::outcome::Kind;
+use highwater_types::queue::settings::BACKOFF_MS_MAX;
 use highwater_types::queue::{RESULT_BYTES_MAX, RESULT_KEEP_MS_DEFAULT, RESULT_KEEP_MS_MAX};
 use highwater_types::{ErrorCode, FeatureLevel, Operation, PartitionId, TopicPartition};
 
@@ -29,6 +30,12 @@ pub(super) struct TokenOutcome {
 fn with_token(service: &Service, index: usize, outcome: v1::Outcome) -> Result<TokenOutcome, Box<v1::Settled>> {
     if let Some(Kind::Ack(v1::Ack { result: Some(result) })) = &outcome.kind {
         check_result(service, result).map_err(|error| Box::new(refused(&error)))?;
+    }
+    if let Some(Kind::Fail(v1::Fail { retry_after_ms: Some(ms), .. })) = &outcome.kind
+        && *ms > BACKOFF_MS_MAX
+    {
+        let message = format!("a retry can be delayed by at most 7 days, not by {ms} ms");
+        return Err(Box::new(refused(&ApiError::invalid(message))));
     }
     if let Some(Kind::AckAndPublish(ack)) = &outcome.kind {
         let may_write =

@@ -56,7 +56,7 @@ impl Setting<Option<u32>> for usize {
 
 impl Setting<i32> for Order {
     fn changed(self, given: i32) -> Result<Self> {
-        Ok(match v1::QueueOrder::try_from(given).unwrap_or_default() {
+        Ok(match v1::QueueOrder::try_from(given).map_err(|_| ApiError::invalid(format!("unknown order {given}")))? {
             v1::QueueOrder::Unspecified => self,
             v1::QueueOrder::None => Self::None,
             v1::QueueOrder::Key => Self::Key,
@@ -75,7 +75,8 @@ impl Setting<i32> for Order {
 
 impl Setting<i32> for OnExpiry {
     fn changed(self, given: i32) -> Result<Self> {
-        Ok(match v1::OnExpiry::try_from(given).unwrap_or_default() {
+        let unknown = |_| ApiError::invalid(format!("unknown on_expiry {given}"));
+        Ok(match v1::OnExpiry::try_from(given).map_err(unknown)? {
             v1::OnExpiry::Unspecified => self,
             v1::OnExpiry::Dead => Self::Dead,
             v1::OnExpiry::Drop => Self::Drop,
