@@ -126,7 +126,7 @@ pub struct Call {
     headers: HeaderMap,
     /// The body.
     pub body: Bytes,
-    status: oneshot::Sender<u16>,
+    status: oneshot::Sender<(u16, Option<String>)>,
 }
 
 impl Call {
@@ -138,7 +138,23 @@ impl Call {
 
     /// Answers with this status, and with a `Location` that leads here again.
     pub fn answer(self, status: u16) {
-        let _caller_gone = self.status.send(status);
+        let _caller_gone = self.status.send((status, None));
+    }
+
+    /// Answers with 429 and this `Retry-After`.
+    pub fn defer(self, retry_after: &str) {
+        let _caller_gone = self.status.send((429, Some(retry_after.to_owned())));
+    }
+
+    /// Returns all values of a header.
+    #[must_use]
+    pub fn all(&self, name: &str) -> Vec<&str> {
+        self.headers.get_all(name).iter().filter_map(|value| value.to_str().ok()).collect()
+    }
+
+    /// Waits until the caller closes the connection.
+    pub async fn cancelled(mut self) {
+        timeout(TIMEOUT, self.status.closed()).await.expect("the call is cancelled in time");
     }
 }
 
@@ -176,6 +192,8 @@ async fn answer(request: Request<Incoming>, calls: mpsc::Sender<Call>) -> Result
     let ((head, body), (status, chosen)) = (request.into_parts(), oneshot::channel());
     let body = body.collect().await.unwrap_or_default().to_bytes();
     let _test_over = calls.send(Call { headers: head.headers, body, status }).await;
-    let answer = Response::builder().status(chosen.await.unwrap_or(500)).header("location", "/elsewhere");
+    let (status, retry_after) = chosen.await.unwrap_or((500, None));
+    let answer = Response::builder().status(status).header("location", "/elsewhere");
+    let answer = retry_after.into_iter().fold(answer, |answer, value| answer.header("retry-after", value));
     Ok(answer.body("said the receiver".into()).expect("a valid answer"))
 }

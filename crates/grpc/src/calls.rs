@@ -145,6 +145,13 @@ calls! {
     "/highwater.v1.AdminService/AbortTransaction" => abort_transaction,
     "/highwater.v1.AdminService/AlterQuota" => alter_quota,
     "/highwater.v1.AdminService/ListQuotas" => list_quotas,
+    "/highwater.v1.AdminService/SetWebhook" => set_webhook,
+    "/highwater.v1.AdminService/DeleteWebhook" => delete_webhook,
+    "/highwater.v1.AdminService/ListWebhooks" => list_webhooks,
+    "/highwater.v1.AdminService/DescribeWebhook" => describe_webhook,
+    "/highwater.v1.AdminService/ListWebhookCalls" => list_webhook_calls,
+    "/highwater.v1.AdminService/TestWebhook" => test_webhook,
+    "/highwater.v1.AdminService/RotateWebhookSecret" => rotate_webhook_secret,
 }
 
 pub(crate) fn produce_call(message: Message) -> Result<ProduceCall> {

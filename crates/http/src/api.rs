@@ -29,6 +29,7 @@ pub(crate) use self::events::keep_event_source;
 pub(crate) use self::extract::parse_form;
 pub(crate) use self::groups::state_name;
 pub(crate) use self::queues::QueueCounts;
+pub(crate) use self::webhooks::existing_webhook;
 
 #[derive(utoipa::OpenApi)]
 #[openapi(
@@ -62,6 +63,9 @@ fn described_routes() -> OpenApiRouter {
         .routes(routes!(groups::seek_group))
         .routes(routes!(webhooks::list_webhooks))
         .routes(routes!(webhooks::describe_webhook, webhooks::set_webhook, webhooks::delete_webhook))
+        .routes(routes!(webhooks::list_webhook_calls))
+        .routes(routes!(webhooks::test_webhook))
+        .routes(routes!(webhooks::rotate_webhook_secret))
         .routes(routes!(specification))
 }
 

@@ -58,6 +58,8 @@ pub(crate) fn routes() -> Router {
         page::<pages::Queue>(),
         page::<pages::DeadQueues>(),
         page::<pages::DeadLetters>(),
+        page::<pages::Webhooks>(),
+        page::<pages::Webhook>(),
         page::<pages::Nodes>(),
         page::<pages::Users>(),
         page::<pages::Rules>(),
@@ -78,6 +80,8 @@ pub(crate) fn routes() -> Router {
         action::<actions::SetRoles>(),
         action::<actions::DeleteUser>(),
         action::<actions::ChangeRule>(),
+        action::<actions::TestWebhook>(),
+        action::<actions::DeleteWebhook>(),
     ];
     let assets = ASSETS.map(|(path, kind, content)| {
         (path, get(async move || ([(header::CONTENT_TYPE, kind), (header::CACHE_CONTROL, "max-age=300")], content)))

@@ -71,7 +71,6 @@ struct Context {
     options: Options,
     resources: Resources,
     control_budget: ByteBudget,
-    destinations: webhooks::Destinations,
     rates: console::Rates,
     /// The turns of the console's searches, each of which holds megabytes.
     searches: tokio::sync::Semaphore,
@@ -83,7 +82,6 @@ pub fn front(options: Options, resources: &Resources) -> Arc<dyn Front> {
     Arc::new(Gate::new(Arc::new(Context {
         resources: resources.clone(),
         control_budget: ByteBudget::new(CONTROL_BYTES),
-        destinations: webhooks::Destinations(options.webhook_networks.as_slice().into()),
         rates: console::Rates::default(),
         searches: tokio::sync::Semaphore::new(SEARCHES_MAX),
         options,
@@ -104,7 +102,7 @@ impl Front for Gate {
         let until_stop = |task: BoxFuture<'static, ()>| {
             shutdown.spawn(shutdown.token().clone().run_until_cancelled_owned(task));
         };
-        until_stop(Box::pin(webhooks::run(Arc::clone(&self.context), node.clone())));
+        until_stop(Box::pin(webhooks::start(Arc::clone(&self.context), node.clone())));
         if self.context.options.has_port {
             until_stop(Box::pin(console::sample(Arc::clone(&self.context), node)));
         }

@@ -172,6 +172,15 @@ pub enum Command {
     },
     /// Creates or replaces a webhook.
     SetWebhook(Webhook),
+    /// Replaces the secret of a webhook.
+    RotateWebhookSecret {
+        /// Its name.
+        name: String,
+        /// The new secret.
+        secret: Bytes,
+        /// How long earlier secrets still sign, in milliseconds.
+        overlap_ms: u64,
+    },
     /// Removes a webhook if it exists.
     RemoveWebhook {
         /// Its name.
@@ -216,6 +225,7 @@ oneof! {
         SetWebhook(webhook) = 28,
         RemoveWebhook { name = 1 } = 29,
         EnsureNodeSecret { secret = 1 } = 30,
+        RotateWebhookSecret { name = 1, secret = 2, overlap_ms = 3 } = 31,
     }
 }
 

@@ -64,6 +64,9 @@ pub fn decide(image: &MetadataImage, command: &Command, context: &Context) -> Re
         Command::AddRules { rules } => access::add(image, rules, context),
         Command::RemoveRules { rules } => access::remove(image, rules),
         Command::SetWebhook(webhook) => webhooks::set(image, webhook, context),
+        Command::RotateWebhookSecret { name, secret, overlap_ms } => {
+            webhooks::rotate(image, name, secret, *overlap_ms, context)
+        }
         Command::RemoveWebhook { name } => webhooks::remove(image, name),
         Command::CreateToken(token) => tokens::create(image, token, context),
         Command::RemoveToken { name } => tokens::remove(image, name),

@@ -155,6 +155,12 @@ impl MetadataImage {
         &self.rules
     }
 
+    /// Returns the webhook with this name.
+    #[must_use]
+    pub fn webhook(&self, name: &str) -> Option<&Webhook> {
+        self.webhooks.get(name)
+    }
+
     /// Returns the webhooks, sorted by name.
     pub fn webhooks(&self) -> impl Iterator<Item = &Webhook> {
         self.webhooks.values()

@@ -244,6 +244,9 @@ fn parse(image: &MetadataImage, verb: &str, words: &str) -> Command {
         }
         "remove-token" => Command::RemoveToken { name: words.name.unwrap() },
         "set-webhook" => Command::SetWebhook(webhook(words)),
+        "rotate-webhook-secret" => {
+            Command::RotateWebhookSecret { name: words.name.unwrap(), secret: vec![8; 24].into(), overlap_ms: 1_000 }
+        }
         "remove-webhook" => Command::RemoveWebhook { name: words.name.unwrap() },
         "alter-quota" => {
             let mut part = |key| words.take(key).map(|name| if name == "*" { String::new() } else { name });
@@ -265,6 +268,8 @@ fn webhook(mut words: Words) -> Webhook {
     Webhook {
         topic: TopicName::new(&words.take("topic").unwrap()).unwrap(),
         parallel: words.number("parallel").unwrap_or(1),
+        headers: words.take("header").map(|name| (name, "secret".to_owned())).into_iter().collect(),
+        earlier_secrets: Vec::new(),
         name: words.name.unwrap(),
         group: "hooks".to_owned(),
         url: "https://example.com/".to_owned(),

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::ops::Deref;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use futures_util::StreamExt;
@@ -33,6 +33,7 @@ use crate::front::Resources;
 use crate::login::Login;
 use crate::session::{Identity, Origin, RequestHead, SessionState};
 use crate::traces::{RemoteSpan, Tracer, Traces};
+use crate::webhooks::WebhookCaller;
 use crate::{ApiError, ReaderMemory, Result, ServiceOptions};
 use crate::{audit, forward, groups, intake, login, produce, quotas, transactions};
 
@@ -90,6 +91,8 @@ pub(crate) struct Shared {
     /// What clients have used of their quotas.
     pub(crate) usage: quotas::Usage,
     pub(crate) audit: audit::Audit,
+    /// Set when the fronts start.
+    pub(crate) webhook_caller: OnceLock<Arc<dyn WebhookCaller>>,
     /// The settings of consumer groups.
     pub(crate) group_config: highwater_groups::stream::Config,
     pub(crate) transactions: Transactions,
@@ -121,6 +124,7 @@ impl Shared {
             logins: login::Logins::new(options.login),
             usage: quotas::Usage::default(),
             audit,
+            webhook_caller: OnceLock::new(),
             group_config: node.group_config(),
             transactions: node.transactions().clone(),
             own_producers: transactions::OwnProducers::default(),

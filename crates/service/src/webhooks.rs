@@ -1,34 +1,44 @@
-//! The webhooks of the cluster, and which node runs each.
+//! The webhooks of the cluster: their settings, and which node runs each.
+//!
+//! Owns: every decision about a webhook. The requests themselves are made by a front, which is the node's
+//! [`WebhookCaller`].
+//!
+//! Never: returns a stored secret or the value of a header to a client, or quotes one in an error.
 
-use highwater_groups::queue::GroupId;
+mod calls;
+mod policy;
+mod queue;
+mod settings;
+
 pub use highwater_metadata::Webhook;
 use highwater_metadata::{Command, CommandError};
 use highwater_proto::v1;
 use highwater_types::{FeatureLevel, TopicId};
 
+pub use self::calls::WebhookCaller;
+pub use self::policy::CallPolicy;
 use super::Service;
 use super::error::{ApiError, Result};
 
 impl Service {
-    /// Creates or replaces a webhook, and creates its queue group if that is missing: at the topic's start, or at its end.
-    pub(crate) async fn set_webhook(&self, webhook: Webhook, from_end: bool) -> Result<()> {
-        let (topic, group) = (webhook.topic.to_string(), GroupId::new(&webhook.group)?.to_string());
-        let queue = v1::SetQueueRequest { topic, group, from_end, if_missing: true, ..Default::default() };
-        // Checked here as well, so that a refused webhook leaves no queue group behind.
+    /// Deletes a webhook. Its queue group stays, with the messages that wait and the dead ones.
+    pub(crate) async fn delete_webhook(&self, request: v1::DeleteWebhookRequest) -> Result<v1::DeleteWebhookResponse> {
         self.require(FeatureLevel::FOUR, "a webhook")?;
-        if let Some(reason) = webhook.invalid() {
-            return Err(ApiError::invalid(CommandError::InvalidWebhook { name: webhook.name, reason }.to_string()));
-        }
-        self.set_queue(queue).await?;
-        self.controller.submit(Command::SetWebhook(webhook)).await?;
-        Ok(())
+        self.controller.submit(Command::RemoveWebhook { name: self.webhook(&request.name)?.name }).await?;
+        Ok(v1::DeleteWebhookResponse {})
     }
 
-    /// Removes a webhook if it exists. Its queue group stays, with the messages that wait and the dead ones.
-    pub(crate) async fn delete_webhook(&self, name: String) -> Result<()> {
-        self.require(FeatureLevel::FOUR, "a webhook")?;
-        self.controller.submit(Command::RemoveWebhook { name }).await?;
-        Ok(())
+    /// Lists the webhooks, sorted by name.
+    pub(crate) fn list_webhooks(&self) -> v1::ListWebhooksResponse {
+        let webhooks = self.router.image().webhooks().map(|webhook| self.without_secrets(webhook)).collect();
+        v1::ListWebhooksResponse { webhooks }
+    }
+
+    /// Describes a webhook, and its queue group if all partitions report it.
+    pub(crate) async fn describe_webhook(&self, name: &str) -> Result<v1::DescribeWebhookResponse> {
+        let webhook = self.webhook(name)?;
+        let queue = self.webhook_queue(&webhook).await.ok();
+        Ok(v1::DescribeWebhookResponse { webhook: Some(self.without_secrets(&webhook)), queue })
     }
 
     /// Returns the webhooks that this node has to run: those of the topics whose first partition it leads.
@@ -36,5 +46,23 @@ impl Service {
         let image = self.router.image();
         let own = image.webhooks().filter(|webhook| self.led_partition(webhook.topic.as_str(), 0).is_ok());
         own.filter_map(|webhook| Some((image.topic(&webhook.topic)?.id, webhook.clone()))).collect()
+    }
+
+    fn webhook(&self, name: &str) -> Result<Webhook> {
+        let unknown = || ApiError::invalid(CommandError::UnknownWebhook { name: name.to_owned() }.to_string());
+        self.router.image().webhook(name).cloned().ok_or_else(unknown)
+    }
+
+    fn without_secrets(&self, webhook: &Webhook) -> v1::Webhook {
+        v1::Webhook {
+            name: webhook.name.clone(),
+            topic: webhook.topic.to_string(),
+            group: webhook.group.clone(),
+            url: webhook.url.clone(),
+            parallel: webhook.parallel,
+            timeout_ms: webhook.timeout_ms,
+            header_names: webhook.headers.keys().cloned().collect(),
+            overlap_until_ms: webhook.overlapping(self.clock.now()).map(|(_, until)| until.as_ms()).max(),
+        }
     }
 }

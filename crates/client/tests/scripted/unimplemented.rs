@@ -49,6 +49,13 @@ macro_rules! unimplemented_operator_methods {
             abort_transaction(AbortTransactionRequest) -> AbortTransactionResponse;
             alter_quota(AlterQuotaRequest) -> AlterQuotaResponse;
             list_quotas(ListQuotasRequest) -> ListQuotasResponse;
+            set_webhook(SetWebhookRequest) -> SetWebhookResponse;
+            delete_webhook(DeleteWebhookRequest) -> DeleteWebhookResponse;
+            list_webhooks(ListWebhooksRequest) -> ListWebhooksResponse;
+            describe_webhook(DescribeWebhookRequest) -> DescribeWebhookResponse;
+            list_webhook_calls(ListWebhookCallsRequest) -> ListWebhookCallsResponse;
+            test_webhook(TestWebhookRequest) -> TestWebhookResponse;
+            rotate_webhook_secret(RotateWebhookSecretRequest) -> RotateWebhookSecretResponse;
         }
     };
 }

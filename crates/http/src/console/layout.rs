@@ -18,18 +18,20 @@ pub(super) enum Section {
     Groups,
     Queues,
     Dead,
+    Webhooks,
     Nodes,
     Users,
     Rules,
     Audit,
 }
 
-const NAVIGATION: [(Section, &str, &str); 9] = [
+const NAVIGATION: [(Section, &str, &str); 10] = [
     (Section::Overview, "Overview", pages::Overview::PATH),
     (Section::Topics, "Topics", pages::Topics::PATH),
     (Section::Groups, "Groups", pages::Groups::PATH),
     (Section::Queues, "Queues", pages::Queues::PATH),
     (Section::Dead, "Dead letters", pages::DeadQueues::PATH),
+    (Section::Webhooks, "Webhooks", pages::Webhooks::PATH),
     (Section::Nodes, "Nodes", pages::Nodes::PATH),
     (Section::Users, "Users", pages::Users::PATH),
     (Section::Rules, "Permissions", pages::Rules::PATH),

@@ -9,6 +9,7 @@ mod nodes;
 mod overview;
 mod queues;
 mod topics;
+mod webhooks;
 
 pub(super) use self::access::{Rules, Users};
 pub(super) use self::audit::Audit;
@@ -19,3 +20,4 @@ pub(super) use self::nodes::Nodes;
 pub(super) use self::overview::Overview;
 pub(super) use self::queues::{Queue, Queues};
 pub(super) use self::topics::{Topic, Topics};
+pub(super) use self::webhooks::{Webhook, Webhooks};

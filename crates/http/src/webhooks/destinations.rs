@@ -21,20 +21,25 @@ static NOT_PUBLIC: LazyLock<Vec<IpNet>> = LazyLock::new(|| {
 
 /// The private networks that are allowed. Cheap to clone.
 #[derive(Clone, Debug)]
-pub(crate) struct Destinations(pub(crate) Arc<[IpNet]>);
+pub(super) struct Destinations(pub(super) Arc<[IpNet]>);
 
 impl Destinations {
     /// Reads the address of a webhook. The error does not quote it, because it may contain a secret.
-    pub(crate) fn parse(&self, url: &str) -> Result<Uri, String> {
+    pub(super) fn parse(&self, url: &str) -> Result<Uri, String> {
         let uri = url.parse::<Uri>().ok().filter(|uri| matches!(uri.scheme_str(), Some("http" | "https")));
         let uri = uri.filter(|uri| uri.host().is_some_and(|host| !host.is_empty()));
         let uri = uri.ok_or("webhook url must begin with https:// or http:// and a host")?;
         if uri.authority().is_some_and(|authority| authority.as_str().contains('@')) {
             return Err(
-                "webhook url must not contain a user name or password; the receiver should verify the signature \
+                "webhook url must not contain a user name or password; give the webhook an Authorization header \
                  instead"
                     .to_owned(),
             );
+        }
+        // The library would call the default port instead.
+        let port = uri.authority().and_then(|authority| authority.as_str().strip_prefix(authority.host()));
+        if uri.port().is_none() && port.is_some_and(|port| port.len() > 1) {
+            return Err("the port of a webhook url must be a number up to 65535".to_owned());
         }
         if let Ok(address) = uri.host().unwrap_or_default().trim_matches(['[', ']']).parse() {
             self.check(address)?;
@@ -91,6 +96,10 @@ mod tests {
         for host in private.split(' ') {
             assert!(!is_allowed(host), "{host}");
         }
-        assert!(["ftp://example.com", "/hook", "example.com", ""].iter().all(|url| destinations.parse(url).is_err()));
+        assert!(
+            ["ftp://example.com", "/hook", "example.com", "", "http://example.com:80800/"]
+                .iter()
+                .all(|url| destinations.parse(url).is_err())
+        );
     }
 }

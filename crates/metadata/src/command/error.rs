@@ -288,6 +288,12 @@ pub enum CommandError {
         /// The reason.
         reason: &'static str,
     },
+    /// There is no such webhook.
+    #[error("there is no webhook '{name}'")]
+    UnknownWebhook {
+        /// The name.
+        name: String,
+    },
     /// The cluster has its maximum number of webhooks.
     #[error("the cluster has reached the limit of {WEBHOOKS_MAX} webhooks; delete unused ones")]
     TooManyWebhooks,

@@ -1,5 +1,6 @@
 //! Decisions about webhooks.
 
+use bytes::Bytes;
 use highwater_types::{FeatureLevel, TopicName};
 
 use super::done;
@@ -10,7 +11,8 @@ use crate::record::MetadataRecord;
 use crate::webhook::{WEBHOOKS_MAX, Webhook};
 
 pub(super) fn set(image: &MetadataImage, webhook: &Webhook, context: &Context) -> Result<Decision, CommandError> {
-    context.require(image, FeatureLevel::FOUR, "a webhook")?;
+    let (level, what) = webhook.needed_level();
+    context.require(image, level, what)?;
     if let Some(reason) = webhook.invalid() {
         return Err(CommandError::InvalidWebhook { name: webhook.name.clone(), reason });
     }
@@ -19,6 +21,18 @@ pub(super) fn set(image: &MetadataImage, webhook: &Webhook, context: &Context) -
         return Err(CommandError::TooManyWebhooks);
     }
     done(vec![MetadataRecord::WebhookSet(webhook.clone())])
+}
+
+pub(super) fn rotate(
+    image: &MetadataImage,
+    name: &str,
+    secret: &Bytes,
+    overlap_ms: u64,
+    context: &Context,
+) -> Result<Decision, CommandError> {
+    context.require(image, FeatureLevel::SEVEN, "the rotation of a secret")?;
+    let webhook = image.webhook(name).ok_or_else(|| CommandError::UnknownWebhook { name: name.to_owned() })?;
+    set(image, &webhook.rotated(secret, overlap_ms, context.now), context)
 }
 
 pub(super) fn remove(image: &MetadataImage, name: &str) -> Result<Decision, CommandError> {

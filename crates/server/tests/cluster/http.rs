@@ -65,3 +65,29 @@ fn keys_results_events_and_webhooks_outlive_their_leader() {
         cluster.stop_all().await;
     });
 }
+
+#[test]
+fn every_node_tests_a_webhook_and_lists_the_same_calls() {
+    run(async {
+        let (mut cluster, mut receiver) = (Cluster::of(3, Wire::Memory), Receiver::start().await);
+        cluster.set("http.webhook_networks", "127.0.0.1/32");
+        cluster.start_all().await;
+        cluster.create_topic("orders", 3, 1).await;
+        let (nodes, hook) = ([1, 2, 3].map(|number| http(&cluster, number)), "/v1/webhooks/shop");
+        let (test, calls) = (format!("{hook}/test"), format!("{hook}/calls"));
+        let url = format!("http://127.0.0.1:{}", receiver.port);
+        nodes[0].put(hook, json!({"topic": "orders", "url": url, "timeout": "10m"})).await.is(201);
+        for (node, status) in nodes.iter().zip([200, 404, 202]) {
+            until("the node knows the webhook", async || node.get(hook).await.status == 200).await;
+            let (tested, ()) = tokio::join!(node.post(&test, ""), async { receiver.call().await.answer(status) });
+            assert_eq!(tested.is(200)["status"], status);
+        }
+        nodes[1].post("/v1/topics/orders/messages?partition=2", 1).await.is(201);
+        receiver.call().await.answer(201);
+        nodes[2].get("/v1/jobs/orders/shop/2/0?wait=30s").await.is(200);
+        for node in &nodes {
+            assert_eq!(each(&node.get(&calls).await.is(200)["calls"], "status"), json!([201, 202, 404, 200]));
+        }
+        cluster.stop_all().await;
+    });
+}

@@ -22,7 +22,7 @@ fn body_of(operation: &str) -> Value {
         "settle" => json!({"ack": ["AA.dw"]}),
         "commit_offsets" => json!({"topic": TOPIC, "partition": 0, "offset": 0}),
         "seek_group" => json!({"topic": TOPIC, "to": "start"}),
-        "set_webhook" => json!({"topic": TOPIC, "url": "none"}),
+        "set_webhook" => json!({"topic": TOPIC, "group": GROUP, "url": "none"}),
         _ => json!({}),
     }
 }

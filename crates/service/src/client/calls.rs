@@ -162,6 +162,14 @@ calls! {
     delete_token(DeleteTokenRequest) -> DeleteTokenResponse;
     /// Lists the tokens, sorted by name.
     list_tokens(ListTokensRequest) -> ListTokensResponse;
+    /// Creates or replaces a webhook, and creates its queue group if that is missing.
+    set_webhook(SetWebhookRequest) -> SetWebhookResponse;
+    /// Deletes a webhook. Its queue group stays.
+    delete_webhook(DeleteWebhookRequest) -> DeleteWebhookResponse;
+    /// Makes a test call from the node that runs a webhook, and waits for up to the webhook's timeout.
+    test_webhook(TestWebhookRequest) -> TestWebhookResponse;
+    /// Replaces the secret of a webhook. Earlier secrets also sign until the end of the overlap.
+    rotate_webhook_secret(RotateWebhookSecretRequest) -> RotateWebhookSecretResponse;
     /// Lists the transactions of the cluster that have not ended.
     list_transactions(ListTransactionsRequest) -> ListTransactionsResponse;
     /// Describes the newest transaction of an id.

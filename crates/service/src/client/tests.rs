@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::net::Ipv4Addr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -16,7 +17,7 @@ use highwater_proto::v1;
 use highwater_runtime::admission::{ByteBudget, BytePermit};
 use highwater_runtime::clock::Clock;
 use highwater_runtime::shutdown::Shutdown;
-use highwater_types::{LeaderEpoch, PartitionId, ProducerEpoch, ProducerId, TopicId, TopicName, TopicPartition};
+use highwater_types::{LeaderEpoch, PartitionId, ProducerEpoch, ProducerId, TopicId, TopicPartition};
 use tokio::sync::mpsc;
 
 use super::*;
@@ -24,7 +25,7 @@ use crate::front::Resources;
 use crate::host::INTERNAL;
 use crate::login::{LoginOptions, Mechanism, ScramCredential};
 use crate::topics::{NewTopic, TopicChange, TopicKey};
-use crate::webhooks::Webhook;
+use crate::webhooks::{Webhook, WebhookCaller};
 use crate::{Answer, Host, JoinGroup, Membership, OffsetSpec, ProduceCall, Producer, Publish, ReaderMemory};
 use crate::{RequestHead, Requests, ServiceOptions, SyncGroup};
 
@@ -126,7 +127,7 @@ const TOPICS: [Row; 13] = rows! { id;
     delete_topic_by(TopicKey::Id(id));
 };
 
-const CLUSTER: [Row; 26] = rows! { id;
+const CLUSTER: [Row; 29] = rows! { id;
     cluster_view() sync;
     has_users() sync;
     allowed_operations(ResourceKind::Topic, TOPIC) sync;
@@ -149,10 +150,13 @@ const CLUSTER: [Row; 26] = rows! { id;
     scram_credentials() sync;
     set_scram_credential(USER, Ok(credential()));
     delete_scram_credential(USER, Ok(Mechanism::Sha256));
-    set_webhook(webhook(), false);
-    delete_webhook("hook".to_owned());
-    list_webhooks() sync;
+    list_webhooks(Default::default());
+    describe_webhook(Default::default());
+    list_webhook_calls(Default::default());
+    set_webhook_caller(Arc::new(NoCaller)) sync;
     own_webhooks() sync;
+    prepare_webhook("hook");
+    webhook_policy("hook") sync;
 };
 
 const STREAMS: [Row; 4] = [
@@ -304,14 +308,19 @@ fn credential() -> ScramCredential {
     ScramCredential { mechanism: Mechanism::Sha256, iterations: 4_096, salt, salted_password }
 }
 
-fn webhook() -> Webhook {
-    Webhook {
-        name: "hook".to_owned(),
-        topic: TopicName::new(TOPIC).unwrap(),
-        group: GROUP.to_owned(),
-        url: "http://127.0.0.1:1/".to_owned(),
-        secret: vec![7; 32].into(),
-        parallel: 1,
-        timeout_ms: 1_000,
+#[derive(Debug)]
+struct NoCaller;
+
+impl WebhookCaller for NoCaller {
+    fn check_url(&self, _: &str) -> Result<(), String> {
+        Ok(())
+    }
+
+    fn last_calls(&self, _: &str) -> Vec<v1::WebhookCall> {
+        Vec::new()
+    }
+
+    fn test<'a>(&'a self, _: &'a Webhook) -> BoxFuture<'a, v1::WebhookCall> {
+        Box::pin(async { v1::WebhookCall::default() })
     }
 }

@@ -1,46 +1,78 @@
-//! The operations on webhooks. They need the permission to alter the cluster, because a webhook makes nodes send messages
-//! to any address, and its address may contain a secret.
+//! The operations that read webhooks, and those of the front that runs them; the changes are in `calls`.
+//!
+//! All need the permission to alter the cluster, because a webhook makes nodes send messages to any address, and its
+//! address may contain a secret. Those here change nothing, so the audit records only their refusals.
+
+use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use highwater_metadata::Access;
+use highwater_proto::v1;
 use highwater_types::{Operation, TopicId};
 
 use super::Client;
 use crate::Result;
-use crate::webhooks::Webhook;
+use crate::webhooks::{CallPolicy, Webhook, WebhookCaller};
 
 impl Client {
-    /// Creates or replaces a webhook, and creates its queue group if that is missing: at the topic's start, or at its end.
-    pub fn set_webhook(&self, webhook: Webhook, from_end: bool) -> BoxFuture<'_, Result<()>> {
-        Box::pin(async move {
-            let needs = [
-                Access::cluster(Operation::Alter),
-                Access::group(Operation::Read, &webhook.group),
-                Access::topic(Operation::Read, webhook.topic.as_str()),
-            ];
-            let grant = self.0.authorize("set_webhook", &needs, &|| format!("webhook:{}", webhook.name))?;
-            grant.end(self.0.set_webhook(webhook, from_end).await)
-        })
-    }
-
-    /// Removes a webhook if it exists. Its queue group stays, with the messages that wait and the dead ones.
-    pub fn delete_webhook(&self, name: String) -> BoxFuture<'_, Result<()>> {
-        Box::pin(async move {
-            let needs = [Access::cluster(Operation::Alter)];
-            let grant = self.0.authorize("delete_webhook", &needs, &|| format!("webhook:{name}"))?;
-            grant.end(self.0.delete_webhook(name).await)
-        })
-    }
-
     /// Lists the webhooks, sorted by name.
-    pub fn list_webhooks(&self) -> Result<Vec<Webhook>> {
-        self.0.check("list_webhooks", &Access::cluster(Operation::Alter))?;
-        Ok(self.0.router.image().webhooks().cloned().collect())
+    pub fn list_webhooks(&self, _: v1::ListWebhooksRequest) -> BoxFuture<'_, Result<v1::ListWebhooksResponse>> {
+        Box::pin(async move { self.check_webhooks("list_webhooks").map(|()| self.0.list_webhooks()) })
+    }
+
+    /// Describes a webhook and its queue group.
+    pub fn describe_webhook(
+        &self,
+        request: v1::DescribeWebhookRequest,
+    ) -> BoxFuture<'_, Result<v1::DescribeWebhookResponse>> {
+        Box::pin(async move {
+            self.check_webhooks("describe_webhook")?;
+            self.0.while_allowed(self.0.describe_webhook(&request.name)).await
+        })
+    }
+
+    /// Returns the last calls of a webhook, from the node that runs it.
+    pub fn list_webhook_calls(
+        &self,
+        request: v1::ListWebhookCallsRequest,
+    ) -> BoxFuture<'_, Result<v1::ListWebhookCallsResponse>> {
+        Box::pin(async move {
+            self.check_webhooks("list_webhook_calls")?;
+            self.0.while_allowed(self.0.list_webhook_calls(request)).await
+        })
+    }
+
+    /// Names what makes the requests of this node's webhooks. A node has one caller, the first.
+    pub fn set_webhook_caller(&self, caller: Arc<dyn WebhookCaller>) -> Result<()> {
+        // A node may start while it is cut off, when every check fails.
+        if !self.0.may(&Access::cluster(Operation::Alter)) {
+            return self.check_webhooks("run_webhooks");
+        }
+        self.0.webhook_caller.get_or_init(|| caller);
+        Ok(())
     }
 
     /// Returns the webhooks that this node has to run: those of the topics whose first partition it leads.
     pub fn own_webhooks(&self) -> Result<Vec<(TopicId, Webhook)>> {
-        self.0.check("list_webhooks", &Access::cluster(Operation::Alter))?;
+        self.check_webhooks("run_webhooks")?;
         Ok(self.0.own_webhooks())
+    }
+
+    /// Creates the queue group of a webhook again if it was deleted.
+    pub fn prepare_webhook<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            self.check_webhooks("run_webhooks")?;
+            self.0.prepare_webhook(name).await
+        })
+    }
+
+    /// Returns the current settings for the calls of a webhook that this node runs.
+    pub fn webhook_policy(&self, name: &str) -> Result<CallPolicy> {
+        self.check_webhooks("run_webhooks")?;
+        self.0.webhook_policy(name)
+    }
+
+    fn check_webhooks(&self, action: &'static str) -> Result<()> {
+        self.0.check(action, &Access::cluster(Operation::Alter))
     }
 }

@@ -141,6 +141,15 @@ needs! {
     DeleteTokenRequest(_) about(it) format!("token:{}", it.name) => [Access::cluster(Alter)];
     ListTokensRequest(_) => [Access::cluster(Describe)];
 
+    SetWebhookRequest(it) about(it) format!("webhook:{}", it.name) => [
+        Access::cluster(Alter),
+        Access::group(Read, it.group.as_ref().unwrap_or(&it.name)),
+        Access::topic(Read, &it.topic),
+    ];
+    DeleteWebhookRequest(_) about(it) format!("webhook:{}", it.name) => [Access::cluster(Alter)];
+    TestWebhookRequest(_) about(it) format!("webhook:{}", it.name) => [Access::cluster(Alter)];
+    RotateWebhookSecretRequest(_) about(it) format!("webhook:{}", it.name) => [Access::cluster(Alter)];
+
     ListTransactionsRequest(_) => [];
     DescribeTransactionRequest(it) => [Access::transactional_id(Describe, &it.transactional_id)];
     AbortTransactionRequest(_) about(it) format!("abort the transaction of {}", it.transactional_id)

@@ -23,6 +23,9 @@ impl Service {
         }
         let now = self.queue_config(&request.topic, &group).await?;
         let config = settings::changed(now.unwrap_or_default(), &request.settings.unwrap_or_default())?;
+        if !request.if_missing && now.is_some_and(|now| config.lease_total_ms_max < now.lease_total_ms_max) {
+            self.check_webhook_timeouts(&request.topic, &group, &config)?;
+        }
         let whole = v1::SetQueueRequest { settings: Some(settings::to_wire(&config)), ..request };
         let answer = self.set_in_partitions(&whole).await?;
         Ok(v1::SetQueueResponse { is_new: now.is_none(), ..answer })
@@ -87,7 +90,7 @@ impl Service {
 
     /// Returns the settings of a queue group, as known to the first partition; `None` if the queue group does not
     /// exist.
-    async fn queue_config(&self, topic: &str, group: &GroupId) -> Result<Option<QueueConfig>> {
+    pub(crate) async fn queue_config(&self, topic: &str, group: &GroupId) -> Result<Option<QueueConfig>> {
         let request =
             v1::DescribeQueueRequest { topic: topic.to_owned(), group: group.to_string(), partition: Some(0) };
         match self.describe_queue(request).await {

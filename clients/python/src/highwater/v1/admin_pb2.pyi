@@ -713,3 +713,186 @@ class TransactionPartition(_message.Message):
     topic: str
     partition: int
     def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ...) -> None: ...
+
+class Webhook(_message.Message):
+    __slots__ = ("name", "topic", "group", "url", "parallel", "timeout_ms", "header_names", "overlap_until_ms")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    URL_FIELD_NUMBER: _ClassVar[int]
+    PARALLEL_FIELD_NUMBER: _ClassVar[int]
+    TIMEOUT_MS_FIELD_NUMBER: _ClassVar[int]
+    HEADER_NAMES_FIELD_NUMBER: _ClassVar[int]
+    OVERLAP_UNTIL_MS_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    topic: str
+    group: str
+    url: str
+    parallel: int
+    timeout_ms: int
+    header_names: _containers.RepeatedScalarFieldContainer[str]
+    overlap_until_ms: int
+    def __init__(self, name: _Optional[str] = ..., topic: _Optional[str] = ..., group: _Optional[str] = ..., url: _Optional[str] = ..., parallel: _Optional[int] = ..., timeout_ms: _Optional[int] = ..., header_names: _Optional[_Iterable[str]] = ..., overlap_until_ms: _Optional[int] = ...) -> None: ...
+
+class WebhookQueue(_message.Message):
+    __slots__ = ("backlog", "dead", "acked", "attempts_max", "retry_period_ms", "paused")
+    BACKLOG_FIELD_NUMBER: _ClassVar[int]
+    DEAD_FIELD_NUMBER: _ClassVar[int]
+    ACKED_FIELD_NUMBER: _ClassVar[int]
+    ATTEMPTS_MAX_FIELD_NUMBER: _ClassVar[int]
+    RETRY_PERIOD_MS_FIELD_NUMBER: _ClassVar[int]
+    PAUSED_FIELD_NUMBER: _ClassVar[int]
+    backlog: int
+    dead: int
+    acked: int
+    attempts_max: int
+    retry_period_ms: int
+    paused: str
+    def __init__(self, backlog: _Optional[int] = ..., dead: _Optional[int] = ..., acked: _Optional[int] = ..., attempts_max: _Optional[int] = ..., retry_period_ms: _Optional[int] = ..., paused: _Optional[str] = ...) -> None: ...
+
+class WebhookCall(_message.Message):
+    __slots__ = ("id", "at_ms", "duration_ms", "partition", "offset", "attempt", "status", "error")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    AT_MS_FIELD_NUMBER: _ClassVar[int]
+    DURATION_MS_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    OFFSET_FIELD_NUMBER: _ClassVar[int]
+    ATTEMPT_FIELD_NUMBER: _ClassVar[int]
+    STATUS_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    at_ms: int
+    duration_ms: int
+    partition: int
+    offset: int
+    attempt: int
+    status: int
+    error: str
+    def __init__(self, id: _Optional[str] = ..., at_ms: _Optional[int] = ..., duration_ms: _Optional[int] = ..., partition: _Optional[int] = ..., offset: _Optional[int] = ..., attempt: _Optional[int] = ..., status: _Optional[int] = ..., error: _Optional[str] = ...) -> None: ...
+
+class WebhookHeaders(_message.Message):
+    __slots__ = ("values",)
+    class ValuesEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    VALUES_FIELD_NUMBER: _ClassVar[int]
+    values: _containers.ScalarMap[str, str]
+    def __init__(self, values: _Optional[_Mapping[str, str]] = ...) -> None: ...
+
+class SetWebhookRequest(_message.Message):
+    __slots__ = ("name", "topic", "url", "group", "secret", "parallel", "timeout_ms", "from_end", "headers", "must_be_new")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    URL_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    SECRET_FIELD_NUMBER: _ClassVar[int]
+    PARALLEL_FIELD_NUMBER: _ClassVar[int]
+    TIMEOUT_MS_FIELD_NUMBER: _ClassVar[int]
+    FROM_END_FIELD_NUMBER: _ClassVar[int]
+    HEADERS_FIELD_NUMBER: _ClassVar[int]
+    MUST_BE_NEW_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    topic: str
+    url: str
+    group: str
+    secret: str
+    parallel: int
+    timeout_ms: int
+    from_end: bool
+    headers: WebhookHeaders
+    must_be_new: bool
+    def __init__(self, name: _Optional[str] = ..., topic: _Optional[str] = ..., url: _Optional[str] = ..., group: _Optional[str] = ..., secret: _Optional[str] = ..., parallel: _Optional[int] = ..., timeout_ms: _Optional[int] = ..., from_end: bool = ..., headers: _Optional[_Union[WebhookHeaders, _Mapping]] = ..., must_be_new: bool = ...) -> None: ...
+
+class SetWebhookResponse(_message.Message):
+    __slots__ = ("webhook", "queue", "is_new", "is_group_new", "secret")
+    WEBHOOK_FIELD_NUMBER: _ClassVar[int]
+    QUEUE_FIELD_NUMBER: _ClassVar[int]
+    IS_NEW_FIELD_NUMBER: _ClassVar[int]
+    IS_GROUP_NEW_FIELD_NUMBER: _ClassVar[int]
+    SECRET_FIELD_NUMBER: _ClassVar[int]
+    webhook: Webhook
+    queue: WebhookQueue
+    is_new: bool
+    is_group_new: bool
+    secret: str
+    def __init__(self, webhook: _Optional[_Union[Webhook, _Mapping]] = ..., queue: _Optional[_Union[WebhookQueue, _Mapping]] = ..., is_new: bool = ..., is_group_new: bool = ..., secret: _Optional[str] = ...) -> None: ...
+
+class DeleteWebhookRequest(_message.Message):
+    __slots__ = ("name",)
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    def __init__(self, name: _Optional[str] = ...) -> None: ...
+
+class DeleteWebhookResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class ListWebhooksRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class ListWebhooksResponse(_message.Message):
+    __slots__ = ("webhooks",)
+    WEBHOOKS_FIELD_NUMBER: _ClassVar[int]
+    webhooks: _containers.RepeatedCompositeFieldContainer[Webhook]
+    def __init__(self, webhooks: _Optional[_Iterable[_Union[Webhook, _Mapping]]] = ...) -> None: ...
+
+class DescribeWebhookRequest(_message.Message):
+    __slots__ = ("name",)
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    def __init__(self, name: _Optional[str] = ...) -> None: ...
+
+class DescribeWebhookResponse(_message.Message):
+    __slots__ = ("webhook", "queue")
+    WEBHOOK_FIELD_NUMBER: _ClassVar[int]
+    QUEUE_FIELD_NUMBER: _ClassVar[int]
+    webhook: Webhook
+    queue: WebhookQueue
+    def __init__(self, webhook: _Optional[_Union[Webhook, _Mapping]] = ..., queue: _Optional[_Union[WebhookQueue, _Mapping]] = ...) -> None: ...
+
+class ListWebhookCallsRequest(_message.Message):
+    __slots__ = ("name",)
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    def __init__(self, name: _Optional[str] = ...) -> None: ...
+
+class ListWebhookCallsResponse(_message.Message):
+    __slots__ = ("calls",)
+    CALLS_FIELD_NUMBER: _ClassVar[int]
+    calls: _containers.RepeatedCompositeFieldContainer[WebhookCall]
+    def __init__(self, calls: _Optional[_Iterable[_Union[WebhookCall, _Mapping]]] = ...) -> None: ...
+
+class TestWebhookRequest(_message.Message):
+    __slots__ = ("name",)
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    def __init__(self, name: _Optional[str] = ...) -> None: ...
+
+class TestWebhookResponse(_message.Message):
+    __slots__ = ("call",)
+    CALL_FIELD_NUMBER: _ClassVar[int]
+    call: WebhookCall
+    def __init__(self, call: _Optional[_Union[WebhookCall, _Mapping]] = ...) -> None: ...
+
+class RotateWebhookSecretRequest(_message.Message):
+    __slots__ = ("name", "secret", "overlap_ms")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    SECRET_FIELD_NUMBER: _ClassVar[int]
+    OVERLAP_MS_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    secret: str
+    overlap_ms: int
+    def __init__(self, name: _Optional[str] = ..., secret: _Optional[str] = ..., overlap_ms: _Optional[int] = ...) -> None: ...
+
+class RotateWebhookSecretResponse(_message.Message):
+    __slots__ = ("webhook", "secret")
+    WEBHOOK_FIELD_NUMBER: _ClassVar[int]
+    SECRET_FIELD_NUMBER: _ClassVar[int]
+    webhook: Webhook
+    secret: str
+    def __init__(self, webhook: _Optional[_Union[Webhook, _Mapping]] = ..., secret: _Optional[str] = ...) -> None: ...

@@ -83,7 +83,7 @@ async fn start(mut client: QueueServiceClient<Channel>, open: v1::WorkOpen) -> R
 }
 
 impl Fixture {
-    pub(super) fn queues(&self) -> QueueServiceClient<Channel> {
+    pub(crate) fn queues(&self) -> QueueServiceClient<Channel> {
         QueueServiceClient::new(self.channel.clone()).max_decoding_message_size(32 << 20)
     }
 

@@ -1,0 +1,49 @@
+//! What the response of a receiver means: success or the reason of a failure, and the pause that it asks for.
+
+use std::time::UNIX_EPOCH;
+
+use axum::http::header;
+use axum::http::response::Parts;
+use highwater_notation::text;
+use highwater_service::webhooks::Webhook;
+use highwater_types::Timestamp;
+
+/// Shorter parts of a header's value are no credentials, and hiding them would garble the text around them.
+const HIDDEN_BYTES_MIN: usize = 4;
+
+pub(super) struct Response {
+    pub(super) status: u16,
+    /// `None` after a success.
+    pub(super) error: Option<String>,
+    /// 0 without a valid `Retry-After`.
+    pub(super) retry_after_ms: u64,
+}
+
+impl Response {
+    pub(super) fn of(head: &Parts, body: &[u8], webhook: &Webhook, now: Timestamp) -> Self {
+        let error = (!head.status.is_success()).then(|| match without_secrets(text::lossy(body), webhook).trim() {
+            "" => format!("HTTP {}", head.status),
+            text => format!("HTTP {}: {text:.200}", head.status),
+        });
+        let asked = head.headers.get(header::RETRY_AFTER).and_then(|value| retry_after_ms(value.to_str().ok()?, now));
+        Self { status: head.status.as_u16(), error, retry_after_ms: asked.unwrap_or(0) }
+    }
+}
+
+/// A receiver may quote the credentials that it refuses, and everybody who reads the queue's dead letters sees the reason.
+fn without_secrets(text: String, webhook: &Webhook) -> String {
+    // In "Bearer TOKEN", the last word is the secret.
+    let secrets = webhook.headers.values().flat_map(|value| [Some(value.as_str()), value.rsplit(' ').next()]).flatten();
+    secrets
+        .filter(|secret| secret.len() >= HIDDEN_BYTES_MIN)
+        .fold(text, |text, secret| text.replace(secret, "[hidden]"))
+}
+
+/// Reads a number of seconds, or a date in one of HTTP's three formats.
+fn retry_after_ms(value: &str, now: Timestamp) -> Option<u64> {
+    if !value.is_empty() && value.bytes().all(|byte| byte.is_ascii_digit()) {
+        return Some(value.parse::<u64>().unwrap_or(u64::MAX).saturating_mul(1_000));
+    }
+    let since_epoch = httpdate::parse_http_date(value).ok()?.duration_since(UNIX_EPOCH).ok()?;
+    Some(text::ms(since_epoch).saturating_sub(now.as_ms().try_into().ok()?))
+}
