@@ -77,6 +77,30 @@ const tasks = {
     assert.equal((await api(QUEUE)).paused, null);
   },
 
+  async "test a webhook, and delete it"(person) {
+    const statuses = [503, 200];
+    const receiver = require("node:http").createServer((_, answer) => {
+      answer.writeHead(statuses.shift(), { connection: "close" }).end(markup("receiver"));
+    });
+    await new Promise((listening) => receiver.listen(0, "127.0.0.1", listening).unref());
+    const url = `http://127.0.0.1:${receiver.address().port}/orders`;
+    shell(`highwater webhook create shop --topic orders --url ${url} --from end`);
+    await person.follow("Webhooks");
+    await person.checkAccessibility();
+    await person.follow("shop");
+    await person.sees(url, "No calls yet");
+    await person.send("Send a test call");
+    await person.sees("The test call failed", markup("receiver"));
+    await person.follow("Webhooks", "shop");
+    await person.send("Send a test call");
+    await person.sees("The test call succeeded", "delivered HTTP 200", "failed HTTP 503", markup("receiver"));
+    await person.checkAccessibility();
+    await person.send("Delete…");
+    await person.send("Delete the webhook");
+    await person.sees("There are no webhooks yet");
+    shell("highwater queue delete orders --group shop --yes");
+  },
+
   async "see who is behind, and move the group"(person) {
     await person.follow("Groups");
     await person.sees(`${GROUP} 3 0 orders`);

@@ -70,7 +70,8 @@ async fn a_browser_does_the_daily_tasks_while_a_node_is_killed() {
         Ok(packages) => packages,
         Err(why) => return skip(&format!("the console in a browser: {why}")),
     };
-    let mut cluster = Cluster::new(&highwater_binary(), 3, &[("auth.audit_topic", "audit")]).await;
+    let settings = [("auth.audit_topic", "audit"), ("http.webhook_networks", "127.0.0.1/32")];
+    let mut cluster = Cluster::new(&highwater_binary(), 3, &settings).await;
     cluster.start().await;
     let mut node = Command::new("node");
     node.arg(root().join("tests/console/tasks.js")).env("NODE_PATH", packages.join("node_modules"));

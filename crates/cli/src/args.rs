@@ -12,7 +12,7 @@ use crate::console::remark;
 use crate::error::CliError;
 use crate::{
     acl, bench, cert, cluster, completions, config, consume, dev, dlq, dump, group, health, man, message, produce,
-    profile, queue, quota, restore, server, token, topic, transaction, user,
+    profile, queue, quota, restore, server, token, topic, transaction, user, webhook,
 };
 
 const FOOTER: &str = "\
@@ -64,6 +64,9 @@ pub(crate) enum Verb {
     Queue(OnCluster<queue::QueueVerb>),
     /// Show, retry and drop dead letters
     Dlq(OnCluster<dlq::DlqVerb>),
+    /// Send the messages of a topic to a URL
+    #[command(alias = "webhooks")]
+    Webhook(OnCluster<webhook::WebhookVerb>),
     /// Find a message and show its state
     #[command(alias = "messages")]
     Message(OnCluster<message::MessageVerb>),

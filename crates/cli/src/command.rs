@@ -19,7 +19,7 @@ pub(crate) use self::defaults::Defaults;
 /// The subcommands on the first help page.
 const SECTIONS: [(&str, &[&str]); 5] = [
     ("Records", &["produce", "consume"]),
-    ("Topics, groups and queues", &["topic", "group", "queue", "dlq", "message", "transaction"]),
+    ("Topics, groups and queues", &["topic", "group", "queue", "dlq", "webhook", "message", "transaction"]),
     ("Nodes and clusters", &["dev", "server", "cluster", "health", "config", "dump", "restore"]),
     ("Security", &["cert", "user", "token", "acl", "quota"]),
     ("Tools", &["bench", "profile", "completions", "man", "help"]),

@@ -66,6 +66,9 @@ pub(crate) enum CliError {
         /// The time waited.
         waited: Duration,
     },
+    /// The receiver of a webhook did not accept a test call.
+    #[error("the test call did not succeed: {0}")]
+    TestCall(String),
     /// The cluster reported no peer addresses.
     #[error("no node of the cluster accepts connections from other nodes, so a new node cannot join")]
     NoPeers,

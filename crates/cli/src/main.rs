@@ -50,6 +50,7 @@ mod token;
 mod topic;
 mod transaction;
 mod user;
+mod webhook;
 
 use std::error::Error as _;
 use std::ffi::OsString;
@@ -109,6 +110,7 @@ fn run(verb: Verb) -> Result<(), CliError> {
         Verb::Transaction(args) => on_cluster(args.connect.clone(), Box::pin(transaction::run(args))),
         Verb::Token(args) => on_cluster(args.connect.clone(), Box::pin(token::run(args))),
         Verb::User(args) => on_cluster(args.connect.clone(), Box::pin(user::run(args))),
+        Verb::Webhook(args) => on_cluster(args.connect.clone(), Box::pin(webhook::run(args))),
         Verb::Queue(args) => on_cluster(args.connect.clone(), Box::pin(queue::run(args))),
         Verb::Dlq(args) => on_cluster(args.connect.clone(), Box::pin(dlq::run(args))),
         Verb::Message(args) => on_cluster(args.connect.clone(), Box::pin(message::run(args))),

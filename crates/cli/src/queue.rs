@@ -18,6 +18,7 @@ use highwater_client::{Admin, Offset, PartitionId, Timestamp};
 use highwater_types::TopicName;
 use serde_json::{Value, json};
 
+pub(crate) use self::set::STARTS;
 use self::stats::{QueueRow, Stats};
 use crate::args::OnCluster;
 use crate::error::{About as _, CliError, Subject};

@@ -11,6 +11,7 @@ mod quotas;
 mod tokens;
 mod transactions;
 mod users;
+mod webhooks;
 
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, PartitionId};
@@ -24,6 +25,8 @@ use crate::wire::{FromWire, Required};
 
 // `lib.rs` lists the names that programs see.
 pub use {cluster::*, groups::*, model::*, queues::*, quotas::Quota, tokens::Token, transactions::*, users::User};
+
+pub use self::webhooks::*;
 
 /// Manages topics, offsets, consumer groups, queue groups and the cluster. Created by [`Client::admin`]; cheap to
 /// clone.

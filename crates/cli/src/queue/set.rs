@@ -11,7 +11,7 @@ use crate::names::Names;
 use crate::output::{OutputArgs, Page, Report, row};
 
 /// The first message of a new queue group.
-static STARTS: Names<QueueStart> = Names(&[
+pub(crate) static STARTS: Names<QueueStart> = Names(&[
     (QueueStart::Kept, "start", "At the first message that the topic still has"),
     (QueueStart::End, "end", "At the end: only new messages"),
 ]);

@@ -20,6 +20,7 @@ mod topics;
 mod transactions;
 mod unreachable;
 mod usage;
+mod webhooks;
 
 use std::io::Write as _;
 use std::path::Path;

@@ -58,6 +58,13 @@ methods! {
     create_token, CREATE_TOKEN(CreateTokenRequest) -> CreateTokenResponse;
     delete_token, DELETE_TOKEN(DeleteTokenRequest) -> DeleteTokenResponse;
     list_tokens, LIST_TOKENS(ListTokensRequest) -> ListTokensResponse;
+    set_webhook, SET_WEBHOOK(SetWebhookRequest) -> SetWebhookResponse;
+    delete_webhook, DELETE_WEBHOOK(DeleteWebhookRequest) -> DeleteWebhookResponse;
+    list_webhooks, LIST_WEBHOOKS(ListWebhooksRequest) -> ListWebhooksResponse;
+    describe_webhook, DESCRIBE_WEBHOOK(DescribeWebhookRequest) -> DescribeWebhookResponse;
+    list_webhook_calls, LIST_WEBHOOK_CALLS(ListWebhookCallsRequest) -> ListWebhookCallsResponse;
+    test_webhook, TEST_WEBHOOK(TestWebhookRequest) -> TestWebhookResponse;
+    rotate_webhook_secret, ROTATE_WEBHOOK_SECRET(RotateWebhookSecretRequest) -> RotateWebhookSecretResponse;
     list_transactions, LIST_TRANSACTIONS(ListTransactionsRequest) -> ListTransactionsResponse;
     describe_transaction, DESCRIBE_TRANSACTION(DescribeTransactionRequest) -> DescribeTransactionResponse;
     abort_transaction, ABORT_TRANSACTION(AbortTransactionRequest) -> AbortTransactionResponse;
