@@ -40,7 +40,7 @@ mod view;
 mod writer;
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use highwater_storage::{Log, LogKey, VoteFile};
@@ -112,6 +112,8 @@ pub struct Partition {
     clock: Clock,
     /// The offset up to which a warning about records that are older than the retention was already logged.
     warned_below: AtomicU64,
+    /// True while queue groups keep segments that are older than the retention.
+    is_held_back: AtomicBool,
     stop: CancellationToken,
     writer: JoinHandle<()>,
     queues: JoinHandle<()>,
@@ -181,8 +183,8 @@ impl Partition {
         let task_ended = CancellationToken::new();
         let writer = spawn_watched(&task_ended, writer.run());
         let queues = spawn_watched(&task_ended, queue_task.run(stop.clone().cancelled_owned()));
-        let warned_below = AtomicU64::new(0);
-        Ok(Self { handle, replica, clock, warned_below, stop, writer, queues, task_ended })
+        let (warned_below, is_held_back) = (AtomicU64::new(0), AtomicBool::new(false));
+        Ok(Self { handle, replica, clock, warned_below, is_held_back, stop, writer, queues, task_ended })
     }
 
     /// Returns a handle for fronts.

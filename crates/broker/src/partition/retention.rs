@@ -7,6 +7,7 @@
 use std::fmt::Display;
 use std::sync::atomic::Ordering;
 
+use highwater_groups::queue::GroupId;
 use highwater_metadata::{QueueRetention, TopicSettings};
 use highwater_storage::RetentionPolicy;
 use highwater_types::Offset;
@@ -93,7 +94,22 @@ impl Partition {
         if let Some(end) = binding_end
             && let Err(error) = queues.trim_to(end).await
         {
-            self.log_retry(&error, "queues could not yet drop messages that retention removes; retrying");
+            return self.log_retry(&error, "queues could not yet drop messages that retention removes; retrying");
+        }
+        self.warn_about_backlogs(policy_end.unwrap_or(Offset::ZERO));
+    }
+
+    /// Warns when queue groups begin to keep segments before the end that the retention policy sets.
+    fn warn_about_backlogs(&self, policy_end: Offset) {
+        let image = self.handle.queues.image();
+        let groups: Vec<&str> = image.behind(policy_end).map(GroupId::as_str).collect();
+        if !self.is_held_back.swap(!groups.is_empty(), Ordering::Relaxed) && !groups.is_empty() {
+            tracing::warn!(
+                partition = self.replica.group(),
+                ?groups,
+                "records older than retention.ms are kept for \
+                queue groups that have not finished them; start workers, or purge or delete these groups"
+            );
         }
     }
 
