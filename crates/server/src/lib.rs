@@ -50,6 +50,9 @@ use crate::ports::Ports;
 /// Changes the options of a node before it starts.
 pub type Adjust = Box<dyn FnOnce(NodeOptions) -> NodeOptions + Send>;
 
+/// The longest wait for the tasks that streams leave behind. They take longer only if a leader does not answer.
+const SERVICE_TASKS_GRACE: Duration = Duration::from_secs(2);
+
 /// A running server.
 #[derive(Debug)]
 pub struct Server {
@@ -198,6 +201,10 @@ impl Server {
             self.ports.announce_stop().await;
             self.node.hand_over().await;
             self.ports.close(self.grace).await;
+            // These tasks hold partitions, and tell other nodes which workers keep their messages.
+            if let Err(still_running) = self.resources.shutdown.finish(self.grace.min(SERVICE_TASKS_GRACE)).await {
+                tracing::debug!(%still_running, "the node stops before all tasks of the service have ended");
+            }
             self.host.close().await;
             self.node.shutdown().await
         })

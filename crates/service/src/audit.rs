@@ -206,13 +206,16 @@ impl Service {
 
     /// Stores the events until the node stops. The topic is created with the first one, with the defaults of topics.
     pub(crate) async fn keep_audit(self, trail: AuditTrail) {
+        // Also ends a write that waits for a leader, which would keep the logs open after the node has stopped.
+        tokio::select! {
+            () = self.shutdown.requested() => {}
+            () = self.store_all(trail) => {}
+        }
+    }
+
+    async fn store_all(&self, trail: AuditTrail) {
         let AuditTrail { mut events, sender, topic } = trail;
-        'events: loop {
-            let event = tokio::select! {
-                () = self.shutdown.requested() => return,
-                event = events.recv() => event,
-            };
-            let Some(mut event) = event else { return };
+        'events: while let Some(mut event) = events.recv().await {
             event.skipped = Some(sender.skipped.swap(0, Ordering::Relaxed)).filter(|skipped| *skipped > 0);
             let Ok(value) = serde_json::to_string(&event) else { continue };
             while let Err(error) = self.store(&topic, &event, &value).await {
@@ -222,10 +225,7 @@ impl Service {
                     tokio::time::sleep(PAUSE).await;
                     continue 'events;
                 }
-                tokio::select! {
-                    () = self.shutdown.requested() => return,
-                    () = tokio::time::sleep(RETRY) => {}
-                }
+                tokio::time::sleep(RETRY).await;
             }
             self.cluster_description.set_audit_failure(None);
             tokio::time::sleep(PAUSE).await;

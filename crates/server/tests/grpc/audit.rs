@@ -39,6 +39,14 @@ async fn events_until_created(fixture: &Fixture, topic: &str) -> Vec<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_stops_while_the_audit_writes_releases_its_data() {
+    for _ in 0..5 {
+        // The creation of the fixture's topic is the first event, for which the audit creates its own topic.
+        Fixture::with(&[("auth.audit_topic", "audit")]).await.again().await.server.shutdown().await.unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn seeks_and_previews_have_records_of_their_own() {
     let (fixture, _admin) = audited().await;
     for validate_only in [true, false] {
