@@ -95,6 +95,17 @@ groups:
           summary: "Group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }} ({{ $labels.job }})"
           description: It has too few or slow readers, or meets a record that it cannot process.
 
+      - alert: HighwaterQueueWithoutWorkers
+        expr: |
+          sum by (job, topic, group) (
+            (highwater_queue_messages_open - highwater_queue_messages_delayed) and highwater_queue_workers == 0
+          ) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Messages of {{ $labels.topic }} wait in queue group {{ $labels.group }}, which has no workers ({{ $labels.job }})"
+          description: Start a worker, or delete the queue group if it is no longer used.
+
       # More than ten minutes ago. A partition's leader reports them, and another node may lead by now.
       - alert: HighwaterDeadLetters
         expr: |

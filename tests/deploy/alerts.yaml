@@ -148,6 +148,22 @@ tests:
       # Ten minutes later, nobody needs to hear of them again.
       - {expr: 'ALERTS{alertname="HighwaterDeadLetters"}', eval_time: 38m, exp_samples: []}
 
+  - name: a backlog needs workers, and delayed messages do not
+    interval: 1m
+    input_series:
+      - {series: 'highwater_queue_messages_open{job="highwater", group="left", topic="mail", partition="0"}', values: '40x20'}
+      - {series: 'highwater_queue_messages_delayed{job="highwater", group="left", topic="mail", partition="0"}', values: '5x20'}
+      - {series: 'highwater_queue_workers{job="highwater", group="left", topic="mail", partition="0"}', values: '2x5 0x15'}
+      - {series: 'highwater_queue_messages_open{job="highwater", group="later", topic="mail", partition="0"}', values: '5x20'}
+      - {series: 'highwater_queue_messages_delayed{job="highwater", group="later", topic="mail", partition="0"}', values: '5x20'}
+      - {series: 'highwater_queue_workers{job="highwater", group="later", topic="mail", partition="0"}', values: '0x20'}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertname="HighwaterQueueWithoutWorkers", alertstate="firing"}', eval_time: 14m, exp_samples: []}
+      - expr: count by (group) (ALERTS{alertname="HighwaterQueueWithoutWorkers", alertstate="firing"})
+        eval_time: 18m
+        exp_samples:
+          - {labels: '{group="left"}', value: 1}
+
   - name: a node that cannot keep up
     interval: 1m
     input_series:

@@ -15,6 +15,7 @@
 //! The reasons for this design are in `docs/adr/085`.
 
 mod active;
+mod activity;
 mod decider;
 mod error;
 mod handle;
@@ -24,6 +25,7 @@ mod priorities;
 mod retained;
 mod scan;
 
+pub use activity::{Activity, OpenStream, WorkerCount};
 pub(crate) use decider::{QueueTask, REQUESTS_WAITING_MAX, SharedQueues};
 pub use error::QueueError;
 pub use handle::{QueueHandle, Reply, received};

@@ -10,8 +10,10 @@ mod filter;
 mod list;
 mod show;
 
+use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 use highwater_client::{Admin, DeadFilter, DeadMessage, OffsetRange};
+use highwater_types::TopicName;
 
 use self::change::{Change, ChangeArgs};
 use self::filter::{Condition, combine, parse_condition, parse_offsets};
@@ -23,6 +25,7 @@ use crate::queue::QueueName;
 const WHERE: &str = "\
 Conditions, which may be combined:
   reason~TEXT        the reason of the last failed attempt contains TEXT
+  pattern=REASON     that reason is REASON, apart from numbers and ids (*)
   key=KEY            the message has this key
   cause=CAUSE        attempts (failed too often), rejected, or expired
   age>1h, age<2d     dead for at least, or at most, this long
@@ -32,13 +35,19 @@ Conditions, which may be combined:
 /// The subcommands of `highwater dlq`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum DlqVerb {
-    /// List dead messages with the reasons of their failures
+    /// List dead messages with their reasons; without --group, count them
     #[command(after_help = WHERE, visible_alias = "ls")]
     List {
+        /// The topic [default: all]
+        topic: Option<TopicName>,
+        /// The queue group [default: all that have dead messages]
+        #[arg(short, long, value_name = "GROUP", requires = "topic", value_parser = NonEmptyStringValueParser::new())]
+        group: Option<String>,
         #[command(flatten)]
-        dead: DeadArgs,
+        selection: Selection,
         /// Maximum number of messages [default: 100 in a table, all as JSON]
-        #[arg(short = 'n', long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..))]
+        #[arg(short = 'n', long, value_name = "COUNT", requires = "group",
+              value_parser = clap::value_parser!(u64).range(1..))]
         max: Option<u64>,
         #[command(flatten)]
         output: OutputArgs,
@@ -70,6 +79,14 @@ pub(crate) enum DlqVerb {
 pub(crate) struct DeadArgs {
     #[command(flatten)]
     queue: QueueName,
+    #[command(flatten)]
+    selection: Selection,
+}
+
+/// The conditions for the dead messages of a queue group.
+#[derive(Clone, Debug, Args)]
+#[group(requires = "group")]
+pub(crate) struct Selection {
     /// Only messages that match, such as 'reason~timed out' or 'age>1h'; may be repeated, all conditions must hold
     #[arg(long = "where", value_name = "CONDITION", value_parser = parse_condition)]
     conditions: Vec<Condition>,
@@ -83,13 +100,20 @@ pub(crate) struct DeadArgs {
 
 /// Runs a subcommand of `highwater dlq`.
 pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<DlqVerb>) -> Result<(), CliError> {
-    let (DlqVerb::List { dead, .. }
-    | DlqVerb::Show { dead, .. }
-    | DlqVerb::Redrive(ChangeArgs { dead, .. })
-    | DlqVerb::Drop(ChangeArgs { dead, .. })) = &verb;
-    let flags = dead.partition.map(Condition::Partition).into_iter().chain(dead.offset.map(Condition::Offsets));
-    let filter = combine(dead.conditions.iter().cloned().chain(flags)).map_err(CliError::Usage)?;
-    let dead = DeadMessages { queue: dead.queue.clone(), filter, admin: connect.admin().await? };
+    let (queue, Selection { conditions, partition, offset }) = match &verb {
+        DlqVerb::List { topic: Some(topic), group: Some(group), selection, .. } => {
+            (QueueName { topic: topic.clone(), group: group.clone() }, selection)
+        }
+        DlqVerb::List { topic, output, .. } => {
+            return list::overview(&connect.admin().await?, topic.as_ref(), output.output).await;
+        }
+        DlqVerb::Show { dead, .. }
+        | DlqVerb::Redrive(ChangeArgs { dead, .. })
+        | DlqVerb::Drop(ChangeArgs { dead, .. }) => (dead.queue.clone(), &dead.selection),
+    };
+    let flags = partition.map(Condition::Partition).into_iter().chain(offset.map(Condition::Offsets));
+    let filter = combine(conditions.iter().cloned().chain(flags)).map_err(CliError::Usage)?;
+    let dead = DeadMessages { queue, filter, admin: connect.admin().await? };
     match verb {
         DlqVerb::List { max, output, .. } => list::run(&dead, max, output.output).await,
         DlqVerb::Show { max, output, .. } => show::run(&dead, max, output.output).await,

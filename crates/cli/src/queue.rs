@@ -1,8 +1,9 @@
 //! `highwater queue set|work|peek|stats|list|delete|pause|resume|cancel|reschedule`: manages work queues on topics.
 //!
-//! Owns: the subcommands, and the code of those that need only one request. `set`, `work`, `peek` and `stats` have
-//! their own files.
+//! Owns: the subcommands, and the code of those that need only one request. `set`, `work`, `peek`, `stats` and `list`
+//! have their own files.
 
+pub(crate) mod list;
 mod peek;
 mod set;
 mod settings;
@@ -19,9 +20,9 @@ use highwater_types::TopicName;
 use serde_json::{Value, json};
 
 pub(crate) use self::set::STARTS;
-use self::stats::{QueueRow, Stats};
+use self::stats::Stats;
 use crate::args::OnCluster;
-use crate::error::{About as _, CliError, Subject};
+use crate::error::{About as _, CliError};
 use crate::output::OutputArgs;
 use crate::position::parse_moment;
 use crate::text::{count, time};
@@ -43,7 +44,7 @@ pub(crate) enum QueueVerb {
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// List the queue groups
+    /// List the queue groups with their messages and workers
     #[command(visible_alias = "ls")]
     List {
         /// Only queue groups of this topic [default: all]
@@ -172,12 +173,7 @@ pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<QueueVerb>) -> Re
             found.partitions.sort_by_key(|partition| partition.partition);
             output.print(&Stats::new(found))
         }
-        QueueVerb::List { topic, output } => {
-            let listed = admin.list_queues(topic.as_ref().map(TopicName::as_str)).await;
-            let mut queues = listed.about(topic.as_ref().map_or(Subject::Cluster, Subject::from))?;
-            queues.sort();
-            output.print(&queues.into_iter().map(QueueRow::new).collect::<Vec<_>>())
-        }
+        QueueVerb::List { topic, output } => output.print(&list::overview(&admin, topic.as_ref()).await?),
         QueueVerb::Delete { queue, output, .. } => {
             admin.delete_queue(queue.topic.as_str(), &queue.group).await.about(&queue)?;
             output.done(format_args!("deleted {queue}"), &queue.with(json!({"deleted": true})))

@@ -21,3 +21,5 @@ mod settings;
 mod status;
 mod token;
 mod work;
+
+pub use self::settings::default_queue_settings;

@@ -1,13 +1,21 @@
 //! The counts of all topics and groups that a client may see. They count committed records, not offsets.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
+use futures_util::stream::{self, StreamExt as _};
 use highwater_broker::cluster_description::PartitionCounts;
+use highwater_broker::queues::WorkerCount;
 use highwater_metadata::Access;
 use highwater_proto::internal::v1::{LedGroup, LedQueue};
-use highwater_types::{Operation, TopicName, TopicPartition};
+use highwater_proto::v1;
+use highwater_types::{Operation, PartitionId, TopicName, TopicPartition};
 
 use super::Service;
+
+/// The time that queue groups get to read their messages for a summary, and the partitions that do so at once.
+const WAKE_TIMEOUT: Duration = Duration::from_secs(2);
+const WAKES_MAX: usize = 16;
 
 /// The counts of a cluster.
 #[derive(Clone, Debug, Default)]
@@ -46,12 +54,22 @@ pub struct TopicSummary {
 pub struct QueueSummary {
     /// The messages that are neither done nor dead.
     pub open: u64,
+    /// Those of the open messages that are known not to be due yet.
+    pub delayed: u64,
+    /// Those of the open messages that workers have.
+    pub leased: u64,
+    /// The due messages in partitions that have no worker.
+    pub unattended: u64,
     /// The dead messages.
     pub dead: u64,
     /// The messages that were ever acked.
     pub acked: u64,
     /// The reason of a pause in one of its partitions.
     pub pause: Option<String>,
+    /// The workers of each partition; `None` where the leader is too old to count them.
+    workers: Vec<Option<WorkerCount>>,
+    /// The partitions that have open messages and have not read them, so that their delays are unknown.
+    unread: Vec<PartitionId>,
 }
 
 /// The counts of a stream group.
@@ -80,8 +98,36 @@ impl TopicSummary {
 }
 
 impl QueueSummary {
-    fn add(&mut self, queue: &LedQueue) {
+    /// Returns the number of messages that are due and that no worker has.
+    #[must_use]
+    pub const fn due(&self) -> u64 {
+        self.backlog().saturating_sub(self.leased)
+    }
+
+    /// Returns the number of messages that are due, whether a worker has them or not.
+    #[must_use]
+    pub const fn backlog(&self) -> u64 {
+        self.open.saturating_sub(self.delayed)
+    }
+
+    /// Returns the number of connected workers; `None` if a node is too old to count them.
+    #[must_use]
+    pub fn workers(&self) -> Option<u32> {
+        self.workers.iter().copied().collect::<Option<Vec<_>>>().map(WorkerCount::total)
+    }
+
+    fn add(&mut self, partition: PartitionId, queue: &LedQueue) {
+        let delayed = queue.delayed.unwrap_or(0);
         self.open += queue.open;
+        self.delayed += delayed;
+        self.leased += queue.leased;
+        if queue.workers == Some(0) {
+            self.unattended += queue.open.saturating_sub(delayed + queue.leased);
+        }
+        self.workers.push(queue.workers.map(|all| WorkerCount { all, pinned: queue.pinned_workers }));
+        if queue.workers.is_some() && queue.delayed.is_none() && queue.open > 0 {
+            self.unread.push(partition);
+        }
         self.dead += queue.dead;
         self.acked += queue.acked;
         self.pause = self.pause.take().or_else(|| queue.pause.clone());
@@ -89,6 +135,28 @@ impl QueueSummary {
 }
 
 impl Service {
+    /// Returns the same as [`Service::summary`], after every queue group with open messages has read them. Only then are
+    /// delayed messages known. That takes memory at the leaders, so it is not for periodic callers.
+    pub(crate) async fn summary_with_delays(&self, with_groups: bool) -> Summary {
+        let summary = self.summary(with_groups).await;
+        let mut requests = Vec::new();
+        for ((topic, group), counts) in &summary.queues {
+            requests.extend(counts.unread.iter().map(|partition| v1::DescribeQueueRequest {
+                topic: topic.to_string(),
+                group: group.clone(),
+                partition: Some(partition.get()),
+            }));
+        }
+        if requests.is_empty() {
+            return summary;
+        }
+        // A partition that fails or is late keeps its counts without delays.
+        let wake = |request| async move { drop(self.describe_queue(request).await) };
+        let _late =
+            tokio::time::timeout(WAKE_TIMEOUT, stream::iter(requests).for_each_concurrent(WAKES_MAX, wake)).await;
+        self.summary(with_groups).await
+    }
+
     /// Returns the counts of topics and queue groups, and on request those of stream groups, which take a second
     /// request to each node.
     pub(crate) async fn summary(&self, with_groups: bool) -> Summary {
@@ -106,7 +174,7 @@ impl Service {
                 };
                 counts.add(led);
                 for queue in &led.queues {
-                    summary.queues.entry((topic.name.clone(), queue.group.clone())).or_default().add(queue);
+                    summary.queues.entry((topic.name.clone(), queue.group.clone())).or_default().add(partition, queue);
                 }
             }
         }

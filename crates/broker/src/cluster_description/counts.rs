@@ -36,12 +36,20 @@ pub struct PartitionCounts {
 impl PartitionCounts {
     fn of(handle: &PartitionHandle, with_holes: bool) -> Self {
         let (marks, image) = (handle.watermarks(), handle.queues().image());
-        let queues = image.queues().map(|(group, queue)| LedQueue {
-            group: group.to_string(),
-            open: handle.open_messages(queue),
-            dead: queue.dead_count() as u64,
-            acked: queue.counts().0,
-            pause: queue.pause().map(|pause| pause.reason.to_string()),
+        let activity = handle.queues().activity();
+        let queues = image.queues().map(|(group, queue)| {
+            let (workers, load) = (activity.workers(group), activity.load(group));
+            LedQueue {
+                group: group.to_string(),
+                open: handle.open_messages(queue),
+                dead: queue.dead_count() as u64,
+                acked: queue.counts().0,
+                pause: queue.pause().map(|pause| pause.reason.to_string()),
+                workers: Some(workers.all),
+                pinned_workers: workers.pinned,
+                delayed: load.map(|load| load.delayed as u64),
+                leased: load.map_or(0, |load| load.leased as u64),
+            }
         });
         let (held, holes) = (OffsetRange::new(marks.log_start, marks.committed), handle.holes());
         Self {

@@ -71,7 +71,7 @@ pub use self::view::View;
 use self::writer::Writer;
 pub use self::writer::{Conditions, FirstSequence};
 use crate::clock::Clock;
-use crate::queues::{QueueHandle, QueueTask, REQUESTS_WAITING_MAX, SharedQueues};
+use crate::queues::{Activity, QueueHandle, QueueTask, REQUESTS_WAITING_MAX, SharedQueues};
 use crate::raft::{PeerNetwork, Replica, ReplicaError, ReplicaFailure, ReplicaSpec};
 
 /// The longest time that a stopping partition waits for its batches in flight.
@@ -163,8 +163,10 @@ impl Partition {
             Writer::new(&reader, clock.clone(), producers.clone(), keys, space.clone(), disk_gate.clone());
         let deleter = Deleter::new(space.clone());
         let (asked, questions) = mpsc::channel(REQUESTS_WAITING_MAX);
-        let queue_task = QueueTask::new(topic, reader.clone(), space, queues.clone(), clock.clone(), questions);
-        let queues = QueueHandle::new(asked, queues, replica.clone());
+        let activity = Activity::new(clock.clone());
+        let queue_task =
+            QueueTask::new(topic, reader.clone(), space, queues.clone(), clock.clone(), questions, activity.clone());
+        let queues = QueueHandle::new(asked, queues, replica.clone(), activity);
         let future_limit = FutureTimestampLimit::default();
         let handle = PartitionHandle {
             queue,

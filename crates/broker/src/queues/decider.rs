@@ -22,6 +22,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
 use super::active::{ActiveGroup, Inspection};
+use super::activity::Activity;
 use super::error::QueueError;
 use super::handover::HandoverRequest;
 use super::headers::QueueName;
@@ -114,6 +115,7 @@ pub(crate) struct QueueGroups {
     image: SharedQueues,
     time: TaskClock,
     committed: watch::Receiver<Offset>,
+    activity: Activity,
 }
 
 /// The state of a term: the queue groups in use, and the reads of the log for them.
@@ -147,6 +149,7 @@ impl Decider for QueueGroups {
     const LIMITS: Limits = Limits { entry_bytes: 256 << 10, in_flight_bytes: 8 << 20, headroom_bytes: 256 << 10 };
 
     fn begin(&mut self) -> (State, Vec<Request>) {
+        self.activity.forget_loads();
         (State { first_log_end: self.reader.last_stable(), ..State::default() }, vec![Request::Trimmed])
     }
 
@@ -219,6 +222,7 @@ impl Decider for QueueGroups {
             group.release(position);
         }
         for record in batch.records.iter().filter(|record| matches!(record.change, Change::Deleted)) {
+            self.activity.deleted(&record.group);
             if let Some(group) = state.groups.remove(&record.group) {
                 group.deleted(&QueueError::UnknownGroup { group: record.group.clone() });
             }
@@ -264,6 +268,7 @@ impl Decider for QueueGroups {
         }
         for (name, group) in &mut state.groups {
             let Some(queue) = image.queue(name) else { continue };
+            self.activity.set_load(name, group.leases.load());
             group.wake(queue, &context);
             let reads = [group.next_scan(queue, &context, now), group.next_to_index(queue, &context, now)];
             for (purpose, wanted) in reads.into_iter().flatten() {
@@ -292,9 +297,11 @@ impl QueueTask {
         image: SharedQueues,
         clock: Clock,
         requests: mpsc::Receiver<Request>,
+        activity: Activity,
     ) -> Self {
         let (replica, log, committed) = (reader.replica.clone(), reader.log.clone(), reader.committed.clone());
-        let decider = QueueGroups { topic, reader, space, image, time: TaskClock::new(clock.clone()), committed };
+        let decider =
+            QueueGroups { topic, reader, space, image, time: TaskClock::new(clock.clone()), committed, activity };
         Self(DecisionTask::new(decider, replica, log, clock, requests))
     }
 

@@ -10,6 +10,7 @@ use highwater_types::{Offset, Timestamp};
 use tokio::sync::{mpsc, oneshot};
 
 use super::active::{Inspected, Inspection};
+use super::activity::Activity;
 use super::decider::{GroupRequest, Request, SharedQueues};
 use super::error::QueueError;
 use crate::decisions::{Refusal, confirm_term};
@@ -25,11 +26,23 @@ pub struct QueueHandle {
     pub(super) requests: mpsc::Sender<Request>,
     pub(super) image: SharedQueues,
     pub(super) replica: Replica,
+    activity: Activity,
 }
 
 impl QueueHandle {
-    pub(crate) const fn new(requests: mpsc::Sender<Request>, image: SharedQueues, replica: Replica) -> Self {
-        Self { requests, image, replica }
+    pub(crate) const fn new(
+        requests: mpsc::Sender<Request>,
+        image: SharedQueues,
+        replica: Replica,
+        activity: Activity,
+    ) -> Self {
+        Self { requests, image, replica, activity }
+    }
+
+    /// Returns the workers and the load of the queue groups, which are known while this node leads.
+    #[must_use]
+    pub const fn activity(&self) -> &Activity {
+        &self.activity
     }
 
     /// Acquires messages for a worker, and confirms afterwards that this node still leads. If another node leads by

@@ -15,6 +15,7 @@ use crate::text::parse_duration;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Condition {
     Reason(String),
+    Pattern(String),
     Key(String),
     Cause(DeathCause),
     OlderThan(Duration),
@@ -25,13 +26,14 @@ pub(crate) enum Condition {
 
 /// Parses a condition.
 pub(super) fn parse_condition(text: &str) -> Result<Condition, String> {
-    const FORMS: &str = "expected reason~TEXT, key=KEY, cause=attempts|rejected|expired, age>SPAN, age<SPAN, offset=A..B \
-                         or partition=P";
+    const FORMS: &str = "expected reason~TEXT, pattern=REASON, key=KEY, cause=attempts|rejected|expired, age>SPAN, \
+                         age<SPAN, offset=A..B or partition=P";
     let (name, condition) = text.split_at(text.find(['~', '=', '<', '>']).ok_or(FORMS)?);
     // Each of these signs is one byte.
     let (sign, value) = condition.split_at(1);
     match (name.trim(), sign) {
         ("reason", "~") if !value.is_empty() => Ok(Condition::Reason(value.to_owned())),
+        ("pattern", "=") if !value.is_empty() => Ok(Condition::Pattern(value.to_owned())),
         ("key", "=") => Ok(Condition::Key(value.to_owned())),
         ("cause", "=") => {
             let cause =
@@ -77,6 +79,7 @@ pub(super) fn combine(conditions: impl Iterator<Item = Condition>) -> Result<Dea
     for condition in conditions {
         let (what, combined) = match condition {
             Condition::Reason(text) => ("reason", filter.reason(text)),
+            Condition::Pattern(text) => ("reason", filter.pattern(text)),
             Condition::Key(key) => ("key", filter.key(key)),
             Condition::Cause(cause) => ("cause", filter.cause(cause)),
             Condition::OlderThan(age) => ("minimum age", filter.dead_for_at_least(age)),

@@ -1,18 +1,23 @@
-//! `highwater dlq list`: dead messages, one line each.
+//! `highwater dlq list`: dead messages, one line each, or the queue groups that have some.
 //!
 //! Owns: the JSON of a dead message, which is a contract: one object per line, printed as the messages arrive.
 
-use highwater_client::DeadMessage;
+use std::cmp::Reverse;
+
+use highwater_client::{Admin, DeadMessage};
+use highwater_types::TopicName;
 
 use super::DeadMessages;
 use crate::console::remark;
 use crate::error::CliError;
 use crate::output::{OutputForm, Page, Table, print_json, row, write_stdout};
+use crate::queue::list;
 use crate::queue::status::{AttemptRow, StatusRow};
 use crate::record_json::OwnedJsonBytes;
 
 /// The maximum number of rows in a table without `--max`.
 const TABLE_MAX: u64 = 100;
+const NONE: &str = "there are no dead messages\n";
 
 row! {
     /// A dead message as a line of JSON.
@@ -24,6 +29,24 @@ row! {
         pub(super) cause: &'static str = status.cause.unwrap_or("unknown"),
         pub(super) dead_at: Option<String> = status.dead_at,
     }
+}
+
+/// Prints the queue groups that have dead messages or could not be counted, those with the most first.
+pub(super) async fn overview(admin: &Admin, topic: Option<&TopicName>, form: OutputForm) -> Result<(), CliError> {
+    let mut queues = list::overview(admin, topic).await?;
+    queues.retain(|queue| queue.dead != Some(0));
+    queues.sort_by_key(|queue| Reverse(queue.dead));
+    if form == OutputForm::Json {
+        return queues.iter().try_for_each(print_json);
+    }
+    if queues.is_empty() {
+        return write_stdout(NONE.as_bytes());
+    }
+    let rows = queues.iter().map(|queue| (&queue.topic, &queue.group, queue.dead, queue.workers));
+    let table = Table::new(["TOPIC", "GROUP", "DEAD", "WORKERS"]).keys(2).wrap(["TOPIC", "GROUP"]).rows(rows);
+    write_stdout(table.render(Page::stdout()).as_bytes())?;
+    remark("'highwater dlq list TOPIC --group GROUP' lists the messages");
+    Ok(())
 }
 
 /// Prints the selected messages.
@@ -45,7 +68,7 @@ pub(super) async fn run(dead: &DeadMessages, max: Option<u64>, form: OutputForm)
 
 fn table(rows: &[DeadRow], page: Page) -> String {
     if rows.is_empty() {
-        return "there are no dead messages\n".to_owned();
+        return NONE.to_owned();
     }
     let table = Table::new(["PARTITION", "OFFSET", "ATTEMPTS", "CAUSE", "DEAD SINCE", "KEY", "LAST REASON"]);
     let mut table = table.keys(2).cut(["KEY", "LAST REASON"]);

@@ -1,33 +1,16 @@
-//! `highwater queue stats` and `queue list`: the number of messages in each state. The names of the JSON keys are a
-//! contract.
+//! `highwater queue stats`: the number of messages in each state. The names of the JSON keys are a contract.
 //!
 //! Invariant: if the group delivers no messages, the first line says so, with the reason.
 
 use std::iter;
 
-use highwater_client::{Offset, PausedBy, QueueDescription, QueueListing, QueuePartition, QueuePause};
+use highwater_client::{Offset, PausedBy, QueueDescription, QueuePartition, QueuePause};
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 
 use super::settings::SettingsRow;
 use crate::output::{Page, Report, Table, row};
 use crate::text::{ms, rounded_duration, time};
-
-row! {
-    pub(super) struct QueueRow(listing: QueueListing) {
-        topic: String = listing.topic,
-        group: String = listing.group,
-    }
-}
-
-impl Report for Vec<QueueRow> {
-    fn table(&self, page: Page) -> String {
-        Table::new(["TOPIC", "GROUP"])
-            .wrap(["TOPIC", "GROUP"])
-            .rows(self.iter().map(|row| (&row.topic, &row.group)))
-            .render(page)
-    }
-}
 
 /// The names of the states in which messages are counted. `waiting` is the sum of the next five.
 const STATES: [&str; 11] =
@@ -107,6 +90,9 @@ row! {
         #[serde(flatten)]
         counts: Counts = Counts::new(&partition),
         workers: u32 = partition.workers,
+        connected_workers: Option<u32> = partition.connected_workers,
+        #[serde(skip)]
+        lacks_workers: bool = partition.lacks_workers(),
         is_full: bool = partition.is_full,
         pause: Option<PauseRow> = partition.pause.map(PauseRow::new),
         oldest_offset: Option<u64> = partition.oldest.map(Offset::get),
@@ -121,6 +107,7 @@ row! {
         topic: String = found.topic,
         group: String = found.group,
         settings: SettingsRow = SettingsRow(found.settings),
+        workers: Option<u32> = found.workers,
         total: Counts = Counts::sum(found.partitions.iter().map(Counts::new)),
         partitions: Vec<PartitionRow> = found.partitions.into_iter().map(PartitionRow::new).collect(),
     }
@@ -134,7 +121,7 @@ impl Stats {
             let full = "the window is full: no new messages are read until some are done";
             let reasons =
                 row.pause.as_ref().map(PauseRow::text).into_iter().chain(row.is_full.then(|| full.to_owned()));
-            for reason in reasons {
+            for reason in reasons.chain(row.lacks_workers.then(|| "no worker is connected".to_owned())) {
                 match warnings.iter_mut().find(|(known, _)| *known == reason) {
                     Some((_, partitions)) => partitions.push(row.partition.to_string()),
                     None => warnings.push((reason, vec![row.partition.to_string()])),
@@ -154,11 +141,12 @@ impl Report for Stats {
     fn table(&self, page: Page) -> String {
         let mut table = Table::new(HEADINGS).idle(["BLOCKED", "DELAYED", "RESTING", "UNSEEN", "DROPPED", "TRIMMED"]);
         for row in &self.partitions {
-            let rest = [row.workers.into(), row.oldest_offset.into(), row.oldest_age_ms.map(rounded_duration).into()];
+            let workers = row.connected_workers.unwrap_or(row.workers);
+            let rest = [workers.into(), row.oldest_offset.into(), row.oldest_age_ms.map(rounded_duration).into()];
             table.row(cells(row.partition, row.counts.0.map(Value::from), rest));
         }
         if self.partitions.len() > 1 {
-            table.row(cells("all", self.total.0.map(Value::from), Default::default()));
+            table.row(cells("all", self.total.0.map(Value::from), [self.workers.into(), Value::Null, Value::Null]));
         }
         format!("{}{}", page.wrap(&self.warnings()), table.render(page))
     }
@@ -178,6 +166,8 @@ mod tests {
             partition,
             counts: Counts([6, 1, 0, 5, 0, 0, 2, 3, 40, 0, 0]),
             workers: 1,
+            connected_workers: Some(1),
+            lacks_workers: false,
             is_full: false,
             pause,
             oldest_offset: Some(7),
@@ -189,7 +179,14 @@ mod tests {
 
     fn stats(partitions: Vec<PartitionRow>) -> Stats {
         let total = Counts::sum(partitions.iter().map(|row| row.counts));
-        Stats { topic: "orders".into(), group: "billing".into(), settings: SettingsRow::default(), total, partitions }
+        Stats {
+            topic: "orders".into(),
+            group: "billing".into(),
+            settings: SettingsRow::default(),
+            workers: Some(1),
+            total,
+            partitions,
+        }
     }
 
     #[test]
@@ -198,7 +195,7 @@ mod tests {
 PARTITION  READY  BLOCKED  DELAYED  RESTING  UNSEEN  LEASED  DEAD  ACKED  DROPPED  TRIMMED  WORKERS  OLDEST  AGE
 0          1      0        5        0        0       2       3     40     0        0        1        7       1m 5s
 1          1      0        5        0        0       2       3     40     0        0        1        7       1m 5s
-all        2      0        10       0        0       4       6     80     0        0        -        -       -
+all        2      0        10       0        0       4       6     80     0        0        1        -       -
 ";
         assert_eq!(stats(vec![partition(0, None), partition(1, None)]).table(Page::PLAIN), table);
         assert_eq!(stats(vec![partition(0, None)]).table(Page::PLAIN).lines().count(), 2);
@@ -228,8 +225,8 @@ PARTITION";
         assert!(json.starts_with(r#"{"topic":"orders","group":"billing","settings":{"lease_ms":null,"#), "{json}");
         let row = concat!(
             r#""partitions":[{"partition":0,"waiting":6,"ready":1,"blocked":0,"delayed":5,"resting":0,"unseen":0,"#,
-            r#""leased":2,"dead":3,"acked":40,"dropped":0,"trimmed":0,"workers":1,"is_full":false,"pause":null,"#,
-            r#""oldest_offset":7,"oldest_age_ms":65000,"done_ranges":2,"log_end":60}]}"#
+            r#""leased":2,"dead":3,"acked":40,"dropped":0,"trimmed":0,"workers":1,"connected_workers":1,"#,
+            r#""is_full":false,"pause":null,"oldest_offset":7,"oldest_age_ms":65000,"done_ranges":2,"log_end":60}]}"#
         );
         assert!(json.ends_with(row), "{json}");
     }

@@ -58,6 +58,11 @@ fn what_keeps_failing_is_dead_with_its_history_and_comes_back_when_it_is_redrive
         assert!(attempts.iter().all(|attempt| attempt["worker"] == "w-1" && attempt["reason"] == reason.as_str()));
     }
 
+    assert_eq!(fixture.json(&["dlq", "list"])["dead"], 2);
+    let by_pattern = fixture.text(&["dlq", "drop", "jobs", "--group", "g", "--where", "pattern=no paper for job *"]);
+    assert!(by_pattern.contains("would drop 2 messages"), "{by_pattern}");
+    refused(&fixture.run(&["dlq", "list", "jobs", "--where", "key=7"]), 2, &["--group"]);
+
     let redrive = ["dlq", "redrive", "jobs", "--group", "g", "--where", "reason~no paper for job 7"];
     assert!(fixture.text(&redrive).contains("would redrive 1 message;"));
     assert!(work(&fixture, &[], "cat").is_empty(), "a dry run changes nothing");
@@ -65,6 +70,7 @@ fn what_keeps_failing_is_dead_with_its_history_and_comes_back_when_it_is_redrive
     assert_eq!(work(&fixture, &[], "cat; echo"), ["job 7"]);
     assert_eq!(fixture.json(&["dlq", "drop", "jobs", "--group", "g", "--yes"])["messages"], 1);
     assert!(fixture.text(&["dlq", "list", "jobs", "--group", "g"]).contains("there are no dead messages"));
+    assert_eq!(fixture.text(&["dlq", "list"]), "there are no dead messages\n");
     let stream = fixture.text(&["consume", "jobs", "--exit-at-end"]);
     assert_eq!(stream.lines().count(), 20, "the stream still has all records");
 }
@@ -139,9 +145,16 @@ fn messages_are_looked_at_put_off_called_off_and_found() {
 #[test]
 fn a_group_that_is_paused_hands_out_nothing() {
     let fixture = with_jobs(2, &[]);
+    fixture.run(&["produce", "jobs", "later", "-H", "delay=1h"]).ok();
+    let wanted = "\
+TOPIC  GROUP  WAITING  DELAYED  LEASED  DEAD  WORKERS  STATE
+jobs   g      2        1        0       0     0        no-workers
+";
+    until("the list has the counts", || fixture.text(&["queue", "list"]) == wanted);
     fixture.run(&["group", "pause", "g", "--topic", "jobs", "--reason", "lunch"]).ok();
     let stats = fixture.text(&["queue", "stats", "jobs", "--group", "g"]);
     assert!(stats.contains("paused manually") && stats.contains("(lunch)"), "{stats}");
+    assert!(stats.contains("no worker is connected"), "{stats}");
     fixture.run(&["queue", "resume", "jobs", "--group", "g"]).ok();
     assert_eq!(work(&fixture, &[], "cat; echo").len(), 2);
 }

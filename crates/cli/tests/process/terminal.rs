@@ -36,6 +36,8 @@ fn a_table_fits_a_terminal_and_a_pipe_gets_everything() {
         "topic list".to_owned(),
         format!("topic describe {LONG}"),
         format!("queue stats {LONG} -g mail"),
+        "queue list".to_owned(),
+        "dlq list".to_owned(),
         format!("dlq list {LONG} -g mail"),
         format!("dlq show {LONG} -g mail"),
         "cluster status".to_owned(),

@@ -24,6 +24,7 @@ mod handover;
 mod index;
 mod inspect;
 mod keys;
+mod load;
 mod operate;
 mod purge;
 mod ready;
@@ -55,6 +56,7 @@ use step::{Step, View};
 use workers::Workers;
 
 pub use inspect::{MessageState, Stats};
+pub use load::Load;
 
 /// The state of one queue that only the leader of the partition has, beside the image.
 #[derive(Debug)]

@@ -71,4 +71,12 @@ impl Client {
             Ok(self.0.summary(with_groups).await)
         })
     }
+
+    /// Returns the same, after idle queue groups have read their messages to tell the delayed ones from the others.
+    pub fn summary_with_delays(&self, with_groups: bool) -> BoxFuture<'_, Result<Summary>> {
+        Box::pin(async move {
+            self.0.check_contact("summary_with_delays")?;
+            Ok(self.0.summary_with_delays(with_groups).await)
+        })
+    }
 }

@@ -34,7 +34,7 @@ const GROUP: &str = "secret-group";
 const USER: &str = "stranger";
 
 /// The operations that need no permission. They return only what the client may see, or nothing about the cluster's data.
-const FOR_EVERYBODY: [&str; 13] = [
+const FOR_EVERYBODY: [&str; 14] = [
     "allowed_operations",
     "cluster_view",
     "describe_cluster",
@@ -47,6 +47,7 @@ const FOR_EVERYBODY: [&str; 13] = [
     "list_transactions",
     "partition_leaders",
     "summary",
+    "summary_with_delays",
     "topic_views",
 ];
 /// The methods of [`Client`] that are about the request itself.
@@ -67,7 +68,7 @@ macro_rules! rows {
     (@ $call:expr) => { $call.await };
 }
 
-const RECORDS: [Row; 12] = rows! { id;
+const RECORDS: [Row; 13] = rows! { id;
     produce(produce_call());
     publish(publish());
     publish_one(publish());
@@ -87,6 +88,7 @@ const RECORDS: [Row; 12] = rows! { id;
     describe_producers(TOPIC, 0) sync;
     prepare_job(TOPIC, GROUP);
     summary(true);
+    summary_with_delays(true);
 };
 
 const GROUPS: [Row; 19] = rows! { id;

@@ -1,12 +1,13 @@
-//! Metrics of the queue groups in partitions that this node leads: messages that are open, dead or done.
+//! Metrics of the queue groups in partitions that this node leads: messages that are open, dead or done, and workers.
 //!
-//! Never: shows more queue groups than a scrape can handle; a metric of its own counts the omitted ones. Never: shows
-//! what only a lease table knows (leases, delays), because a scrape must not create lease tables.
+//! Never: shows more queue groups than a scrape can handle; a metric of its own counts the omitted ones. Never:
+//! creates a lease table, so a queue group that has had no request in this term shows no delayed messages.
 
 use futures_util::future::BoxFuture;
 use highwater_broker::partition::PartitionHandle;
+use highwater_broker::queues::Activity;
 use highwater_broker::router::Router;
-use highwater_groups::queue::Queue;
+use highwater_groups::queue::{GroupId, Queue};
 
 use super::{Family, Labels, Source, Value};
 
@@ -32,7 +33,7 @@ impl Source for QueueSource {
     fn gather(&self) -> BoxFuture<'_, Vec<Family>> {
         Box::pin(async {
             let image = self.0.image();
-            let (mut metrics, mut count) = (METRICS, 0);
+            let (mut metrics, mut activities, mut count) = (METRICS, ACTIVITY_METRICS, 0);
             for (at, handle) in self.0.open_partitions() {
                 let Some(topic) = image.topic_by_id(at.topic).filter(|_| handle.leadership().serves_writes) else {
                     continue;
@@ -49,14 +50,35 @@ impl Source for QueueSource {
                     for (family, reading) in &mut metrics {
                         family.push(labels.clone(), reading(queue, &handle));
                     }
+                    for (family, reading) in &mut activities {
+                        family.push(labels.clone(), reading(handle.queues().activity(), group));
+                    }
                 }
             }
             let omitted = Family::gauge("queues_omitted", "Queue groups whose metrics are not shown");
             let omitted = omitted.of(count.saturating_sub(GROUPS_MAX));
-            metrics.into_iter().map(|(family, _)| family).chain([omitted]).collect()
+            metrics
+                .into_iter()
+                .map(|(family, _)| family)
+                .chain(activities.map(|(family, _)| family))
+                .chain([omitted])
+                .collect()
         })
     }
 }
+
+/// Returns a value that only the leader knows about a queue group.
+type ActivityReading = fn(&Activity, &GroupId) -> Value;
+
+const ACTIVITY_METRICS: [(Family, ActivityReading); 2] = [
+    (Family::gauge("queue_messages_delayed", "Open messages that are known not to be due yet"), |activity, group| {
+        activity.load(group).map_or(0, |load| load.delayed).into()
+    }),
+    (
+        Family::gauge("queue_workers", "Workers that are connected, or have polled within a minute"),
+        |activity, group| u64::from(activity.workers(group).all).into(),
+    ),
+];
 
 /// Returns a value of a queue, given its partition.
 type Reading = fn(&Queue, &PartitionHandle) -> Value;

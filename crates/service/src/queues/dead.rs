@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use highwater_groups::queue::{Context, Entry, EntryState, GroupId};
+use highwater_groups::queue::{Context, DeathCause, Entry, EntryState, GroupId};
 use highwater_proto::{methods, v1};
-use highwater_types::{Offset, OffsetRange};
+use highwater_types::{FeatureLevel, Offset, OffsetRange};
 
 use super::limits::{Part, messages_max};
 use super::partitions::{LedPartition, PartitionRequest, offset_of};
@@ -12,6 +12,7 @@ use super::records::{read, read_by_offset};
 use super::status::{cause_to_wire, status_of};
 use crate::Service;
 use crate::error::Result;
+use crate::reasons::pattern;
 
 /// The number of records that are read in one step to compare their keys.
 const KEYS_AT_ONCE: usize = 500;
@@ -19,6 +20,7 @@ const KEYS_AT_ONCE: usize = 500;
 impl Service {
     /// Lists the dead letters of a queue group, with their journals.
     pub(crate) async fn list_dead(&self, request: v1::ListDeadRequest) -> Result<v1::ListDeadResponse> {
+        self.check_filter(request.filter.as_ref())?;
         let request = &request;
         let max = messages_max(request.messages_max, request.with_records);
         let list = |led: LedPartition| async move { led.list_dead(request, max).await };
@@ -28,6 +30,14 @@ impl Service {
             v1::ListDeadResponse { messages, has_more }
         };
         self.at_partitions(methods::LIST_DEAD, request, list, merge).await
+    }
+
+    /// Refuses a filter that an older node would take for another one.
+    pub(super) fn check_filter(&self, filter: Option<&v1::DeadFilter>) -> Result<()> {
+        match filter.is_some_and(|filter| filter.reason_is_pattern) {
+            true => self.require(FeatureLevel::SEVEN, "selecting dead letters by a pattern"),
+            false => Ok(()),
+        }
     }
 }
 
@@ -73,8 +83,12 @@ impl Filter {
         let last = entry.journal.last().map_or("", |attempt| attempt.reason.as_str());
         let filter = &self.fields;
         let is_cause = filter.cause() == v1::DeathCause::Unspecified || filter.cause() == cause_to_wire(cause);
+        let is_reason = || match filter.reason_is_pattern {
+            true => cause != DeathCause::Expired && pattern(last).eq(pattern(&filter.reason)),
+            false => last.contains(&filter.reason),
+        };
         is_cause
-            && last.contains(&filter.reason)
+            && is_reason()
             && filter.dead_for_ms_min.is_none_or(|min| dead_for_ms >= min)
             && filter.dead_for_ms_max.is_none_or(|max| dead_for_ms <= max)
     }

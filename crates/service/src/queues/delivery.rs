@@ -120,6 +120,10 @@ pub(super) struct Delivery {
     keeps_messages: bool,
     /// The same, if it was requested after the session began.
     keeps_later: Arc<AtomicBool>,
+    /// True if the worker requested only one partition.
+    pub(super) is_pinned: bool,
+    /// True if the worker requests messages without a stream.
+    pub(super) is_polling: bool,
 }
 
 /// The channels of a running delivery.
@@ -159,7 +163,17 @@ impl Delivery {
             topic: service.router.topic(&TopicName::new(&topic)?)?.id,
             partition: PartitionId::new(0),
         };
-        Ok(Self { service, topic, id, group, worker, keeps_messages, keeps_later: Arc::default() })
+        Ok(Self {
+            service,
+            topic,
+            id,
+            group,
+            worker,
+            keeps_messages,
+            keeps_later: Arc::default(),
+            is_pinned: false,
+            is_polling: false,
+        })
     }
 
     /// Makes the messages stay with the worker when the session ends.

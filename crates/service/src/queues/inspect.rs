@@ -1,5 +1,6 @@
 //! Inspection of queue groups: their list, their state, and their next messages.
 
+use highwater_broker::queues::WorkerCount;
 use highwater_groups::queue::{GroupId, Pause, PausedBy, QueueConfig};
 use highwater_metadata::Access;
 use highwater_proto::{methods, v1};
@@ -53,6 +54,7 @@ impl Service {
             let mut answers = answers.into_iter();
             let mut whole = answers.next().unwrap_or_default();
             whole.partitions.extend(answers.flat_map(|answer| answer.partitions));
+            whole.workers = workers_of(&whole.partitions);
             whole
         };
         self.at_partitions(methods::DESCRIBE_QUEUE, request, describe, merge).await
@@ -64,6 +66,7 @@ impl Service {
         let max = messages_max(request.messages_max, request.with_records);
         let peek = |led: LedPartition| async move { led.peek(request, max).await };
         let merge = |answers: Vec<v1::PeekQueueResponse>| {
+            let answers = if request.delayed == Some(true) { vec![by_delivery_time(answers)] } else { answers };
             let parts = answers.into_iter().map(|part| Part { messages: part.messages, has_more: part.has_more });
             let Part { messages, has_more } = Part::joined(parts, max);
             v1::PeekQueueResponse { messages, has_more }
@@ -76,6 +79,7 @@ impl LedPartition {
     async fn describe(&self, request: &v1::DescribeQueueRequest, now: Timestamp) -> Result<v1::DescribeQueueResponse> {
         let group = GroupId::new(&request.group)?;
         let (partition, handle) = (self.number.get(), self.handle.clone());
+        let workers = self.handle.queues().activity().workers(&group);
         let described = self.handle.queues().inspect(&group, move |leases, queue, context| {
             let stats = leases.stats(queue, context, &handle.holes());
             let wide = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
@@ -96,6 +100,8 @@ impl LedPartition {
                 dropped: stats.dropped,
                 trimmed: stats.trimmed,
                 workers: u32::try_from(stats.workers).unwrap_or(u32::MAX),
+                connected_workers: Some(workers.all),
+                pinned_workers: workers.pinned,
                 is_full: stats.is_full,
                 pause: queue.pause().map(pause),
                 oldest_offset: (oldest < context.log_end).then(|| oldest.to_wire()),
@@ -116,6 +122,7 @@ impl LedPartition {
             topic: request.topic.clone(),
             group: request.group.clone(),
             settings: Some(settings::to_wire(&config)),
+            workers: described.connected_workers,
             partitions: vec![described],
         })
     }
@@ -123,10 +130,13 @@ impl LedPartition {
     async fn peek(&self, request: &v1::PeekQueueRequest, max: usize) -> Result<v1::PeekQueueResponse> {
         let group = GroupId::new(&request.group)?;
         let from = request.from.map_or(Ok(Offset::ZERO), offset_of)?;
-        let partition = self.number.get();
+        let (partition, delayed) = (self.number.get(), request.delayed);
         let peeked = self.handle.queues().inspect(&group, move |leases, queue, context| {
-            let peeked = leases.peek(from, max, context).into_iter();
-            let messages = peeked.map(|(offset, priority, state)| v1::PeekedMessage {
+            let peeked = match delayed {
+                None => leases.peek(from, max, context),
+                Some(is_delayed) => leases.peek_by_delay(queue, is_delayed, from, max, context),
+            };
+            let messages = peeked.into_iter().map(|(offset, priority, state)| v1::PeekedMessage {
                 partition,
                 offset: offset.to_wire(),
                 priority: priority.get().into(),
@@ -149,6 +159,20 @@ impl LedPartition {
         let Part { messages, has_more } = Part::of(messages, max, has_more);
         Ok(v1::PeekQueueResponse { messages, has_more })
     }
+}
+
+/// Returns the number of workers of some partitions together; `None` if one of them did not count its workers.
+fn workers_of(partitions: &[v1::QueuePartition]) -> Option<u32> {
+    let count = |it: &v1::QueuePartition| Some(WorkerCount { all: it.connected_workers?, pinned: it.pinned_workers });
+    partitions.iter().map(count).collect::<Option<Vec<_>>>().map(WorkerCount::total)
+}
+
+/// Merges the delayed messages of partitions, so that those that are due next come first.
+fn by_delivery_time(answers: Vec<v1::PeekQueueResponse>) -> v1::PeekQueueResponse {
+    let has_more = answers.iter().any(|answer| answer.has_more);
+    let mut messages: Vec<_> = answers.into_iter().flat_map(|answer| answer.messages).collect();
+    messages.sort_by_key(|message| message.status.as_ref().map(|status| status.deliver_at_ms));
+    v1::PeekQueueResponse { messages, has_more }
 }
 
 fn pause(pause: &Pause) -> v1::QueuePause {

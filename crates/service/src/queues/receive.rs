@@ -35,7 +35,8 @@ impl Service {
         self.ensure_queue(&request.topic, &group, request.partition).await?;
         let count = self.router.topic(&TopicName::new(&request.topic)?)?.partition_count();
         let partitions = request.partition.map_or(0..count, |partition| partition..partition.saturating_add(1));
-        let delivery = Delivery::new(self.clone(), request.topic, group, worker, true)?;
+        let mut delivery = Delivery::new(self.clone(), request.topic, group, worker, true)?;
+        (delivery.is_pinned, delivery.is_polling) = (request.partition.is_some(), true);
         let max = request.messages_max.clamp(1, MESSAGES_MAX);
         let wait = Duration::from_millis(u64::from(request.wait_ms_max).min(RECEIVE_WAIT_MS_MAX));
         let messages = tokio::select! {

@@ -44,6 +44,7 @@ impl Service {
 
     /// Continues or begins a pass, until it ends, the requested number is reached, or the call has taken long enough.
     async fn move_dead(&self, what: Move, request: v1::MoveDeadRequest) -> Result<v1::MoveDeadResponse> {
+        self.check_filter(request.filter.as_ref())?;
         let count = self.router.topic(&TopicName::new(&request.topic)?)?.partition_count();
         let partitions = request.partition().map_or(0..count, |partition| partition..partition.saturating_add(1));
         let first = v1::DeadCursor { partition: partitions.start, offset: 0, started_at_ms: self.clock.now().as_ms() };

@@ -26,6 +26,12 @@ macro_rules! derive_conversions {
 
 queue_settings!(derive_conversions);
 
+/// Returns the settings of a queue group that sets none.
+#[must_use]
+pub fn default_queue_settings() -> v1::QueueSettings {
+    to_wire(&QueueConfig::default())
+}
+
 /// The engine's value of a setting whose field on the wire has the type `Wire`.
 trait Setting<Wire>: Sized {
     /// Returns the value that a request gives, or else this one.

@@ -37,7 +37,9 @@ impl Service {
         let group = GroupId::new(&open.group)?;
         let worker = self.worker_id(&open.worker)?;
         let config = self.prepare_queue(&open.topic, &group, open.partition).await?;
-        let delivery = Delivery::new(self, open.topic, group, worker, open.keeps_messages)?;
+        let mut delivery = Delivery::new(self, open.topic, group, worker, open.keeps_messages)?;
+        delivery.is_pinned = if open.credit_lapses { open.is_pinned } else { open.partition.is_some() };
+        delivery.is_polling = open.is_polling;
         let options = Options {
             credit: open.credit,
             partition: open.partition.map(PartitionId::new),

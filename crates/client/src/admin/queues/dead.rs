@@ -87,7 +87,14 @@ impl DeadFilter {
 
     /// Matches messages whose last failure reason contains this text.
     pub fn reason(mut self, text: impl Into<String>) -> Self {
-        self.0.reason = text.into();
+        (self.0.reason, self.0.reason_is_pattern) = (text.into(), false);
+        self
+    }
+
+    /// Matches messages whose last failure reason equals this one apart from numbers and ids, which may be written as
+    /// `*`. Replaces [`DeadFilter::reason`].
+    pub fn pattern(mut self, pattern: impl Into<String>) -> Self {
+        (self.0.reason, self.0.reason_is_pattern) = (pattern.into(), true);
         self
     }
 

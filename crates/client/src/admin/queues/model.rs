@@ -44,6 +44,8 @@ pub struct QueueDescription {
     pub settings: QueueSettings,
     /// The counts for each partition.
     pub partitions: Vec<QueuePartition>,
+    /// The connected workers of all partitions together; `None` if a node is too old to count them.
+    pub workers: Option<u32>,
 }
 
 /// The origin of a pause.
@@ -98,6 +100,9 @@ pub struct QueuePartition {
     pub trimmed: u64,
     /// Workers that hold messages.
     pub workers: u32,
+    /// Workers that have a stream open, have polled within the last minute, or hold messages; `None` if the leader is
+    /// too old to count them.
+    pub connected_workers: Option<u32>,
     /// True if the window is full: no more messages are read until some are done.
     pub is_full: bool,
     /// The pause; `None` if the queue group is not paused.
@@ -178,6 +183,7 @@ impl PeekQueue {
             from: self.from.map(Offset::to_wire),
             messages_max: self.messages_max,
             with_records: self.with_records,
+            delayed: None,
         }
     }
 }
@@ -195,6 +201,20 @@ impl FromWire<(TopicName, v1::PeekedMessage)> for PeekedMessage {
     }
 }
 
+impl QueuePartition {
+    /// Returns the number of waiting messages that are not delayed.
+    #[must_use]
+    pub const fn due(&self) -> u64 {
+        self.waiting.saturating_sub(self.delayed)
+    }
+
+    /// Returns whether messages are due and no worker is connected.
+    #[must_use]
+    pub fn lacks_workers(&self) -> bool {
+        self.due() > 0 && self.connected_workers == Some(0)
+    }
+}
+
 impl QueueDescription {
     /// Returns whether no work is left, except for messages that are not due yet or dead.
     #[must_use]
@@ -207,10 +227,10 @@ impl QueueDescription {
 
 wire_structs! {
     QueueListing => QueueListing { topic, group }
-    DescribeQueueResponse => QueueDescription { topic, group, settings, partitions }
+    DescribeQueueResponse => QueueDescription { topic, group, settings, partitions, workers }
     QueuePartition => QueuePartition {
         partition, waiting, ready, blocked, delayed, resting, unseen, leased, dead, acked, dropped, trimmed, workers,
-        is_full, pause, oldest = oldest_offset, oldest_age = oldest_age_ms, done_ranges, log_end,
+        connected_workers, is_full, pause, oldest = oldest_offset, oldest_age = oldest_age_ms, done_ranges, log_end,
     }
     QueuePause => QueuePause { by, at = at_ms, reason }
 }

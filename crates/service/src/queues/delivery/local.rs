@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use highwater_broker::partition::PartitionHandle;
-use highwater_broker::queues::QueueError;
+use highwater_broker::queues::{OpenStream, QueueError};
 use highwater_groups::queue::{AckToken, Acquired, Lease, Outcome, Reason};
 use highwater_proto::v1;
 use highwater_runtime::admission::BytePermit;
@@ -48,6 +48,7 @@ impl Delivery {
         let mut leases_max = LEASES_MAX;
         let shutdown = self.service.shutdown.requested();
         tokio::pin!(shutdown);
+        let _counted = self.count_worker(handle);
         channels.send(Event::Available).await;
         let stopped = loop {
             tokio::select! {
@@ -100,6 +101,16 @@ impl Delivery {
             let _late = tokio::time::timeout(RETURN_TIMEOUT, returned).await;
         }
         stopped
+    }
+
+    /// Has the worker counted among those of the queue group.
+    fn count_worker(&self, handle: &PartitionHandle) -> Option<OpenStream> {
+        let activity = handle.queues().activity();
+        if self.is_polling {
+            activity.polled(&self.group, &self.worker, self.is_pinned);
+            return None;
+        }
+        Some(activity.open_stream(&self.group, self.is_pinned))
     }
 
     /// Leases and reads up to the granted number of messages. `leases_max` adapts to the size of the messages, so that

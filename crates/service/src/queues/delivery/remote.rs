@@ -39,6 +39,8 @@ impl Delivery {
             partition: Some(self.id.partition.get()),
             credit_lapses: true,
             keeps_messages: self.keeps_messages,
+            is_pinned: self.is_pinned,
+            is_polling: self.is_polling,
         };
         let first = v1::WorkRequest { kind: Some(Kind::Open(open)) };
         self.service.nodes.open(leader, methods::WORK, first, SETTLES_MAX + 2).await

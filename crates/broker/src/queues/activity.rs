@@ -1,0 +1,190 @@
+//! What only the leader of a partition knows about its queue groups: their workers, and the load of their lease tables.
+//! Overviews and metrics read it without a request to the task that decides.
+//!
+//! A worker with a stream counts while the stream is open. A worker that polls counts, by its name, for
+//! [`POLLER_TIMEOUT`] after each request. Any worker counts while it has a message.
+//!
+//! Bounded: streams by the connections of the node, and pollers by [`POLLERS_MAX`].
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use highwater_groups::queue::lease_table::Load;
+use highwater_groups::queue::{GroupId, WorkerId};
+use tokio::time::Instant;
+
+use crate::clock::Clock;
+use crate::decisions::SharedImage;
+
+/// Twice the longest wait of a request for messages.
+const POLLER_TIMEOUT: Duration = Duration::from_secs(60);
+/// The most pollers that are counted for a queue group.
+const POLLERS_MAX: usize = 10_000;
+
+/// The activity of the queue groups of a partition. Cheap to clone; clones share state.
+#[derive(Clone, Debug)]
+pub struct Activity {
+    groups: SharedImage<BTreeMap<GroupId, Group>>,
+    clock: Clock,
+}
+
+#[derive(Debug, Default)]
+struct Group {
+    streams: WorkerCount,
+    /// The time of the last request of each poller, and whether it was for this partition only.
+    pollers: BTreeMap<WorkerId, (Instant, bool)>,
+    load: Option<Load>,
+}
+
+/// The workers of a queue group in a partition.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct WorkerCount {
+    /// All of them.
+    pub all: u32,
+    /// Those among them that work on no other partition.
+    pub pinned: u32,
+}
+
+impl WorkerCount {
+    /// Returns the number of workers of a queue group, given those of its partitions. A worker that is not pinned is
+    /// known to every partition.
+    pub fn total(partitions: impl IntoIterator<Item = Self>) -> u32 {
+        let add = |(shared, pinned): (u32, u32), count: Self| {
+            (shared.max(count.all.saturating_sub(count.pinned)), pinned.saturating_add(count.pinned))
+        };
+        let (shared, pinned) = partitions.into_iter().fold((0, 0), add);
+        shared.saturating_add(pinned)
+    }
+
+    fn with(self, is_pinned: bool) -> Self {
+        Self { all: self.all + 1, pinned: self.pinned + u32::from(is_pinned) }
+    }
+}
+
+/// Counts the stream of a worker until it is dropped.
+#[derive(Debug)]
+#[must_use = "the stream counts only while this is kept"]
+pub struct OpenStream {
+    activity: Activity,
+    group: GroupId,
+    is_pinned: bool,
+}
+
+impl Drop for OpenStream {
+    fn drop(&mut self) {
+        let mut groups = self.activity.groups.lock();
+        let Some(group) = groups.get_mut(&self.group) else { return };
+        group.streams.all -= 1;
+        group.streams.pinned -= u32::from(self.is_pinned);
+        if group.is_unused() {
+            groups.remove(&self.group);
+        }
+    }
+}
+
+impl Group {
+    fn is_unused(&self) -> bool {
+        self.streams.all == 0 && self.pollers.is_empty() && self.load.is_none()
+    }
+
+    fn forget_silent_pollers(&mut self, now: Instant) {
+        self.pollers.retain(|_, (polled, _)| now.duration_since(*polled) < POLLER_TIMEOUT);
+    }
+}
+
+impl Activity {
+    pub(crate) fn new(clock: Clock) -> Self {
+        Self { groups: SharedImage::default(), clock }
+    }
+
+    /// Notes that a worker has opened a stream.
+    pub fn open_stream(&self, group: &GroupId, is_pinned: bool) -> OpenStream {
+        let mut groups = self.groups.lock();
+        let streams = &mut groups.entry(group.clone()).or_default().streams;
+        *streams = streams.with(is_pinned);
+        OpenStream { activity: self.clone(), group: group.clone(), is_pinned }
+    }
+
+    /// Notes that a worker without a stream has requested messages.
+    pub fn polled(&self, group: &GroupId, worker: &WorkerId, is_pinned: bool) {
+        let (now, mut groups) = (self.clock.instant(), self.groups.lock());
+        let group = groups.entry(group.clone()).or_default();
+        if group.pollers.len() >= POLLERS_MAX {
+            group.forget_silent_pollers(now);
+        }
+        if group.pollers.len() < POLLERS_MAX || group.pollers.contains_key(worker) {
+            group.pollers.insert(worker.clone(), (now, is_pinned));
+        }
+    }
+
+    /// Returns the workers of a queue group.
+    #[must_use]
+    pub fn workers(&self, group: &GroupId) -> WorkerCount {
+        let mut groups = self.groups.lock();
+        let Some(group) = groups.get_mut(group) else { return WorkerCount::default() };
+        group.forget_silent_pollers(self.clock.instant());
+        let count = group.pollers.values().fold(group.streams, |count, (_, is_pinned)| count.with(*is_pinned));
+        let holders = group.load.map_or(0, |load| u32::try_from(load.holders).unwrap_or(u32::MAX));
+        WorkerCount { all: count.all.max(holders), ..count }
+    }
+
+    /// Returns the load of a queue group; `None` if it has had no request in this term, and so has no lease table.
+    #[must_use]
+    pub fn load(&self, group: &GroupId) -> Option<Load> {
+        self.groups.lock().get(group)?.load
+    }
+
+    pub(super) fn set_load(&self, group: &GroupId, load: Load) {
+        let mut groups = self.groups.lock();
+        match groups.get_mut(group) {
+            Some(known) => known.load = Some(load),
+            None => drop(groups.insert(group.clone(), Group { load: Some(load), ..Group::default() })),
+        }
+    }
+
+    /// Forgets the lease tables of an earlier term.
+    pub(super) fn forget_loads(&self) {
+        let now = self.clock.instant();
+        self.groups.lock().retain(|_, group| {
+            group.load = None;
+            group.forget_silent_pollers(now);
+            !group.is_unused()
+        });
+    }
+
+    /// Forgets a queue group that was deleted. Its streams count until they end.
+    pub(super) fn deleted(&self, name: &GroupId) {
+        let mut groups = self.groups.lock();
+        if let Some(Group { streams, .. }) = groups.remove(name).filter(|group| group.streams.all > 0) {
+            groups.insert(name.clone(), Group { streams, ..Group::default() });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stream_counts_while_it_is_open_and_a_poller_while_it_polls_or_has_a_message() {
+        let (activity, group) = (Activity::new(Clock::system()), GroupId::new("mail").unwrap());
+        let stream = activity.open_stream(&group, true);
+        for name in ["a", "b", "a"] {
+            activity.polled(&group, &WorkerId::new(name).unwrap(), false);
+        }
+        assert_eq!(activity.workers(&group), WorkerCount { all: 3, pinned: 1 });
+        drop(stream);
+        tokio::time::advance(POLLER_TIMEOUT).await;
+        assert_eq!(activity.workers(&group).all, 0);
+        activity.set_load(&group, Load { holders: 1, leased: 1, delayed: 0 });
+        assert_eq!(activity.workers(&group).all, 1);
+        activity.forget_loads();
+        assert!(activity.groups.lock().is_empty());
+    }
+
+    #[test]
+    fn a_worker_of_all_partitions_counts_once() {
+        let counts = [(3, 1), (2, 0), (4, 2)].map(|(all, pinned)| WorkerCount { all, pinned });
+        assert_eq!(WorkerCount::total(counts), 5);
+    }
+}

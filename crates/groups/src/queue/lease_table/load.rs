@@ -1,0 +1,51 @@
+//! The load of a queue, for overviews: counts that cost nothing to read, and the delayed messages apart from the others.
+
+use highwater_types::{Offset, OffsetRange};
+
+use super::slots::{Slot, State};
+use super::{LeaseTable, MessageState};
+use crate::queue::command::Context;
+use crate::queue::ids::Priority;
+use crate::queue::image::Queue;
+
+/// The counts of a queue that only its lease table knows.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Load {
+    /// Scanned messages whose delivery time has not come.
+    pub delayed: usize,
+    /// Messages that workers have, or whose outcome is being written.
+    pub leased: usize,
+    /// Workers that have messages.
+    pub holders: usize,
+}
+
+impl LeaseTable {
+    /// Returns the load, in constant time.
+    #[must_use]
+    pub fn load(&self) -> Load {
+        let [_, _, delayed, _, leased, settling] = self.slots.counts;
+        Load { delayed, leased: leased + settling, holders: self.workers.indexes.len() }
+    }
+
+    /// Returns up to `max` scanned messages from an offset on, ordered by offset: either the delayed ones that are due
+    /// next, or the first ones that are not delayed.
+    #[must_use]
+    pub fn peek_by_delay(
+        &self,
+        queue: &Queue,
+        is_delayed: bool,
+        from: Offset,
+        max: usize,
+        context: &Context,
+    ) -> Vec<(Offset, Priority, MessageState)> {
+        let mut slots: Vec<&Slot> = if is_delayed {
+            let offsets = self.delivery_times.iter().map(|(_, offset)| *offset).filter(|offset| *offset >= from);
+            offsets.filter_map(|offset| self.slots.get(offset)).take(max).collect()
+        } else {
+            let slots = self.slots.range(OffsetRange::new(from, Offset::MAX));
+            slots.filter(|slot| !matches!(slot.state, State::Delayed { .. })).take(max).collect()
+        };
+        slots.sort_unstable_by_key(|slot| slot.offset);
+        slots.into_iter().map(|slot| (slot.offset, slot.priority, self.state_of(queue, slot.offset, context))).collect()
+    }
+}
