@@ -45,13 +45,16 @@ class Person {
     await this.page.locator("summary", { hasText: text }).first().press("Enter");
   }
 
-  // Fills in the form of a button, by the names of its fields, and sends it.
+  // Fills in the form of a button, by the names of its fields, and sends it. A value is a text, true for a check box, or
+  // {choose} for a list.
   async send(name, fields = {}) {
     const button = this.page.getByRole("button", { name, exact: true });
     const form = this.page.locator("form", { has: button }).first();
     for (const [field, value] of Object.entries(fields)) {
       const input = form.locator(`[name=${field}]`).first();
-      await (value === true ? input.press("Space") : input.fill(value));
+      if (value === true) await input.press("Space");
+      else if (value.choose) await input.selectOption(value.choose);
+      else await input.fill(value);
     }
     await this.activate(button);
   }
@@ -76,9 +79,17 @@ class Person {
     return this.page.locator(".command code").first().textContent();
   }
 
-  async download(name) {
-    const [file] = await Promise.all([this.page.waitForEvent("download"), this.page.getByText(name).press("Enter")]);
-    return require("node:fs").readFileSync(await file.path(), "utf8");
+  async download(name, encoding = "utf8") {
+    const link = this.page.getByRole("link", { name, exact: true });
+    const [file] = await Promise.all([this.page.waitForEvent("download"), link.press("Enter")]);
+    return require("node:fs").readFileSync(await file.path(), encoding);
+  }
+
+  async reloadsUntil(expression) {
+    await until(`${this.page.url()} matches ${expression}`, async () => {
+      await this.page.reload();
+      return expression.test(await this.text());
+    });
   }
 
   // Checks the rules of accessibility with everything unfolded: dark on a phone, and light on a desk.

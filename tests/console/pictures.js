@@ -9,34 +9,41 @@ let orders = 1000;
 
 function order() {
   const value = { order: ++orders, total: ((orders * 7919) % 20000) / 100, items: ["tea", "cups"], paid: true };
-  return { key: `customer-${(orders * 37) % 500}`, value, headers: { source: "shop" } };
+  return { key: `customer-${(orders * 37) % 500}`, value, headers: { source: "shop", ...(orders % 997 === 0 && { delay: "2h" }) } };
 }
 
 function failure({ order }) {
-  if (order % 9001 === 0) return "the customer has no billing address";
-  return order % 14009 === 0 && "HTTP 502 from the tax service";
+  if (order % 1801 === 0) return `customer ${(order * 37) % 500} has no billing address`;
+  if (order % 3001 === 0) return `HTTP 502 from the tax service after ${order % 900} ms`;
+  return order % 7001 === 0 && `order ${order}: the total does not match its items`;
 }
 
-async function work(group, failureOf) {
-  const { messages } = await api(`queues/orders/${group}/receive`, { max: 1000, worker: `${group}-1` });
+async function work(group, worker, max, failureOf) {
+  const { messages } = await api(`queues/orders/${group}/receive`, { max, worker: `${group}-${worker}` });
   const outcomes = messages.map(({ lease, value }) => ({ lease, reason: failureOf(value) || undefined }));
   const [fail, ack] = [true, false].map((hasFailed) => outcomes.filter(({ reason }) => Boolean(reason) === hasFailed));
   await api(`queues/orders/${group}/settle`, { ack, fail });
 }
 
+// The workers for invoices fall behind until two more start. Those for the stock stop.
+async function play(second) {
+  const length = Math.round(70 + 35 * Math.sin(second / 45) + 12 * Math.sin(second / 7) + second / 20);
+  await api("topics/orders/batch", { messages: Array.from({ length }, order) });
+  const invoices = Array.from({ length: second < 480 ? 2 : 4 }, (_, worker) => work("invoice", worker + 1, 35, failure));
+  const others = ["e-mail", ...(second < 530 ? ["stock"] : [])].map((group) => work(group, 1, 1000, () => false));
+  const statistics = api("groups/statistics/seek", { topic: "orders", to: `-${second < 400 ? 5 + (second >> 3) : 55 - ((second - 400) >> 3)}s` });
+  await Promise.all([...invoices, ...others, statistics]);
+}
+
 (async () => {
   for (const name of ["orders", "payments", "signups"]) await api("topics", { name, partitions: 3 });
-  for (let second = 0; second < 600; second++) {
-    const length = Math.round(70 + 35 * Math.sin(second / 45) + 12 * Math.sin(second / 7) + second / 20);
-    const messages = Array.from({ length }, order);
-    await Promise.all([api("topics/orders/batch", { messages }), work("invoice", failure), work("e-mail", () => false), pause(1000)]);
-  }
-  await api("groups/statistics/seek", { topic: "orders", to: "-20s" });
+  for (let second = 0; second < 600; second++) await Promise.all([play(second), pause(1000)]);
   const browser = await launch();
   for (const [name, path, colorScheme, height, unfolded] of [
-    ["overview", "", "light", 620],
+    ["overview", "", "light", 860],
+    ["queue", "/queue?topic=orders&group=invoice", "light", 860],
     ["messages", "/messages?topic=orders", "dark", 800, "total"],
-    ["dead-letters", "/dead-letters?topic=orders&group=invoice", "light", 900, "attempts"],
+    ["dead-letters", "/dead-letters?topic=orders&group=invoice", "light", 1000, "attempts"],
   ]) {
     const { page } = await Person.at(browser, address, { colorScheme, viewport: { width: 1280, height } });
     await page.goto(`/console${path}`);

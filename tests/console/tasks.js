@@ -16,6 +16,22 @@ function shell(command) {
   return execFileSync("bash", ["-ec", `highwater() { "$HIGHWATER_BINARY" "$@"; }\n${command}`], { env }).toString();
 }
 
+const JOBS = "queues/jobs/print";
+const CAUSES = [
+  (number) => `order ${1000 + number} has no address`,
+  (number) => `HTTP 502 after ${number}ms for request ${require("node:crypto").randomUUID()}`,
+  (number) => `no mailbox user${number}@example.com`,
+];
+
+// Takes some messages of the queue "print" as a worker that polls, and settles them.
+async function work(count, outcomes) {
+  for (let left = count; left > 0; ) {
+    const { messages } = await otherApi(`${JOBS}/receive`, { max: left, wait: "20s", worker: "printer-1" });
+    await otherApi(`${JOBS}/settle`, outcomes(messages));
+    left -= messages.length;
+  }
+}
+
 async function fillTheCluster() {
   const order = (number) => ({ partition: 0, key: `customer-${number}`, value: { number } });
   await api("topics/orders/batch", { messages: [0, 1, 2, 3].map(order) });
@@ -54,7 +70,7 @@ const tasks = {
     await person.sees("Invalid topic name");
     await person.follow("Topics");
     await person.act("Create a topic", { topic: "mails", replicas: "2", retention: "3d" });
-    await person.sees("Topic mails", "retention.ms 3d changed", "highwater topic create mails --replicas 2");
+    await person.sees("Topic mails", "Meaning retention.ms 3d changed", "max.compaction.lag.ms unlimited", "highwater topic create mails --replicas 2");
     await person.act("Change a setting", { value: "5d" });
     await person.send("Change the retention");
     await person.sees("retention.ms 5d changed");
@@ -105,7 +121,7 @@ const tasks = {
     await person.follow("Groups");
     await person.sees(`${GROUP} 3 0 orders`);
     await person.follow(GROUP);
-    await person.sees("Lag in messages 3", "Lag in time");
+    await person.sees("Lag in messages 3", "Lag in time", "Now 3 1 min ago");
     await person.checkAccessibility();
     await person.act("Move the group…", { to: "-1h" });
     await person.sees("reads 1 message again, and skips 0");
@@ -159,13 +175,137 @@ const tasks = {
     await person.page.close();
   },
 
-  async "manage users and permissions"(person) {
+  async "create a queue, and see that it has no workers"(person) {
+    await api("topics", { name: "jobs", partitions: 2, replicas: 2 });
+    const later = (delay, partition) => ({ partition, value: `in ${delay}`, headers: { delay } });
+    const job = (_, number) => ({ partition: number % 2, value: { number } });
+    await api("topics/jobs/batch", { messages: [later("3h", 0), later("2h", 1), later("4h", 1), ...Array.from({ length: 60 }, job)] });
+    const fields = { topic: { choose: "jobs" }, group: "print", "max-attempts": "3" };
+    await person.follow("Queues");
+    await person.act("Create a queue", fields);
+    await person.sees("Created the queue", "--group print --max-attempts 3 --from start");
+    await person.follow("Queues");
+    await person.act("Create a queue", fields);
+    await person.sees("has a queue print already");
+    await person.follow("Overview");
+    await person.reloadsUntil(/print on jobs has no workers for 60 waiting messages/);
+    await person.follow("Queues");
+    await person.sees("print no workers 60 0 0 3 0");
+    await person.checkAccessibility();
+  },
+
+  async "configure a queue"(person) {
+    await person.follow("print");
+    await person.act("Change the settings", { lease: "soon" });
+    await person.sees("The setting lease is invalid");
+    await person.follow("Queues", "print");
+    await person.act("Change the settings", { lease: "5m", backoff: { choose: "fixed" }, breaker: "off" });
+    await person.sees("Meaning lease 5m changed", "max-attempts 3 changed", "backoff fixed:1s changed", "breaker off changed");
+    assert.equal(await person.command(), "highwater queue set jobs --group print --lease 5m --backoff fixed:1s --breaker off");
+    shell(await person.command());
+  },
+
+  async "see a backlog drain"(person) {
+    await until("the chart has the whole backlog", async () => {
+      await person.page.reload();
+      return (await person.page.locator("figure", { hasText: "Backlog" }).locator("polyline").count()) > 0;
+    });
+    await work(30, (messages) => ({
+      reject: messages.map(({ lease, value: { number } }) => ({ lease, reason: CAUSES[number % 3](number) })),
+    }));
+    await person.reloadsUntil(/Waiting 30 Workers 1 In progress 0 Delayed 3 Dead 30.*Backlog Drained in about \d/);
+  },
+
+  async "run and cancel delayed messages"(person) {
+    const delayed = () => person.page.locator("#delayed summary").allInnerTexts();
+    assert.deepEqual(await delayed(), ["in 2h", "in 3h", "in 4h"]);
+    await person.send("Run now");
+    await person.sees("Message 1 / 0 is due now", "--partition 1 --offset 0 --at now");
+    await person.reloadsUntil(/Waiting 31 Workers \d In progress 0 Delayed 2/);
+    await person.activate(person.page.locator("#delayed").getByRole("button", { name: "Cancel…" }));
+    await person.sees("in 3h");
+    await person.send("Cancel the message");
+    assert.deepEqual(await delayed(), ["in 4h"]);
+  },
+
+  async "go from a message to its state in every queue"(person) {
+    shell("highwater queue set jobs --group archive");
+    await person.follow("jobs", "Messages");
+    await person.send("Show", { search: "in 3h" });
+    await person.follow("0 / 0");
+    assert.match(await person.text(), /archive delayed until .* print done/);
+    await person.checkAccessibility();
+    await person.send("Run now");
+    await person.reloadsUntil(/archive waits for a worker/);
+    assert.match(shell(await person.command()), /archive +ready/);
+  },
+
+  async "group, search and export dead letters"(person) {
+    await person.follow("Dead letters", "print");
+    const patterns = ["HTTP 502 after * for request *", "no mailbox *", "order * has no address"];
+    assert.deepEqual((await person.page.getByLabel("Reasons", { exact: true }).getByRole("link").allInnerTexts()).sort(), patterns);
+    const exported = (await person.download("Export JSON")).trim().split("\n").map((line) => JSON.parse(line));
+    assert.equal(exported.length, 30);
+    const orders = exported.filter(({ message }) => message.value.number % 3 === 0);
+    assert.ok(orders.every(({ attempts, message }) => attempts[0].reason === CAUSES[0](message.value.number)));
+    await person.follow(patterns[2]);
+    assert.equal((await person.download("Export CSV")).match(/has no address/g).length, orders.length);
+    await person.send("Drop all that match…");
+    assert.match(shell((await person.command()).replace(" --yes", "")), new RegExp(`would drop ${orders.length} messages`));
+    await person.send(`Drop ${orders.length} messages`);
+    const { number } = exported.find(({ message }) => message.value.number % 3 === 2).message.value;
+    await person.send("Search", { search: `"number":${number}}` });
+    await person.sees(`Found 1 in ${30 - orders.length} dead letters`, `user${number}@example.com`);
+    await person.send("Redrive selected…");
+    await person.send("Redrive 1 message");
+    assert.equal((await api(JOBS)).dead, 29 - orders.length);
+  },
+
+  async "delete a queue and a group"(person) {
+    await person.follow("Queues", "print");
+    await person.send("Delete…");
+    await person.send("Delete the queue");
+    await person.sees("Deleted the queue print of jobs", "highwater queue delete jobs --group print --yes");
+    assert.deepEqual((await api("queues")).queues.map(({ group }) => group), ["archive", GROUP]);
+    await person.follow("Groups", GROUP);
+    await person.send("Delete…");
+    await person.send("Delete the group");
+    await person.sees("There are no consumer groups yet");
+  },
+
+  async "find escaped text, and download bytes"(person) {
+    shell(String.raw`highwater produce jobs '{"name": "Anna M\u00fcller"}'`);
+    const bytes = Buffer.from("\x89PNG\r\n\x1a\n\0\0\0\rIHDR", "latin1");
+    await api("topics/jobs/batch", { messages: [{ value_base64: bytes.toString("base64") }] });
+    await person.page.goto("/console/messages?topic=jobs");
+    await person.send("Show", { search: "MÜLLER" });
+    await person.sees("Found 1 in", '{"name": "Anna Müller"}');
+    assert.equal(shell(await person.command()).trim().split("\n").length, 1);
+    await person.send("Show", { search: "ihdr" });
+    await person.unfold("89 50");
+    await person.sees("49 48 44 52 .PNG........IHDR");
+    assert.deepEqual(await person.download("Download", null), bytes);
+  },
+
+  async "manage users, tokens and permissions"(person) {
     await person.follow("Users");
     await person.act("Create a user", { user: "admin", password: "pencil", admin: true });
     await person.checkAccessibility();
     await person.send("Log in", { user: "admin", password: "pencil" });
     await person.act("Create a user", { user: "<script>", password: "paper" });
     await person.checkAccessibility();
+    await person.follow("Tokens");
+    await person.act("Create a token", { name: "deploy", user: { choose: "admin" }, expires: "90d" });
+    const headers = { authorization: `Bearer ${await person.page.locator("#secret code").textContent()}` };
+    const isLetIn = async () => (await fetch(`http://${address}/v1/topics`, { headers })).ok;
+    await until("the token is valid", isLetIn);
+    assert.ok((await person.page.context().cookies()).every(({ name }) => name !== "highwater_notice"));
+    await person.follow("Continue");
+    await person.sees("deploy admin");
+    await person.checkAccessibility();
+    await person.send("Delete…");
+    await person.send("Delete the token");
+    await until("the token is refused", async () => !(await isLetIn()));
     await person.follow("Permissions");
     await person.act("Add a rule", { user: "<script>", name: "ord*" });
     await person.sees("<script> may read topic ord*");

@@ -25,6 +25,7 @@ use self::extract::Json;
 use crate::client::Client;
 use crate::problem::{self, Problem};
 
+pub(crate) use self::dead::History;
 pub(crate) use self::events::keep_event_source;
 pub(crate) use self::extract::parse_form;
 pub(crate) use self::groups::state_name;

@@ -7,18 +7,25 @@
 
 mod action;
 mod actions;
+mod causes;
 mod chart;
 mod command;
 mod cookies;
+mod dead_search;
+mod escapes;
 mod export;
+mod forecast;
 mod held_back;
+mod history;
 mod layout;
 mod login;
+mod needle;
 mod page;
 mod pages;
-mod rates;
+mod queue_settings;
 mod records;
 mod search;
+mod status;
 mod widgets;
 
 use axum::Router;
@@ -28,9 +35,9 @@ use axum::routing::{MethodRouter, get, post};
 
 use self::action::{Action, AnyAction};
 pub(crate) use self::cookies::session;
+pub(crate) use self::history::{History, sample};
 pub(crate) use self::login::Browser;
 use self::page::{AnyPage, Page};
-pub(crate) use self::rates::{Rates, sample};
 use crate::problem::Problem;
 
 /// The files that pages load: path, type and content.
@@ -48,10 +55,13 @@ pub(crate) fn routes() -> Router {
         (login::PATH, get(login::show).post(login::log_in)),
         (login::LOGOUT_PATH, post(login::log_out)),
         (export::PATH, get(export::download)),
+        (export::DEAD_PATH, get(export::download_dead)),
+        (export::VALUE_PATH, get(export::download_value)),
         page::<pages::Overview>(),
         page::<pages::Topics>(),
         page::<pages::Topic>(),
         page::<pages::Messages>(),
+        page::<pages::Message>(),
         page::<pages::Groups>(),
         page::<pages::Group>(),
         page::<pages::Queues>(),
@@ -62,6 +72,7 @@ pub(crate) fn routes() -> Router {
         page::<pages::Webhook>(),
         page::<pages::Nodes>(),
         page::<pages::Users>(),
+        page::<pages::Tokens>(),
         page::<pages::Rules>(),
         page::<pages::Audit>(),
         action::<actions::CreateTopic>(),
@@ -70,7 +81,11 @@ pub(crate) fn routes() -> Router {
         action::<actions::DeleteTopic>(),
         action::<actions::SendMessage>(),
         action::<actions::Seek>(),
+        action::<actions::DeleteGroup>(),
+        action::<actions::SetQueue>(),
+        action::<actions::DeleteQueue>(),
         action::<actions::Pause>(),
+        action::<actions::MoveMessage>(),
         action::<actions::MoveDeadLetters>(),
         action::<actions::Drain>(),
         action::<actions::MovePartition>(),
@@ -79,6 +94,8 @@ pub(crate) fn routes() -> Router {
         action::<actions::SetPassword>(),
         action::<actions::SetRoles>(),
         action::<actions::DeleteUser>(),
+        action::<actions::CreateToken>(),
+        action::<actions::DeleteToken>(),
         action::<actions::ChangeRule>(),
         action::<actions::TestWebhook>(),
         action::<actions::DeleteWebhook>(),

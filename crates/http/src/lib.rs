@@ -71,7 +71,7 @@ struct Context {
     options: Options,
     resources: Resources,
     control_budget: ByteBudget,
-    rates: console::Rates,
+    history: console::History,
     /// The turns of the console's searches, each of which holds megabytes.
     searches: tokio::sync::Semaphore,
 }
@@ -82,7 +82,7 @@ pub fn front(options: Options, resources: &Resources) -> Arc<dyn Front> {
     Arc::new(Gate::new(Arc::new(Context {
         resources: resources.clone(),
         control_budget: ByteBudget::new(CONTROL_BYTES),
-        rates: console::Rates::default(),
+        history: console::History::default(),
         searches: tokio::sync::Semaphore::new(SEARCHES_MAX),
         options,
     })))

@@ -52,6 +52,12 @@ pub fn size(bytes: u64) -> String {
     format!("{value:.digits$} {unit}")
 }
 
+/// Returns whether the value of a topic's setting means that there is no limit: Kafka's largest number, or -1 for a time
+/// or a size.
+pub fn is_unlimited(setting: &str, value: &str) -> bool {
+    value.parse() == Ok(i64::MAX) || (value == "-1" && matches!(setting.rsplit('.').next(), Some("ms" | "bytes")))
+}
+
 /// Formats a number with its noun: `1 record`, `2 records`.
 pub fn count<N: Display + PartialEq + From<u8>>(number: N, noun: &str) -> String {
     let plural = if number == N::from(1) { "" } else { "s" };

@@ -9,7 +9,7 @@ use highwater_client::{
 use highwater_types::{OffsetRange, open_transaction};
 
 use crate::output::{Page, Report, Table, numbers, row};
-use crate::text::{count, exact_duration, list, size};
+use crate::text::{count, exact_duration, is_unlimited, list, size};
 
 row! {
     pub(super) struct TopicRow(topic: &Topic) {
@@ -184,9 +184,10 @@ impl Report for Description {
         if !remarks.is_empty() {
             remarks.push('\n');
         }
-        let settings = self
-            .config
-            .iter()
+        let (defaults, changed): (Vec<_>, Vec<_>) = self.config.iter().partition(|row| row.is_default);
+        let settings = changed
+            .into_iter()
+            .chain(defaults)
             .map(|row| (&row.name, with_unit(&row.name, &row.value), if row.is_default { "default" } else { "topic" }));
         let mut head = Table::default();
         head.row(("topic", &self.topic));
@@ -209,10 +210,10 @@ impl Report for Description {
 
 /// Formats the value of a setting, followed by the same value in readable units.
 fn with_unit(name: &str, value: &str) -> String {
-    let Ok(number) = value.parse::<u64>() else { return value.to_owned() };
-    if number == i64::MAX.unsigned_abs() {
-        return format!("{value} (no limit)");
+    if is_unlimited(name, value) {
+        return format!("{value} (unlimited)");
     }
+    let Ok(number) = value.parse::<u64>() else { return value.to_owned() };
     let read = match name.rsplit('.').next() {
         Some("ms") => exact_duration(Duration::from_millis(number)),
         Some("bytes") => size(number),
@@ -230,7 +231,9 @@ mod tests {
         for (name, value, shown) in [
             ("retention.ms", "604800000", "604800000 (7days)"),
             ("segment.bytes", "1073741824", "1073741824 (1.0 GiB)"),
-            ("retention.bytes", "-1", "-1"),
+            ("retention.bytes", "-1", "-1 (unlimited)"),
+            ("flush.ms", "9223372036854775807", "9223372036854775807 (unlimited)"),
+            ("compression.gzip.level", "-1", "-1"),
             ("message.timestamp.type", "CreateTime", "CreateTime"),
         ] {
             assert_eq!(with_unit(name, value), shown);

@@ -43,7 +43,7 @@ struct DeadLetter<'a> {
 
 /// The failure history of a message.
 #[derive(Serialize, ToSchema)]
-pub(super) struct History<'a> {
+pub(crate) struct History<'a> {
     /// Why it is dead: `attempts`, `rejected` or `expired`.
     #[serde(skip_serializing_if = "Option::is_none")]
     cause: Option<&'static str>,
@@ -64,7 +64,7 @@ struct Attempt<'a> {
 }
 
 impl<'a> History<'a> {
-    pub(super) fn of(status: &'a v1::MessageStatus) -> Self {
+    pub(crate) fn of(status: &'a v1::MessageStatus) -> Self {
         let attempts = status.journal.iter().map(|v1::QueueAttempt { worker, at_ms, duration_ms, reason, number }| {
             Attempt { number: *number, worker, started_at: time(*at_ms), duration_ms: *duration_ms, reason }
         });

@@ -28,7 +28,15 @@ struct ListedQueue {
     group: String,
     /// The messages that are neither done nor dead.
     open: u64,
+    /// Those of them that wait for a worker or a retry.
+    due: u64,
+    /// Those of them that are not due yet.
+    delayed: u64,
+    /// Those of them that are with a worker.
+    leased: u64,
     dead: u64,
+    /// The workers that are connected, or have polled within a minute. Null while a node is too old to count them.
+    workers: Option<u32>,
     /// The reason, while the group is paused.
     paused: Option<String>,
 }
@@ -36,13 +44,18 @@ struct ListedQueue {
 /// Lists the queue groups.
 #[utoipa::path(get, path = "/v1/queues", tag = "queues", responses((status = 200, description = "Sorted.", body = Queues)))]
 pub(super) async fn list_queues(client: Client) -> Result<Json<Queues>> {
-    let queues = client.summary(false).await?.queues.into_iter().map(|((topic, group), counts)| ListedQueue {
-        topic: topic.to_string(),
-        group,
-        open: counts.open,
-        dead: counts.dead,
-        paused: counts.pause,
-    });
+    let queues =
+        client.summary_with_delays(false).await?.queues.into_iter().map(|((topic, group), counts)| ListedQueue {
+            topic: topic.to_string(),
+            group,
+            open: counts.open,
+            due: counts.due(),
+            delayed: counts.delayed,
+            leased: counts.leased,
+            dead: counts.dead,
+            workers: counts.workers(),
+            paused: counts.pause,
+        });
     Ok(Json(Queues { queues: queues.collect() }))
 }
 
@@ -51,6 +64,8 @@ pub(super) async fn list_queues(client: Client) -> Result<Json<Queues>> {
 pub(crate) struct QueueCounts {
     /// Not done, not dead, and not leased; includes `delayed` and `resting`.
     pub(crate) waiting: u64,
+    /// `waiting` without `delayed`.
+    pub(crate) due: u64,
     pub(crate) delayed: u64,
     /// Failed, and waiting for the retry.
     pub(crate) resting: u64,
@@ -62,12 +77,17 @@ pub(crate) struct QueueCounts {
     pub(crate) oldest_age_ms: Option<u64>,
     /// The reason, while the group is paused.
     paused: Option<String>,
+    /// The workers that are connected, or have polled within a minute. Null while a node is too old to count them.
+    pub(crate) workers: Option<u32>,
 }
 
 impl QueueCounts {
-    pub(crate) fn of(partitions: &[v1::QueuePartition]) -> Self {
+    pub(crate) fn of(described: &v1::DescribeQueueResponse) -> Self {
+        let partitions = &described.partitions;
         let sum = |count: fn(&v1::QueuePartition) -> u64| partitions.iter().map(count).sum();
         Self {
+            workers: described.workers,
+            due: sum(|partition| partition.waiting.saturating_sub(partition.delayed)),
             waiting: sum(|partition| partition.waiting),
             delayed: sum(|partition| partition.delayed),
             resting: sum(|partition| partition.resting),
@@ -87,7 +107,7 @@ impl QueueCounts {
 )]
 pub(super) async fn describe_queue(client: Client, Path(queue): Path<QueuePath>) -> Result<Json<QueueCounts>> {
     let request = v1::DescribeQueueRequest { topic: queue.topic, group: queue.group, partition: None };
-    Ok(Json(QueueCounts::of(&client.describe_queue(request).await?.partitions)))
+    Ok(Json(QueueCounts::of(&client.describe_queue(request).await?)))
 }
 
 /// Omitted settings are unchanged.

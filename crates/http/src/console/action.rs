@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 
 use super::cookies::{FormToken, Notice};
 use super::layout::Section;
-use super::page::{View, Visit};
+use super::page::{Needs, View, Visit};
 use super::widgets::{command_line, hidden};
 use crate::api::parse_form;
 use crate::body;
@@ -23,6 +23,8 @@ const CONFIRMED: &str = "confirmed";
 pub(super) trait Action: DeserializeOwned + Send + Sync + 'static {
     const PATH: &'static str;
     const SECTION: Section;
+    /// True if [`Action::run`] returns a secret. It is shown in the answer, and so never passes through a cookie.
+    const RETURNS_SECRET: bool = false;
 
     /// Returns the command line that does the same.
     fn command(&self) -> String;
@@ -67,6 +69,7 @@ enum Step {
 pub(super) struct AnyAction {
     path: &'static str,
     section: Section,
+    returns_secret: bool,
     parse: fn(&[u8]) -> Result<Box<dyn Parsed>>,
 }
 
@@ -93,7 +96,12 @@ impl<A: Action> Parsed for A {
 
 impl AnyAction {
     pub(super) fn of<A: Action>() -> Self {
-        Self { path: A::PATH, section: A::SECTION, parse: |form| Ok(Box::new(parse_form::<A>(form)?)) }
+        Self {
+            path: A::PATH,
+            section: A::SECTION,
+            returns_secret: A::RETURNS_SECRET,
+            parse: |form| Ok(Box::new(parse_form::<A>(form)?)),
+        }
     }
 
     /// The address of an action stays in the browser after a preview. Opened again, it leads to the action's section.
@@ -114,14 +122,15 @@ impl AnyAction {
                 fields.push((CONFIRMED.to_owned(), client.clock().now().as_ms().to_string()));
                 return Ok(Step::Show(question(self.path, preview, &fields, &command, &next)));
             }
-            Ok(done(&Notice { text: action.boxed_run(&client).await?, command }, &next))
+            let notice = Notice { text: action.boxed_run(&client).await?, command };
+            Ok(if self.returns_secret { Step::Show(secret(&notice, &next)) } else { done(&notice, &next) })
         };
         let view = match step.await {
             Ok(Step::Leave(response)) => return response,
             Ok(Step::Show(view)) => Ok(view),
             Err(problem) => Err(problem),
         };
-        match Visit::new(client, head.uri.clone(), &head.headers, false).await {
+        match Visit::new(client, head.uri.clone(), &head.headers, Needs::default()).await {
             Ok(visit) => visit.answer(self.section, view),
             // The error of the action may say that its outcome is unknown, which a refusal must not hide.
             Err(problem) => super::refusal(view.err().unwrap_or(problem), &head.uri),
@@ -137,10 +146,22 @@ fn question(path: &str, preview: Preview, fields: &[(String, String)], command: 
         form method="post" action=(path) {
             (hidden(fields))
             button.primary { (preview.order) }
-            a.button href=(next) { "Cancel" }
+            a.button href=(next) { "Go back" }
         }
     };
     View::new(format!("{}?", preview.order), body)
+}
+
+fn secret(Notice { text, command }: &Notice, next: &str) -> View {
+    let body = html! {
+        .notice.good role="status" {
+            p { "Copy the secret now. The cluster does not keep it, so it cannot be shown again." }
+            #secret.command { pre { code { (text) } } }
+        }
+        (command_line(command))
+        p { a.button href=(next) { "Continue" } }
+    };
+    View::new("Created", body)
 }
 
 /// Leads on to the next page, so that reloading does not repeat the change.

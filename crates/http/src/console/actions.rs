@@ -1,15 +1,19 @@
 //! The actions, by what they change.
 
 mod access;
+mod dead;
 mod groups;
 mod nodes;
 mod queues;
+mod tokens;
 mod topics;
 mod webhooks;
 
 pub(super) use self::access::{ChangeRule, CreateUser, DeleteUser, SetPassword, SetRoles};
-pub(super) use self::groups::Seek;
+pub(super) use self::dead::MoveDeadLetters;
+pub(super) use self::groups::{DeleteGroup, Seek};
 pub(super) use self::nodes::{Balance, Drain, MovePartition};
-pub(super) use self::queues::{MoveDeadLetters, Pause};
+pub(super) use self::queues::{DeleteQueue, MoveMessage, Pause, SetQueue};
+pub(super) use self::tokens::{CreateToken, DeleteToken};
 pub(super) use self::topics::{AddPartitions, ChangeSetting, CreateTopic, DeleteTopic, SendMessage};
 pub(super) use self::webhooks::{DeleteWebhook, TestWebhook};

@@ -1,5 +1,9 @@
 //! The command lines that pages show.
 
+use highwater_proto::v1;
+
+use super::escapes;
+
 /// A command line that can be pasted into a shell.
 pub(super) struct Command {
     options: String,
@@ -35,9 +39,24 @@ impl Command {
         self
     }
 
+    /// Adds the conditions that a filter for dead letters has on their reason and cause.
+    pub(super) fn conditions(self, filter: &v1::DeadFilter) -> Self {
+        let reason = match filter.reason.as_str() {
+            "" => String::new(),
+            pattern if filter.reason_is_pattern => format!("pattern={pattern}"),
+            text => format!("reason~{text}"),
+        };
+        let cause = if filter.cause() == v1::DeathCause::Expired { "cause=expired" } else { "" };
+        self.option("where", &reason).option("where", cause)
+    }
+
     /// Returns the line with a filter for a text behind it, unless that is empty.
     pub(super) fn filtered_line(self, text: &str) -> String {
-        if text.is_empty() { self.line() } else { format!("{} | grep -iF -- {}", self.line(), quoted(text)) }
+        match escapes::expression(text) {
+            _ if text.is_empty() => self.line(),
+            None => format!("{} | grep -iF -- {}", self.line(), quoted(text)),
+            Some(expression) => format!("{} | grep -iE -- {}", self.line(), quoted(&expression)),
+        }
     }
 
     pub(super) fn line(self) -> String {

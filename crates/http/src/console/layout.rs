@@ -21,11 +21,12 @@ pub(super) enum Section {
     Webhooks,
     Nodes,
     Users,
+    Tokens,
     Rules,
     Audit,
 }
 
-const NAVIGATION: [(Section, &str, &str); 10] = [
+const NAVIGATION: &[(Section, &str, &str)] = &[
     (Section::Overview, "Overview", pages::Overview::PATH),
     (Section::Topics, "Topics", pages::Topics::PATH),
     (Section::Groups, "Groups", pages::Groups::PATH),
@@ -34,6 +35,7 @@ const NAVIGATION: [(Section, &str, &str); 10] = [
     (Section::Webhooks, "Webhooks", pages::Webhooks::PATH),
     (Section::Nodes, "Nodes", pages::Nodes::PATH),
     (Section::Users, "Users", pages::Users::PATH),
+    (Section::Tokens, "Tokens", pages::Tokens::PATH),
     (Section::Rules, "Permissions", pages::Rules::PATH),
     (Section::Audit, "Audit", pages::Audit::PATH),
 ];
@@ -54,7 +56,7 @@ pub(super) fn whole(visit: &Visit, current: Section, view: &View) -> Html<String
         }
         nav aria-label="Sections" {
             @for (section, name, path) in NAVIGATION {
-                a href=(path) aria-current=[(section == current).then_some("page")] { (name) }
+                a href=(path) aria-current=[(*section == current).then_some("page")] { (name) }
             }
         }
     };

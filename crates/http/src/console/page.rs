@@ -22,6 +22,8 @@ pub(super) trait Page: DeserializeOwned + Send + 'static {
     const SECTION: Section;
     /// True if the page needs the stream groups in [`Visit::summary`].
     const HAS_GROUPS: bool = false;
+    /// True if the page needs the delayed messages of all queues in [`Visit::summary`].
+    const HAS_DELAYS: bool = false;
 
     fn view(self, visit: &Visit) -> impl Future<Output = Result<View>> + Send;
 }
@@ -53,6 +55,13 @@ impl View {
     }
 }
 
+/// What a page needs in [`Visit::summary`] beyond the counts that every page shows.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Needs {
+    groups: bool,
+    delays: bool,
+}
+
 /// One request of a browser.
 pub(super) struct Visit {
     pub(super) client: Client,
@@ -63,8 +72,10 @@ pub(super) struct Visit {
 }
 
 impl Visit {
-    pub(super) async fn new(client: Client, uri: Uri, headers: &HeaderMap, with_groups: bool) -> Result<Self> {
-        let summary = client.summary(with_groups).await?;
+    pub(super) async fn new(client: Client, uri: Uri, headers: &HeaderMap, needs: Needs) -> Result<Self> {
+        let summary =
+            if needs.delays { client.summary_with_delays(needs.groups) } else { client.summary(needs.groups) };
+        let summary = summary.await?;
         // A refresh in the background, perhaps of another tab, leaves the notice for the page that it is meant for.
         let notice = Notice::of(headers).filter(|_| !headers.contains_key("highwater-refresh"));
         Ok(Self { client, summary, token: FormToken::of(headers), notice, uri })
@@ -111,7 +122,7 @@ impl Visit {
 #[derive(Clone, Copy)]
 pub(super) struct AnyPage {
     section: Section,
-    has_groups: bool,
+    needs: Needs,
     view: fn(&Visit) -> BoxFuture<'_, Result<View>>,
 }
 
@@ -119,7 +130,7 @@ impl AnyPage {
     pub(super) fn of<P: Page>() -> Self {
         Self {
             section: P::SECTION,
-            has_groups: P::HAS_GROUPS,
+            needs: Needs { groups: P::HAS_GROUPS, delays: P::HAS_DELAYS },
             view: |visit| {
                 Box::pin(async { parse_form::<P>(visit.uri.query().unwrap_or_default().as_bytes())?.view(visit).await })
             },
@@ -128,7 +139,7 @@ impl AnyPage {
 
     pub(super) fn route(self) -> MethodRouter {
         get(async move |client: Client, uri: Uri, headers: HeaderMap| {
-            match Visit::new(client, uri.clone(), &headers, self.has_groups).await {
+            match Visit::new(client, uri.clone(), &headers, self.needs).await {
                 Ok(visit) => visit.answer(self.section, (self.view)(&visit).await),
                 Err(problem) => super::refusal(problem, &uri),
             }

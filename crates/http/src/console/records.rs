@@ -1,23 +1,77 @@
 //! Shows the key, the value and the headers of a record.
 
+use axum::http::StatusCode;
 use highwater_notation::text::size;
 use highwater_proto::v1;
 use maud::{Markup, html};
+use serde::de::IgnoredAny;
 
+use super::escapes::readable;
+use super::export::VALUE_PATH;
+use super::widgets::address;
+use crate::client::Client;
+use crate::problem::{Problem, Result};
 use crate::value::Value;
 
-/// The most bytes of a value on a page; an export has all.
+/// The most bytes of a value on a page; a download has all.
 const SHOWN_BYTES_MAX: usize = 16 << 10;
+const BINARY_BYTES_MAX: usize = 1 << 10;
 const LINE_BYTES_MAX: usize = 160;
 const HEADERS_MAX: usize = 50;
 /// Deeper JSON is not indented any further, so that brackets alone do not fill megabytes.
 const DEPTH_MAX: usize = 12;
 
+/// The place of a message.
+#[derive(Clone, Copy)]
+pub(super) struct Place<'a> {
+    pub(super) topic: &'a str,
+    pub(super) partition: u32,
+    pub(super) offset: i64,
+}
+
+impl Place<'_> {
+    pub(super) fn address(self, path: &str) -> String {
+        let (partition, offset) = (self.partition.to_string(), self.offset.to_string());
+        address(path, &[("topic", self.topic), ("partition", &partition), ("offset", &offset)])
+    }
+
+    /// Returns the message with its state in each queue.
+    pub(super) async fn locate(self, client: &Client) -> Result<v1::LocatedMessage> {
+        let Self { topic, partition, offset } = self;
+        let request = v1::LocateRequest {
+            topic: topic.to_owned(),
+            partition: Some(partition),
+            offset: Some(offset),
+            ..Default::default()
+        };
+        client.locate_messages(request).await?.messages.pop().ok_or_else(|| {
+            let text =
+                format!("partition {partition} of {topic} has no message at offset {offset}, or no longer has it");
+            Problem::new(StatusCode::NOT_FOUND, "unknown-message", text)
+        })
+    }
+}
+
+/// Returns whether a text is an object, an array or a string of JSON, whatever type it was sent as.
+fn is_json(text: &str) -> bool {
+    text.trim_start().starts_with(['{', '[', '"']) && serde_json::from_str::<IgnoredAny>(text).is_ok()
+}
+
+fn hexadecimal(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x} ")).collect()
+}
+
 /// Returns the beginning of bytes as text, or else in hexadecimal digits.
 fn beginning(bytes: &[u8], is_binary: bool, bytes_max: usize) -> String {
     let (shown, used) = match std::str::from_utf8(bytes) {
-        Ok(text) if !is_binary => (text.split_at(text.floor_char_boundary(bytes_max)).0.to_owned(), bytes_max),
-        _ => (bytes.iter().take(bytes_max / 3).map(|byte| format!("{byte:02x} ")).collect(), bytes_max / 3),
+        Ok(text) if !is_binary => {
+            let (start, _) = text.split_at(text.floor_char_boundary(bytes_max));
+            (
+                if start.contains('\\') && is_json(text) { readable(start).into_owned() } else { start.to_owned() },
+                bytes_max,
+            )
+        }
+        _ => (hexadecimal(bytes.get(..bytes_max / 3).unwrap_or(bytes)), bytes_max / 3),
     };
     if bytes.len() > used { shown + "…" } else { shown }
 }
@@ -27,29 +81,52 @@ pub(super) fn key(record: &v1::Record) -> Markup {
 }
 
 /// Shows one line of the value, which opens to the whole record.
-pub(super) fn content(record: &v1::Record) -> Markup {
-    let (value, bytes) = (Value::of_record(record), record.value.as_deref().unwrap_or_default());
-    let text = |bytes_max| beginning(bytes, matches!(value, Some(Value::Binary(_))), bytes_max);
-    let (kind, whole) = match value {
-        None => ("No value", html! {}),
-        Some(Value::Json(_)) => ("JSON", json(&text(SHOWN_BYTES_MAX))),
-        Some(Value::Text(_)) => ("Text", html! { (text(SHOWN_BYTES_MAX)) }),
-        Some(Value::Binary(_)) => ("Bytes", html! { (text(SHOWN_BYTES_MAX)) }),
-    };
+pub(super) fn content(place: Place<'_>, record: &v1::Record) -> Markup {
+    let bytes = record.value.as_deref().unwrap_or_default();
+    let line = beginning(bytes, matches!(Value::of_record(record), Some(Value::Binary(_))), LINE_BYTES_MAX);
     html! {
         details.record {
-            summary { @if bytes.trim_ascii().is_empty() { span.muted { "(empty)" } } @else { code { (text(LINE_BYTES_MAX)) } } }
-            p.muted { (kind) ", " (size(bytes.len() as u64)) @if bytes.len() > SHOWN_BYTES_MAX { ". An export has all of it." } }
-            @if !bytes.is_empty() { pre { (whole) } }
-            @for header in record.headers.iter().take(HEADERS_MAX) {
-                div { code {
-                    b { (beginning(header.name.as_bytes(), false, LINE_BYTES_MAX)) } ": "
-                    (beginning(header.value.as_deref().unwrap_or_default(), false, 4 * LINE_BYTES_MAX))
-                } }
-            }
-            @if record.headers.len() > HEADERS_MAX { p.muted { "An export has all " (record.headers.len()) " headers." } }
+            summary { @if bytes.trim_ascii().is_empty() { span.muted { "(empty)" } } @else { code { (line) } } }
+            (details(place, record))
         }
     }
+}
+
+/// Shows the value and the headers.
+pub(super) fn whole(place: Place<'_>, record: &v1::Record) -> Markup {
+    html! { .record.card { (details(place, record)) } }
+}
+
+fn details(place: Place<'_>, record: &v1::Record) -> Markup {
+    let bytes = record.value.as_deref().unwrap_or_default();
+    let text = || beginning(bytes, false, SHOWN_BYTES_MAX);
+    let (kind, shown, shown_max) = match Value::of_record(record) {
+        None => ("No value", html! {}, 0),
+        Some(Value::Json(_)) => ("JSON", html! { pre { (json(&text())) } }, SHOWN_BYTES_MAX),
+        Some(Value::Text(_)) => ("Text", html! { pre { (text()) } }, SHOWN_BYTES_MAX),
+        Some(Value::Binary(_)) => ("Bytes", dump(bytes.get(..BINARY_BYTES_MAX).unwrap_or(bytes)), BINARY_BYTES_MAX),
+    };
+    html! {
+        p.muted {
+            (kind) ", " (size(bytes.len() as u64))
+            @if bytes.len() > shown_max { ", of which the first " (size(shown_max as u64)) " are shown" } ". "
+            @if !bytes.is_empty() { a href=(place.address(VALUE_PATH)) { "Download" } }
+        }
+        @if !bytes.is_empty() { (shown) }
+        @for header in record.headers.iter().take(HEADERS_MAX) {
+            div { code {
+                b { (beginning(header.name.as_bytes(), false, LINE_BYTES_MAX)) } ": "
+                (beginning(header.value.as_deref().unwrap_or_default(), false, 4 * LINE_BYTES_MAX))
+            } }
+        }
+        @if record.headers.len() > HEADERS_MAX { p.muted { "An export has all " (record.headers.len()) " headers." } }
+    }
+}
+
+/// Shows bytes in hexadecimal digits, and beside them as text. The style sheet breaks both columns after the same byte.
+fn dump(bytes: &[u8]) -> Markup {
+    let letter = |byte: &u8| if byte.is_ascii_graphic() || *byte == b' ' { char::from(*byte) } else { '.' };
+    html! { pre.dump { span { (hexadecimal(bytes)) } span.string { (bytes.iter().map(letter).collect::<String>()) } } }
 }
 
 /// Indents JSON and marks its parts. It works on the text, so that long numbers and the order of keys stay as they are,

@@ -11,16 +11,16 @@ use std::time::Duration;
 use futures_util::stream::{self, StreamExt};
 use highwater_proto::v1;
 use highwater_types::ErrorCode;
-use memchr::memmem::Finder;
 use prost::Message as _;
 use serde::Deserialize;
 
+use super::needle::Needle;
 use crate::client::Client;
 use crate::problem::{Problem, Result};
 use crate::reading::{self, at_offset, format_offsets, parse_offsets};
 
 const SCANNED_BYTES_MAX: usize = 64 << 20;
-const FOUND_BYTES_MAX: usize = 16 << 20;
+pub(super) const FOUND_BYTES_MAX: usize = 16 << 20;
 /// The bytes that all partitions together read ahead.
 const AHEAD_BYTES: usize = 2 << 20;
 const READS_AT_ONCE: usize = 32;
@@ -34,7 +34,7 @@ pub(super) struct Search {
     pub(super) partition: Option<u32>,
     /// A position to read on from; empty for the newest messages first.
     pub(super) from: String,
-    /// A text in the key, the value or a header. The case of ASCII letters does not matter.
+    /// A text in the key, the value or a header.
     pub(super) search: String,
     /// The offsets at which an earlier search stopped.
     pub(super) cursor: String,
@@ -79,9 +79,8 @@ impl Search {
         }
         let mut turns: BinaryHeap<_> =
             readers.iter().zip(0..).filter_map(|(reader, place)| Some((reader.rank()?, place))).collect();
-        let (wanted, mut found, mut found_bytes) =
-            (self.search.to_ascii_lowercase(), Found { is_held_back, ..Found::default() }, 0);
-        let finder = Finder::new(&wanted);
+        let (needle, mut found, mut found_bytes) =
+            (Needle::new(&self.search), Found { is_held_back, ..Found::default() }, 0);
         while found.messages.len() < count
             && found_bytes < FOUND_BYTES_MAX
             && let Some((_, place)) = turns.pop()
@@ -89,7 +88,7 @@ impl Search {
             && let Some(record) = reader.ahead.pop_front()
         {
             found.scanned += 1;
-            if wanted.is_empty() || contains(&record, &finder) {
+            if needle.is_in_record(&record) {
                 found_bytes += record.encoded_len();
                 found.messages.push((reader.partition, record));
             }
@@ -191,12 +190,6 @@ impl Reader {
             None => Some(if self.is_backward { self.unread.end } else { self.unread.start }),
         }
     }
-}
-
-fn contains(record: &v1::Record, finder: &Finder<'_>) -> bool {
-    let headers = record.headers.iter().flat_map(|header| [Some(header.name.as_bytes()), header.value.as_deref()]);
-    let mut parts = [record.key.as_deref(), record.value.as_deref()].into_iter().chain(headers).flatten();
-    parts.any(|part| finder.find(&part.to_ascii_lowercase()).is_some())
 }
 
 fn too_many_partitions() -> Problem {

@@ -1,5 +1,6 @@
 //! Any node answers over HTTP, also for a leader that was killed.
 
+use highwater_client::{MessageOutcome, WorkerHandle};
 use highwater_tests::http::{Http, Receiver};
 use serde_json::json;
 
@@ -20,6 +21,36 @@ fn a_worker_that_does_not_wait_gets_what_another_node_has() {
             let received = http.post("/v1/queues/orders/mail/receive", "").await.is(200);
             assert_eq!(each(&received["messages"], "value"), json!([number]));
         }
+    });
+}
+
+#[test]
+fn every_node_counts_each_worker_once_wherever_it_is_connected() {
+    with_three(Wire::Memory, async |cluster| {
+        cluster.create_topic("orders", 3, 1).await;
+        http(cluster, 1).put("/v1/queues/orders/mail", "").await.is(201);
+        let are_counted = async |workers: u32| {
+            for number in 1..=3 {
+                let http = http(cluster, number);
+                until(&format!("node {number} counts {workers}"), async || {
+                    let (all, one) = (http.get("/v1/queues").await.is(200), http.get("/v1/queues/orders/mail").await);
+                    all["queues"][0]["workers"] == workers && one.is(200)["workers"] == workers
+                })
+                .await;
+            }
+        };
+        let client = cluster.client().await;
+        let workers = [(), ()].map(|()| client.worker("orders", "mail").name("same").build());
+        let handles = workers.each_ref().map(|worker| worker.handle());
+        let running = workers.map(|worker| tokio::spawn(worker.run(async |_| MessageOutcome::Ack)));
+        are_counted(2).await;
+        handles.iter().for_each(WorkerHandle::stop);
+        futures_util::future::join_all(running).await;
+        are_counted(0).await;
+        for number in 1..=3 {
+            http(cluster, number).post("/v1/queues/orders/mail/receive", json!({"worker": "cron"})).await.is(200);
+        }
+        are_counted(1).await;
     });
 }
 

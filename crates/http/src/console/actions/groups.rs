@@ -1,4 +1,4 @@
-//! Moves a stream group to other offsets.
+//! Moves a stream group to other offsets, or deletes it.
 
 use highwater_proto::v1;
 use maud::html;
@@ -10,7 +10,7 @@ use crate::console::command::Command;
 use crate::console::layout::Section;
 use crate::console::pages::Group;
 use crate::console::widgets::{PAGE_ROWS, counted, number, or_dash, table};
-use crate::problem::Result;
+use crate::problem::{Problem, Result};
 use crate::reading::as_argument;
 
 #[derive(Deserialize)]
@@ -70,6 +70,41 @@ impl Action for Seek {
     async fn run(&self, client: &Client) -> Result<String> {
         let changes = self.seek(client, false).await?;
         Ok(effect(&changes).map_or_else(|| "Moved.".to_owned(), |effect| format!("Moved. {effect}")))
+    }
+}
+
+#[derive(Deserialize)]
+pub(crate) struct DeleteGroup {
+    group: String,
+}
+
+impl Action for DeleteGroup {
+    const PATH: &'static str = "/console/group/delete";
+    const SECTION: Section = Section::Groups;
+
+    fn command(&self) -> String {
+        Command::new("group delete", &[&self.group]).flag("yes", true).line()
+    }
+
+    async fn preview(&self, client: &Client) -> Result<Option<Preview>> {
+        let request = v1::DescribeGroupRequest { group: self.group.clone() };
+        let group = client.describe_group(request).await?.group.unwrap_or_default();
+        if !group.members.is_empty() {
+            let members = counted(group.members.len() as u64, "member");
+            return Err(Problem::invalid(format!("the group has {members}; stop its members before you delete it")));
+        }
+        let body = html! {
+            p.notice.bad {
+                b { (self.group) } " is deleted permanently, with its offsets in "
+                (counted(group.offsets.len() as u64, "partition")) ". A reader that uses this name again starts as a new group."
+            }
+        };
+        Ok(Some(Preview { order: "Delete the group".to_owned(), body }))
+    }
+
+    async fn run(&self, client: &Client) -> Result<String> {
+        client.delete_group(v1::DeleteGroupRequest { group: self.group.clone() }).await?;
+        Ok(format!("Deleted {}.", self.group))
     }
 }
 

@@ -1,21 +1,121 @@
-//! Pauses and resumes queue groups, and redrives or drops dead letters.
+//! Creates, configures, pauses and deletes queue groups, and runs or cancels single messages.
 
 use highwater_proto::v1;
 use maud::html;
 use serde::Deserialize;
 
-use crate::client::{Client, MoveDead};
+use crate::api::QueueCounts;
+use crate::client::Client;
 use crate::console::action::{Action, Preview};
 use crate::console::command::Command;
 use crate::console::layout::Section;
-use crate::console::pages::{DeadLetters, Queue, reason_of};
-use crate::console::records;
-use crate::console::widgets::{PAGE_ROWS, counted, table};
+use crate::console::pages::{Message, Queue};
+use crate::console::queue_settings::Edited;
+use crate::console::records::{self, Place};
+use crate::console::widgets::counted;
 use crate::problem::{Problem, Result};
-use crate::reading::parse_offsets;
 
-/// The dead letters that a preview shows.
-const EXAMPLES: u32 = 5;
+async fn counts(client: &Client, topic: &str, group: &str) -> Result<QueueCounts> {
+    let request = v1::DescribeQueueRequest { topic: topic.to_owned(), group: group.to_owned(), partition: None };
+    Ok(QueueCounts::of(&client.describe_queue(request).await?))
+}
+
+/// Has the fields `topic` and `group`, those of the settings, and for a new queue `from`.
+#[derive(Deserialize)]
+#[serde(transparent)]
+pub(crate) struct SetQueue(Vec<(String, String)>);
+
+impl SetQueue {
+    fn field(&self, wanted: &str) -> &str {
+        self.0.iter().find(|(name, _)| name == wanted).map_or("", |(_, value)| value)
+    }
+}
+
+impl Action for SetQueue {
+    const PATH: &'static str = "/console/queue/set";
+    const SECTION: Section = Section::Queues;
+
+    fn command(&self) -> String {
+        let command = Command::new("queue set", &[self.field("topic")]).option("group", self.field("group"));
+        let options = Edited::of(&self.0).unwrap_or_default().options;
+        let command = options.iter().fold(command, |command, (name, value)| command.option(name, value));
+        command.option("from", self.field("from")).line()
+    }
+
+    fn next(&self) -> String {
+        Queue::address(self.field("topic"), self.field("group"))
+    }
+
+    async fn run(&self, client: &Client) -> Result<String> {
+        let (topic, group, from) = (self.field("topic").to_owned(), self.field("group").to_owned(), self.field("from"));
+        let Edited { settings, options } = Edited::of(&self.0)?;
+        if from.is_empty() {
+            // Fails if the queue was deleted meanwhile, which would otherwise be created again.
+            counts(client, &topic, &group).await?;
+            if options.is_empty() {
+                return Ok("No setting was changed.".to_owned());
+            }
+        } else {
+            let existing = client.list_queues(v1::ListQueuesRequest { topic: topic.clone(), partition: None }).await?;
+            if existing.queues.iter().any(|queue| queue.group == group) {
+                return Err(Problem::invalid(format!(
+                    "{topic} has a queue {group} already; change its settings on its page"
+                )));
+            }
+        }
+        let request = v1::SetQueueRequest {
+            topic,
+            group,
+            settings: Some(settings),
+            from_end: from == "end",
+            ..Default::default()
+        };
+        let names: Vec<&str> = options.iter().map(|(name, _)| *name).collect();
+        Ok(match client.set_queue(request).await?.is_new {
+            true => "Created the queue.".to_owned(),
+            false => format!("Changed {}.", names.join(", ")),
+        })
+    }
+}
+
+#[derive(Deserialize)]
+pub(crate) struct DeleteQueue {
+    topic: String,
+    group: String,
+}
+
+impl Action for DeleteQueue {
+    const PATH: &'static str = "/console/queue/delete";
+    const SECTION: Section = Section::Queues;
+
+    fn command(&self) -> String {
+        Command::new("queue delete", &[&self.topic]).option("group", &self.group).flag("yes", true).line()
+    }
+
+    async fn preview(&self, client: &Client) -> Result<Option<Preview>> {
+        let counts = counts(client, &self.topic, &self.group).await?;
+        let body = html! {
+            p.notice.bad {
+                "The queue " b { (self.group) } " is deleted permanently, with its settings, "
+                (counted(counts.waiting + counts.leased, "open message")) " and " (counted(counts.dead, "dead letter"))
+                ". The messages stay in " b { (self.topic) } "."
+            }
+            @if let Some(workers) = counts.workers.filter(|workers| *workers > 0) {
+                p.notice.warn {
+                    "It has " (counted(workers.into(), "worker")) ". Stop the workers first: a worker creates its queue again, \
+                    which then delivers all messages of the topic."
+                }
+            }
+        };
+        Ok(Some(Preview { order: "Delete the queue".to_owned(), body }))
+    }
+
+    async fn run(&self, client: &Client) -> Result<String> {
+        let (topic, group) = (self.topic.clone(), self.group.clone());
+        client.delete_queue(v1::DeleteQueueRequest { topic, group, partition: None }).await?;
+        Ok(format!("Deleted the queue {} of {}.", self.group, self.topic))
+    }
+}
 
 #[derive(Deserialize)]
 pub(crate) struct Pause {
@@ -53,120 +153,68 @@ impl Action for Pause {
     }
 }
 
+/// Makes a message due now, or cancels it.
 #[derive(Deserialize)]
-pub(crate) struct MoveDeadLetters {
+pub(crate) struct MoveMessage {
     topic: String,
     group: String,
-    /// Drops them instead of redriving them.
+    partition: u32,
+    offset: i64,
     #[serde(default)]
-    drop: bool,
-    /// Means all whose reason contains `reason`, instead of the selected ones.
+    cancel: bool,
+    /// Leads to the page of the message instead of that of the queue.
     #[serde(default)]
-    all: bool,
-    #[serde(default)]
-    reason: String,
-    /// Each as `PARTITION:OFFSET`.
-    #[serde(default)]
-    selected: Vec<String>,
-    /// The time of the preview. Messages that died later were not in it, and stay.
-    confirmed: Option<i64>,
+    stay: bool,
 }
 
-impl MoveDeadLetters {
-    fn filters(&self) -> Vec<v1::DeadFilter> {
-        if self.all {
-            return vec![v1::DeadFilter { reason: self.reason.clone(), ..Default::default() }];
-        }
-        let selected = self.selected.iter().take(PAGE_ROWS).filter_map(|text| parse_offsets(text)?.pop_first());
-        let filter = |(partition, offset): (u32, i64)| v1::DeadFilter {
-            partition: Some(partition),
-            start: Some(offset),
-            end: Some(offset.saturating_add(1)),
-            ..Default::default()
-        };
-        selected.map(filter).collect()
-    }
-
-    /// Returns the number of messages, and whether more match than one step takes.
-    async fn apply(&self, client: &Client, validate_only: bool) -> Result<(u64, bool)> {
-        let call: MoveDead =
-            if self.drop { highwater_service::Client::drop_dead } else { highwater_service::Client::redrive };
-        let (mut count, mut has_more) = (0, false);
-        let since_preview = |at_ms: i64| u64::try_from(client.clock().now().as_ms().saturating_sub(at_ms)).ok();
-        for filter in self.filters() {
-            let filter = Some(v1::DeadFilter { dead_for_ms_min: self.confirmed.and_then(since_preview), ..filter });
-            let request = v1::MoveDeadRequest {
-                topic: self.topic.clone(),
-                group: self.group.clone(),
-                filter,
-                validate_only,
-                ..Default::default()
-            };
-            let moved = call(client, request).await?;
-            (count, has_more) = (count + moved.messages, has_more || moved.has_more);
-        }
-        Ok((count, has_more))
+impl MoveMessage {
+    fn place(&self) -> Place<'_> {
+        Place { topic: &self.topic, partition: self.partition, offset: self.offset }
     }
 }
 
-impl Action for MoveDeadLetters {
-    const PATH: &'static str = "/console/dead-letters/move";
-    const SECTION: Section = Section::Dead;
+impl Action for MoveMessage {
+    const PATH: &'static str = "/console/queue/message";
+    const SECTION: Section = Section::Queues;
 
     fn command(&self) -> String {
-        let lines = self.filters().into_iter().map(|filter| {
-            let condition = if filter.reason.is_empty() { String::new() } else { format!("reason~{}", filter.reason) };
-            let offset = filter.start.map(|offset| offset.to_string()).unwrap_or_default();
-            let command = Command::new(if self.drop { "dlq drop" } else { "dlq redrive" }, &[&self.topic]);
-            let command = command.option("group", &self.group).option("where", &condition);
-            command.number("partition", filter.partition).option("offset", &offset).flag("yes", true).line()
-        });
-        lines.collect::<Vec<_>>().join("\n")
+        let (verb, at) = if self.cancel { ("queue cancel", "") } else { ("queue reschedule", "now") };
+        let command = Command::new(verb, &[&self.topic]).option("group", &self.group);
+        command
+            .number("partition", Some(self.partition))
+            .option("offset", &self.offset.to_string())
+            .option("at", at)
+            .line()
     }
 
     fn next(&self) -> String {
-        DeadLetters::address(&self.topic, &self.group)
+        if self.stay { Message::address(self.place()) } else { Queue::address(&self.topic, &self.group) }
     }
 
     async fn preview(&self, client: &Client) -> Result<Option<Preview>> {
-        let (count, has_more) = self.apply(client, true).await?;
-        if count == 0 {
-            return Err(Problem::invalid("no dead letter is selected, or the selected ones are not dead any more"));
+        if !self.cancel {
+            return Ok(None);
         }
-        let mut examples = Vec::new();
-        for filter in self.filters().into_iter().take(EXAMPLES as usize) {
-            let (topic, group, filter) = (self.topic.clone(), self.group.clone(), Some(filter));
-            examples.extend(
-                client
-                    .list_dead(v1::ListDeadRequest { topic, group, filter, messages_max: EXAMPLES, with_records: true })
-                    .await?
-                    .messages,
-            );
-        }
+        // Who may cancel a message need not be allowed to read it.
+        let record = self.place().locate(client).await.ok().and_then(|found| found.record);
         let body = html! {
-            @if self.drop { p.notice.bad { "They are dropped from the queue permanently. They stay in the topic." } }
-            @else { p { "Workers get them again, with their attempt count reset." } }
-            (table("Examples", &["Partition / offset", "Reason", "Value"], html! {
-                @for dead in &examples {
-                    tr.stacked {
-                        td.whole { (dead.partition) " / " (dead.offset) }
-                        td.wide { (reason_of(dead).unwrap_or_else(|instead| instead)) }
-                        td.content { @if let Some(record) = &dead.record { (records::content(record)) } }
-                    }
-                }
-            }))
-            @if count > examples.len() as u64 { p.muted { "And " (count - examples.len() as u64) " more." } }
-            @if has_more { p { "More dead letters match than one step can process. Repeat it for the rest." } }
+            p.notice.bad {
+                "No worker of " b { (self.group) } " gets message " (self.partition) " / " (self.offset)
+                ". This cannot be undone. It stays in the topic, and other queues are not affected."
+            }
+            @if let Some(record) = &record { (records::whole(self.place(), record)) }
         };
-        Ok(Some(Preview {
-            order: format!("{} {}", if self.drop { "Drop" } else { "Redrive" }, counted(count, "message")),
-            body,
-        }))
+        Ok(Some(Preview { order: "Cancel the message".to_owned(), body }))
     }
 
     async fn run(&self, client: &Client) -> Result<String> {
-        let (count, has_more) = self.apply(client, false).await?;
-        let (verb, rest) = (if self.drop { "Dropped" } else { "Redrove" }, if has_more { " More match." } else { "" });
-        Ok(format!("{verb} {}.{rest}", counted(count, "message")))
+        let (topic, group, partition, offset) = (self.topic.clone(), self.group.clone(), self.partition, self.offset);
+        if self.cancel {
+            client.cancel_message(v1::CancelRequest { topic, group, partition, offset }).await?;
+            return Ok(format!("Cancelled message {partition} / {offset}."));
+        }
+        let deliver_at_ms = client.clock().now().as_ms();
+        client.reschedule_message(v1::RescheduleRequest { topic, group, partition, offset, deliver_at_ms }).await?;
+        Ok(format!("Message {partition} / {offset} is due now."))
     }
 }

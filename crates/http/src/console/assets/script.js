@@ -25,7 +25,7 @@ function addCopyButton(command) {
 function isInUse(part) {
   const selection = getSelection();
   return (
-    part.querySelector(":focus-visible, :active, details[open]") !== null ||
+    part.querySelector(":focus-visible, :active, button:hover, details[open]") !== null ||
     (!selection.isCollapsed && selection.containsNode(part, true))
   );
 }

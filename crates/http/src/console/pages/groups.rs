@@ -11,8 +11,11 @@ use serde::Deserialize;
 
 use super::Topic;
 use crate::api::state_name;
-use crate::console::action::folded_form;
-use crate::console::actions::Seek;
+use crate::console::action::{folded_form, form};
+use crate::console::actions::{DeleteGroup, Seek};
+use crate::console::chart::backlog_chart;
+use crate::console::forecast::Forecast;
+use crate::console::history::lag_series;
 use crate::console::layout::Section;
 use crate::console::page::{Page, View, Visit};
 use crate::console::widgets::{List, address, age, figures, number, or_dash, paged, table, time};
@@ -37,6 +40,7 @@ impl Page for Groups {
                 ("Lag", Some(|(_, counts)| counts.lag())),
                 ("Members", Some(|(_, counts)| counts.members.into())),
                 ("Topics", None),
+                ("Drained in", None),
             ],
             text: |(name, _)| (*name).clone(),
             when_empty: html! {
@@ -47,6 +51,7 @@ impl Page for Groups {
         let mut groups: Vec<_> = visit.summary.groups.iter().collect();
         groups.sort_by_key(|(_, counts)| Reverse(counts.lag()));
         let body = list.show(visit, groups, |(name, counts)| {
+            let lag = visit.client.context.history.sum(lag_series(name, counts.lag_records.keys()));
             html! {
                 td { a href=(Group::address(name)) { (name) } }
                 td.number { (number(counts.lag())) }
@@ -55,6 +60,7 @@ impl Page for Groups {
                     @for topic in counts.lag_records.keys().take(TOPICS_MAX) { (Topic::link(topic)) " " }
                     @if counts.lag_records.len() > TOPICS_MAX { "and " (counts.lag_records.len() - TOPICS_MAX) " more" }
                 }
+                td.whole { (Forecast::of(&lag, counts.lag()).short()) }
             }
         });
         Ok(View::new("Consumer groups", body))
@@ -82,7 +88,11 @@ impl Page for Group {
         group.offsets.sort_by_key(|offset| Reverse(offset.lag_records));
         let topics: BTreeSet<_> = group.offsets.iter().map(|offset| &offset.topic).collect();
         let lag = group.offsets.iter().map(|offset| offset.lag_records).sum::<Option<u64>>();
+        let points = visit.client.context.history.sum(lag_series(&self.group, topics.iter().copied()));
         let body = html! {
+            @if visit.offers(Operation::Delete, ResourceKind::Group, &self.group) {
+                .row { (form::<DeleteGroup>(visit, &[("group", &self.group)], html! { button { "Delete…" } })) }
+            }
             @if !topics.is_empty() && visit.offers(Operation::Read, ResourceKind::Group, &self.group) {
                 (folded_form::<Seek>(visit, "Move the group…", &[("group", &self.group)], html! {
                     label { "Topic" select name="topic" { @for topic in topics { option { (topic) } } } }
@@ -103,6 +113,7 @@ impl Page for Group {
                     ("Members", &group.members.len()),
                     ("State", &state_name(group.state())),
                 ]))
+                @if let Some(lag) = lag { (backlog_chart("Lag", &points, lag)) }
                 h2 { "Partitions" }
                 (partitions(visit, &group))
                 @if !group.members.is_empty() { h2 { "Members" } (members(visit, &group.members)) }

@@ -8,15 +8,16 @@ use highwater_types::{Operation, ResourceKind};
 use maud::{Markup, html};
 use serde::Deserialize;
 
-use super::Topic;
+use super::{Message, Topic};
 use crate::console::action::folded_form;
 use crate::console::actions::SendMessage;
 use crate::console::command::Command;
 use crate::console::layout::Section;
 use crate::console::page::{Page, View, Visit};
+use crate::console::records::{self, Place};
 use crate::console::search::{Found, Search};
 use crate::console::widgets::{PAGE_ROWS, address, command_line, counted, empty, hidden, sentence, table, time};
-use crate::console::{export, held_back, records};
+use crate::console::{export, held_back};
 use crate::problem::Result;
 
 /// The time for which a page searches.
@@ -43,7 +44,7 @@ impl Page for Messages {
         let results = match search.run(client, PAGE_ROWS, TIME_LIMIT).await {
             Ok(found) => html! {
                 #held data-live { @if found.is_held_back { (open_transactions(visit, &search.topic).await) } }
-                (results(visit, search, &found, message_table(&found)))
+                (results(visit, search, &found, message_table(&search.topic, &found)))
             },
             // The forms stay, to correct the search or to send a message.
             Err(problem)
@@ -85,14 +86,15 @@ async fn open_transactions(visit: &Visit, topic: &str) -> Markup {
     held_back::notice(topic, &described.ok().and_then(|answer| answer.topic).unwrap_or_default().partitions)
 }
 
-fn message_table(found: &Found) -> Markup {
+fn message_table(topic: &str, found: &Found) -> Markup {
     let rows = html! {
         @for (partition, record) in &found.messages {
+            @let place = Place { topic, partition: *partition, offset: record.offset };
             tr.stacked {
                 td { (time(record.timestamp_ms())) }
-                td.whole { (partition) " / " (record.offset) }
+                td.whole { (Message::link(place)) }
                 td { (records::key(record)) }
-                td.content { (records::content(record)) }
+                td.content { (records::content(place, record)) }
             }
         }
     };

@@ -3,16 +3,17 @@
 use std::cmp::Reverse;
 
 use highwater_notation::text::size;
-use highwater_service::summary::Summary;
+use highwater_service::summary::{GroupSummary, QueueSummary, Summary};
 use maud::{Markup, html};
 use serde::Deserialize;
 
 use super::nodes::problems;
 use super::{DeadLetters, Group, Queue, Topics};
-use crate::console::chart::chart;
+use crate::console::chart::{backlog_chart, chart};
+use crate::console::history::{Measure, lag_series};
 use crate::console::layout::Section;
 use crate::console::page::{Page, View, Visit};
-use crate::console::widgets::{counted, empty, figures, number};
+use crate::console::widgets::{counted, empty, figures, number, or_dash};
 use crate::problem::Result;
 
 /// The most entries of each kind among the things that need somebody.
@@ -25,12 +26,16 @@ impl Page for Overview {
     const PATH: &'static str = "/console";
     const SECTION: Section = Section::Overview;
     const HAS_GROUPS: bool = true;
+    const HAS_DELAYS: bool = true;
 
     async fn view(self, visit: &Visit) -> Result<View> {
-        let (Summary { topics, queues, groups, .. }, rates) = (&visit.summary, &visit.client.context.rates);
+        let Summary { topics, queues, .. } = &visit.summary;
+        let in_queues = |count: fn(&QueueSummary) -> u64| number(queues.values().map(count).sum());
+        let workers = queues.values().map(|queue| queue.workers().map(u64::from)).sum::<Option<u64>>();
         let health = problems(visit).await?;
         let needs = [
             (Section::Nodes, health.clone().unwrap_or_default()),
+            (Section::Queues, unattended(&visit.summary)),
             (Section::Queues, paused(&visit.summary)),
             (Section::Dead, dead(&visit.summary)),
             (Section::Groups, abandoned(&visit.summary)),
@@ -54,22 +59,52 @@ impl Page for Overview {
                     ("Topics", &number(topics.len() as u64)),
                     ("Messages", &number(topics.values().map(|topic| topic.records).sum())),
                     ("Size", &size(topics.values().map(|topic| topic.size_bytes).sum())),
-                    ("Open in queues", &number(queues.values().map(|queue| queue.open).sum())),
-                    ("Consumer group lag", &number(groups.values().map(|group| group.lag()).sum())),
+                    ("Waiting in queues", &in_queues(QueueSummary::due)),
+                    ("Delayed", &in_queues(|queue| queue.delayed)),
+                    ("Workers", &or_dash(workers.map(number))),
                 ]))
                 @if topics.is_empty() {
                     (empty(html! { "There are no topics yet. " a href=(Topics::PATH) { "Create the first one" } "." }))
                 } @else {
-                    .charts {
-                        (chart("Published per second", &rates.sum(topics.keys().map(|topic| (topic.clone(), None)))))
-                        @let counters = queues.keys().map(|(topic, group)| (topic.clone(), Some(group.clone())));
-                        (chart("Acked in queues per second", &rates.sum(counters)))
-                    }
+                    (charts(visit))
                 }
             }
         };
         Ok(View::new("Overview", body))
     }
+}
+
+fn charts(visit: &Visit) -> Markup {
+    let (Summary { topics, queues, groups, .. }, history) = (&visit.summary, &visit.client.context.history);
+    let of_queues = |measure: fn(String) -> Measure| {
+        history.sum(queues.keys().map(|(topic, group)| (topic.clone(), measure(group.clone()))))
+    };
+    let lag = history.sum(groups.iter().flat_map(|(group, counts)| lag_series(group, counts.lag_records.keys())));
+    html! {
+        .charts {
+            (chart("Published per second", &history.sum(topics.keys().map(|topic| (topic.clone(), Measure::Published)))))
+            (chart("Acked in queues per second", &of_queues(Measure::Acked)))
+            (backlog_chart("Backlog of queues", &of_queues(Measure::Backlog), queues.values().map(QueueSummary::backlog).sum()))
+            (backlog_chart("Lag of groups", &lag, groups.values().map(GroupSummary::lag).sum()))
+        }
+    }
+}
+
+/// Lists the queues whose messages no worker takes. A paused queue has an entry of its own.
+fn unattended(summary: &Summary) -> Vec<Markup> {
+    let mut queues: Vec<_> =
+        summary.queues.iter().filter(|(_, counts)| counts.unattended > 0 && counts.pause.is_none()).collect();
+    queues.sort_by_key(|(_, counts)| Reverse(counts.unattended));
+    let entries = queues.into_iter().map(|((topic, group), counts)| {
+        html! {
+            span.badge.warn { "Backlog" }
+            span {
+                a href=(Queue::address(topic.as_str(), group)) { (group) " on " (topic) } " has no workers for "
+                (counted(counts.unattended, "waiting message"))
+            }
+        }
+    });
+    entries.collect()
 }
 
 fn paused(summary: &Summary) -> Vec<Markup> {

@@ -1,6 +1,6 @@
 //! The list of topics, and the page of one.
 
-use highwater_notation::text::{list, rounded_duration, size};
+use highwater_notation::text::{is_unlimited, list, rounded_duration, size};
 use highwater_proto::v1;
 use highwater_service::summary::TopicSummary;
 use highwater_service::topics::check_name;
@@ -14,6 +14,7 @@ use crate::console::action::{folded_form, form};
 use crate::console::actions::{AddPartitions, ChangeSetting, CreateTopic, DeleteTopic};
 use crate::console::chart::{chart, rate_text, rounded};
 use crate::console::held_back;
+use crate::console::history::Measure;
 use crate::console::layout::Section;
 use crate::console::page::{Page, View, Visit};
 use crate::console::widgets::{List, address, figures, number, or_dash, paged, table};
@@ -40,7 +41,7 @@ impl Page for Topics {
             text: |(name, ..)| name.to_string(),
             when_empty: html! { "There are no topics yet. A topic keeps messages for any number of readers." },
         };
-        let rate = |name: &TopicName| visit.client.context.rates.now(&(name.clone(), None));
+        let rate = |name: &TopicName| visit.client.context.history.now(&(name.clone(), Measure::Published));
         let topics = visit.summary.topics.iter().map(|(name, counts)| (name, counts, rate(name))).collect();
         let body = html! {
             (folded_form::<CreateTopic>(visit, "Create a topic", &[], html! {
@@ -71,6 +72,7 @@ impl Page for Topic {
     const PATH: &'static str = "/console/topic";
     const SECTION: Section = Section::Topics;
     const HAS_GROUPS: bool = true;
+    const HAS_DELAYS: bool = true;
 
     async fn view(self, visit: &Visit) -> Result<View> {
         let described = visit.client.describe_topic(v1::DescribeTopicRequest { name: self.topic.clone() }).await?;
@@ -91,7 +93,7 @@ impl Page for Topic {
                     ("Partitions", &counts.partitions),
                     ("Replicas", &counts.replicas),
                 ]))
-                (chart("Published per second", &visit.client.context.rates.sum([(name.clone(), None)])))
+                (chart("Published per second", &visit.client.context.history.sum([(name.clone(), Measure::Published)])))
                 (readers(visit, &name))
                 h2 { "Partitions" }
                 (partition_table(visit, &partitions))
@@ -128,19 +130,36 @@ impl Topic {
 
 fn readers(visit: &Visit, topic: &TopicName) -> Markup {
     let queues = visit.summary.queues.iter().filter(|((of, _), _)| of == topic);
-    let queues =
-        queues.map(|((_, group), counts)| (group, Queue::address(topic.as_str(), group), "queue", counts.open));
+    let queues = queues.map(|((_, group), counts)| {
+        (
+            group,
+            Queue::address(topic.as_str(), group),
+            "queue",
+            counts.backlog(),
+            Some(counts.delayed),
+            counts.workers(),
+        )
+    });
     let groups = visit.summary.groups.iter().filter_map(|(group, counts)| {
-        counts.lag_records.get(topic.as_str()).map(|lag| (group, Group::address(group), "consumer group", *lag))
+        counts
+            .lag_records
+            .get(topic.as_str())
+            .map(|lag| (group, Group::address(group), "consumer group", *lag, None, Some(counts.members)))
     });
     let all: Vec<_> = queues.chain(groups).collect();
     let (shown, links) = paged(visit, "readers", &all);
     html! {
         @if !all.is_empty() {
             h2 { "Read by" }
-            (table("Read by", &["Name", "Kind", "#Messages left"], html! {
-                @for (name, link, kind, left) in shown {
-                    tr { td { a href=(link) { (name) } } td { (kind) } td.number { (number(*left)) } }
+            (table("Read by", &["Name", "Kind", "#Messages left", "#Delayed", "#Workers or members"], html! {
+                @for (name, link, kind, left, delayed, workers) in shown {
+                    tr {
+                        td { a href=(link) { (name) } }
+                        td { (kind) }
+                        td.number { (number(*left)) }
+                        td.number { (or_dash(delayed.map(number))) }
+                        td.number { (or_dash(*workers)) }
+                    }
                 }
             }))
             (links)
@@ -173,14 +192,15 @@ fn partition_table(visit: &Visit, partitions: &[v1::Partition]) -> Markup {
 
 fn settings(settings: &[v1::ConfigValue]) -> Markup {
     let readable = |setting: &v1::ConfigValue| match (setting.name.rsplit('.').next(), setting.value.parse()) {
+        _ if is_unlimited(&setting.name, &setting.value) => "unlimited".to_owned(),
         (Some("ms"), Ok(ms)) => rounded_duration(ms),
         (Some("bytes"), Ok(bytes)) => size(bytes),
-        _ if setting.value == "-1" => "unlimited".to_owned(),
         _ => setting.value.clone(),
     };
+    let (defaults, changed): (Vec<_>, Vec<_>) = settings.iter().partition(|setting| setting.is_default);
     let rows = html! {
-        @for setting in settings {
-            tr {
+        @for setting in changed.into_iter().chain(defaults) {
+            tr.stacked {
                 td.whole { code { (setting.name) } }
                 td.whole title=(setting.value) { (readable(setting)) @if !setting.is_default { " " span.badge { "changed" } } }
                 td.muted.wide { (setting.description) }

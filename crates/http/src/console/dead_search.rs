@@ -1,0 +1,146 @@
+//! Finds dead letters for a page or an export: by their reason, which the service compares, and by a text anywhere in them.
+//!
+//! Bounded: the messages, the bytes and the time of one search. A search that stops says where to go on.
+
+use std::time::Duration;
+
+use highwater_proto::v1;
+use highwater_service::reasons::main_line;
+use prost::Message as _;
+use serde::Deserialize;
+
+use super::needle::Needle;
+use super::search::FOUND_BYTES_MAX;
+use crate::client::Client;
+use crate::problem::Result;
+use crate::reading::parse_offsets;
+
+/// The dead letters of one request.
+const STEP: u32 = 500;
+
+/// The dead letters of a queue that have a reason. At most one condition applies.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Reasons {
+    /// Only messages whose last failure reason contains this text.
+    pub(super) reason: String,
+    /// Only messages whose last failure reason has this pattern.
+    pub(super) pattern: String,
+    /// Only messages that expired.
+    pub(super) expired: String,
+}
+
+impl Reasons {
+    pub(super) fn filter(&self) -> v1::DeadFilter {
+        let reason_is_pattern = !self.pattern.is_empty();
+        let reason = if reason_is_pattern { &self.pattern } else { &self.reason };
+        let cause = if self.expired.is_empty() { v1::DeathCause::Unspecified } else { v1::DeathCause::Expired };
+        v1::DeadFilter { reason: reason.clone(), reason_is_pattern, cause: cause.into(), ..Default::default() }
+    }
+
+    pub(super) fn fields(&self) -> [(&'static str, &str); 3] {
+        [("reason", &self.reason), ("pattern", &self.pattern), ("expired", &self.expired)]
+    }
+
+    pub(super) fn is_all(&self) -> bool {
+        self.fields().iter().all(|(_, value)| value.is_empty())
+    }
+}
+
+#[derive(Deserialize)]
+pub(super) struct DeadSearch {
+    pub(super) topic: String,
+    pub(super) group: String,
+    #[serde(flatten)]
+    pub(super) reasons: Reasons,
+    /// A text in the key, the value, a header, or the reason of any attempt.
+    #[serde(default)]
+    pub(super) search: String,
+    /// The `PARTITION:OFFSET` at which an earlier search stopped.
+    #[serde(default)]
+    pub(super) cursor: String,
+}
+
+#[derive(Default)]
+pub(super) struct FoundDead {
+    pub(super) messages: Vec<v1::DeadMessage>,
+    pub(super) scanned: u64,
+    /// Continues the search; empty if it has reached the end.
+    pub(super) cursor: String,
+}
+
+impl DeadSearch {
+    pub(super) fn request(&self, filter: v1::DeadFilter, messages_max: u32, with_records: bool) -> v1::ListDeadRequest {
+        let (topic, group) = (self.topic.clone(), self.group.clone());
+        v1::ListDeadRequest { topic, group, filter: Some(filter), messages_max, with_records }
+    }
+
+    /// Returns up to `count` dead letters with their records, ordered by partition and offset.
+    pub(super) async fn run(&self, client: &Client, count: usize, time_limit: Duration) -> Result<FoundDead> {
+        let request =
+            v1::DescribeQueueRequest { topic: self.topic.clone(), group: self.group.clone(), partition: None };
+        let partitions = client.describe_queue(request).await?.partitions;
+        let (first, from) = parse_offsets(&self.cursor).and_then(|mut cursor| cursor.pop_first()).unwrap_or((0, 0));
+        let _turn = client.context.searches.acquire().await;
+        let deadline = client.clock().instant() + time_limit;
+        let (needle, mut found, mut found_bytes) = (Needle::new(&self.search), FoundDead::default(), 0);
+        for partition in partitions.iter().filter(|it| it.dead > 0 && it.partition >= first).map(|it| it.partition) {
+            let mut start = Some(if partition == first { from } else { 0 });
+            while start.is_some() {
+                let filter = v1::DeadFilter { partition: Some(partition), start, ..self.reasons.filter() };
+                let listed = client.list_dead(self.request(filter, STEP, true)).await?;
+                start = listed.messages.last().filter(|_| listed.has_more).map(|last| last.offset + 1);
+                let is_late = found.scanned >= STEP.into() && client.clock().instant() > deadline;
+                for dead in listed.messages {
+                    if is_late || found.messages.len() >= count || found_bytes >= FOUND_BYTES_MAX {
+                        return Ok(FoundDead { cursor: format!("{partition}:{}", dead.offset), ..found });
+                    }
+                    found.scanned += 1;
+                    if has(&dead, &needle) {
+                        found_bytes += dead.encoded_len();
+                        found.messages.push(dead);
+                    }
+                }
+            }
+        }
+        Ok(found)
+    }
+}
+
+fn has(dead: &v1::DeadMessage, needle: &Needle) -> bool {
+    let mut attempts = dead.status.iter().flat_map(|status| &status.journal);
+    needle.is_in_record(dead.record.as_ref().unwrap_or(&v1::Record::default()))
+        || attempts.any(|attempt| needle.is_in(attempt.reason.as_bytes()))
+}
+
+/// Why a message is dead.
+#[derive(Clone, Copy)]
+pub(super) enum Reason<'a> {
+    /// The main line of the reason of its last attempt.
+    Given(&'a str),
+    Expired,
+    Missing,
+}
+
+impl<'a> Reason<'a> {
+    pub(super) fn of(status: Option<&'a v1::MessageStatus>) -> Self {
+        let Some(status) = status else { return Self::Missing };
+        if status.death.is_some_and(|death| death.cause() == v1::DeathCause::Expired) {
+            return Self::Expired;
+        }
+        let line = status.journal.last().map(|last| main_line(&last.reason));
+        line.filter(|line| !line.is_empty()).map_or(Self::Missing, Self::Given)
+    }
+
+    pub(super) const fn text(self) -> &'a str {
+        match self {
+            Self::Given(line) => line,
+            Self::Expired => "Expired",
+            Self::Missing => "No reason given",
+        }
+    }
+}
+
+pub(super) fn died_at_ms(dead: &v1::DeadMessage) -> i64 {
+    dead.status.as_ref().and_then(|status| status.death).unwrap_or_default().at_ms
+}

@@ -1,0 +1,56 @@
+//! The text that a search looks for: in any case, and also where JSON has escaped it.
+
+use std::borrow::Cow;
+
+use highwater_proto::v1;
+use memchr::memmem::Finder;
+
+use super::escapes::unescaped;
+
+/// How often escapes are replaced: JSON in a string of other JSON has them twice.
+const LEVELS_MAX: usize = 3;
+
+pub(super) struct Needle(Finder<'static>);
+
+fn lowercase(text: &str) -> String {
+    // Letter by letter, because `str::to_lowercase` treats the end of a word differently.
+    text.chars().flat_map(char::to_lowercase).collect()
+}
+
+impl Needle {
+    pub(super) fn new(text: &str) -> Self {
+        Self(Finder::new(lowercase(text).as_bytes()).into_owned())
+    }
+
+    /// Returns whether the key, the value or a header of a record has the text.
+    pub(super) fn is_in_record(&self, record: &v1::Record) -> bool {
+        let headers = record.headers.iter().flat_map(|header| [Some(header.name.as_bytes()), header.value.as_deref()]);
+        let mut parts = [record.key.as_deref(), record.value.as_deref()].into_iter().chain(headers).flatten();
+        self.0.needle().is_empty() || parts.any(|part| self.is_in(part))
+    }
+
+    pub(super) fn is_in(&self, bytes: &[u8]) -> bool {
+        if self.is_literally_in(bytes) {
+            return true;
+        }
+        if memchr::memchr(b'\\', bytes).is_none() {
+            return false;
+        }
+        let mut text = String::from_utf8_lossy(bytes);
+        for _ in 0..LEVELS_MAX {
+            let Cow::Owned(plainer) = unescaped(&text) else { break };
+            if self.is_literally_in(plainer.as_bytes()) {
+                return true;
+            }
+            text = plainer.into();
+        }
+        false
+    }
+
+    fn is_literally_in(&self, bytes: &[u8]) -> bool {
+        match self.0.needle().is_ascii() || bytes.is_ascii() {
+            true => self.0.find(&bytes.to_ascii_lowercase()).is_some(),
+            false => self.0.find(lowercase(&String::from_utf8_lossy(bytes)).as_bytes()).is_some(),
+        }
+    }
+}
