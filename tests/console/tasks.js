@@ -233,7 +233,7 @@ const tasks = {
     await person.follow("jobs", "Messages");
     await person.send("Show", { search: "in 3h" });
     await person.follow("0 / 0");
-    assert.match(await person.text(), /archive delayed until .* print done/);
+    assert.match(await person.text(), /archive delayed until .* print cancelled/);
     await person.checkAccessibility();
     await person.send("Run now");
     await person.reloadsUntil(/archive waits for a worker/);
@@ -261,8 +261,16 @@ const tasks = {
     assert.equal((await api(JOBS)).dead, 29 - orders.length);
   },
 
-  async "delete a queue and a group"(person) {
+  async "purge and delete a queue, and delete a group"(person) {
     await person.follow("Queues", "print");
+    const { dead } = await api(JOBS);
+    await person.send("Purge…");
+    await person.sees("33 messages now");
+    assert.equal((await api(JOBS)).waiting, 33, "a preview changes nothing");
+    await person.send("Purge the queue");
+    await person.sees("Purged 33 messages", "Waiting 0", `Delayed 0 Dead ${dead}`);
+    shell(await person.command());
+    assert.equal((await api("queues/jobs/archive")).waiting, 63);
     await person.send("Delete…");
     await person.send("Delete the queue");
     await person.sees("Deleted the queue print of jobs", "highwater queue delete jobs --group print --yes");

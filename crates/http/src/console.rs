@@ -83,6 +83,7 @@ pub(crate) fn routes() -> Router {
         action::<actions::Seek>(),
         action::<actions::DeleteGroup>(),
         action::<actions::SetQueue>(),
+        action::<actions::PurgeQueue>(),
         action::<actions::DeleteQueue>(),
         action::<actions::Pause>(),
         action::<actions::MoveMessage>(),

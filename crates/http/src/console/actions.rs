@@ -13,7 +13,7 @@ pub(super) use self::access::{ChangeRule, CreateUser, DeleteUser, SetPassword, S
 pub(super) use self::dead::MoveDeadLetters;
 pub(super) use self::groups::{DeleteGroup, Seek};
 pub(super) use self::nodes::{Balance, Drain, MovePartition};
-pub(super) use self::queues::{DeleteQueue, MoveMessage, Pause, SetQueue};
+pub(super) use self::queues::{DeleteQueue, MoveMessage, Pause, PurgeQueue, SetQueue};
 pub(super) use self::tokens::{CreateToken, DeleteToken};
 pub(super) use self::topics::{AddPartitions, ChangeSetting, CreateTopic, DeleteTopic, SendMessage};
 pub(super) use self::webhooks::{DeleteWebhook, TestWebhook};

@@ -1,7 +1,7 @@
 //! Shows the state of a message in a queue, its failed attempts, and what can be done with it.
 
 use highwater_notation::text::rounded_duration;
-use highwater_proto::v1::{self, MessageState};
+use highwater_proto::v1::{self, MessageEnding, MessageState};
 use highwater_types::{Operation, ResourceKind};
 use maud::{Markup, html};
 
@@ -20,10 +20,22 @@ pub(super) fn state(status: &v1::MessageStatus) -> Markup {
             MessageState::Delayed => { "delayed until " (time(status.deliver_at_ms)) }
             MessageState::WaitsForKey => { "waits for an earlier message" }
             MessageState::Settling => { "its outcome is being written" }
-            MessageState::Done => { "done" }
+            MessageState::Done => { (ending(status.ending())) }
             MessageState::Dead => { span.badge.warn { "dead" } " since " (time(status.death.unwrap_or_default().at_ms)) }
             MessageState::Ready | MessageState::Unseen | MessageState::Unspecified => { "waits for a worker" }
         }
+    }
+}
+
+const fn ending(ending: MessageEnding) -> &'static str {
+    match ending {
+        MessageEnding::Acked => "done",
+        MessageEnding::Dropped => "dropped as a dead letter",
+        MessageEnding::Cancelled => "cancelled",
+        MessageEnding::Expired => "expired",
+        MessageEnding::Trimmed => "deleted from the topic before it was finished",
+        MessageEnding::Skipped => "not for this queue",
+        MessageEnding::Forgotten | MessageEnding::Unspecified => "finished; the queue does not know how",
     }
 }
 

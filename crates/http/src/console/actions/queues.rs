@@ -1,4 +1,4 @@
-//! Creates, configures, pauses and deletes queue groups, and runs or cancels single messages.
+//! Creates, configures, pauses, purges and deletes queue groups, and runs or cancels single messages.
 
 use highwater_proto::v1;
 use maud::html;
@@ -75,6 +75,48 @@ impl Action for SetQueue {
             true => "Created the queue.".to_owned(),
             false => format!("Changed {}.", names.join(", ")),
         })
+    }
+}
+
+#[derive(Deserialize)]
+pub(crate) struct PurgeQueue {
+    topic: String,
+    group: String,
+}
+
+impl PurgeQueue {
+    async fn purge(&self, client: &Client, validate_only: bool) -> Result<u64> {
+        let (topic, group) = (self.topic.clone(), self.group.clone());
+        Ok(client.purge_queue(v1::PurgeQueueRequest { topic, group, partition: None, validate_only }).await?.purged)
+    }
+}
+
+impl Action for PurgeQueue {
+    const PATH: &'static str = "/console/queue/purge";
+    const SECTION: Section = Section::Queues;
+
+    fn command(&self) -> String {
+        Command::new("queue purge", &[&self.topic]).option("group", &self.group).flag("yes", true).line()
+    }
+
+    fn next(&self) -> String {
+        Queue::address(&self.topic, &self.group)
+    }
+
+    async fn preview(&self, client: &Client) -> Result<Option<Preview>> {
+        let messages = counted(self.purge(client, true).await?, "message");
+        let body = html! {
+            p.notice.bad {
+                "Everything that waits or is delayed in " b { (self.group) } " is cancelled: " (messages)
+                " now, and those that arrive until you confirm. This cannot be undone."
+            }
+            p { "Messages in progress and dead letters remain. The topic and its other queues are not affected." }
+        };
+        Ok(Some(Preview { order: "Purge the queue".to_owned(), body }))
+    }
+
+    async fn run(&self, client: &Client) -> Result<String> {
+        Ok(format!("Purged {}.", counted(self.purge(client, false).await?, "message")))
     }
 }
 

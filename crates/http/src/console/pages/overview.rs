@@ -113,7 +113,7 @@ fn paused(summary: &Summary) -> Vec<Markup> {
         Some(html! {
             span.badge.warn { "Paused" }
             span {
-                a href=(Queue::address(topic.as_str(), group)) { (group) " on " (topic) } " delivers nothing"
+                a href=(Queue::address(topic.as_str(), group)) { (group) " on " (topic) } " is paused"
                 @if !reason.is_empty() { ": " (reason) }
             }
         })

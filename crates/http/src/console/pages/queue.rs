@@ -11,7 +11,7 @@ use serde::Deserialize;
 use super::{DeadLetters, Message, Messages, Topic};
 use crate::api::QueueCounts;
 use crate::console::action::{folded_form, form};
-use crate::console::actions::{DeleteQueue, Pause, SetQueue};
+use crate::console::actions::{DeleteQueue, Pause, PurgeQueue, SetQueue};
 use crate::console::chart::{backlog_chart, chart};
 use crate::console::history::Measure;
 use crate::console::layout::Section;
@@ -58,10 +58,11 @@ impl Page for Queue {
             .row {
                 a.button href="#settings" { "Settings" }
                 @if may(Operation::Delete) {
+                    (form::<PurgeQueue>(visit, &fixed, html! { button { "Purge…" } }))
                     (form::<DeleteQueue>(visit, &fixed, html! { button { "Delete…" } }))
                 }
             }
-            #pause data-live { (self.pause(visit, partitions.iter().find_map(|partition| partition.pause.as_ref()))) }
+            #pause data-live { (self.pause(visit, partitions)) }
             #state data-live {
                 (warnings(partitions, &settings))
                 (figures(&[
@@ -139,14 +140,16 @@ impl Queue {
         Ok(messages.into_iter().filter(is_delayed).collect())
     }
 
-    fn pause(&self, visit: &Visit, pause: Option<&v1::QueuePause>) -> Markup {
+    fn pause(&self, visit: &Visit, partitions: &[v1::QueuePartition]) -> Markup {
+        let pauses: Vec<_> = partitions.iter().filter_map(|partition| partition.pause.as_ref()).collect();
         let may_change = visit.offers(Operation::AlterConfigs, ResourceKind::Group, &self.group);
         let fixed = self.fields();
         html! {
-            @if let Some(pause) = pause {
+            @if let Some(pause) = pauses.first() {
                 .notice.warn {
                     p {
                         "Paused " @if pause.by() == v1::PausedBy::Breaker { "by the breaker" } @else { "manually" }
+                        @if pauses.len() < partitions.len() { " in " (pauses.len()) " of " (partitions.len()) " partitions" }
                         " since " (time(pause.at_ms)) @if !pause.reason.is_empty() { ": " (pause.reason) }
                     }
                     @if may_change { (form::<Pause>(visit, &fixed, html! { button name="resume" value="true" { "Resume" } })) }
@@ -185,10 +188,14 @@ const fn due(partition: &v1::QueuePartition) -> u64 {
     partition.waiting.saturating_sub(partition.delayed)
 }
 
-/// Says why messages are not delivered.
+/// Says why messages are not delivered, or never were.
 fn warnings(partitions: &[v1::QueuePartition], settings: &v1::QueueSettings) -> Markup {
     let unattended: u64 = partitions.iter().filter(|partition| partition.connected_workers == Some(0)).map(due).sum();
+    let trimmed: u64 = partitions.iter().map(|partition| partition.trimmed).sum();
     html! {
+        @if trimmed > 0 {
+            p.notice.warn { "Messages were deleted from the topic before this queue had finished them: " (number(trimmed)) " so far." }
+        }
         @if unattended > 0 { p.notice.warn { "No worker is connected for " (counted(unattended, "waiting message")) "." } }
         @if partitions.iter().any(|partition| partition.dead >= settings.dead_max().into()) {
             p.notice.bad { "A partition delivers nothing, because it has reached its limit of dead letters. Redrive or drop them." }
