@@ -233,7 +233,7 @@ const tasks = {
     await person.follow("jobs", "Messages");
     await person.send("Show", { search: "in 3h" });
     await person.follow("0 / 0");
-    assert.match(await person.text(), /archive delayed until .* print cancelled/);
+    await person.reloadsUntil(/archive delayed until .* print cancelled/);
     await person.checkAccessibility();
     await person.send("Run now");
     await person.reloadsUntil(/archive waits for a worker/);
