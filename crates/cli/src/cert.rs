@@ -13,6 +13,7 @@ use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
+use highwater_types::text_file;
 use serde::Serialize;
 
 use self::issue::{Authority, Holder, IssueError, Pair};
@@ -133,7 +134,9 @@ fn node_names(dir: &Path) -> Result<Vec<String>, CliError> {
     for entry in std::fs::read_dir(dir).map_err(|error| failed(dir, error))? {
         let path = entry.map_err(|error| failed(dir, error))?.path();
         if path.extension().is_some_and(|extension| extension == "crt") {
-            let own = issue::host_names(&std::fs::read(&path).map_err(|error| failed(&path, error))?);
+            let own = issue::host_names(
+                &std::fs::read(&path).map(text_file::decode_pem).map_err(|error| failed(&path, error))?,
+            );
             if !own.is_empty() && !own.iter().any(|name| name == NODE_NAME) {
                 names.extend(path.file_stem().map(|name| name.to_string_lossy().into_owned()));
             }
@@ -146,7 +149,7 @@ fn node_names(dir: &Path) -> Result<Vec<String>, CliError> {
 fn open_authority(dir: &Path, name: &str, title: &str) -> Result<Authority, CliError> {
     let (certificate, key) = (dir.join(format!("{name}.crt")), dir.join(format!("{name}.key")));
     if certificate.exists() {
-        let read = |path: &Path| std::fs::read_to_string(path).map_err(|error| failed(path, error));
+        let read = |path: &Path| std::fs::read(path).and_then(text_file::decode).map_err(|error| failed(path, error));
         return Authority::open(&read(&certificate)?, &read(&key)?).map_err(|error| refused(name, &error));
     }
     let (authority, pair) = Authority::create(title).map_err(|error| refused(name, &error))?;

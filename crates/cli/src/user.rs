@@ -6,6 +6,7 @@ use std::io::Read as _;
 use clap::{Args, Subcommand};
 use highwater_client::User;
 use highwater_service::login::new_password;
+use highwater_types::text_file;
 use serde::Serialize;
 use serde_json::json;
 
@@ -161,13 +162,13 @@ impl PasswordArgs {
         let given = self.new_password_file.as_deref().map(|path| {
             let read = match path {
                 STDIN => {
-                    let mut text = String::new();
-                    std::io::stdin().read_to_string(&mut text).map(|_| text)
+                    let mut bytes = Vec::new();
+                    std::io::stdin().read_to_end(&mut bytes).map(|_| bytes)
                 }
-                path => std::fs::read_to_string(path),
+                path => std::fs::read(path),
             };
-            let text = read.map_err(|error| CliError::Usage(format!("cannot read {path}: {error}")))?;
-            Ok::<_, CliError>(text.trim_end_matches(['\r', '\n']).to_owned())
+            let password = read.and_then(text_file::decode_password);
+            password.map_err(|error| CliError::Usage(format!("cannot read {path}: {error}")))
         });
         let given = given.transpose()?;
         let user = self.name.clone();

@@ -6,6 +6,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use highwater_types::text_file;
 use tonic::codegen::http::HeaderValue;
 
 use crate::client::ConnectError;
@@ -71,8 +72,8 @@ fn header(scheme: &str, credential: &str) -> Result<HeaderValue, String> {
 
 #[allow(clippy::disallowed_methods, reason = "a file of the program that uses the client")]
 fn read(path: &Path) -> Result<HeaderValue, String> {
-    let text = std::fs::read(path).map_err(|error| error.to_string());
-    let value = text.and_then(|text| header("Bearer", &String::from_utf8_lossy(&text)));
+    let text = std::fs::read(path).and_then(text_file::decode).map_err(|error| error.to_string());
+    let value = text.and_then(|text| header("Bearer", &text));
     value.map_err(|reason| format!("{}: {reason}", path.display()))
 }
 

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use highwater_types::text_file::decode_pem;
 use tonic::transport::{Certificate, ClientTlsConfig, Identity};
 
 /// How a client encrypts its connections; see [`ClientBuilder::tls`](crate::ClientBuilder::tls).
@@ -32,12 +33,12 @@ impl Tls {
 
     /// Sets the CA certificates (PEM) that must have signed the servers' certificates, instead of this machine's CAs.
     pub fn authority(self, pem: impl Into<Vec<u8>>) -> Self {
-        Self { authority: Some(pem.into()), ..self }
+        Self { authority: Some(decode_pem(pem.into())), ..self }
     }
 
     /// Sets the client certificate and its private key, both in PEM.
     pub fn certificate(self, certificate: impl Into<Vec<u8>>, key: impl Into<Vec<u8>>) -> Self {
-        Self { certificate: Some((certificate.into(), key.into())), ..self }
+        Self { certificate: Some((decode_pem(certificate.into()), decode_pem(key.into()))), ..self }
     }
 
     /// Adds the likely cause to the reason for which the TLS library refuses these settings.

@@ -5,6 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use highwater_types::text_file;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -118,7 +119,7 @@ impl TlsFiles {
 fn read(path: &Path) -> Result<File, TlsError> {
     let shown = path.display().to_string();
     match std::fs::read(path) {
-        Ok(bytes) => Ok(File { path: shown, bytes }),
+        Ok(bytes) => Ok(File { path: shown, bytes: text_file::decode_pem(bytes) }),
         Err(source) => Err(TlsError::Read { path: shown, source }),
     }
 }
@@ -135,14 +136,9 @@ impl File {
         ))
     }
 
-    /// Returns the content without the byte-order mark that editors on Windows add.
-    fn text(&self) -> &[u8] {
-        self.bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&self.bytes)
-    }
-
     /// Returns the certificates, of which there is at least one.
     pub(crate) fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-        let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(self.text()).collect();
+        let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&self.bytes).collect();
         certificates.ok().filter(|all| !all.is_empty()).ok_or_else(|| self.lacks("certificate"))
     }
 
@@ -153,7 +149,7 @@ impl File {
     }
 
     fn key(&self) -> Result<PrivateKeyDer<'static>, TlsError> {
-        let text = String::from_utf8_lossy(self.text());
+        let text = String::from_utf8_lossy(&self.bytes);
         if text.contains("BEGIN ENCRYPTED PRIVATE KEY") || text.contains("Proc-Type: 4,ENCRYPTED") {
             let path = &self.path;
             return Err(self.unsuitable(format!(
@@ -161,7 +157,7 @@ impl File {
                  FILE', and let only the node's account read that file"
             )));
         }
-        PrivateKeyDer::from_pem_slice(self.text()).map_err(|_| self.lacks("private key"))
+        PrivateKeyDer::from_pem_slice(&self.bytes).map_err(|_| self.lacks("private key"))
     }
 }
 

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
+use highwater_types::text_file;
 use http_body_util::{BodyExt as _, Empty, Limited};
 use hyper::body::Incoming;
 use hyper::header::{AUTHORIZATION, HeaderValue, LOCATION, USER_AGENT};
@@ -80,8 +81,8 @@ impl Fetcher {
     async fn token(&self) -> Result<Option<HeaderValue>, String> {
         let Some(path) = &self.token_file else { return Ok(None) };
         let failed = |reason: &dyn std::fmt::Display| format!("cannot read a token from {}: {reason}", path.display());
-        let text = tokio::fs::read_to_string(path).await.map_err(|error| failed(&error))?;
-        let token = text.trim_start_matches('\u{feff}').trim();
+        let text = tokio::fs::read(path).await.and_then(text_file::decode).map_err(|error| failed(&error))?;
+        let token = text.trim();
         HeaderValue::try_from(format!("Bearer {token}")).map(Some).map_err(|error| failed(&error))
     }
 
@@ -172,7 +173,7 @@ fn config(authority: Option<&Path>) -> Result<ClientConfig, ProviderError> {
     let builder = builder.with_safe_default_protocol_versions().map_err(|error| failed(error.to_string()))?;
     let roots = match authority {
         Some(path) => {
-            let text = std::fs::read(path).map_err(|error| failed(error.to_string()))?;
+            let text = std::fs::read(path).map(text_file::decode_pem).map_err(|error| failed(error.to_string()))?;
             let certificates = CertificateDer::pem_slice_iter(&text).collect::<Result<Vec<_>, _>>();
             certificates.map_err(|error| failed(error.to_string()))?
         }

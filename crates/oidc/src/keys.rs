@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
+use highwater_types::text_file;
 use jsonwebtoken::DecodingKey;
 use jsonwebtoken::jwk::{Jwk, PublicKeyUse};
 use serde::Deserialize;
@@ -185,9 +186,8 @@ fn parse(text: &[u8]) -> Result<KeySet, String> {
         keys: Vec<Value>,
     }
 
-    let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
-    let Set { keys } =
-        serde_json::from_slice(text).map_err(|error| format!("it is not a JSON Web Key Set: {error}"))?;
+    let text = text_file::decode(text).map_err(|error| error.to_string())?;
+    let Set { keys } = serde_json::from_str(&text).map_err(|error| format!("it is not a JSON Web Key Set: {error}"))?;
     let known = keys.into_iter().filter_map(|key| serde_json::from_value::<Jwk>(key).ok());
     let signing = known.filter(|key| key.common.public_key_use != Some(PublicKeyUse::Encryption));
     let keys: KeySet =

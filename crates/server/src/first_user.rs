@@ -17,6 +17,7 @@ use highwater_runtime::shutdown::Shutdown;
 use highwater_service::Running;
 use highwater_service::login::new_password;
 use highwater_storage::FIRST_PASSWORD;
+use highwater_types::text_file;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
@@ -90,8 +91,8 @@ async fn create(auth: AuthConfig, data_dir: PathBuf, service: Running, shutdown:
 fn password(file: Option<&Path>, data_dir: &Path) -> io::Result<Password> {
     let named = |path: &Path, error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", path.display()));
     if let Some(path) = file {
-        let text = std::fs::read_to_string(path).map_err(|error| named(path, error))?;
-        return Ok((text.trim_end_matches(['\r', '\n']).to_owned(), None));
+        let password = std::fs::read(path).and_then(text_file::decode_password).map_err(|error| named(path, error))?;
+        return Ok((password, None));
     }
     let (path, password) = (data_dir.join(FIRST_PASSWORD), new_password());
     let mut options = OpenOptions::new();

@@ -28,6 +28,7 @@ pub mod position;
 pub mod queue;
 pub mod quota;
 mod text;
+pub mod text_file;
 pub mod timestamp;
 pub mod watermark;
 pub mod wire;

@@ -12,6 +12,7 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
+use highwater_types::text_file;
 use serde::{Deserialize, Serialize};
 
 use crate::console::remark;
@@ -149,7 +150,7 @@ impl Profiles {
     pub(crate) fn load() -> Result<Self, CliError> {
         // Without a home, as in many containers, there are no profiles either.
         let Ok(path) = path() else { return Ok(Self::default()) };
-        match std::fs::read_to_string(&path) {
+        match std::fs::read(&path).and_then(text_file::decode) {
             Ok(text) => Self::parse(&text, &path),
             Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => Ok(Self::default()),
             // As with `sudo -u`, which may keep the home of another user.

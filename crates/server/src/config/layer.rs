@@ -142,7 +142,8 @@ impl Layer {
     }
 
     fn file(path: &Path) -> Result<Self, ConfigError> {
-        let text = std::fs::read_to_string(path)
+        let text = std::fs::read(path)
+            .and_then(highwater_types::text_file::decode)
             .map_err(|source| ConfigError::FileUnreadable { path: path.to_owned(), source })?;
         Self::toml(format!("file {}", path.display()), &text)
     }
