@@ -1,5 +1,7 @@
 //! The bodies of requests and answers, within the node's budgets for memory.
 
+mod coding;
+
 use std::time::Duration;
 
 use axum::body::Body;
@@ -15,6 +17,8 @@ use tokio::time::timeout;
 
 use crate::Context;
 use crate::problem::{Problem, Result};
+
+pub(crate) use self::coding::decoded;
 
 /// The largest body with messages.
 pub(crate) const MESSAGES_BYTES_MAX: usize = 8 << 20;
@@ -40,25 +44,31 @@ pub(crate) async fn before_login(body: Body) -> Result<Bytes> {
 }
 
 async fn read(mut body: Body, budget: &ByteBudget, bytes_max: usize, limit: Duration) -> Result<(Bytes, BytePermit)> {
-    let within_limit = |bytes: usize| match bytes <= bytes_max {
+    // The rest of a compressed or chunked body is not read just to learn its size.
+    let within_limit = |bytes: usize, is_whole: bool| match bytes <= bytes_max {
         true => Ok(bytes),
-        false => Err(Problem::new(
-            StatusCode::PAYLOAD_TOO_LARGE,
-            "body-too-large",
-            format!("request body exceeds the limit of {bytes_max} bytes"),
-        )),
+        false => {
+            let size = if is_whole { format!("{bytes} bytes") } else { format!("at least {bytes} bytes, decoded,") };
+            let text = format!("request body of {size} exceeds the fixed limit of {bytes_max} bytes");
+            Err(Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "body-too-large", text))
+        }
     };
-    let announced = within_limit(size_of(&body))?;
+    let announced = within_limit(size_of(&body), true)?;
     let mut permit = budget.acquire(announced).await?;
     let reading = async {
         let mut bytes = BytesMut::with_capacity(announced);
         while let Some(frame) = body.frame().await {
-            let frame = frame.map_err(|error| Problem::invalid(format!("request body is incomplete: {error}")))?;
+            let frame = frame.map_err(|error| Problem::invalid(format!("request body cannot be read: {error}")))?;
             let piece = frame.into_data().unwrap_or_default();
-            let needed = within_limit(bytes.len() + piece.len())?;
+            let needed = within_limit(bytes.len() + piece.len(), false)?;
             if needed > permit.bytes() {
                 // Without waiting, because bodies of unknown length that each hold a part could wait for each other.
-                let busy = || ApiError::new(ErrorCode::Overloaded, "the node is busy: retry, or send Content-Length");
+                let busy = || {
+                    ApiError::new(
+                        ErrorCode::Overloaded,
+                        "the node is busy: retry, or send the body uncompressed and with Content-Length",
+                    )
+                };
                 permit = budget.try_acquire(needed).ok_or_else(busy)?;
             }
             bytes.extend_from_slice(&piece);

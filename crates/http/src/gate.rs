@@ -169,6 +169,7 @@ impl Gate {
         let traceparent = head.headers.get(TRACEPARENT).map(HeaderValue::as_bytes);
         let service = session.request(RequestHead { traceparent, ..RequestHead::default() }).await?;
         head.extensions.insert(Client { service, context, path_prefix: Arc::clone(&caller.site.prefix) });
+        let body = body::decoded(&head.headers, body)?;
         let response = call(if area == Area::Api { &self.api } else { &self.console }, head, body).await;
         body::within_budget(&self.context, response).await
     }

@@ -13,7 +13,7 @@ use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
 use crate::problem::{Problem, Result};
-use crate::value::Value;
+use crate::value::{self, CONTENT_TYPE, Value};
 
 /// A stored message.
 #[derive(Serialize, ToSchema)]
@@ -29,7 +29,7 @@ pub(crate) struct Message<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<serde_json::Value>)]
     value: Option<Readable<'a>>,
-    /// A value that is neither JSON nor text.
+    /// A value that is neither JSON nor text. Text that is declared as JSON has both fields.
     #[serde(skip_serializing_if = "Option::is_none")]
     value_base64: Option<String>,
     /// Each in the form of `key`, or a list of these if its name occurs several times.
@@ -54,9 +54,21 @@ impl Serialize for Headers<'_> {
 
 impl<'a> Message<'a> {
     pub(crate) fn new(partition: u32, record: &'a v1::Record) -> Self {
-        let (value, value_base64) = fields_of(Value::of_record(record));
+        let (value, mut value_base64) = fields_of(Value::of_record(record));
+        // Otherwise it could not be told from a string of JSON, whose bytes include the quotes.
+        if let Some(Readable::Text(text)) = value
+            && value::header(record, CONTENT_TYPE).is_some_and(value::is_json)
+        {
+            value_base64 = Some(BASE64_STANDARD.encode(text));
+        }
         let (key, headers) = (record.key.as_deref().map(TextOrBase64), Headers(&record.headers));
         Self { partition, offset: record.offset, time: time(record.timestamp_ms()), key, value, value_base64, headers }
+    }
+
+    /// Returns a message with the exact bytes of its value, whatever they are.
+    pub(crate) fn in_base64(partition: u32, record: &'a v1::Record) -> Self {
+        let value_base64 = record.value.as_ref().map(|value| BASE64_STANDARD.encode(value));
+        Self { value: None, value_base64, ..Self::new(partition, record) }
     }
 
     /// Returns the message without line breaks. In JSON they only occur where a space means the same.

@@ -1,15 +1,19 @@
 //! Tells JSON, text and other bytes apart, so that a value comes back as what it was sent as.
 //!
 //! The record's header `content-type` decides. Without one, as from most of Kafka's clients, only objects and arrays
-//! count as JSON: `42` may just as well be text.
+//! count as JSON: `42` may just as well be text. JSON that is nested too deeply for a response counts as text.
 
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
+use std::borrow::Cow;
+
 use bytes::Bytes;
+use highwater_notation::json::{check_depth, essence};
+use highwater_notation::message::Content;
 use highwater_proto::v1;
 use serde_json::value::RawValue;
 
 use crate::problem::{Problem, Result};
+
+pub(crate) use highwater_notation::json::is_json;
 
 pub(crate) const CONTENT_TYPE: &str = "content-type";
 pub(crate) const JSON: &str = "application/json";
@@ -33,7 +37,10 @@ impl<'a> Value<'a> {
         let Ok(text) = std::str::from_utf8(bytes) else { return Self::Binary(bytes) };
         let may_be_json =
             is_json(content_type) || (content_type.is_empty() && text.trim_start().starts_with(['{', '[']));
-        if may_be_json && let Ok(json) = serde_json::from_str(text) {
+        if may_be_json
+            && let Ok(json) = serde_json::from_str(text)
+            && check_depth(bytes).is_ok()
+        {
             return Self::Json(json);
         }
         // Not `any`, whose early end keeps the compiler from looking at many bytes at once.
@@ -62,41 +69,26 @@ pub(crate) fn from_fields(
     json: Option<&RawValue>,
     base64: Option<&str>,
 ) -> Result<Option<(Bytes, &'static str)>> {
-    let json = match (json, base64) {
-        (None, None) => return Ok(None),
-        (Some(_), Some(_)) => return Err(Problem::invalid("specify either the value or its base64 form, not both")),
-        (None, Some(base64)) => return Ok(Some((from_base64(base64)?, BINARY))),
-        (Some(json), None) => json.get(),
-    };
-    let text = match json.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) {
-        None => {
-            return Ok(Some((body.slice_ref(json.as_bytes()), if json.starts_with(['{', '[']) { "" } else { JSON })));
-        }
-        Some(plain) if memchr::memchr(b'\\', plain.as_bytes()).is_none() => body.slice_ref(plain.as_bytes()),
-        Some(_) => serde_json::from_str::<String>(json)
-            .map_err(|error| Problem::invalid(format!("invalid text: {error}")))?
-            .into(),
-    };
-    let content_type = if matches!(Value::new(&text, ""), Value::Text(_)) { "" } else { TEXT };
-    Ok(Some((text, content_type)))
+    Ok(Content::of_fields(json, base64).map_err(Problem::invalid)?.map(|content| from_content(body, content)))
 }
 
-pub(crate) fn from_base64(text: &str) -> Result<Bytes> {
-    BASE64_STANDARD.decode(text).map(Bytes::from).map_err(|error| Problem::invalid(format!("invalid base64: {error}")))
+/// Does the same for a value that has been read from `body`.
+pub(crate) fn from_content(body: &Bytes, content: Content<'_>) -> (Bytes, &'static str) {
+    let content_type = match &content {
+        Content::Json(json) if json.starts_with(['{', '[']) => "",
+        Content::Json(_) => JSON,
+        Content::Text(text) if matches!(Value::new(text.as_bytes(), ""), Value::Text(_)) => "",
+        Content::Text(_) => TEXT,
+        Content::Binary(_) => BINARY,
+    };
+    match content.into_bytes() {
+        Cow::Borrowed(bytes) => (body.slice_ref(bytes), content_type),
+        Cow::Owned(bytes) => (bytes.into(), content_type),
+    }
 }
 
 /// Returns the last header of a record with this name, if it is text.
 pub(crate) fn header<'a>(record: &'a v1::Record, name: &str) -> Option<&'a str> {
     let header = record.headers.iter().rfind(|header| header.name.eq_ignore_ascii_case(name))?;
     std::str::from_utf8(header.value.as_deref()?).ok()
-}
-
-pub(crate) fn is_json(content_type: &str) -> bool {
-    let essence = essence(content_type);
-    essence == JSON || essence.ends_with("+json")
-}
-
-/// Returns a media type without its parameters.
-fn essence(content_type: &str) -> String {
-    content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase()
 }

@@ -1,10 +1,14 @@
 //! The JSON form of bytes and headers: a string if bytes are valid UTF-8, otherwise `{"base64":"…"}`, so that a reader can
-//! tell the two apart.
+//! tell the two apart. Also what counts as JSON.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::ser::SerializeMap as _;
 use serde::{Serialize, Serializer};
+
+/// The deepest nesting of arrays and objects in a value. The value is a part of responses, and common parsers refuse a
+/// whole response at 128 levels.
+pub const DEPTH_MAX: usize = 100;
 
 /// Bytes of a key, a value or a header.
 #[derive(Clone, Copy, Debug)]
@@ -36,4 +40,50 @@ pub fn serialize_headers<'a, S: Serializer>(
         }
     }
     map.end()
+}
+
+/// Returns a media type in lower case, without its parameters.
+pub fn essence(content_type: &str) -> String {
+    content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase()
+}
+
+/// Returns whether a media type is one of JSON.
+pub fn is_json(content_type: &str) -> bool {
+    let essence = essence(content_type);
+    essence == "application/json" || essence.ends_with("+json")
+}
+
+/// Checks that valid JSON is nested no deeper than [`DEPTH_MAX`].
+pub fn check_depth(json: &[u8]) -> Result<(), String> {
+    if json.len() <= 2 * DEPTH_MAX {
+        return Ok(());
+    }
+    let (mut depth, mut deepest, mut is_in_string, mut bytes) = (0_usize, 0, false, json.iter());
+    while let Some(byte) = bytes.next() {
+        match (byte, is_in_string) {
+            (b'"', _) => is_in_string = !is_in_string,
+            (b'\\', true) => _ = bytes.next(),
+            (b'[' | b'{', false) => (depth, deepest) = (depth + 1, deepest.max(depth + 1)),
+            (b']' | b'}', false) => depth = depth.saturating_sub(1),
+            _ => {}
+        }
+    }
+    match deepest <= DEPTH_MAX {
+        true => Ok(()),
+        false => {
+            Err(format!("JSON with {deepest} levels of nesting exceeds the limit of {DEPTH_MAX}; send it as text"))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_brackets_outside_of_strings_are_levels() {
+        let nested = |depth: usize| format!(r#"{}"\"[[\\"{}"#, "[".repeat(depth), "]".repeat(depth));
+        assert_eq!(check_depth(nested(DEPTH_MAX).as_bytes()), Ok(()));
+        assert!(check_depth(nested(DEPTH_MAX + 1).as_bytes()).unwrap_err().contains("101 levels"));
+    }
 }

@@ -4,5 +4,6 @@
 //! Never: reads a clock.
 
 pub mod json;
+pub mod message;
 pub mod position;
 pub mod text;

@@ -50,6 +50,12 @@ impl TopicView {
         self.0.partitions.len()
     }
 
+    /// Returns the size of its largest batch: the setting `max.message.bytes`.
+    #[must_use]
+    pub fn message_bytes_max(&self) -> usize {
+        self.0.settings.message_bytes_max()
+    }
+
     /// Returns the partitions in order, each with the nodes of its replicas.
     pub fn partitions(&self) -> impl Iterator<Item = (TopicPartition, &[NodeId])> {
         let topic = self.0.id;

@@ -8,6 +8,8 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use highwater_notation::text;
 use highwater_types::queue::RECEIVE_WAIT_MS_MAX;
+use highwater_types::text_file::{Encoding, without_mark};
+use percent_encoding::percent_decode;
 use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
@@ -61,27 +63,45 @@ impl<T: Serialize> IntoResponse for Json<T> {
 
 /// Reads a query, or the body of a form.
 pub(crate) fn parse_form<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
+    // The parser would put the replacement character in the place of such bytes.
+    if let Some(field) = bytes.split(|byte| *byte == b'&').find(|field| percent_decode(field).decode_utf8().is_err()) {
+        let name = field.split(|byte| *byte == b'=').next().unwrap_or_default().escape_ascii();
+        return Err(Problem::invalid(format!(
+            "{name} is not percent-encoded UTF-8; a batch takes other bytes in keys and headers as {{\"base64\":\"…\"}}"
+        )));
+    }
     let fields = serde_html_form::Deserializer::from_bytes(bytes);
     serde_path_to_error::deserialize(fields).map_err(|error| Problem::invalid(error.to_string()))
 }
 
 /// Reads a body of JSON. No body means an empty object.
 pub(super) fn parse_json<'a, T: Deserialize<'a>>(head: &Parts, bytes: &'a [u8]) -> Result<T> {
-    // Otherwise `?dry_run=true` would be passed over, and the change made.
-    if head.uri.query().is_some_and(|query| !query.is_empty()) {
-        return Err(Problem::invalid("this request takes its options in its JSON body, not in the query string"));
-    }
+    refuse_query(head)?;
     if !bytes.is_empty() && !value::is_json(header_text(&head.headers, value::CONTENT_TYPE)?.unwrap_or_default()) {
         let text = "request body must be JSON: send it with 'Content-Type: application/json', as 'curl --json' does";
         return Err(Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "not-json", text));
     }
-    let json = if bytes.is_empty() { b"{}" } else { without_byte_order_mark(bytes) };
-    serde_json::from_slice(json).map_err(|error| Problem::invalid(format!("invalid body: {error}")))
+    let json = if bytes.is_empty() { b"{}" } else { without_mark(bytes) };
+    serde_json::from_slice(json)
+        .map_err(|error| Problem::invalid(format!("invalid body: {}", invalid_json(json, &error))))
 }
 
-/// Editors on Windows begin files with this mark.
-pub(super) fn without_byte_order_mark(bytes: &[u8]) -> &[u8] {
-    bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes)
+/// Refuses a query. Otherwise `?dry_run=true` would be passed over, and the change made.
+pub(super) fn refuse_query(head: &Parts) -> Result<()> {
+    match head.uri.query().is_some_and(|query| !query.is_empty()) {
+        true => Err(Problem::invalid("this request takes its options in its JSON body, not in the query string")),
+        false => Ok(()),
+    }
+}
+
+/// Returns why a body is not the expected JSON. The parser does not know the encodings of Windows, or gzip.
+pub(super) fn invalid_json(body: &[u8], error: &serde_json::Error) -> String {
+    match Encoding::of(body) {
+        Encoding::Utf8 if body.starts_with(b"\x1f\x8b") => "it is compressed; add 'Content-Encoding: gzip'".to_owned(),
+        Encoding::Utf8 if std::str::from_utf8(body).is_err() => format!("it is not UTF-8: {error}"),
+        Encoding::Utf8 => error.to_string(),
+        other => format!("it is in {}; send it as UTF-8", other.name()),
+    }
 }
 
 pub(super) fn header_text<'a>(headers: &'a HeaderMap, name: &str) -> Result<Option<&'a str>> {

@@ -1,28 +1,30 @@
 //! Publishes one message, whose value is the body, or many.
 
-use std::collections::BTreeMap;
+mod batch;
 
+use axum::body::Body;
 use axum::extract::Request;
 use axum::http::{HeaderMap, StatusCode};
 use bytes::Bytes;
+use highwater_notation::json::check_depth;
 use highwater_proto::v1;
+use highwater_runtime::admission::BytePermit;
 use highwater_service::TRACEPARENT;
 use highwater_service::{Publish, Published};
 use highwater_types::queue::headers::{DELAY, DELIVER_AT, PRIORITY, TTL};
-use serde::de::{Error as _, IgnoredAny, SeqAccess, Visitor};
-use serde::{Deserialize, Deserializer, Serialize};
-use serde_json::value::RawValue;
+use highwater_types::text_file::without_mark;
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::extract::{Json, Path, Query, header_text, parse_json, without_byte_order_mark};
+use self::batch::{Batch, NewMessage};
+use super::extract::{Json, Path, Query, header_text, invalid_json};
 use crate::body;
 use crate::client::Client;
 use crate::message::{new_header, parse_header};
 use crate::problem::{Problem, Result};
 use crate::value::{self, CONTENT_TYPE};
 
-/// The most messages and headers of a batch together. Each takes far more memory than its few bytes in the body.
-const BATCH_PARTS_MAX: usize = 20_000;
 /// What `curl -d` calls every body.
 const FORM: &str = "application/x-www-form-urlencoded";
 
@@ -87,14 +89,11 @@ pub(super) async fn one_message(
     request: Request,
 ) -> Result<Publish> {
     let (head, body) = request.into_parts();
-    let (mut value, permit) = body::with_messages(&client.context, body).await?;
+    let (mut value, permit) = read_body(client, &topic, body).await?;
     let content_type = header_text(&head.headers, CONTENT_TYPE)?.filter(|content_type| *content_type != FORM);
     if content_type.is_some_and(value::is_json) {
-        value = value.slice_ref(without_byte_order_mark(&value));
-        let checked = serde_json::from_slice::<IgnoredAny>(&value);
-        checked.map_err(|error| {
-            Problem::invalid(format!("request body is declared as JSON, but is not valid JSON: {error}"))
-        })?;
+        value = value.slice_ref(without_mark(&value));
+        check_json(&value)?;
     }
     let MessageOptions { key, partition, header, delay, deliver_at, ttl, priority } = options;
     let mut headers = trace_headers(&head.headers)?;
@@ -107,6 +106,28 @@ pub(super) async fn one_message(
     }
     let record = v1::Record { key: key.map(Bytes::from), value: Some(value), headers, ..Default::default() };
     Ok(Publish { topic, messages: vec![(partition, record)], idempotency_key: idempotency_key(&head.headers)?, permit })
+}
+
+/// Reads a body with messages. If it is too large, the refusal also names the topic's limit, which is usually lower.
+async fn read_body(client: &Client, topic: &str, body: Body) -> Result<(Bytes, BytePermit)> {
+    body::with_messages(&client.context, body).await.map_err(|mut problem| {
+        if problem.status() == StatusCode::PAYLOAD_TOO_LARGE
+            && let Ok(view) = client.topic_view(topic)
+        {
+            let bytes_max = view.message_bytes_max();
+            problem.detail +=
+                &format!("; topic '{topic}' allows {bytes_max} for a message (setting max.message.bytes)");
+        }
+        problem
+    })
+}
+
+fn check_json(body: &[u8]) -> Result<()> {
+    serde_json::from_slice::<IgnoredAny>(body).map_err(|error| {
+        let cause = invalid_json(body, &error);
+        Problem::invalid(format!("request body is declared as JSON, but is not valid JSON: {cause}"))
+    })?;
+    check_depth(body).map_err(Problem::invalid)
 }
 
 /// Returns the trace context of a request, which travels on with its messages.
@@ -128,71 +149,6 @@ fn idempotency_key(headers: &HeaderMap) -> Result<String> {
     }
 }
 
-#[derive(Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct Batch<'a> {
-    /// At most 20,000 messages and headers together.
-    #[serde(borrow, deserialize_with = "bounded")]
-    messages: Vec<NewMessage<'a>>,
-}
-
-#[derive(Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct NewMessage<'a> {
-    key: Option<String>,
-    partition: Option<u32>,
-    /// A string is stored as text, anything else as JSON; null means no value.
-    #[serde(borrow)]
-    #[schema(value_type = Option<serde_json::Value>)]
-    value: Option<&'a RawValue>,
-    /// Any bytes, instead of `value`.
-    value_base64: Option<String>,
-    #[serde(default)]
-    headers: BTreeMap<String, String>,
-}
-
-fn bounded<'de: 'a, 'a, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<NewMessage<'a>>, D::Error> {
-    struct Messages;
-
-    impl<'de> Visitor<'de> for Messages {
-        type Value = Vec<NewMessage<'de>>;
-
-        fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-            f.write_str("a list of messages")
-        }
-
-        fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Self::Value, A::Error> {
-            let (mut messages, mut parts) = (Vec::new(), 0);
-            while let Some(message) = list.next_element::<NewMessage<'de>>()? {
-                parts += 1 + message.headers.len();
-                if parts > BATCH_PARTS_MAX {
-                    return Err(A::Error::custom(format!(
-                        "batch exceeds the limit of {BATCH_PARTS_MAX} messages and headers"
-                    )));
-                }
-                messages.push(message);
-            }
-            Ok(messages)
-        }
-    }
-
-    deserializer.deserialize_seq(Messages)
-}
-
-impl NewMessage<'_> {
-    fn into_record(self, body: &Bytes, mut headers: Vec<v1::Header>) -> Result<(Option<u32>, v1::Record)> {
-        let (value, content_type) = value::from_fields(body, self.value, self.value_base64.as_deref())?.unzip();
-        let has_own_type = self.headers.keys().any(|name| name.eq_ignore_ascii_case(CONTENT_TYPE));
-        if let Some(content_type) = content_type.filter(|content_type| !content_type.is_empty() && !has_own_type) {
-            headers.push(new_header(CONTENT_TYPE, content_type)?);
-        }
-        for (name, value) in &self.headers {
-            headers.push(new_header(name, value)?);
-        }
-        Ok((self.partition, v1::Record { key: self.key.map(Bytes::from), value, headers, ..Default::default() }))
-    }
-}
-
 #[derive(Serialize, ToSchema)]
 pub(super) struct BatchResults {
     /// One for each message, in their order.
@@ -208,7 +164,8 @@ enum BatchResult {
 
 /// Publishes many messages.
 #[utoipa::path(
-    post, path = "/v1/topics/{topic}/batch", tag = "messages", request_body = Batch,
+    post, path = "/v1/topics/{topic}/batch", tag = "messages",
+    request_body(content((Batch = "application/json"), (NewMessage = "application/jsonl"))),
     params(("topic" = String, Path), ("Idempotency-Key" = Option<String>, Header)),
     responses(
         (status = 201, description = "All messages are stored.", body = BatchResults),
@@ -221,13 +178,9 @@ pub(super) async fn publish_batch(
     request: Request,
 ) -> Result<(StatusCode, Json<BatchResults>)> {
     let (head, body) = request.into_parts();
-    let (body, permit) = body::with_messages(&client.context, body).await?;
-    let (Batch { messages }, trace) = (parse_json(&head, &body)?, trace_headers(&head.headers)?);
-    let records = messages.into_iter().enumerate().map(|(index, message)| {
-        let record = message.into_record(&body, trace.clone());
-        record.map_err(|problem| Problem::invalid(format!("messages[{index}]: {}", problem.detail)))
-    });
-    let (messages, idempotency_key) = (records.collect::<Result<_>>()?, idempotency_key(&head.headers)?);
+    let (body, permit) = read_body(&client, &topic, body).await?;
+    let messages = batch::records(&head, &body, &trace_headers(&head.headers)?)?;
+    let idempotency_key = idempotency_key(&head.headers)?;
     let outcomes = client.publish(Publish { topic, messages, idempotency_key, permit }).await?;
     let outcomes: Vec<Result<_>> = outcomes.into_iter().map(|outcome| Ok(outcome?)).collect();
     let status = Problem::status_of_many(StatusCode::CREATED, outcomes.iter().map(|outcome| outcome.as_ref().err()))?;

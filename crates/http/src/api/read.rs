@@ -23,6 +23,8 @@ pub(super) struct ReadOptions {
     max: Option<u32>,
     /// How long to wait for the first message, up to `30s`.
     wait: Option<Period>,
+    /// Return every value as `value_base64`, including the white space around JSON.
+    base64: Option<bool>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -70,8 +72,9 @@ pub(super) async fn read(
     let read = &answer.message;
     let next_offset = read.records.get(max).map_or(read.next_offset, |next| next.offset);
     let unreadable = read.unreadable.iter().filter(|range| range.start < next_offset);
+    let message = if options.base64 == Some(true) { Message::in_base64 } else { Message::new };
     let messages = Messages {
-        messages: read.records.iter().take(max).map(|record| Message::new(partition, record)).collect(),
+        messages: read.records.iter().take(max).map(|record| message(partition, record)).collect(),
         next_offset,
         high_watermark: read.high_watermark,
         unreadable: unreadable.map(|range| Unreadable::new(partition, range)).collect(),

@@ -1,5 +1,8 @@
 //! Publishing, reading and following.
 
+use std::io::Write as _;
+
+use flate2::write::GzEncoder;
 use futures_util::future::join_all;
 use highwater_tests::http::Http;
 use highwater_tests::wait::until;
@@ -42,6 +45,72 @@ async fn a_value_comes_back_as_what_it_was_sent_as() {
     assert_eq!(each(&http.get("/v1/topics/orders/1/messages?from=-1h").await.is(200)["messages"], "value"), values);
 }
 
+fn gzip(bytes: &[u8]) -> Vec<u8> {
+    let mut encoder = GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    encoder.write_all(bytes).unwrap();
+    encoder.finish().unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_compressed_body_is_decoded_within_the_limit_or_refused() {
+    let fixture = Fixture::new().await;
+    let (http, long) = (fixture.http().with("content-encoding", "GZIP"), "x".repeat(300_000));
+    http.send("POST", PUBLISH, [gzip(b"\""), gzip(long.as_bytes()), gzip(b"\"")].concat()).await.is(201);
+    http.send("POST", BATCH, gzip(br#"{"messages":[{"partition":0,"value":7}]}"#)).await.is(201);
+    http.send("POST", "/v1/queues/orders/g/receive", gzip(b"{}")).await.is(200);
+    let whole = gzip(b"[1]");
+    for (coding, body, status, words) in [
+        ("gzip", gzip(&[b' '; 1 << 16]).repeat(200), 413, "allows 1048588 for a message (setting max.message.bytes)"),
+        ("gzip", whole[..whole.len() - 1].to_vec(), 400, "not valid gzip"),
+        ("gzip", [&whole[..], b"more"].concat(), 400, "not valid gzip"),
+        ("gzip", b"[1]".to_vec(), 400, "not valid gzip"),
+        ("br", whole.clone(), 415, "'br'"),
+        ("gzip, gzip", gzip(&whole), 415, "'gzip, gzip'"),
+        ("identity", whole.clone(), 400, "add 'Content-Encoding: gzip'"),
+    ] {
+        let problem = http.with("content-encoding", coding).send("POST", PUBLISH, body).await.is(status);
+        assert!(problem["detail"].as_str().unwrap().contains(words), "{problem}");
+    }
+    assert_eq!(each(&http.get(READ).await.is(200)["messages"], "value"), json!([long, 7]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_a_read_returns_is_published_again_as_it_was() {
+    let fixture = Fixture::with_topic(&[("retention.ms", "-1")]).await;
+    let (http, json_type) = (fixture.http(), json!({"content-type": "application/json"}));
+    let deep = "[".repeat(200) + &"]".repeat(200);
+    let odd = json!({"a": ["1", {"base64": "/w=="}], "b": null, "Delay": "soon"});
+    let exported = [
+        (json!({"base64": "/wA="}), json!({"base64": "/w=="}), &odd),
+        (json!("ben"), Value::Null, &json_type),
+        (json!(""), json!(""), &json!({})),
+        (Value::Null, json!(r#"{"base64":"/w=="}"#), &json!({})),
+        (Value::Null, json!("\u{1}"), &json!({})),
+        (Value::Null, json!("null"), &json_type),
+        (Value::Null, json!("\"tea\""), &json_type),
+        (Value::Null, json!("tea"), &json_type),
+        (Value::Null, json!(deep), &json_type),
+    ];
+    let lines = exported.each_ref().map(|(key, value, headers)| {
+        let place = r#""topic":"t","partition":0,"offset":7,"time":"2023-11-14T22:13:20.123Z""#;
+        format!("{{{place},\"key\":{key},\"value\":{value},\"headers\":{headers}}}\r\n")
+    });
+    http.post(BATCH, lines.concat()).await.is(201);
+    let read = http.get(READ).await.is(200)["messages"].clone();
+    assert_eq!((&read[0]["key"], &read[0]["headers"]), (&exported[0].0, &odd));
+    assert_eq!((&read[0]["time"], &read[0]["value_base64"]), (&json!("2023-11-14T22:13:20.123Z"), &json!("/w==")));
+    assert_eq!((read[1].get("value"), &read[3]["value"]["base64"]), (None, &json!("/w==")));
+    http.post(BATCH, json!({ "messages": read })).await.is(201);
+    let as_lines: String = read.as_array().unwrap().iter().map(|message| format!("{message}\n")).collect();
+    http.with("content-type", "application/x-ndjson").post(BATCH, as_lines).await.is(201);
+
+    let mut exact = http.get(&format!("{READ}?base64=true")).await.is(200)["messages"].as_array().unwrap().clone();
+    exact.iter_mut().for_each(|message| message["offset"] = Value::Null);
+    let copies: Vec<_> = exact.chunks(exported.len()).collect();
+    assert_eq!(copies, [copies[0]; 3]);
+    assert_eq!(exact[6]["value_base64"], "InRlYSI=");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn each_message_of_a_batch_has_its_own_result() {
     let fixture = Fixture::with_topic(&[("max.message.bytes", "1024")]).await;
@@ -78,11 +147,17 @@ async fn a_key_stores_once_at_the_same_time_and_after_a_restart() {
 async fn bad_input_is_refused_by_name_and_stores_nothing() {
     let fixture = Fixture::new().await;
     let (http, many) = (fixture.http(), json!({"messages": vec![json!({}); 20_001]}).to_string());
+    let deep = "[".repeat(101) + &"]".repeat(101);
     for (request, body, status, word) in [
         ("POST topics/orders/messages", "{oops", 400, "declared as JSON"),
         ("POST topics/orders/messages?kye=a", "1", 400, "kye"),
         ("POST topics/orders/messages?delay=soon", "1", 400, "90s"),
         ("POST topics/orders/messages?partition=x", "1", 400, "partition"),
+        ("POST topics/orders/messages?key=%FF", "1", 400, "key is not percent-encoded UTF-8"),
+        ("POST topics/orders/messages?header=a=%E4", "1", 400, "header is not percent-encoded UTF-8"),
+        ("POST topics/orders/messages", "{\0}\0", 400, "UTF-16"),
+        ("POST topics/orders/messages", &deep, 400, "101 levels of nesting exceeds the limit of 100"),
+        ("POST topics/orders/batch", &format!(r#"{{"messages":[{{"value":{deep}}}]}}"#), 400, "101 levels"),
         ("POST topics/absent/messages", "1", 404, "absent"),
         ("POST topics/orders/batch", r#"{"messages":[{},{"value_base64":"!"}]}"#, 400, "messages[1]"),
         ("POST topics/orders/batch", &many, 400, "exceeds the limit of 20000"),

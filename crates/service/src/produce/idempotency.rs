@@ -11,7 +11,10 @@ const KEY_BYTES_MAX: usize = 255;
 /// Returns the key of a batch. Times and headers are not compared, because those of a retry may differ.
 pub(super) fn key_of(text: &str, batch: &ValidBatch) -> Result<IdempotencyKey> {
     if text.len() > KEY_BYTES_MAX {
-        return Err(ApiError::invalid(format!("idempotency key exceeds the limit of {KEY_BYTES_MAX} bytes")));
+        return Err(ApiError::invalid(format!(
+            "idempotency key of {} bytes exceeds the limit of {KEY_BYTES_MAX} bytes",
+            text.len()
+        )));
     }
     if batch.header().producer.is_some() || batch.header().compression != Compression::None {
         return Err(ApiError::invalid("a batch with an idempotency key must not have a producer id or be compressed"));

@@ -13,7 +13,11 @@ pub enum BatchError {
     #[error("the batch is empty; send at least one record")]
     Empty,
     /// The batch is larger than the limit.
-    #[error("batch of {bytes} bytes exceeds the limit of {bytes_max} bytes; send fewer or smaller records")]
+    #[error(
+        "batch of {bytes} bytes exceeds the limit of {bytes_max} bytes; send fewer or smaller records (the topic \
+         setting max.message.bytes allows up to {})",
+        limits::BATCH_BYTES_MAX
+    )]
     TooLarge {
         /// Size of the batch in bytes.
         bytes: usize,

@@ -42,17 +42,18 @@ pub struct RecordHeader {
 
 /// Name of a header, as text in a slice of the batch.
 ///
-/// The format requires UTF-8, but a produce request is not checked for it. Invalid bytes are replaced by the
-/// replacement character.
+/// The format requires UTF-8, but a produce request is not checked for it. An invalid byte is written as `\xff`, so that
+/// it can be seen, and names that differ stay different.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct HeaderName(Bytes);
 
 impl HeaderName {
     fn new(batch: &Bytes, name: &[u8]) -> Self {
-        match String::from_utf8_lossy(name) {
-            std::borrow::Cow::Borrowed(_) => Self(batch.slice_ref(name)),
-            std::borrow::Cow::Owned(replaced) => Self(Bytes::from(replaced)),
+        if std::str::from_utf8(name).is_ok() {
+            return Self(batch.slice_ref(name));
         }
+        let parts = name.utf8_chunks().flat_map(|part| part.valid().bytes().chain(part.invalid().escape_ascii()));
+        Self(parts.collect())
     }
 
     /// Returns the name.

@@ -235,7 +235,7 @@ fn a_header_name_that_is_not_utf8_is_readable() {
         bytes[at] = 0xff;
     });
     let record = read_all(check(batch).unwrap().into_bytes()).remove(0);
-    assert_eq!(record.headers[0].name.as_str(), "\u{fffd}ame");
+    assert_eq!(record.headers[0].name.as_str(), r"\xffame");
 }
 
 #[test]
