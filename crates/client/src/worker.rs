@@ -8,8 +8,8 @@
 //! `session` carries it out.
 //!
 //! Invariants: the number of running handlers never exceeds the concurrency; a message is acked only after its handler
-//! succeeded; every outcome is resent until it is answered. Delivery is *at least once*: a message whose handler is
-//! running when a stream breaks also goes to another worker.
+//! succeeded; every outcome is resent until it is answered. A handler is cancelled when its lease is lost. Delivery is
+//! *at least once*: another worker then gets the message.
 
 mod config;
 mod error;
@@ -55,9 +55,12 @@ type Handler = Arc<dyn Fn(QueueMessage) -> Pin<Box<dyn Future<Output = MessageOu
 /// ```
 ///
 /// While a handler runs, the worker extends the lease. If the connection breaks, the worker reconnects, possibly to
-/// another server. The messages that it held have then gone to other workers, so the outcomes of their handlers have no
-/// effect ([`WorkerStats::lost`]). Make sure that processing a message twice is harmless, for example by remembering
-/// its topic, partition and offset.
+/// another server, and its handlers continue.
+///
+/// **A handler is cancelled when its lease is lost**, because another worker may then have the message: when the server
+/// says so, or when the lease runs out before it could be extended. The handler's future is dropped at its next `await`;
+/// tasks and threads that it has started are not affected. The message counts in [`WorkerStats::lost`]. Make sure that
+/// processing a message twice is harmless, for example by remembering its topic, partition and offset.
 ///
 /// Dropping the future of [`Worker::run`] aborts the handlers; the server gives their messages to other workers at once
 /// and counts failed attempts. Use [`WorkerHandle::stop`] for a graceful stop.

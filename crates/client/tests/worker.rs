@@ -124,35 +124,63 @@ async fn acks_gather_while_others_are_in_flight() {
 }
 
 #[tokio::test]
-async fn a_lease_is_extended_for_as_long_as_the_handler_runs() {
+async fn a_lease_is_extended_while_the_handler_runs() {
     let (mut server, client) = start().await;
     let (mut work, running, _handle, gate) = gated(&mut server, client.worker("t", "g").concurrency(1)).await;
-    work.send(Response::Messages(v1::WorkMessages { messages: vec![message(0, 100)] })).await;
-    for _ in 0..3 {
-        let extended = |_: &v1::Outcome| v1::Settled { lease_ms: 100, ..settled(v1::SettledState::Extended) };
-        assert_eq!(work.outcomes(1, extended).await, ["extend 0: 100"]);
-    }
+    work.send(Response::Messages(v1::WorkMessages { messages: vec![message(0, 8_000)] })).await;
+    assert_eq!(work.settle(1).await, ["extend 0: 8000"]);
     gate.add_permits(1);
-    loop {
-        let outcomes = work.settle(1).await;
-        if outcomes == ["ack 0"] {
-            break;
-        }
-        assert_eq!(outcomes, ["extend 0: 100"], "one extension may have been in flight");
-    }
+    assert_eq!(work.settle(1).await, ["ack 0"]);
     running.abort();
 }
 
 #[tokio::test]
-async fn leases_are_not_extended_if_that_is_disabled() {
+async fn a_handler_is_cancelled_when_its_lease_runs_out() {
     let (mut server, client) = start().await;
     let builder = client.worker("t", "g").concurrency(1).extend_leases(false);
-    let (mut work, running, _handle, gate) = gated(&mut server, builder).await;
+    let (mut work, running, handle, gate) = gated(&mut server, builder).await;
     work.send(Response::Messages(v1::WorkMessages { messages: vec![message(0, 20)] })).await;
-    tokio::time::sleep(Duration::from_millis(60)).await;
-    gate.add_permits(1);
-    assert_eq!(work.outcomes(1, |_| refused(ErrorCode::LeaseLost)).await, ["ack 0"]);
+    assert_eq!(work.outcomes(1, |_| refused(ErrorCode::LeaseLost)).await, ["fail 0: the lease has run out"]);
+    eventually("only the test and the worker have the gate", || Arc::strong_count(&gate) == 2).await;
+    assert_eq!(handle.stats().lost, 1);
     running.abort();
+}
+
+#[tokio::test]
+async fn a_lease_runs_out_without_a_server_too() {
+    let (mut server, client) = start().await;
+    let (work, running, handle, gate) = gated(&mut server, client.worker("t", "g")).await;
+    work.send(Response::Messages(v1::WorkMessages { messages: vec![message(0, 300)] })).await;
+    eventually("the handler has begun", || handle.stats().received == 1).await;
+    server.stop();
+    drop(work);
+    eventually("it is cancelled", || handle.stats().lost == 1 && Arc::strong_count(&gate) == 2).await;
+    running.abort();
+}
+
+#[tokio::test]
+async fn after_a_break_only_the_handlers_of_lost_leases_are_cancelled_even_while_stopping() {
+    let (mut server, client) = start().await;
+    let (mut work, running, handle, gate) = gated(&mut server, client.worker("t", "g")).await;
+    work.messages(0..3).await;
+    eventually("all handlers run", || handle.stats().received == 3).await;
+    handle.stop();
+    work.draining().await;
+    drop(work);
+
+    let mut work = server.next_work().await;
+    let answer = |outcome: &v1::Outcome| match &outcome.token[..] {
+        b"0" => refused(ErrorCode::LeaseLost),
+        b"1" => refused(ErrorCode::MessageSettled),
+        _ => default_answer(outcome),
+    };
+    assert_eq!(work.outcomes(3, answer).await, ["extend 0: 30000", "extend 1: 30000", "extend 2: 30000"]);
+    eventually("one handler is left", || Arc::strong_count(&gate) == 3).await;
+    gate.add_permits(3);
+    assert_eq!(work.settle(1).await, ["ack 2"]);
+    drop(work);
+    let stats = running.await.unwrap().unwrap();
+    assert_eq!((stats.acked, stats.lost), (1, 2));
 }
 
 #[tokio::test]
@@ -229,9 +257,12 @@ async fn outcomes_are_sent_again_after_the_stream_broke() {
 
     let mut work = server.next_work().await;
     assert_eq!((work.open.worker.as_str(), work.open.credit), ("w-7", 2), "one handler still runs");
-    let done_before = |_: &v1::Outcome| settled(v1::SettledState::AlreadyDone);
-    let outcomes = work.outcomes(1, done_before).await;
-    assert!(outcomes == ["ack 0"] || outcomes == ["ack 1"], "{outcomes:?}");
+    let done_before = |outcome: &v1::Outcome| match outcome.kind {
+        Some(v1::outcome::Kind::Ack(_)) => settled(v1::SettledState::AlreadyDone),
+        _ => default_answer(outcome),
+    };
+    let outcomes = work.outcomes(2, done_before).await;
+    assert!(outcomes == ["ack 0", "extend 1: 30000"] || outcomes == ["ack 1", "extend 0: 30000"], "{outcomes:?}");
     gate.add_permits(1);
     work.outcomes(1, |_| refused(ErrorCode::LeaseLost)).await;
     eventually("both are counted", || handle.stats().lost == 1).await;

@@ -77,7 +77,8 @@ impl WorkerBuilder {
     }
 
     /// Sets whether the worker extends a lease each time half of it has passed, for as long as the handler runs.
-    /// Otherwise a handler that takes longer than the lease loses its message to another worker. Default: true.
+    /// Otherwise a handler that takes longer than the lease is cancelled, and another worker gets its message.
+    /// Default: true.
     pub fn extend_leases(self, extend: bool) -> Self {
         Self { extends_leases: extend, ..self }
     }
@@ -101,8 +102,8 @@ impl WorkerBuilder {
         Self { exits_when_empty: exit, ..self }
     }
 
-    /// Sets a function that receives the server's result for each message, for metrics and logs. It runs on the
-    /// worker's own task and should return quickly.
+    /// Sets a function that receives the server's result for each message, or the error with which its
+    /// handler was cancelled, for metrics and logs. It runs on the worker's own task and should return quickly.
     pub fn on_settled(self, observer: impl Fn(&SettledMessage) + Send + Sync + 'static) -> Self {
         Self { observer: Some(Callback(Arc::new(observer))), ..self }
     }

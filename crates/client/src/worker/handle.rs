@@ -30,7 +30,7 @@ pub struct WorkerStats {
     pub failed: u64,
     /// Messages that died with an outcome of this worker.
     pub dead: u64,
-    /// Outcomes without effect, because the lease had ended and the message belonged to another worker.
+    /// Messages whose lease ended first, so that their handler was cancelled or its outcome had no effect.
     pub lost: u64,
     /// Handlers that panicked; also counted as failed.
     pub panicked: u64,

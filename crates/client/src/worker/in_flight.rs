@@ -4,8 +4,8 @@
 //!
 //! Invariants:
 //! - running handlers and unused credit together never exceed the concurrency;
-//! - every message that was accepted has one outcome, which is resent until the server answers it or its lease is known
-//!   to be lost;
+//! - every message that was accepted is either lost with its lease, or has one outcome, which is resent until the server
+//!   answers it;
 //! - the number of unanswered outcomes is bounded: beyond the limit no credit is granted.
 
 use std::cmp::Reverse;
@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BinaryHeap, HashMap, VecDeque};
 use std::time::Duration;
 
 use highwater_proto::v1;
-use highwater_types::{Offset, PartitionId, number};
+use highwater_types::{ErrorCode, Offset, PartitionId, number};
 
 use super::handle::SettledMessage;
 use crate::clock::Instant;
@@ -40,6 +40,8 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_secs(2);
 const EXTEND_PAUSE_MIN: Duration = Duration::from_millis(20);
 /// The number of outdated entries that the heap of extensions may hold before it is cleaned up.
 const EXTENSIONS_SPARE: usize = 64;
+/// The reason for a message whose lease could not be extended in time.
+const EXPIRED: &str = "the lease has run out";
 
 number! {
     /// The number of a message, counted from 1 for as long as this worker lives.
@@ -61,12 +63,21 @@ struct Received {
     at: Instant,
 }
 
+impl Received {
+    fn settled(self, result: Result<Settled, ServerError>, now: Instant) -> SettledMessage {
+        let MessagePosition { partition, offset } = self.position;
+        SettledMessage { partition, offset, took: now.duration_since(self.at), result }
+    }
+}
+
 /// A message that a handler is processing.
 #[derive(Debug)]
 struct LeasedMessage {
     received: Received,
     token: MessageToken,
     lease: Duration,
+    /// The time when its lease runs out, unless it is extended.
+    ends_at: Instant,
     /// The time when its lease is to be extended.
     extend_at: Option<Instant>,
 }
@@ -77,6 +88,8 @@ struct PendingOutcome {
     received: Received,
     settle: Settle,
     retries: u32,
+    /// True if the lease has run out. The stream still needs an outcome, or the server would wait for it at the end.
+    is_lost: bool,
 }
 
 /// Outcomes that were sent together.
@@ -92,6 +105,8 @@ struct Batch {
 pub(super) enum Answer {
     /// The result of an outcome. With an error it had no effect: another worker has the message by now.
     Settled(SettledMessage),
+    /// The lease of a message has ended while its handler runs.
+    Lost(Serial, SettledMessage),
     /// The lease keeps its old duration.
     NotExtended(ServerError),
 }
@@ -112,6 +127,8 @@ pub(super) struct InFlightMessages {
     /// The times when leases are to be extended, the earliest first. Contains outdated entries of finished messages;
     /// see `extend_after`.
     extensions: BinaryHeap<Reverse<(Instant, Serial)>>,
+    /// No lease runs out before this time.
+    first_end: Option<Instant>,
     outbox: VecDeque<PendingOutcome>,
     /// Outcomes that the server could not process, until they are resent.
     backing_off: BTreeMap<(Instant, Serial), PendingOutcome>,
@@ -123,21 +140,28 @@ impl InFlightMessages {
         Self { concurrency, extends_leases, accepts_messages: true, ..Self::default() }
     }
 
-    /// Starts a new stream, and returns its first credit.
+    /// Starts a new stream, and returns its first credit. Leases may have outlasted the last stream, which only an
+    /// extension can tell.
     pub(super) fn begin(&mut self, now: Instant) -> u32 {
         (self.granted, self.credit_since) = (0, None);
-        self.next_credit(now).unwrap_or(0)
+        let credit = self.next_credit(now).unwrap_or(0);
+        for leased in self.leased.values_mut() {
+            leased.extend_at = None;
+            let length = if self.extends_leases { leased.lease } else { leased.ends_at.duration_since(now) };
+            let settle = Settle::extend(leased.token.clone(), length);
+            self.outbox.push_back(PendingOutcome { received: leased.received, settle, retries: 0, is_lost: false });
+        }
+        credit
     }
 
-    /// Processes the loss of the stream. The messages go to other workers; unanswered outcomes are resent, to find out
-    /// whether they took effect.
+    /// Processes the loss of the stream. Unanswered outcomes are resent, to find out whether they took effect.
     pub(super) fn on_break(&mut self) {
         self.granted = 0;
         self.extensions.clear();
         for batch in std::mem::take(&mut self.batches).into_iter().rev() {
             batch.outcomes.into_iter().rev().for_each(|outcome| self.outbox.push_front(outcome));
         }
-        self.outbox.retain(|outcome| !outcome.settle.is_extension());
+        self.outbox.retain(|outcome| !outcome.settle.is_extension() && !outcome.is_lost);
     }
 
     /// Returns the credit to grant now.
@@ -178,7 +202,9 @@ impl InFlightMessages {
             self.queue(received, Settle::new(token, MessageOutcome::Release));
             return None;
         }
-        self.leased.insert(serial, LeasedMessage { received, token, lease, extend_at: None });
+        let ends_at = now + lease;
+        self.leased.insert(serial, LeasedMessage { received, token, lease, ends_at, extend_at: None });
+        self.first_end = Some(self.first_end.map_or(ends_at, |first| first.min(ends_at)));
         self.extend_after(serial, lease / 2, now);
         Some(serial)
     }
@@ -198,6 +224,33 @@ impl InFlightMessages {
         }
     }
 
+    /// Gives up the messages whose leases have run out.
+    pub(super) fn take_expired(&mut self, now: Instant) -> Vec<Answer> {
+        if self.first_end.is_none_or(|first| now < first) {
+            return Vec::new();
+        }
+        let expired: Vec<_> = self.leased.extract_if(|_, leased| leased.ends_at <= now).collect();
+        self.first_end = self.leased.values().map(|leased| leased.ends_at).min();
+        let lose = |(serial, LeasedMessage { received, token, .. })| {
+            let settle = Settle::new(token, MessageOutcome::fail(EXPIRED));
+            self.outbox.push_back(PendingOutcome { received, settle, retries: 0, is_lost: true });
+            let error =
+                v1::Error { code: ErrorCode::LeaseLost.number(), message: EXPIRED.to_owned(), ..Default::default() };
+            Answer::Lost(serial, received.settled(Err(ServerError::from_wire(error)), now))
+        };
+        expired.into_iter().map(lose).collect()
+    }
+
+    /// Returns when [`Self::take_expired`] is due.
+    pub(super) fn next_expiry(&self) -> Option<Instant> {
+        self.first_end
+    }
+
+    /// Returns whether any message waits for the outcome of its handler.
+    pub(super) fn has_handlers(&self) -> bool {
+        !self.leased.is_empty()
+    }
+
     /// Returns all messages with running handlers to the queue.
     pub(super) fn release_all(&mut self) {
         let serials: Vec<Serial> = self.leased.keys().copied().collect();
@@ -210,7 +263,7 @@ impl InFlightMessages {
     }
 
     fn queue(&mut self, received: Received, settle: Settle) {
-        self.outbox.push_back(PendingOutcome { received, settle, retries: 0 });
+        self.outbox.push_back(PendingOutcome { received, settle, retries: 0, is_lost: false });
     }
 
     fn extend_after(&mut self, serial: Serial, pause: Duration, now: Instant) {
@@ -275,32 +328,39 @@ impl InFlightMessages {
         let results = settled.results.into_iter().map(Settled::from_wire);
         let results = results.chain(std::iter::repeat_with(|| Err(missing_result())));
         let answers = batch.outcomes.into_iter().zip(results);
-        answers.filter_map(|(outcome, result)| self.on_answer(outcome, result, now)).collect()
+        answers.filter_map(|(outcome, result)| self.on_answer(outcome, result, batch.sent_at, now)).collect()
     }
 
     fn on_answer(
         &mut self,
         outcome: PendingOutcome,
         result: Result<Settled, ServerError>,
+        sent_at: Instant,
         now: Instant,
     ) -> Option<Answer> {
-        let Received { serial, position: MessagePosition { partition, offset }, at } = outcome.received;
+        let (received, serial) = (outcome.received, outcome.received.serial);
         let is_extension = outcome.settle.is_extension();
         match result {
-            Ok(Settled::Extended { lease }) => self.extend_after(serial, lease / 2, now),
+            _ if outcome.is_lost => {}
+            Ok(Settled::Extended { lease }) => {
+                // The server counts from its arrival, which is later.
+                let leased = self.leased.get_mut(&serial).filter(|_| self.extends_leases)?;
+                leased.ends_at = leased.ends_at.max(sent_at + lease);
+                self.extend_after(serial, lease / 2, sent_at);
+            }
             Err(error) if is_extension && error.retryable => self.extend_after(serial, RETRY_PAUSE_MIN, now),
-            Err(error) if is_extension => {
+            Err(error) if is_extension && !matches!(error.code, ErrorCode::LeaseLost | ErrorCode::MessageSettled) => {
                 return self.leased.contains_key(&serial).then_some(Answer::NotExtended(error));
+            }
+            result if is_extension => {
+                return self.leased.remove(&serial).map(|_| Answer::Lost(serial, received.settled(result, now)));
             }
             Err(error) if error.retryable && outcome.retries < RETRIES_MAX => {
                 let pause = RETRY_PAUSE_MIN.saturating_mul(1 << outcome.retries).min(RETRY_PAUSE_MAX);
                 let outcome = PendingOutcome { retries: outcome.retries + 1, ..outcome };
                 self.backing_off.insert((now + pause, serial), outcome);
             }
-            result => {
-                let took = now.duration_since(at);
-                return Some(Answer::Settled(SettledMessage { partition, offset, took, result }));
-            }
+            result => return Some(Answer::Settled(received.settled(result, now))),
         }
         None
     }

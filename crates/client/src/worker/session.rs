@@ -1,29 +1,28 @@
 //! The lifecycle of a worker: its stream to a server, its reconnects, the tasks of its handlers, and its end.
 //!
-//! [`InFlightMessages`] decides what to send to the server and when; this file only carries that out.
+//! `in_flight` decides what to send to the server and when; this file only carries that out.
 //!
 //! Invariant: it never waits for room to send without also receiving, so it and the server cannot block each other.
 
 mod handlers;
+mod jobs;
 mod messages;
 
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use highwater_proto::v1;
 use highwater_proto::v1::work_request::Kind;
 use highwater_types::TopicName;
 use tokio_util::task::AbortOnDropHandle;
 
-use self::handlers::Handlers;
+use self::jobs::Jobs;
 use super::Handler;
 use super::config::WorkerBuilder;
 use super::error::WorkError;
 use super::handle::{Shared, WorkerStats};
 use super::idle_check::IdleCheck;
-use super::in_flight::InFlightMessages;
 use crate::client;
 use crate::clock::{self, Instant};
 use crate::connection::{Purpose, StreamSlot};
@@ -37,9 +36,6 @@ use crate::unknown_topic::explain_failure;
 
 type WorkStream = OpenStream<v1::WorkRequest, v1::WorkResponse>;
 
-/// The longest sleep if nothing is due.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(3_600);
-
 /// See the module's documentation.
 pub(super) struct Session {
     client: Arc<client::Shared>,
@@ -50,13 +46,13 @@ pub(super) struct Session {
     name: String,
     slot: StreamSlot,
     locator: LeaderLocator,
-    in_flight: InFlightMessages,
-    handlers: Handlers,
+    jobs: Jobs,
     idle_check: IdleCheck,
-    /// The end of the drain timeout, once the worker is stopping.
-    drain_until: Option<Instant>,
     /// True once the server was notified on this stream that the worker stops.
     is_drain_sent: bool,
+    /// True if this stream began while the worker was stopping. It has no credit, and the server would end it at once
+    /// when notified, because the messages in progress came on another stream.
+    is_drain_deferred: bool,
     /// The time when this stream counts as closed, even if the server does not end it.
     close_at: Option<Instant>,
     /// Reports partitions without a leader: they deliver no messages, and the server gives no reason.
@@ -95,15 +91,14 @@ impl Session {
             slot: client.connections.slot(Purpose::Read),
             locator: LeaderLocator::new(&client.connections, subject),
             _leaderless: leaderless::report_periodically(&client, vec![settings.topic.clone()]),
+            jobs: Jobs::new(&settings, Arc::clone(&shared), handler),
             client,
             shared,
             topic,
             name: settings.name.clone(),
-            in_flight: InFlightMessages::new(settings.concurrency, settings.extends_leases),
-            handlers: Handlers::new(handler, &settings.group),
             idle_check: IdleCheck::new(&settings),
-            drain_until: None,
             is_drain_sent: false,
+            is_drain_deferred: false,
             close_at: None,
             settings,
         })
@@ -125,20 +120,23 @@ impl Session {
                 break;
             }
         }
-        self.drain_handlers().await;
+        // Without a stream, the remaining outcomes cannot be sent.
+        self.jobs.in_flight.on_break();
+        self.shared.count(|stats| stats.lost += self.jobs.in_flight.remaining() as u64);
         Ok(self.shared.stats())
     }
 
-    /// Opens a stream; `None` if the worker is stopped before its request is sent. A request that was sent is awaited:
+    /// Opens a stream; `None` if the worker has stopped before its request is sent. A request that was sent is awaited:
     /// it creates the queue group, which must not happen after the program has seen the worker end.
     async fn connect(&mut self) -> Option<Result<WorkStream, (Arc<str>, Failure)>> {
         (self.is_drain_sent, self.close_at) = (false, None);
+        self.is_drain_deferred = self.jobs.is_draining();
         let now = clock::now();
         let open = v1::WorkOpen {
             topic: self.settings.topic.clone(),
             group: self.settings.group.clone(),
             worker: self.name.clone(),
-            credit: self.in_flight.begin(now),
+            credit: self.jobs.in_flight.begin(now),
             ..v1::WorkOpen::default()
         };
         let is_sent = AtomicBool::new(false);
@@ -149,7 +147,7 @@ impl Session {
         };
         let deadline = now + self.client.request_timeout;
         let mut opening = pin!(self.locator.open_stream(&self.slot, deadline, Some(request(Kind::Open(open))), call));
-        match self.shared.stop.run_until_cancelled(&mut opening).await {
+        match self.jobs.during(&mut opening).await {
             None if is_sent.load(Ordering::Relaxed) => Some(opening.await),
             opened => opened,
         }
@@ -159,19 +157,22 @@ impl Session {
     async fn serve(&mut self, stream: &mut WorkStream) -> StreamEnd {
         let stop = self.shared.stop.clone();
         loop {
-            self.take_finished();
             let now = clock::now();
+            self.jobs.update(now);
             if let Err(end) = self.run_timers(stream, now) {
                 return end;
             }
             let is_full = stream.send_all(|| self.next_request(now).map(request));
+            if self.has_drained() {
+                self.close_at.get_or_insert(now + self.client.request_timeout);
+            }
             let wake_at = self.next_deadline(now);
             let result = tokio::select! {
                 biased;
                 message = stream.responses.message() => self.on_message(stream.received(message)),
-                () = self.handlers.finished() => Ok(()),
-                () = stop.cancelled(), if self.drain_until.is_none() => {
-                    self.start_draining();
+                () = self.jobs.handlers.finished() => Ok(()),
+                () = stop.cancelled(), if !self.jobs.is_draining() => {
+                    self.jobs.start_draining();
                     Ok(())
                 }
                 is_empty = self.idle_check.result() => self.on_idle_checked(is_empty),
@@ -185,28 +186,18 @@ impl Session {
         }
     }
 
-    fn start_draining(&mut self) {
-        self.in_flight.stop();
-        self.drain_until.get_or_insert(clock::now() + self.settings.drain_timeout);
-    }
-
     fn run_timers(&mut self, stream: &WorkStream, now: Instant) -> Result<(), StreamEnd> {
         let answer_timeout = self.client.request_timeout;
-        if self.in_flight.unanswered_since().is_some_and(|since| now >= since + answer_timeout) {
+        if self.jobs.in_flight.unanswered_since().is_some_and(|since| now >= since + answer_timeout) {
             return Err(stream.broken("the server did not confirm message outcomes in time").into());
         }
-        if self.drain_until.is_some_and(|until| now >= until) && !self.handlers.are_empty() {
-            tracing::warn!(group = %self.settings.group, "handlers did not finish in time and are aborted");
-            self.handlers.abort();
-            self.in_flight.release_all();
-        }
-        if self.in_flight.is_empty() && self.drain_until.is_none() {
+        if self.jobs.in_flight.is_empty() && !self.jobs.is_draining() {
             self.idle_check.on_idle(now);
         } else {
             self.idle_check.reset();
         }
         // The server ends the stream after it has processed everything. The limit covers a server that does not.
-        if self.has_drained() && now >= *self.close_at.get_or_insert(now + answer_timeout) {
+        if self.has_drained() && self.close_at.is_some_and(|at| now >= at) {
             return Err(StreamEnd::Done);
         }
         Ok(())
@@ -214,27 +205,27 @@ impl Session {
 
     /// Returns whether the server knows that the worker stops, and has confirmed all outcomes.
     fn has_drained(&self) -> bool {
-        self.is_drain_sent && self.in_flight.is_empty()
+        self.is_drain_sent && self.jobs.in_flight.is_empty()
     }
 
     /// Returns the next message to send now, if any.
     fn next_request(&mut self, now: Instant) -> Option<Kind> {
-        if let Some(batch) = self.in_flight.next_batch(now) {
+        if let Some(batch) = self.jobs.in_flight.next_batch(now) {
             return Some(Kind::Settle(batch));
         }
-        if let Some(messages) = self.in_flight.next_credit(now) {
+        if let Some(messages) = self.jobs.in_flight.next_credit(now) {
             return Some(Kind::Credit(v1::MessageCredit { messages, ..Default::default() }));
         }
-        let must_drain = self.drain_until.is_some() && !self.is_drain_sent;
+        let may_drain = !self.is_drain_deferred || self.jobs.in_flight.is_empty();
+        let must_drain = self.jobs.is_draining() && !self.is_drain_sent && may_drain;
         self.is_drain_sent |= must_drain;
         must_drain.then_some(Kind::Drain(v1::WorkDrain {}))
     }
 
     fn next_deadline(&self, now: Instant) -> Instant {
-        let answer = self.in_flight.unanswered_since().map(|since| since + self.client.request_timeout);
-        let drain = self.drain_until.filter(|_| !self.handlers.are_empty());
-        let all = [self.in_flight.next_deadline(), answer, drain, self.idle_check.next_deadline(), self.close_at];
-        all.into_iter().flatten().fold(now + IDLE_TIMEOUT, Instant::min)
+        let answer = self.jobs.in_flight.unanswered_since().map(|since| since + self.client.request_timeout);
+        let all = [self.jobs.in_flight.next_deadline(), answer, self.idle_check.next_deadline(), self.close_at];
+        all.into_iter().flatten().fold(self.jobs.next_deadline(now), Instant::min)
     }
 
     /// Handles a stream that broke or could not be opened. Returns whether to try again.
@@ -246,31 +237,13 @@ impl Session {
         }
         tracing::warn!(%topic, %group, %server, %failure, "the work was interrupted");
         self.shared.count(|stats| stats.reconnects += 1);
-        self.in_flight.on_break();
+        self.jobs.in_flight.on_break();
         self.idle_check.reset();
         if let Some(after) = self.locator.elapsed_timeout(self.settings.retry_timeout) {
             return Err(WorkError::Unavailable { topic, group, after, last: failure.to_string() });
         }
         let pause = self.locator.on_failure(server, &failure);
-        Ok(self.shared.stop.run_until_cancelled(tokio::time::sleep(pause)).await.is_some())
-    }
-
-    /// Lets running handlers finish within the drain timeout after the last stream has ended.
-    async fn drain_handlers(&mut self) {
-        self.start_draining();
-        if let Some(until) = self.drain_until {
-            let finished = async {
-                while !self.handlers.are_empty() {
-                    self.handlers.finished().await;
-                    let _outcomes = self.handlers.take_finished();
-                }
-            };
-            if tokio::time::timeout_at(until, finished).await.is_err() {
-                self.handlers.abort();
-            }
-        }
-        // These outcomes can no longer be sent: the server gave the messages to other workers when the stream ended.
-        self.shared.count(|stats| stats.lost += self.in_flight.remaining() as u64);
+        Ok(self.jobs.during(tokio::time::sleep(pause)).await.is_some())
     }
 }
 

@@ -32,7 +32,7 @@ fn take_and_ack(messages: &mut InFlightMessages, now: Instant) {
 fn results(answers: Vec<Answer>) -> Vec<Result<Settled, ErrorCode>> {
     let result = |answer| match answer {
         Answer::Settled(settled) => settled.result.map_err(|error| error.code),
-        Answer::NotExtended(error) => panic!("{error}"),
+        other => panic!("{other:?}"),
     };
     answers.into_iter().map(result).collect()
 }
@@ -130,9 +130,38 @@ fn a_lease_that_cannot_be_extended_is_reported_once() {
     let (mut messages, now, _) = start(1, true);
     take(&mut messages, "a", now).unwrap();
     messages.next_batch(now + LEASE).unwrap();
-    let answers = messages.on_settled(settled(1, [refused(ErrorCode::LeaseLost)]), now + LEASE);
-    assert!(matches!(&answers[..], [Answer::NotExtended(error)] if error.code == ErrorCode::LeaseLost));
-    assert_eq!(messages.next_deadline(), None);
+    let answers = messages.on_settled(settled(1, [refused(ErrorCode::InvalidRequest)]), now + LEASE);
+    assert!(matches!(&answers[..], [Answer::NotExtended(error)] if error.code == ErrorCode::InvalidRequest));
+    assert_eq!((messages.next_deadline(), messages.has_handlers()), (None, true));
+}
+
+#[test]
+fn a_lease_runs_out_as_counted_from_its_last_confirmed_extension() {
+    let (mut messages, now, _) = start(1, true);
+    let serial = take(&mut messages, "a", now).unwrap();
+    let sent_at = now + LEASE / 2;
+    messages.next_batch(sent_at).unwrap();
+    messages.on_settled(settled(1, [state(v1::SettledState::Extended)]), sent_at + LEASE / 4);
+    assert!(messages.take_expired(now + LEASE).is_empty());
+    assert_eq!(messages.next_expiry(), Some(sent_at + LEASE));
+    assert!(matches!(messages.take_expired(sent_at + LEASE)[..], [Answer::Lost(lost, _)] if lost == serial));
+    messages.finish(serial, MessageOutcome::Ack);
+    let batch = messages.next_batch(sent_at + LEASE).unwrap();
+    assert!(matches!(&batch.outcomes[..], [v1::Outcome { kind: Some(Kind::Fail(_)), .. }]), "the ack is too late");
+    assert!(messages.on_settled(settled(2, [refused(ErrorCode::LeaseLost)]), now).is_empty(), "it is reported once");
+    assert_eq!((messages.is_empty(), messages.next_expiry()), (true, None));
+}
+
+#[test]
+fn a_new_stream_asks_for_the_rest_of_a_lease_that_is_not_to_be_extended() {
+    let (mut messages, now, _) = start(1, false);
+    take(&mut messages, "a", now).unwrap();
+    messages.on_break();
+    messages.begin(now + LEASE / 3);
+    let batch = messages.next_batch(now + LEASE / 3).unwrap();
+    assert_eq!(batch.outcomes[0].kind, Some(Kind::Extend(v1::Extend { lease_ms: 20_000 })));
+    messages.on_settled(settled(1, [state(v1::SettledState::Extended)]), now + LEASE / 3);
+    assert_eq!(messages.take_expired(now + LEASE).len(), 1);
 }
 
 #[test]
@@ -152,7 +181,7 @@ fn an_outcome_that_is_refused_temporarily_is_sent_again() {
 }
 
 #[test]
-fn after_a_break_outcomes_are_sent_again_and_leases_are_not_extended() {
+fn after_a_break_outcomes_are_sent_again_without_old_extensions() {
     let (mut messages, now, _) = start(4, true);
     let serials = ["a", "b", "c", "d"].map(|token| take(&mut messages, token, now).unwrap());
     messages.finish(serials[0], MessageOutcome::Ack);

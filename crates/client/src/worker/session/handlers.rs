@@ -1,12 +1,12 @@
 //! The tasks of the handlers, and the message that each of them processes.
 //!
-//! Invariant: every handler ends with an outcome, because a panic counts as a failure.
+//! Invariant: every handler that is not cancelled ends with an outcome, because a panic counts as a failure.
 
 use std::any::Any;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use tokio::task::{Id, JoinError, JoinSet};
+use tokio::task::{AbortHandle, Id, JoinError, JoinSet};
 
 use super::super::Handler;
 use super::super::in_flight::Serial;
@@ -19,7 +19,7 @@ pub(super) struct Handlers {
     /// The name of the queue group.
     group: Arc<str>,
     running: JoinSet<MessageOutcome>,
-    serials: HashMap<Id, Serial>,
+    serials: HashMap<Id, (Serial, AbortHandle)>,
     /// Handlers that have finished and were not taken yet.
     finished: Vec<Finished>,
 }
@@ -45,7 +45,7 @@ impl Handlers {
         let (handler, group) = (Arc::clone(&self.handler), Arc::clone(&self.group));
         // Called inside the task, because the call itself may panic too.
         let task = self.running.spawn(async move { telemetry::process(message, &group, &*handler).await });
-        self.serials.insert(task.id(), serial);
+        self.serials.insert(task.id(), (serial, task));
     }
 
     /// Waits until a handler has finished; never returns if none is running. Dropping the future loses nothing.
@@ -64,6 +64,11 @@ impl Handlers {
         std::mem::take(&mut self.finished)
     }
 
+    /// Aborts the handlers of these messages; they have no outcome.
+    pub(super) fn cancel(&mut self, serials: &HashSet<Serial>) {
+        self.serials.extract_if(|_, (serial, _)| serials.contains(serial)).for_each(|(_, (_, task))| task.abort());
+    }
+
     /// Aborts all handlers; they have no outcome.
     pub(super) fn abort(&mut self) {
         self.running.abort_all();
@@ -76,7 +81,7 @@ impl Handlers {
             Ok((id, _)) => *id,
             Err(error) => error.id(),
         };
-        let Some(serial) = self.serials.remove(&id) else { return };
+        let Some((serial, _)) = self.serials.remove(&id) else { return };
         let (outcome, has_panicked) = match ended {
             Ok((_, outcome)) => (outcome, false),
             Err(error) if error.is_panic() => (MessageOutcome::fail(panic_text(&*error.into_panic())), true),

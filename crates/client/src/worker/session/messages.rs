@@ -1,4 +1,4 @@
-//! Processes the server's messages and the results of finished handlers.
+//! Processes the server's messages.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use highwater_proto::v1::work_response::Kind;
 use highwater_types::{Offset, PartitionId};
 
 use super::super::error::WorkError;
-use super::super::in_flight::{Answer, MessagePosition};
+use super::super::in_flight::MessagePosition;
 use super::{Failure, Session, StreamEnd};
 use crate::clock;
 use crate::queue::{MessageOutcome, MessageToken, QueueMessage};
@@ -35,7 +35,10 @@ impl Session {
             Kind::Messages(messages) => {
                 messages.messages.into_iter().for_each(|message| self.on_queue_message(message));
             }
-            Kind::Settled(settled) => self.on_settled(settled),
+            Kind::Settled(settled) => {
+                let answers = self.jobs.in_flight.on_settled(settled, clock::now());
+                self.jobs.on_answers(answers);
+            }
             // Sent only to nodes that request it.
             Kind::Available(_) => {}
         }
@@ -45,56 +48,23 @@ impl Session {
         let (token, lease) = (MessageToken(message.token.clone()), Duration::from_millis(message.lease_ms));
         let offset = message.record.as_ref().and_then(|record| Offset::from_wire(record.offset)).unwrap_or_default();
         let position = MessagePosition { partition: PartitionId::new(message.partition), offset };
-        let Some(serial) = self.in_flight.take(position, token, lease, clock::now()) else { return };
+        let Some(serial) = self.jobs.in_flight.take(position, token, lease, clock::now()) else { return };
         let Some(message) = QueueMessage::from_wire(&self.topic, message) else {
             // A worker of another version may be able to read it.
             tracing::warn!(group = %self.settings.group, "a message without a record goes back to the queue");
-            self.in_flight.finish(serial, MessageOutcome::Release);
+            self.jobs.in_flight.finish(serial, MessageOutcome::Release);
             return;
         };
         self.shared.count(|stats| stats.received += 1);
-        self.handlers.start(serial, message);
-    }
-
-    fn on_settled(&mut self, settled: v1::SettledBatch) {
-        let group = &self.settings.group;
-        for answer in self.in_flight.on_settled(settled, clock::now()) {
-            match answer {
-                Answer::Settled(settled) => {
-                    match &settled.result {
-                        Ok(state) => self.shared.count_settled(*state),
-                        Err(error) => {
-                            self.shared.count(|stats| stats.lost += 1);
-                            let (partition, offset) = (settled.partition, settled.offset);
-                            tracing::warn!(%group, %partition, %offset, %error, "a message outcome had no effect");
-                        }
-                    }
-                    if let Some(observer) = &self.settings.observer {
-                        observer.0(&settled);
-                    }
-                }
-                Answer::NotExtended(error) => tracing::warn!(%group, %error, "a lease was not extended"),
-            }
-        }
-    }
-
-    /// Queues the outcomes of finished handlers for the server.
-    pub(super) fn take_finished(&mut self) {
-        for finished in self.handlers.take_finished() {
-            if finished.has_panicked {
-                self.shared.count(|stats| stats.panicked += 1);
-                tracing::error!(group = %self.settings.group, "a handler panicked; its message counts as failed");
-            }
-            self.in_flight.finish(finished.serial, finished.outcome);
-        }
+        self.jobs.handlers.start(serial, message);
     }
 
     /// Processes the result of the check for an empty queue.
     pub(super) fn on_idle_checked(&mut self, is_empty: Result<bool, RequestError>) -> Result<(), StreamEnd> {
         let (topic, group) = (self.settings.topic.clone(), self.settings.group.clone());
         let failed = |source| StreamEnd::Fatal(Box::new(WorkError::Counts { topic, group, source }));
-        if is_empty.map_err(failed)? && self.in_flight.is_empty() {
-            self.start_draining();
+        if is_empty.map_err(failed)? && self.jobs.in_flight.is_empty() {
+            self.jobs.start_draining();
         }
         Ok(())
     }
