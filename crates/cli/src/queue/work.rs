@@ -1,12 +1,13 @@
 //! `highwater queue work`: runs a command for each message.
 //!
-//! Owns: the arguments, the reaction to Ctrl-C, and the summary at the end. `command` runs the command.
+//! Owns: the arguments, the reaction to signals, and the summary at the end. `command` runs the command.
 //!
 //! Invariant: if the command cannot be started at all, that is the caller's mistake and not the message's: the message
-//! is released, and the worker stops.
+//! is released, and the worker stops. No command outlives the worker, unless the worker is killed.
 
 mod command;
 mod environment;
+mod processes;
 mod tail;
 
 use std::ffi::OsString;
@@ -14,15 +15,22 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use clap::Args;
-use highwater_client::{Client, WorkerStats};
+use highwater_client::{Client, SettledMessage, WorkerHandle, WorkerStats};
+use highwater_types::queue::RESULT_KEEP_MS_MAX;
+use rustix::process::Signal;
 
+use self::command::Runner;
 use self::environment::variables;
+use self::processes::Processes;
 use super::QueueName;
 use crate::args::report_missing_quorum;
 use crate::console::remark;
 use crate::error::{About as _, CliError};
-use crate::signals::Signals;
-use crate::text::count;
+use crate::signals::{Signals, Stop};
+use crate::text::{count, ms, parse_duration};
+
+/// The time in which the messages of killed commands are released, before the worker exits anyway.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Arguments of `queue work`.
 #[derive(Debug, Args)]
@@ -39,7 +47,8 @@ Environment variables of the command:
   HIGHWATER_KEY           if there is one
   HIGHWATER_HEADER_NAME   the header 'name', with _ for special characters
 
-Ctrl-C stops taking messages and waits for running commands; a second Ctrl-C does not wait.
+Ctrl-C stops taking messages and waits for running commands. SIGTERM and SIGHUP also send them SIGTERM.
+A second signal kills them. A command is also killed, with its children, when its lease is lost.
 
 Example:
   highwater queue work orders -g billing -- ./send-invoice")]
@@ -55,10 +64,16 @@ pub(crate) struct WorkArgs {
     /// Exit when the group has no messages left for any worker; messages that are not due yet do not count
     #[arg(long)]
     exit_when_empty: bool,
-    /// Do not extend the lease while a command runs: after it expires, another worker may get the message
+    /// Do not extend the lease while a command runs: when it expires, the command is killed and the attempt fails
     #[arg(long)]
     no_extend: bool,
-    /// After Ctrl-C, kill commands that are still running after this time, and release their messages
+    /// Keep the standard output of the command, up to 64 KiB, as the result of its job
+    #[arg(long)]
+    result: bool,
+    /// How long a result is kept, up to 7d
+    #[arg(long, value_name = "DURATION", default_value = "1h", requires = "result", value_parser = parse_keep_for)]
+    keep_for: Duration,
+    /// After a signal, kill commands that are still running after this time, and release their messages
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = humantime::parse_duration)]
     drain_timeout: Duration,
     /// The command and its arguments
@@ -66,9 +81,14 @@ pub(crate) struct WorkArgs {
     command: Vec<OsString>,
 }
 
+fn parse_keep_for(text: &str) -> Result<Duration, String> {
+    let duration = Some(parse_duration(text)?).filter(|duration| (1..=RESULT_KEEP_MS_MAX).contains(&ms(*duration)));
+    duration.ok_or_else(|| "it must be between 1ms and 7d".to_owned())
+}
+
 /// Processes messages until the user stops the command, or until none are left.
 pub(super) async fn run(client: &Client, args: WorkArgs) -> Result<(), CliError> {
-    let mut signals = Signals::listen()?;
+    let mut signals = Signals::listen()?.with_hangup()?;
     report_missing_quorum(client, &args.queue.topic);
     let worker = client
         .worker(args.queue.topic.as_str(), args.queue.group.as_str())
@@ -77,15 +97,17 @@ pub(super) async fn run(client: &Client, args: WorkArgs) -> Result<(), CliError>
         .extend_leases(!args.no_extend)
         .drain_timeout(args.drain_timeout)
         .exit_when_empty(args.exit_when_empty)
+        .on_settled(report_lost)
         .build();
     let handle = worker.handle();
     let command_error: Arc<OnceLock<String>> = Arc::default();
-    let command = Arc::new(args.command);
-    let (first_error, stop) = (Arc::clone(&command_error), handle.clone());
+    let keep_result = args.result.then_some(args.keep_for);
+    let runner = Arc::new(Runner { command: args.command, keep_result, ..Runner::default() });
+    let (shared, first_error, stop) = (Arc::clone(&runner), Arc::clone(&command_error), handle.clone());
     let running = worker.run(move |message| {
-        let (command, first_error, stop) = (Arc::clone(&command), Arc::clone(&first_error), stop.clone());
+        let (runner, first_error, stop) = (Arc::clone(&shared), Arc::clone(&first_error), stop.clone());
         async move {
-            command::run(&command, message.value(), variables(&message)).await.unwrap_or_else(|error| {
+            runner.run(message.value(), variables(&message)).await.unwrap_or_else(|error| {
                 // Commands that run in parallel fail with the same error, so the first is enough.
                 let _ = first_error.set(error);
                 stop.stop();
@@ -93,25 +115,52 @@ pub(super) async fn run(client: &Client, args: WorkArgs) -> Result<(), CliError>
             })
         }
     });
-    tokio::pin!(running);
-    let ended = loop {
-        tokio::select! {
-            ended = &mut running => break ended,
-            () = signals.next() => {
-                if handle.is_stopped() {
-                    return Err(CliError::Interrupted);
-                }
-                remark("no more messages are taken; press Ctrl-C again to exit without waiting for running commands");
-                handle.stop();
-            }
-        }
-    };
+    let ended = obey_signals(running, &mut signals, &handle, &runner.processes).await;
+    // Cancelled handlers may not get their turn before the process exits.
+    runner.processes.end(Signal::KILL);
+    let ended = ended?;
     let stats = ended.about(&args.queue)?;
     if let Some(error) = command_error.get() {
         return Err(CliError::Usage(error.clone()));
     }
     remark(summary(stats));
     Ok(())
+}
+
+/// Waits for the end of the worker, and stops it and its commands when signals arrive.
+async fn obey_signals<T>(
+    running: impl Future<Output = T>,
+    signals: &mut Signals,
+    worker: &WorkerHandle,
+    processes: &Processes,
+) -> Result<T, CliError> {
+    tokio::pin!(running);
+    loop {
+        let stop = tokio::select! {
+            ended = &mut running => return Ok(ended),
+            stop = signals.next_stop() => stop,
+        };
+        let is_second = worker.is_stopped();
+        worker.stop();
+        match stop {
+            _ if is_second => break,
+            Stop::Interrupt => remark("no more messages are taken; press Ctrl-C again to kill the running commands"),
+            Stop::Terminate => {
+                processes.end(Signal::TERM);
+                remark("no more messages are taken, and the running commands get SIGTERM");
+            }
+        }
+    }
+    processes.end(Signal::KILL);
+    let _unconfirmed = tokio::time::timeout(RELEASE_TIMEOUT, running).await;
+    Err(CliError::Interrupted)
+}
+
+fn report_lost(message: &SettledMessage) {
+    if let Err(error) = &message.result {
+        let SettledMessage { partition, offset, .. } = message;
+        remark(format_args!("gave up the message at partition {partition}, offset {offset}: {error}"));
+    }
 }
 
 /// Returns the summary; counts of zero are left out.

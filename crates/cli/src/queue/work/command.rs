@@ -1,7 +1,6 @@
 //! Runs the command for one message, and turns its result into an outcome.
 //!
-//! Invariants: the command and its child processes have their own process group, so that Ctrl-C reaches only the
-//! worker; if the run is cancelled, the process group is killed. Standard error of the command is passed on
+//! Invariants: if the run is cancelled, its processes are killed. Standard error of the command is passed on
 //! immediately.
 
 use std::collections::BTreeMap;
@@ -11,73 +10,123 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
+use futures_util::future::join;
 use highwater_client::MessageOutcome;
-use rustix::process::{Pid, Signal, kill_process_group};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::process::{Child, ChildStderr, ChildStdin, Command};
+use highwater_types::queue::RESULT_BYTES_MAX;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::process::{Child, ChildStdin, Command};
 
+use super::processes::{ProcessGroup, Processes};
 use super::tail::Tail;
 
 /// `EX_TEMPFAIL` of sysexits.h: the message is released, and the attempt does not count.
 const EXIT_RELEASE: i32 = 75;
-/// The longest wait for the end of standard error: a child process that outlives the command may keep it open.
-const STDERR_TIMEOUT: Duration = Duration::from_millis(500);
+/// The longest wait for the end of the output: a child process that outlives the command may keep it open.
+const OUTPUT_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Runs a program with its arguments, `value` on standard input, and `variables` in its environment.
-///
-/// # Errors
-/// Fails if the command cannot be started for any message.
-pub(super) async fn run(
-    command: &[OsString],
-    value: &[u8],
-    variables: BTreeMap<String, OsString>,
-) -> Result<MessageOutcome, String> {
-    let mut child = match start(command, variables) {
-        Ok(child) => child,
-        Err(error) if is_permanent(&error) => {
-            let program = command.first().map(OsString::as_os_str).unwrap_or_default();
-            return Err(format!("{} could not be started: {error}", program.to_string_lossy()));
-        }
-        Err(error) => return Ok(MessageOutcome::fail(format_args!("the command could not be started: {error}"))),
-    };
-    let group = ProcessGroup::of(&child);
-    let (stdin, stderr) = (child.stdin.take(), child.stderr.take());
-    let mut tail = Tail::default();
-    let ended = {
-        let (writing, reading) = (write_all(stdin, value), read_all(stderr, &mut tail));
-        tokio::pin!(writing, reading);
-        let (mut is_written, mut is_read) = (false, false);
-        let ended = loop {
-            tokio::select! {
-                ended = child.wait() => break ended,
-                () = &mut writing, if !is_written => is_written = true,
-                () = &mut reading, if !is_read => is_read = true,
-            }
-        };
-        if !is_read {
-            // The last output may still be in the pipe.
-            let _ = tokio::time::timeout(STDERR_TIMEOUT, reading).await;
-        }
-        ended
-    };
-    group.disarm();
-    Ok(match ended {
-        Ok(status) => outcome(status, &tail),
-        Err(error) => MessageOutcome::fail(format_args!("waiting for the command failed: {error}")),
-    })
+/// The command of a worker.
+#[derive(Debug, Default)]
+pub(super) struct Runner {
+    /// The program and its arguments.
+    pub(super) command: Vec<OsString>,
+    /// The time for which standard output is kept as the result; `None` if it is passed on.
+    pub(super) keep_result: Option<Duration>,
+    pub(super) processes: Processes,
 }
 
-fn start(command: &[OsString], variables: BTreeMap<String, OsString>) -> io::Result<Child> {
-    let (program, arguments) = command.split_first().ok_or(io::ErrorKind::InvalidInput)?;
-    Command::new(program)
-        .args(arguments)
-        .envs(variables)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::inherit())
-        .stderr(Stdio::piped())
-        .process_group(0)
-        .kill_on_drop(true)
-        .spawn()
+impl Runner {
+    /// Runs the command with `value` on standard input, and `variables` in its environment.
+    ///
+    /// # Errors
+    /// Fails if the command cannot be started for any message.
+    pub(super) async fn run(
+        &self,
+        value: &[u8],
+        variables: BTreeMap<String, OsString>,
+    ) -> Result<MessageOutcome, String> {
+        let (mut child, group) = match self.start(variables) {
+            Ok(Some(started)) => started,
+            Ok(None) => return Ok(MessageOutcome::Release),
+            Err(error) if is_permanent(&error) => {
+                let program = self.command.first().map(OsString::as_os_str).unwrap_or_default();
+                return Err(format!("{} could not be started: {error}", program.to_string_lossy()));
+            }
+            Err(error) => return Ok(MessageOutcome::fail(format_args!("the command could not be started: {error}"))),
+        };
+        let (mut tail, mut output) = (Tail::default(), Output::default());
+        let ended = communicate(&mut child, value, &mut tail, &mut output).await;
+        // A command that the worker has ended says nothing about its message, and leaves no process behind.
+        let is_ended = self.processes.are_ending();
+        if !is_ended {
+            group.disarm();
+        }
+        Ok(match ended {
+            Ok(status) if status.success() => self.keep_result.map_or(MessageOutcome::Ack, |keep| output.ack(keep)),
+            _ if is_ended => MessageOutcome::Release,
+            Ok(status) => outcome(status, &tail),
+            Err(error) => MessageOutcome::fail(format_args!("waiting for the command failed: {error}")),
+        })
+    }
+
+    fn start(&self, variables: BTreeMap<String, OsString>) -> io::Result<Option<(Child, ProcessGroup<'_>)>> {
+        let (program, arguments) = self.command.split_first().ok_or(io::ErrorKind::InvalidInput)?;
+        let stdout = if self.keep_result.is_some() { Stdio::piped() } else { Stdio::inherit() };
+        let mut command = Command::new(program);
+        command.args(arguments).envs(variables).stdin(Stdio::piped()).stdout(stdout).stderr(Stdio::piped());
+        self.processes.start(&mut command)
+    }
+}
+
+/// Writes the input of a command and reads its output, until it has ended.
+async fn communicate(child: &mut Child, value: &[u8], tail: &mut Tail, output: &mut Output) -> io::Result<ExitStatus> {
+    let errors = read_all(child.stderr.take(), |bytes| {
+        tail.push(bytes);
+        let _ = io::stderr().lock().write_all(bytes);
+    });
+    let reading = join(errors, read_all(child.stdout.take(), |bytes| output.push(bytes)));
+    let writing = write_all(child.stdin.take(), value);
+    tokio::pin!(writing, reading);
+    let (mut is_written, mut is_read) = (false, false);
+    let ended = loop {
+        tokio::select! {
+            ended = child.wait() => break ended,
+            () = &mut writing, if !is_written => is_written = true,
+            _ = &mut reading, if !is_read => is_read = true,
+        }
+    };
+    if !is_read {
+        // The last output may still be in the pipe.
+        let _ = tokio::time::timeout(OUTPUT_TIMEOUT, reading).await;
+    }
+    ended
+}
+
+/// Standard output, as far as it fits into a result.
+#[derive(Debug, Default)]
+struct Output {
+    kept: Vec<u8>,
+    bytes: usize,
+}
+
+impl Output {
+    fn push(&mut self, bytes: &[u8]) {
+        self.bytes = self.bytes.saturating_add(bytes.len());
+        if self.bytes <= RESULT_BYTES_MAX {
+            self.kept.extend_from_slice(bytes);
+        }
+    }
+
+    /// Returns the outcome of a command that has succeeded. Another attempt would repeat its work and be as large.
+    fn ack(self, keep_for: Duration) -> MessageOutcome {
+        match self.bytes {
+            0 => MessageOutcome::Ack,
+            1..=RESULT_BYTES_MAX => MessageOutcome::AckWithResult { value: self.kept.into(), keep_for },
+            bytes => MessageOutcome::reject(format_args!(
+                "result of {bytes} bytes exceeds the limit of {RESULT_BYTES_MAX} bytes: store it elsewhere, and print \
+                 its URL"
+            )),
+        }
+    }
 }
 
 /// Returns whether the error would be the same for every message.
@@ -106,41 +155,12 @@ async fn write_all(stdin: Option<ChildStdin>, value: &[u8]) {
     }
 }
 
-/// Passes on the standard error of the command, and keeps its end.
-async fn read_all(stderr: Option<ChildStderr>, tail: &mut Tail) {
-    let Some(mut stderr) = stderr else { return };
+/// Reads an output of the command to its end.
+async fn read_all(pipe: Option<impl AsyncRead + Unpin>, mut take: impl FnMut(&[u8])) {
+    let Some(mut pipe) = pipe else { return };
     let mut buffer = [0; 4096];
-    while let Ok(length) = stderr.read(&mut buffer).await {
-        let bytes = buffer.get(..length).unwrap_or_default();
-        if bytes.is_empty() {
-            return;
-        }
-        tail.push(bytes);
-        let _ = io::stderr().lock().write_all(bytes);
-    }
-}
-
-/// The process group of one run; killed when the run is cancelled.
-#[derive(Debug)]
-struct ProcessGroup(Option<Pid>);
-
-impl ProcessGroup {
-    fn of(child: &Child) -> Self {
-        Self(child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw))
-    }
-
-    /// Keeps the remaining processes alive, because the command itself has ended.
-    fn disarm(mut self) {
-        self.0 = None;
-    }
-}
-
-impl Drop for ProcessGroup {
-    fn drop(&mut self) {
-        if let Some(group) = self.0 {
-            // The processes may have ended already.
-            let _ = kill_process_group(group, Signal::KILL);
-        }
+    while let Ok(length @ 1..) = pipe.read(&mut buffer).await {
+        take(buffer.get(..length).unwrap_or_default());
     }
 }
 
@@ -156,7 +176,8 @@ mod tests {
 
     async fn shell(script: &str, value: &[u8]) -> MessageOutcome {
         let variables = BTreeMap::from([("HIGHWATER_KEY".to_owned(), OsString::from("anna"))]);
-        run(&["sh", "-c", script].map(OsString::from), value, variables).await.unwrap()
+        let runner = Runner { command: ["sh", "-c", script].map(OsString::from).into(), ..Runner::default() };
+        runner.run(value, variables).await.unwrap()
     }
 
     #[tokio::test]
@@ -182,7 +203,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_command_that_is_not_there_is_no_fault_of_the_message() {
-        let error = run(&["/nowhere/at/all".into()], b"", BTreeMap::new()).await.unwrap_err();
+        let runner = Runner { command: vec!["/nowhere/at/all".into()], ..Runner::default() };
+        let error = runner.run(b"", BTreeMap::new()).await.unwrap_err();
         assert!(error.starts_with("/nowhere/at/all could not be started: "), "{error}");
     }
 
