@@ -4,12 +4,14 @@ use std::net::IpAddr;
 use std::str::FromStr;
 
 use clap::{Args, Subcommand};
-use highwater_client::{AccessRule, Operation, ResourceKind};
-use highwater_types::access::{ANY, CLUSTER_NAME};
+use highwater_client::{AccessRule, Admin, Operation, ResourceKind};
+use highwater_types::access::{ANY, CLUSTER_NAME, ROLE_PREFIX};
 use serde::Serialize;
 
 use crate::args::OnCluster;
+use crate::console::remark;
 use crate::error::CliError;
+use crate::nearest::nearest;
 use crate::output::{OutputArgs, Page, Report, Table};
 
 const HELP: &str = "\
@@ -142,11 +144,13 @@ pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<AclVerb>) -> Resu
         AclVerb::Allow(args) => {
             let rules = args.rules()?;
             admin.add_rules(rules.clone()).await?;
+            warn_of_unknown(&admin, &args.name).await;
             (args.output, rules)
         }
         AclVerb::Deny(args) => {
             let rules: Vec<_> = args.rules()?.into_iter().map(AccessRule::denied).collect();
             admin.add_rules(rules.clone()).await?;
+            warn_of_unknown(&admin, &args.name).await;
             (args.output, rules)
         }
         AclVerb::Remove(args) => {
@@ -166,6 +170,23 @@ pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<AclVerb>) -> Resu
         }
     };
     output.print(&rules.into_iter().map(RuleRow::from).collect::<Vec<_>>())
+}
+
+/// Warns of a rule for a user that the cluster does not have. It may still be meant, so it is no error.
+async fn warn_of_unknown(admin: &Admin, name: &str) {
+    if name == ANY || name.starts_with(ROLE_PREFIX) {
+        return;
+    }
+    // The rule is stored, so a failure to check it is not one of the command.
+    let Ok(users) = admin.list_users().await else { return };
+    if users.iter().all(|user| user.name != name) {
+        let meant = nearest(name, users.iter().map(|user| user.name.as_str()));
+        let meant = meant.map(|meant| format!(" (did you mean '{meant}'?)")).unwrap_or_default();
+        remark(format_args!(
+            "warning: there is no user '{name}'{meant}; the rule applies once it is created, or when a certificate or \
+             an identity provider has that name"
+        ));
+    }
 }
 
 #[cfg(test)]

@@ -2,14 +2,15 @@
 //!
 //! Owns: the top of the tree. The arguments of a subcommand are in its own file, next to the code that uses them.
 
+use std::io;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Parser, Subcommand};
 use highwater_client::{Admin, Client, ClientBuilder, PartitionId, Position, Tls};
-use highwater_types::TopicName;
+use highwater_types::{TopicName, text_file};
 
 use crate::console::remark;
-use crate::error::CliError;
+use crate::error::{CliError, explained};
 use crate::{
     acl, bench, cert, cluster, completions, config, consume, dev, dlq, dump, group, health, man, message, produce,
     profile, queue, quota, restore, server, token, topic, transaction, user, webhook,
@@ -208,10 +209,10 @@ impl AccessArgs {
         let mut tls = None;
         if let Some(ca) = &self.ca {
             let system = ca.as_path() == Path::new(SYSTEM);
-            tls = Some(if system { Tls::new() } else { Tls::new().authority(read(ca)?) });
+            tls = Some(if system { Tls::new() } else { Tls::new().authority(read(ca, pem)?) });
         }
         if let (Some(cert), Some(key)) = (&self.cert, &self.cert_key) {
-            tls = Some(tls.unwrap_or_default().certificate(read(cert)?, read(key)?));
+            tls = Some(tls.unwrap_or_default().certificate(read(cert, pem)?, read(key, pem)?));
         }
         Ok(tls)
     }
@@ -231,7 +232,7 @@ impl AccessArgs {
 
     fn password(&self, user: &str) -> Result<String, CliError> {
         match &self.password_file {
-            Some(path) => Ok(String::from_utf8_lossy(&read(path)?).trim_end_matches(['\r', '\n']).to_owned()),
+            Some(path) => read(path, text_file::decode_password),
             None => std::env::var(PASSWORD).map_err(|_| {
                 CliError::Usage(format!("no password for user {user}: set {PASSWORD}, or use --password-file"))
             }),
@@ -240,8 +241,21 @@ impl AccessArgs {
 }
 
 #[allow(clippy::disallowed_methods, reason = "files of the user of the command line; only the broker is simulated")]
-fn read(path: &Path) -> Result<Vec<u8>, CliError> {
-    std::fs::read(path).map_err(|error| CliError::Usage(format!("cannot read {}: {error}", path.display())))
+fn read<T>(path: &Path, decode: fn(Vec<u8>) -> io::Result<T>) -> Result<T, CliError> {
+    let content = std::fs::read(path).and_then(decode);
+    content.map_err(|error| CliError::Usage(format!("cannot read {}: {error}", path.display())))
+}
+
+/// Refuses what is not PEM. The TLS library would take it for an empty list, and blame the server's certificate.
+fn pem(bytes: Vec<u8>) -> io::Result<Vec<u8>> {
+    let pem = text_file::decode_pem(bytes);
+    match memchr::memmem::find(&pem, b"-----BEGIN") {
+        Some(_) => Ok(pem),
+        None => Err(io::Error::other(
+            "it is not in PEM, which begins with '-----BEGIN'; 'openssl x509 -inform der -in FILE' converts a DER \
+             file, and 'openssl pkcs12 -nodes -in FILE' a PKCS#12 file",
+        )),
+    }
 }
 
 /// The choice of a profile for one call. `command::defaults` reads it, because it sets the defaults of other options.
@@ -269,7 +283,10 @@ impl ConnectArgs {
 
     /// Returns a client that is connected to one of the servers. It reports on standard error what it waits for.
     pub(crate) async fn client(&self) -> Result<Client, CliError> {
-        Ok(self.builder()?.on_event(|event| remark(event)).connect().await?)
+        match self.builder()?.on_event(|event| remark(event)).connect().await {
+            Ok(client) => Ok(client),
+            Err(error) => Err(explained(error, self.access.ca.is_some() || self.access.cert.is_some()).await),
+        }
     }
 
     /// Returns the servers to contact first.

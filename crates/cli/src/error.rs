@@ -6,6 +6,7 @@ mod advice;
 mod client;
 mod exit_code;
 mod hint;
+mod wrong_port;
 
 use std::io;
 use std::path::PathBuf;
@@ -23,6 +24,7 @@ use crate::text::count;
 
 pub(crate) use self::client::{About, ClientError, Subject};
 pub(crate) use self::hint::with_hint;
+pub(crate) use self::wrong_port::explained;
 
 /// The error of a command.
 #[derive(Debug, thiserror::Error)]
@@ -42,6 +44,16 @@ pub(crate) enum CliError {
         source: Box<Self>,
         /// What the user probably meant.
         hint: String,
+    },
+    /// A server accepts connections, but not those of this client.
+    #[error("{message}")]
+    WrongPort {
+        /// The server and the cause.
+        message: String,
+        /// What to do.
+        advice: &'static str,
+        /// The error of the connection.
+        original: Box<Self>,
     },
     /// The command line, or something that it names, cannot be used.
     #[error("{0}")]

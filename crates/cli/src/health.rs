@@ -10,7 +10,7 @@ use serde::Serialize;
 
 use crate::args::{AccessArgs, DEFAULT_SERVER, ProfileArgs};
 use crate::clock;
-use crate::error::CliError;
+use crate::error::{CliError, explained};
 use crate::output::{OutputArgs, Page, Report};
 
 /// The interval between attempts while waiting for a node.
@@ -55,7 +55,7 @@ pub(crate) async fn run(args: HealthArgs) -> Result<(), CliError> {
     while let Err(error) = check().await {
         let is_permanent = matches!(error, HealthError::Connect(ConnectError::InvalidAddress { .. }));
         if is_permanent || clock::now() + RETRY_INTERVAL > deadline {
-            return Err(error.into());
+            return Err(explained(error, tls.is_some()).await);
         }
         tokio::time::sleep(RETRY_INTERVAL).await;
     }

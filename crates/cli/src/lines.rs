@@ -9,8 +9,7 @@ use bytes::{Bytes, BytesMut};
 use memchr::memmem;
 
 /// An error: a line is longer than the largest possible record.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("line {line} exceeds the limit of {bytes_max} bytes for one record")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LineTooLong {
     /// The number of the line, counted from 1.
     pub(crate) line: u64,
@@ -65,6 +64,7 @@ impl Lines {
     /// Returns the last line if the input did not end with a separator.
     pub(crate) fn finish(&mut self) -> Option<Bytes> {
         let last = Some(self.buffer.split().freeze()).filter(|last| !last.is_empty())?;
+        self.searched = 0;
         self.count += 1;
         Some(last)
     }

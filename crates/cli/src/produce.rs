@@ -9,6 +9,7 @@ pub(crate) mod deliveries;
 mod header;
 mod record_builder;
 mod source;
+mod text;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -16,13 +17,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use clap::Args;
 use highwater_client::{Acks, Client, Compression, Producer, TopicDescription};
-use highwater_types::{PartitionId, TopicName, limits};
+use highwater_types::{PartitionId, Timestamp, TopicName, limits};
 
-use self::deliveries::{Deliveries, ProduceStop};
+use self::deliveries::{Deliveries, ProduceStop, Size};
 use self::header::{Header, parse_header};
-use self::record_builder::RecordBuilder;
+use self::record_builder::{Draft, RecordBuilder};
 use self::source::Source;
 use crate::args::ConnectArgs;
+use crate::clock;
 use crate::console::{Progress, remark};
 use crate::error::{About as _, CliError};
 use crate::escapes::parse_separator;
@@ -62,6 +64,15 @@ pub(crate) struct ProduceArgs {
     /// Take the key from each line: the text before this separator; a line without the separator has no key
     #[arg(short = 'K', long, value_name = "SEPARATOR", value_parser = parse_separator)]
     key_separator: Option<Bytes>,
+    /// Read whole records as 'consume -o json' writes them, with their keys, headers, times and partitions
+    #[arg(long, conflicts_with_all = ["files", "delimiter", "key", "key_separator", "tombstone"])]
+    from_json: bool,
+    /// With --from-json, choose each partition by the key, for a topic with another number of partitions
+    #[arg(long, requires = "from_json", conflicts_with = "partition")]
+    repartition: bool,
+    /// The input is text, perhaps from Windows: convert UTF-16, and remove byte-order marks and the \r of line ends
+    #[arg(long)]
+    clean_text: bool,
     /// A header for every record; may be repeated
     #[arg(short = 'H', long = "header", value_name = "NAME=VALUE", value_parser = parse_header)]
     headers: Vec<Header>,
@@ -109,20 +120,21 @@ pub(crate) async fn run(args: ProduceArgs) -> Result<(), CliError> {
         .compression(args.sending.compression)
         .delivery_timeout(args.timeout)
         .build();
-    let values = if args.tombstone { vec![String::new()] } else { args.values };
-    let source = Source::new(values, args.files, args.delimiter.as_deref());
+    let topic = Topic::new(args.topic.clone(), &found);
+    let source = Source::new(&args, topic.batch_bytes_max);
     let builder = RecordBuilder {
         partition: args.partition.map(PartitionId::new),
         key: args.key.map(Bytes::from),
         separator: args.key_separator.map(|separator| memchr::memmem::Finder::new(&separator).into_owned()),
         is_tombstone: args.tombstone,
         headers: args.headers,
-        compression: args.sending.compression,
-        batch_bytes_max: batch_bytes_max(&found),
+        reads_json: args.from_json,
+        repartitions: args.repartition,
     };
     let mut sender = Sender {
         builder,
-        topic: args.topic,
+        topic,
+        compression: args.sending.compression,
         producer,
         deliveries: Deliveries::new((args.output == OutputForm::Json).then(Sink::stdout)),
         progress: Progress::start("acknowledged"),
@@ -139,14 +151,34 @@ async fn find(args: &ProduceArgs) -> Result<(Client, TopicDescription), CliError
     Ok((client, found))
 }
 
-/// Returns the maximum size of a batch for this topic.
-fn batch_bytes_max(found: &TopicDescription) -> usize {
-    let setting = found.config.iter().find(|setting| setting.name == "max.message.bytes");
-    setting.and_then(|setting| setting.value.parse().ok()).unwrap_or(limits::BATCH_BYTES_MAX)
+/// What the topic takes.
+struct Topic {
+    name: TopicName,
+    partitions: usize,
+    batch_bytes_max: usize,
+    /// Retention soon deletes records from before this time; `None` if it deletes none, or once that was reported.
+    kept_from: Option<Timestamp>,
+}
+
+impl Topic {
+    fn new(name: TopicName, found: &TopicDescription) -> Self {
+        let setting = |name| found.config.iter().find(|setting| setting.name == name).map(|found| found.value.as_str());
+        let batch_bytes_max = setting("max.message.bytes").and_then(|bytes| bytes.parse().ok());
+        let ages =
+            setting("cleanup.policy") != Some("compact") && setting("message.timestamp.type") != Some("LogAppendTime");
+        let retention_ms = setting("retention.ms").and_then(|ms| ms.parse::<i64>().ok()).filter(|ms| ages && *ms >= 0);
+        Self {
+            name,
+            partitions: found.topic.partitions.len(),
+            batch_bytes_max: batch_bytes_max.unwrap_or(limits::BATCH_BYTES_MAX),
+            kept_from: retention_ms.map(|ms| Timestamp::from_ms(clock::wall().as_ms().saturating_sub(ms))),
+        }
+    }
 }
 
 struct Sender {
-    topic: TopicName,
+    topic: Topic,
+    compression: Compression,
     builder: RecordBuilder,
     producer: Producer,
     deliveries: Deliveries,
@@ -172,20 +204,42 @@ impl Sender {
                 },
             }
             while let Some(value) = source.next_value()? {
-                let (record, bytes) = (self.builder.record(value.clone()), value.len());
-                if let Some(size) = self.builder.too_large(&value) {
-                    return Err(ProduceStop::TooLarge {
-                        which: source.which(),
-                        size,
-                        size_max: self.builder.batch_bytes_max,
-                    });
+                if let Some(draft) = self.draft(value, &source)? {
+                    let bytes = draft.value.as_ref().map_or(0, Bytes::len);
+                    self.deliveries.send(&self.producer, &self.topic.name, draft.into_record(), bytes).await?;
                 }
-                self.deliveries.send(&self.producer, &self.topic, record, bytes).await?;
             }
             // Input that is always ready would keep this thread from the connection, and nothing would be sent.
             tokio::task::yield_now().await;
         }
         Ok(())
+    }
+
+    /// Returns the record for the last value of the source, if the topic takes it; `None` for a blank line of JSON.
+    fn draft(&mut self, value: Bytes, source: &Source) -> Result<Option<Draft>, ProduceStop> {
+        if self.builder.reads_json && value.trim_ascii().is_empty() {
+            return Ok(None);
+        }
+        let draft = self.builder.draft(value).map_err(|reason| source.invalid(reason))?;
+        let Topic { name, partitions, batch_bytes_max, kept_from } = &mut self.topic;
+        if let Some(size) = draft.too_large(self.compression, *batch_bytes_max) {
+            let (which, size) = (source.which(), Size::Record(size));
+            return Err(ProduceStop::TooLarge { which, size, size_max: *batch_bytes_max });
+        }
+        if let Some(partition) = draft.partition.filter(|_| self.builder.partition.is_none())
+            && partition.get() as usize >= *partitions
+        {
+            let advice = "add partitions, or choose them anew with --repartition";
+            return Err(source.invalid(format!("topic {name} has no partition {partition}; {advice}")));
+        }
+        if kept_from.take_if(|from| draft.time.is_some_and(|time| time < *from)).is_some() {
+            remark(format_args!(
+                "warning: {} is older than the retention of the topic, which deletes such records within an hour; \
+                 'highwater topic alter {name} -c retention.ms=-1' keeps them",
+                source.which()
+            ));
+        }
+        Ok(Some(draft))
     }
 
     /// Waits for the records in flight, and reports the result.
@@ -200,7 +254,7 @@ impl Sender {
         let summary = self.progress.finish(counts.acknowledged, self.deliveries.acknowledged_bytes);
         // The error of a record explains more than the errors that followed from it.
         match self.deliveries.failure.map(ProduceStop::Delivery).or(stop) {
-            Some(cause) => Err(CliError::Produce { topic: self.topic, cause: Box::new(cause), counts }),
+            Some(cause) => Err(CliError::Produce { topic: self.topic.name, cause: Box::new(cause), counts }),
             None => {
                 remark(summary);
                 Ok(())

@@ -52,6 +52,12 @@ impl Record {
         self
     }
 
+    /// Adds a header without a value, which is not the same as an empty value.
+    pub fn header_without_value(mut self, name: impl Into<String>) -> Self {
+        self.headers.push((name.into(), None));
+        self
+    }
+
     /// Sets the timestamp, instead of the time when the record is sent.
     pub fn timestamp(self, timestamp: Timestamp) -> Self {
         Self { timestamp: Some(timestamp), ..self }

@@ -35,6 +35,7 @@ impl CliError {
                 Some(advice) => format!("{hint}\n  {advice}"),
                 None => hint.clone(),
             }),
+            Self::WrongPort { advice, .. } => Some((*advice).to_owned()),
             Self::Start(error) => about_port(error),
             Self::NeedsYes(_) => Some("add --yes, or -y, to confirm".to_owned()),
             Self::NoPeers => {

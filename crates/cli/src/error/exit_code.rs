@@ -28,7 +28,7 @@ impl CliError {
     pub(crate) fn exit_code(&self) -> u8 {
         match self {
             Self::Client { source, .. } => source.exit_code(),
-            Self::Mistyped { source, .. } => source.exit_code(),
+            Self::Mistyped { source, .. } | Self::WrongPort { original: source, .. } => source.exit_code(),
             Self::Produce { cause, .. } => cause.exit_code(),
             Self::Interrupted => INTERRUPTED,
             Self::Usage(_) | Self::TopicName(_) | Self::NeedsYes(_) | Self::Config(_) => WRONG_USAGE,

@@ -11,10 +11,9 @@ use std::path::PathBuf;
 
 use futures_util::FutureExt as _;
 use highwater_client::{Delivery, Offset, Outcome, ProduceError, Producer, Record, RecordMetadata, SendError};
-use highwater_types::TopicName;
+use highwater_types::{TopicName, limits};
 
 use crate::error::CliError;
-use crate::lines::LineTooLong;
 use crate::output::row;
 use crate::sink::Sink;
 use crate::text::{count, time};
@@ -52,16 +51,24 @@ pub(crate) enum ProduceStop {
     /// Standard input could not be read.
     #[error("standard input could not be read: {0}")]
     Stdin(io::Error),
-    /// A line is longer than the maximum size of a record.
-    #[error(transparent)]
-    LineTooLong(LineTooLong),
+    /// A value is not what the options say.
+    #[error("{which} cannot be used: {reason}")]
+    Invalid {
+        /// The name of the value, such as "line 7".
+        which: String,
+        /// The reason.
+        reason: String,
+    },
     /// A record is larger than the limit of its topic.
-    #[error("{which} needs {size} bytes as a record, but the topic allows {size_max} (setting max.message.bytes)")]
+    #[error(
+        "{which} {size}, but the topic allows {size_max} (setting max.message.bytes, at most {})",
+        limits::BATCH_BYTES_MAX
+    )]
     TooLarge {
         /// The name of the record, such as "line 7".
         which: String,
         /// The size of the record.
-        size: usize,
+        size: Size,
         /// The limit of the topic.
         size_max: usize,
     },
@@ -76,6 +83,27 @@ pub(crate) enum ProduceStop {
     /// Ctrl-C or `SIGTERM`.
     #[error("interrupted")]
     Interrupted,
+}
+
+/// What is known of the size of a record that is too large, in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Size {
+    /// The size of a batch with only this record.
+    Record(usize),
+    /// The size of a file that was not read.
+    Input(u64),
+    /// The input was read up to this limit.
+    MoreThan(usize),
+}
+
+impl fmt::Display for Size {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Record(bytes) => write!(f, "needs {bytes} bytes as a record"),
+            Self::Input(bytes) => write!(f, "has {bytes} bytes"),
+            Self::MoreThan(bytes) => write!(f, "has more than {bytes} bytes"),
+        }
+    }
 }
 
 /// The pending acknowledgements and the counts.

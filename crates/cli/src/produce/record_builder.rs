@@ -1,44 +1,50 @@
-//! Builds records from lines, values and files.
+//! Builds records from lines, values and files, and from the JSON of `consume -o json`.
 
 use bytes::Bytes;
 use highwater_client::{Compression, PartitionId, Record, Timestamp};
-use highwater_types::batch::BatchBuilder;
+use highwater_notation::message::{JsonMessage, cause};
+use highwater_types::batch::{BatchBuilder, BatchError};
 
 use super::header::Header;
 
-/// A value that is this much smaller than the limit fits for certain, whatever the overhead of its batch.
+/// A record that is this much smaller than the limit fits for certain, whatever the overhead of its batch.
 const SPARE_BYTES: usize = 64 * 1024;
 
 /// Turns values into records.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct RecordBuilder {
     pub(super) partition: Option<PartitionId>,
     pub(super) key: Option<Bytes>,
     pub(super) separator: Option<memchr::memmem::Finder<'static>>,
     pub(super) is_tombstone: bool,
     pub(super) headers: Vec<Header>,
-    pub(super) compression: Compression,
-    /// The maximum size of a batch for the topic.
-    pub(super) batch_bytes_max: usize,
+    /// True if each value is a whole record in JSON.
+    pub(super) reads_json: bool,
+    /// True if such a record does not keep its partition.
+    pub(super) repartitions: bool,
+}
+
+/// The parts of a record.
+#[derive(Debug, Default)]
+pub(super) struct Draft {
+    key: Option<Bytes>,
+    pub(super) value: Option<Bytes>,
+    headers: Vec<(String, Option<Bytes>)>,
+    pub(super) partition: Option<PartitionId>,
+    pub(super) time: Option<Timestamp>,
 }
 
 impl RecordBuilder {
-    pub(super) fn record(&self, value: Bytes) -> Record {
-        let (key, value) = self.parts(value);
-        let mut record = Record::new(value);
-        if let Some(key) = key {
-            record = if self.is_tombstone { Record::tombstone(key) } else { record.key(key) };
-        }
-        if let Some(partition) = self.partition {
-            record = record.partition(partition);
-        }
-        for header in &self.headers {
-            record = record.header(header.name.as_str(), header.value.clone());
-        }
-        record
+    /// Returns the record for a value. Fails only for JSON.
+    pub(super) fn draft(&self, value: Bytes) -> Result<Draft, String> {
+        let mut draft = if self.reads_json { from_json(&value)? } else { self.split(value) };
+        draft.partition = self.partition.or(draft.partition.filter(|_| !self.repartitions));
+        let added = self.headers.iter().map(|header| (header.name.clone(), Some(header.value.clone().into())));
+        draft.headers.extend(added);
+        Ok(draft)
     }
 
-    fn parts(&self, mut value: Bytes) -> (Option<Bytes>, Bytes) {
+    fn split(&self, mut value: Bytes) -> Draft {
         let mut key = self.key.clone();
         if let Some(separator) = &self.separator
             && let Some(at) = separator.find(&value)
@@ -46,24 +52,55 @@ impl RecordBuilder {
             key = Some(value.split_to(at));
             let _separator = value.split_to(separator.needle().len());
         }
-        (key, value)
+        Draft { key, value: (!self.is_tombstone).then_some(value), ..Draft::default() }
+    }
+}
+
+fn from_json(line: &[u8]) -> Result<Draft, String> {
+    if line.trim_ascii_start().starts_with(b"[") {
+        return Err("it is a list; each line must be one object, as \"jq -c '.[]'\" writes them".to_owned());
+    }
+    let message: JsonMessage<'_> =
+        serde_json::from_slice(line).map_err(|error| format!("{} at column {}", cause(&error), error.column()))?;
+    Ok(Draft {
+        value: message.value()?.map(|content| content.into_bytes().into_owned().into()),
+        key: message.key.map(|key| key.0.into()),
+        headers: message.headers.0.into_iter().map(|(name, value)| (name, value.map(Bytes::from))).collect(),
+        partition: message.partition.map(PartitionId::new),
+        time: message.time,
+    })
+}
+
+impl Draft {
+    pub(super) fn into_record(self) -> Record {
+        let mut record = self.value.map(Record::new).unwrap_or_default();
+        record = self.key.into_iter().fold(record, Record::key);
+        record = self.partition.into_iter().fold(record, Record::partition);
+        record = self.time.into_iter().fold(record, Record::timestamp);
+        self.headers.into_iter().fold(record, |record, (name, value)| match value {
+            Some(value) => record.header(name, value),
+            None => record.header_without_value(name),
+        })
     }
 
-    /// Returns the size of a batch with only this record, if that exceeds the limit of the topic.
-    pub(super) fn too_large(&self, value: &Bytes) -> Option<usize> {
-        let headers: usize = self.headers.iter().map(|header| header.name.len() + header.value.len()).sum();
-        let beside = headers + self.key.as_ref().map_or(0, Bytes::len) + SPARE_BYTES;
-        if value.len() + beside < self.batch_bytes_max {
+    /// Returns the size of a batch with only this record, if that exceeds `bytes_max`.
+    pub(super) fn too_large(&self, compression: Compression, bytes_max: usize) -> Option<usize> {
+        let length = |part: &Option<Bytes>| part.as_ref().map_or(0, Bytes::len);
+        let headers: usize = self.headers.iter().map(|(name, value)| name.len() + length(value)).sum();
+        let bytes = headers + length(&self.key) + length(&self.value);
+        if bytes + SPARE_BYTES < bytes_max {
             return None;
         }
-        let (key, value) = self.parts(value.clone());
-        let headers: Vec<_> =
-            self.headers.iter().map(|header| (header.name.as_str(), Some(header.value.as_bytes()))).collect();
-        let mut batch = BatchBuilder::new(self.compression);
-        // A record that the format itself does not allow is refused by the producer, with the reason.
-        batch.append(Timestamp::from_ms(0), key.as_deref(), Some(&value), &headers).ok()?;
-        let size = batch.finish().ok()?.len();
-        (size > self.batch_bytes_max).then_some(size)
+        let headers: Vec<_> = self.headers.iter().map(|(name, value)| (name.as_str(), value.as_deref())).collect();
+        let mut batch = BatchBuilder::new(compression);
+        let appended = batch.append(Timestamp::from_ms(0), self.key.as_deref(), self.value.as_deref(), &headers);
+        let size = match appended.and_then(|_| batch.finish()) {
+            Ok(batch) => batch.len(),
+            Err(BatchError::TooLarge { bytes, .. }) => bytes,
+            // A record that the format itself does not allow is refused by the producer, with the reason.
+            Err(_) => return None,
+        };
+        (size > bytes_max).then_some(size)
     }
 }
 
@@ -73,19 +110,10 @@ mod tests {
 
     #[test]
     fn what_a_topic_does_not_take_is_known_before_it_is_sent() {
-        let mut builder = RecordBuilder {
-            partition: None,
-            key: None,
-            separator: None,
-            is_tombstone: false,
-            headers: Vec::new(),
-            compression: Compression::None,
-            batch_bytes_max: 1_000,
-        };
-        assert_eq!(builder.too_large(&Bytes::from(vec![b'x'; 900])), None);
-        let size = builder.too_large(&Bytes::from(vec![b'x'; 1_000])).unwrap();
+        let draft = |bytes| RecordBuilder::default().draft(Bytes::from(vec![b'x'; bytes])).unwrap();
+        assert_eq!(draft(900).too_large(Compression::None, 1_000), None);
+        let size = draft(1_000).too_large(Compression::None, 1_000).unwrap();
         assert!((1_001..1_100).contains(&size), "{size}");
-        builder.compression = Compression::Zstd;
-        assert_eq!(builder.too_large(&Bytes::from(vec![b'x'; 1_000])), None, "the compressed size counts");
+        assert_eq!(draft(1_000).too_large(Compression::Zstd, 1_000), None, "the compressed size counts");
     }
 }

@@ -38,6 +38,10 @@ fn a_line_that_is_too_large_is_refused_by_its_number() {
     let input = format!("one\ntwo\n{}\nfour\n", "x".repeat(3_000));
     let produced = fixture.run_with(&["produce", "t"], input.as_bytes());
     refused(&produced, 1, &["line 3", "max.message.bytes", "2000", "2 records acknowledged"]);
+    let large = tempfile::NamedTempFile::new().unwrap();
+    large.as_file().set_len(100 << 20).unwrap();
+    let produced = fixture.run(&["produce", "t", "--file", large.path().to_str().unwrap()]);
+    refused(&produced, 1, &["has 104857600 bytes", "allows 2000", "max.message.bytes"]);
     assert_eq!(fixture.read("t"), b"one\ntwo\n");
     let small = highwater_tests::text(5_000);
     fixture.produce("t", &small);
@@ -59,6 +63,47 @@ fn records_are_read_as_json() {
     assert_eq!(first["headers"]["trace"], "abc");
     assert!(first["time"].as_str().unwrap().starts_with("20"), "{first}");
     assert_eq!((&rows[1]["key"], &rows[1]["value"]["base64"]), (&Value::Null, &Value::from("/wA=")));
+}
+
+#[test]
+fn an_export_is_imported_as_it_was() {
+    let fixture = Fixture::new();
+    for (topic, partitions) in [("copy", "2"), ("narrow", "1")] {
+        fixture.run(&["topic", "create", topic, "-p", partitions, "-c", "retention.ms=-1"]).ok();
+    }
+    let export = [
+        r#"{"topic":"copy","partition":1,"offset":0,"time":"2023-11-14T22:13:20.123Z","key":{"base64":"/wA="},"value":"{\n \"sum\": 5\n}\r\n","headers":{"z":["1",{"base64":"/w=="}],"b":null,"Delay":"soon"}}"#,
+        r#"{"topic":"copy","partition":1,"offset":1,"time":"2023-11-14T22:13:21.000Z","key":"ben","value":null,"headers":{}}"#,
+        r#"{"topic":"copy","partition":1,"offset":2,"time":"2023-11-14T22:13:22.000Z","key":null,"value":{"base64":"/w=="},"headers":{}}"#,
+    ];
+    let from_powershell = format!("\u{feff}{}\r\n\r\n", export.join("\r\n"));
+    let from_powershell: Vec<u8> = from_powershell.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    fixture.run_with(&["produce", "copy", "--from-json"], &from_powershell).ok();
+    let again = fixture.text(&["consume", "copy", "--exit-at-end", "-o", "json"]);
+    assert_eq!(again.lines().collect::<Vec<_>>(), export);
+
+    let import = |options: &[&str], input: &str| {
+        fixture.run_with(&[&["produce", "narrow", "--from-json"], options].concat(), input.as_bytes())
+    };
+    refused(&import(&[], &again), 1, &["line 1", "no partition 1", "--repartition"]);
+    refused(&import(&[], "{}\ntea\n"), 1, &["line 2", "1 record acknowledged"]);
+    fixture.run(&["topic", "alter", "narrow", "-c", "retention.ms=86400000"]).ok();
+    let said = import(&["--repartition"], &again).ok().stderr;
+    assert!(said.matches("older than the retention").count() == 1 && said.contains("3 records"), "{said}");
+}
+
+#[test]
+fn the_wrong_port_and_needless_tls_are_named() {
+    let fixture = Fixture::new();
+    let list = |server: &str| highwater_tests::highwater(BINARY, server, &["topic", "list"], b"");
+    refused(&list(&fixture.address("HTTP")), 4, &["is an HTTP port", "gRPC port"]);
+    refused(&list(&fixture.address("Kafka")), 4, &["port for Kafka clients", "gRPC port"]);
+    let folder = tempfile::tempdir().unwrap();
+    let made =
+        std::process::Command::new(BINARY).args(["cert", "create", "localhost", "--dir"]).arg(folder.path()).output();
+    assert!(made.unwrap().status.success());
+    let ca = folder.path().join("authority.crt");
+    refused(&fixture.run(&["topic", "list", "--ca", ca.to_str().unwrap()]), 4, &["does not use TLS", "--ca"]);
 }
 
 #[test]

@@ -8,6 +8,7 @@ mod crash;
 mod data_dir;
 mod disk_full;
 mod inputs;
+mod leases;
 mod lifecycle;
 mod main_job;
 mod nodes;
@@ -21,6 +22,7 @@ mod transactions;
 mod unreachable;
 mod usage;
 mod webhooks;
+mod windows_files;
 
 use std::io::Write as _;
 use std::path::Path;
@@ -101,7 +103,7 @@ impl Fixture {
     /// Starts a subcommand against the node, with pipes for its input and its output.
     fn spawn(&self, arguments: &[&str]) -> Child {
         let mut command = Command::new(BINARY);
-        command.args(arguments).args(["--server", self.node.address()]);
+        command.args(arguments).env("HIGHWATER_SERVER", self.node.address());
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
     }
 

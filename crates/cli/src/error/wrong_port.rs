@@ -1,0 +1,100 @@
+//! Finds out why a server that accepts connections does not answer a client: it is another port of the node, or one
+//! side uses TLS and the other does not.
+//!
+//! The transport reports all of these as a broken connection, so the server is asked in each protocol.
+
+use std::time::Duration;
+
+use highwater_client::{ConnectError, HealthError, check_health};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use super::{CliError, ClientError};
+
+/// The time for all questions together.
+const TIMEOUT: Duration = Duration::from_secs(10);
+const HTTP_REQUEST: &[u8] = b"GET /healthz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
+/// An empty `ClientHello`, which a TLS server answers with an alert.
+const TLS_HELLO: &[u8] = b"\x16\x03\x01\x00\x04\x01\x00\x00\x00";
+const TLS_ALERT: &[u8] = b"\x15\x03";
+/// `ApiVersions` in version 0, with the correlation id `port`.
+const KAFKA_REQUEST: &[u8] = b"\x00\x00\x00\x17\x00\x12\x00\x00port\x00\x0dhighwater-cli";
+const USE_GRPC: &str = "the command line needs the gRPC port, 7400 by default";
+
+/// Returns an error that names the cause of a failed connection if it can be found, and otherwise `error` as it is.
+pub(crate) async fn explained(error: impl Into<ClientError>, uses_tls: bool) -> CliError {
+    let error: ClientError = error.into();
+    let (server, reason): (&str, &str) = match &error {
+        ClientError::Connect(ConnectError::Unreachable(failed))
+        | ClientError::Health(HealthError::Connect(ConnectError::Unreachable(failed))) => {
+            (&failed.server, &failed.reason)
+        }
+        ClientError::Health(HealthError::Failed { server, reason }) => (server, reason),
+        _ => return error.into(),
+    };
+    let cause = match by_reason(reason) {
+        Some(cause) => Some(cause),
+        None if is_silence(reason) => None,
+        None => timeout(TIMEOUT, by_asking(server, uses_tls)).await.ok().flatten(),
+    };
+    match cause.map(|(cause, advice)| (format!("{server} {cause} ({reason})"), advice)) {
+        Some((message, advice)) => CliError::WrongPort { message, advice, original: Box::new(error.into()) },
+        None => error.into(),
+    }
+}
+
+/// Returns whether nothing listens, or nothing answers.
+fn is_silence(reason: &str) -> bool {
+    ["refused", "timed out", "timeout", "in time", "within", "elapsed", "lookup"]
+        .iter()
+        .any(|word| reason.contains(word))
+}
+
+/// Returns the cause and the advice for a failure that the TLS library has named.
+fn by_reason(reason: &str) -> Option<(&'static str, &'static str)> {
+    let says = |words: &[&str]| words.iter().any(|word| reason.contains(word));
+    if says(&["HTTP/2 was not negotiated", "NoApplicationProtocol"]) {
+        Some(("uses TLS, but is not a gRPC port", USE_GRPC))
+    } else if says(&["UnknownIssuer", "BadSignature"]) {
+        Some(("has a certificate from another CA", "give the CA certificate of the cluster with --ca"))
+    } else if says(&["not valid for name", "NotValidForName"]) {
+        Some(("has a certificate for another name", "use one of the certificate's names in --server"))
+    } else if says(&["CertificateRequired"]) {
+        Some(("requires a client certificate", "give one with --cert and --cert-key"))
+    } else {
+        None
+    }
+}
+
+async fn by_asking(server: &str, uses_tls: bool) -> Option<(&'static str, &'static str)> {
+    if answer(server, HTTP_REQUEST).await.starts_with(b"HTTP/") {
+        return Some(("is an HTTP port, such as that of the API and the console", USE_GRPC));
+    }
+    if answer(server, KAFKA_REQUEST).await.ends_with(b"port") {
+        return Some(("is a port for Kafka clients", USE_GRPC));
+    }
+    match (uses_tls, answer(server, TLS_HELLO).await.starts_with(TLS_ALERT)) {
+        (false, true) => {
+            Some(("requires TLS", "give the CA certificate of the cluster with --ca FILE, or --ca system"))
+        }
+        (true, false)
+            if matches!(check_health(server, TIMEOUT).await, Ok(()) | Err(HealthError::NotServing { .. })) =>
+        {
+            Some(("does not use TLS", "leave out --ca and --cert; they may come from a variable or the profile"))
+        }
+        _ => None,
+    }
+}
+
+/// Returns the first bytes that a server answers, if any.
+async fn answer(server: &str, question: &[u8]) -> Vec<u8> {
+    let mut start = Vec::new();
+    if let Ok(mut stream) = TcpStream::connect(server).await
+        && stream.write_all(question).await.is_ok()
+    {
+        // What has arrived before a reset counts too.
+        let _ = stream.take(8).read_to_end(&mut start).await;
+    }
+    start
+}
