@@ -41,6 +41,8 @@ class Node:
             name, _, value = line.strip().partition(" ")
             if name == "gRPC":
                 self.address = value.strip()
+            if name == "HTTP":
+                self.http = value.split()[0]
             if name == "ready":
                 return
         message = f"the node ended: {(self._data.parent / 'log').read_text()}"
@@ -48,8 +50,9 @@ class Node:
 
     def kill(self) -> None:
         """End the node without warning."""
-        self._process.kill()
-        self._process.communicate()
+        if self._process.returncode is None:
+            self._process.kill()
+            self._process.communicate()
 
     def run(self, *arguments: str) -> list[Any]:
         """Run a command of the binary, and return the objects that it prints."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import threading
 from collections.abc import Callable
 
@@ -49,6 +50,58 @@ def test_everything_continues_after_a_crash(start: Callable[..., Node], caplog: 
         thread.join()
     client.close()
     assert "trying again" in caplog.text
+
+
+def test_a_handler_is_cancelled_when_its_lease_is_lost(start: Callable[..., Node]) -> None:
+    """No lease outlasts a crash of the only node, which says so long before the lease runs out."""
+    node = start()
+    with highwater.Client(node.address) as client:
+        client.create_topic("jobs")
+        node.run("queue", "set", "jobs", "--group", "q", "--lease", "1h")
+        client.publish("jobs", "x")
+        worker = client.worker("jobs", "q")
+        events: list[str] = []
+
+        def handle(_message: highwater.Message) -> None:
+            if events:
+                events.append("again")
+                worker.stop()
+                return
+            try:
+                events.append("begun")
+                until("it is cancelled", lambda: False)
+            except asyncio.CancelledError:
+                events.append("cancelled")
+                raise
+
+        thread = threading.Thread(target=worker.run, args=(handle,))
+        thread.start()
+        until("it has begun", lambda: events)
+        node.kill()
+        node.start()
+        thread.join()
+    assert events == ["begun", "cancelled", "again"]
+
+
+async def test_a_lease_runs_out_without_a_server(start: Callable[..., Node]) -> None:
+    """Another node may have given the message to another worker by then."""
+    node = start()
+    async with highwater.AsyncClient(node.address) as client:
+        await client.create_topic("jobs")
+        node.run("queue", "set", "jobs", "--group", "q", "--lease", "1s")
+        await client.publish("jobs", "x")
+        worker, leases = client.worker("jobs", "q", drain=600), []
+
+        async def handle(message: highwater.Message) -> None:
+            node.kill()
+            worker.stop()
+            try:
+                await asyncio.Event().wait()
+            finally:
+                leases.append(message.lease)
+
+        await asyncio.wait_for(worker.run(handle), 60)
+    assert leases == [0]
 
 
 def test_one_node_answers_for_all(start: Callable[..., Node]) -> None:

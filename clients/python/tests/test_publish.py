@@ -35,6 +35,26 @@ def test_a_record_comes_back_as_it_was_published(client: highwater.Client, topic
     assert parts[-2:] == [(b"", None), (None, b"")]
 
 
+def test_a_dict_is_json_and_a_number_is_a_header(client: highwater.Client, topic: str) -> None:
+    """What queues would ignore, and what is not JSON, is refused."""
+    client.publish(topic, {"name": "Jürgen"}, headers={"priority": 9, "delay": 5e3, "share": 0.5, "is-new": True})
+    [record] = read(client, topic, 1)
+    assert (record.json(), record.text) == ({"name": "Jürgen"}, '{"name":"Jürgen"}')
+    texts = [record.header(name) for name in ("priority", "delay", "share", "is-new", "content-type")]
+    assert texts == ["9", "5000", "0.5", "true", "application/json"]
+    with pytest.raises(ValueError, match="delay takes whole milliseconds"):
+        client.publish(topic, "x", headers={"delay": 1.5})
+    with pytest.raises(ValueError, match="JSON"):
+        client.publish(topic, [float("nan")])
+
+
+def test_a_huge_record_is_refused_with_the_limit_of_its_topic(client: highwater.Client, topic: str) -> None:
+    """It is larger than a gRPC message may be."""
+    with pytest.raises(highwater.HighwaterError, match=r"of 200000\d\d bytes .* 1048588 .*max.message.bytes") as caught:
+        client.publish(topic, bytes(20_000_000))
+    assert (caught.value.code, caught.value.may_be_done) == ("BATCH_TOO_LARGE", False)
+
+
 def test_records_with_the_same_key_stay_in_order(client: highwater.Client, topic: str) -> None:
     """Each key has one partition."""
     positions = [client.publish(topic, str(number), "same") for number in range(10)]

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import http.client
+import json
 import os
 import signal
 import subprocess
@@ -78,6 +80,46 @@ def test_a_lease_lasts_as_long_as_the_handler(node: Node, client: highwater.Clie
     for thread in threads:
         thread.join()
     assert seen == [("slow", 1), ("last", 1)]
+
+
+async def test_a_worker_stops_after_a_lease_has_run_out(node: Node, topic: str) -> None:
+    """The server does not wait for the message of the cancelled handler."""
+    node.run("queue", "set", topic, "--group", "q", "--lease", "1s", "--max-lease", "1s")
+    async with highwater.AsyncClient(node.address) as client:
+        await client.publish(topic, "x")
+        worker, messages = client.worker(topic, "q", drain=600), []
+
+        async def handle(message: highwater.Message) -> None:
+            messages.append(message)
+            worker.stop()
+            await asyncio.Event().wait()
+
+        await asyncio.wait_for(worker.run(handle), 60)
+    assert [message.lease for message in messages] == [0]
+
+
+async def test_handlers_leave_results(node: Node, topic: str) -> None:
+    """Together they are larger than one request may be."""
+    async with highwater.AsyncClient(node.address) as client:
+        for number in range(6):
+            await client.publish(topic, {"number": number}, partition=0)
+        worker, begun, all_begun = client.worker(topic, "q", concurrency=6), [], asyncio.Event()
+
+        async def handle(message: highwater.Message) -> None:
+            begun.append(message)
+            if len(begun) == 6:
+                all_begun.set()
+                worker.stop()
+            await all_begun.wait()
+            message.ack({**message.json(), "text": "x" * (70_000 if message.offset == 5 else 60_000)})
+
+        await asyncio.wait_for(worker.run(handle), 60)
+    connection, jobs = http.client.HTTPConnection(node.http), []
+    for offset in range(6):
+        connection.request("GET", f"/v1/jobs/{topic}/q/0/{offset}")
+        jobs.append(json.load(connection.getresponse()))
+    assert [job["result"]["number"] for job in jobs[:5]] == list(range(5))
+    assert "exceeds the limit of 65536 bytes" in jobs[5]["attempts"][0]["reason"]
 
 
 async def test_handlers_run_side_by_side(node: Node, topic: str) -> None:

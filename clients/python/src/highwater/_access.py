@@ -10,6 +10,8 @@ from pathlib import Path
 
 import grpc
 
+from highwater._files import read_pem, read_text
+
 SYSTEM = "system"
 
 
@@ -30,7 +32,7 @@ class Login:
         if user:
             self._header = "Basic " + base64.b64encode(f"{user}:{_password(user, password)}".encode()).decode()
         elif self._file:
-            self._header = _bearer(self._file.read_text("utf-8-sig"))
+            self._header = _bearer(read_text(self._file))
         elif token is not None:
             self._header = _bearer(token)
 
@@ -39,7 +41,7 @@ class Login:
         if self._file:
             # The file may be missing or empty while it is replaced.
             with contextlib.suppress(OSError, ValueError):
-                self._header = _bearer(self._file.read_text("utf-8-sig"))
+                self._header = _bearer(read_text(self._file))
         return (("authorization", self._header),) if self._header else ()
 
 
@@ -62,8 +64,8 @@ class Access:
         self.login = login
         self.credentials: grpc.ChannelCredentials | None = None
         if ca or certificate:
-            files = [Path(path).read_bytes() if path else None for path in (certificate_key, certificate)]
-            roots = None if ca is None or str(ca) == SYSTEM else Path(ca).read_bytes()
+            files = [read_pem(path) if path else None for path in (certificate_key, certificate)]
+            roots = None if ca is None or str(ca) == SYSTEM else read_pem(ca)
             self.credentials = grpc.ssl_channel_credentials(roots, *files)
 
 
@@ -80,6 +82,6 @@ def _password(user: str, password: str | None) -> str:
     if (password := os.environ.get("HIGHWATER_PASSWORD")) is not None:
         return password
     if file := os.environ.get("HIGHWATER_PASSWORD_FILE"):
-        return Path(file).read_text().rstrip("\r\n")
+        return read_text(file).rstrip("\r\n")
     message = f"the user {user} needs a password: give password, or set HIGHWATER_PASSWORD"
     raise ValueError(message)

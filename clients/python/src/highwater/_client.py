@@ -9,10 +9,12 @@ from collections.abc import AsyncGenerator, Mapping
 from highwater._access import Access, Login
 from highwater._connection import Connection
 from highwater._errors import HighwaterError
-from highwater._record import Data, Headers, Position, Record, to_wire
+from highwater._record import Data, Headers, Position, Record, Value, to_wire
 from highwater._subscription import consume, read
 from highwater._worker import AsyncWorker
 from highwater.v1 import admin_pb2, produce_pb2, queue_pb2
+
+_RECORD_BYTES_MAX = 8 << 20  # no topic allows more
 
 
 class AsyncClient(contextlib.AbstractAsyncContextManager["AsyncClient", None]):
@@ -53,20 +55,35 @@ class AsyncClient(contextlib.AbstractAsyncContextManager["AsyncClient", None]):
     async def create_topic(
         self, topic: str, partitions: int = 0, *, replicas: int = 0, settings: Mapping[str, str] | None = None
     ) -> bool:
-        """Create a topic unless it exists; returns whether it is new. 0 means the cluster's default."""
+        """Create a topic unless it exists; returns whether it is new. 0 means the cluster's default.
+
+        For a topic that exists, any permission on it is enough.
+        """
         request = admin_pb2.CreateTopicRequest(name=topic, partitions=partitions, replicas=replicas, config=settings)
         try:
             await self._connection.call(admin_pb2.CreateTopicResponse, request)
         except HighwaterError as error:
-            if error.code != "TOPIC_EXISTS":
-                raise
-            return False
+            if error.code == "TOPIC_EXISTS" or (error.code == "PERMISSION_DENIED" and await self._can_see(topic)):
+                return False
+            raise
+        return True
+
+    async def _describe(self, topic: str) -> admin_pb2.DescribeTopicResponse:
+        return await self._connection.call(admin_pb2.DescribeTopicResponse, admin_pb2.DescribeTopicRequest(name=topic))
+
+    async def _can_see(self, topic: str) -> bool:
+        try:
+            await self._describe(topic)
+        except HighwaterError as error:
+            if error.code in {"UNKNOWN_TOPIC", "PERMISSION_DENIED"}:
+                return False
+            raise
         return True
 
     async def publish(
         self,
         topic: str,
-        value: Data | None,
+        value: Value | None,
         key: Data | None = None,
         *,
         headers: Headers | None = None,
@@ -76,11 +93,18 @@ class AsyncClient(contextlib.AbstractAsyncContextManager["AsyncClient", None]):
     ) -> Position:
         """Publish a record, and return its position once a majority of the replicas has it on disk.
 
+        A dict or a list is sent as JSON, with the header `content-type`. A number in a header is sent as text.
+
         Records with the same key stay in order. If the answer is lost, the record is sent again and may then be there
         twice; with `may_repeat=False` that is an error instead.
         """
         records = produce_pb2.PlainRecords(records=[to_wire(value, key, headers)])
         request = produce_pb2.ProduceRequest(topic=topic, partition=partition, records=records)
+        if (size := records.ByteSize()) > _RECORD_BYTES_MAX:
+            # gRPC or the node would refuse the request for its own limit, which is not the one to change.
+            limit = next(one.value for one in (await self._describe(topic)).config if one.name == "max.message.bytes")
+            message = f"record of {size} bytes exceeds the limit of {limit} bytes (topic setting max.message.bytes)"
+            raise HighwaterError(message, "BATCH_TOO_LARGE")
         kind = produce_pb2.ProduceResponse
         answer = await self._connection.call(kind, request, seconds=timeout, may_repeat=may_repeat)
         return Position(topic, answer.ack.partition, answer.ack.base_offset)

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import contextlib
+import json
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import NamedTuple, TypeAlias
+from typing import Any, NamedTuple, TypeAlias
 
 from highwater.v1 import common_pb2
 
@@ -17,8 +18,14 @@ except ImportError:
     HAS_TRACES = False
 
 Data: TypeAlias = bytes | str
-Headers: TypeAlias = Mapping[str, Data] | Iterable[tuple[str, Data | None]]
+Value: TypeAlias = Data | Mapping[str, Any] | list[Any]
+HeaderValue: TypeAlias = Data | float | None
+Headers: TypeAlias = Mapping[str, HeaderValue] | Iterable[tuple[str, HeaderValue]]
 Fields: TypeAlias = tuple[str, int, int, int, bytes | None, bytes | None, list[tuple[str, bytes | None]]]
+
+_JSON = "application/json"
+# Queues ignore these headers unless their numbers are whole.
+_WHOLE = {"delay": "milliseconds", "ttl": "milliseconds", "deliver-at": "milliseconds", "priority": "levels"}
 
 
 class Position(NamedTuple):
@@ -56,6 +63,10 @@ class Record:
         """The value as text; empty if there is none."""
         return (self.value or b"").decode()
 
+    def json(self) -> Any:
+        """Return the value, parsed as JSON."""
+        return json.loads(self.text)
+
     def header(self, name: str) -> str | None:
         """Return the first header with this name as text."""
         return next((value.decode() for key, value in self.headers if key == name and value is not None), None)
@@ -65,15 +76,37 @@ def _bytes(data: Data | None) -> bytes | None:
     return data.encode() if isinstance(data, str) else data
 
 
-def to_wire(value: Data | None, key: Data | None, headers: Headers | None) -> common_pb2.Record:
+def encode(value: Value) -> tuple[bytes, str]:
+    """Return the bytes of a value, and their media type if that is known."""
+    if isinstance(value, Mapping | list):
+        plain = value if isinstance(value, list) else dict(value)
+        return json.dumps(plain, ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode(), _JSON
+    if not isinstance(value, bytes | str):
+        message = f"a value must be bytes, str, dict or list, not {type(value).__name__}"
+        raise TypeError(message)
+    return value.encode() if isinstance(value, str) else value, ""
+
+
+def _header(name: str, value: HeaderValue) -> common_pb2.Header:
+    if isinstance(value, float) and value.is_integer():
+        value = int(value)
+    if isinstance(value, float) and name in _WHOLE:
+        message = f"the header {name} takes whole {_WHOLE[name]}, not {value}"
+        raise ValueError(message)
+    return common_pb2.Header(name=name, value=_bytes(json.dumps(value) if isinstance(value, int | float) else value))
+
+
+def to_wire(value: Value | None, key: Data | None, headers: Headers | None) -> common_pb2.Record:
     """Return a record to send. It carries the current trace, unless the caller names one."""
     pairs = list(headers.items() if isinstance(headers, Mapping) else headers or ())
+    content, media_type = (None, "") if value is None else encode(value)
+    if media_type and all(name.lower() != "content-type" for name, _ in pairs):
+        pairs.append(("content-type", media_type))
     if HAS_TRACES and all(name != "traceparent" for name, _ in pairs):
         trace: dict[str, str] = {}
         propagate.inject(trace)
         pairs += trace.items()
-    wire = [common_pb2.Header(name=name, value=_bytes(content)) for name, content in pairs]
-    return common_pb2.Record(key=_bytes(key), value=_bytes(value), headers=wire)
+    return common_pb2.Record(key=_bytes(key), value=content, headers=[_header(*pair) for pair in pairs])
 
 
 def from_wire(topic: str, partition: int, record: common_pb2.Record) -> Fields:

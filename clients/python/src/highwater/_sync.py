@@ -10,10 +10,11 @@ import os
 import queue
 import threading
 from collections.abc import AsyncGenerator, Callable, Coroutine, Generator
-from concurrent.futures import Future
+from concurrent.futures import CancelledError, Future
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
 from highwater._client import AsyncClient
+from highwater._interruptible import Interruptible
 from highwater._record import trace_of
 from highwater._worker import AsyncWorker, Message, stopped_by_signals
 
@@ -55,7 +56,8 @@ def _iterate(items: AsyncGenerator[T, None]) -> Generator[T, None, None]:
         while True:
             yield _wait(anext(items))
     finally:
-        _wait(items.aclose())
+        with contextlib.suppress(CancelledError):  # if the client was closed first
+            _wait(items.aclose())
 
 
 def _plain(
@@ -69,6 +71,20 @@ def _plain(
     return functools.update_wrapper(call, method)
 
 
+def _handle(call: Interruptible, handler: Callable[[Message], object], message: Message, future: Future[None]) -> None:
+    if not future.set_running_or_notify_cancel():
+        return
+    try:
+        with trace_of(message):
+            call.run(lambda: handler(message))
+    except asyncio.CancelledError:
+        message.release()
+    except Exception as error:
+        future.set_exception(error)
+        return
+    future.set_result(None)
+
+
 class Worker:
     """A worker of a queue group; see `Client.worker`."""
 
@@ -77,23 +93,25 @@ class Worker:
 
     def run(self, handler: Callable[[Message], object]) -> None:
         """Handle messages as `AsyncWorker.run` does, in this thread, and in others if the concurrency is above 1."""
-        begun: queue.SimpleQueue[tuple[Future[None], Message] | None] = queue.SimpleQueue()
+        begun: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
 
         async def pass_on(message: Message) -> None:
             future: Future[None] = Future()
-            begun.put((future, message))
-            await asyncio.wrap_future(future)
+            call = Interruptible()
+            begun.put(functools.partial(_handle, call, handler, message, future))
+            ended = asyncio.wrap_future(future)
+            try:
+                await asyncio.shield(ended)
+            except asyncio.CancelledError:
+                call.interrupt()
+                if not message.lease:  # lost: no other message is taken while the thread is still busy with this one
+                    await ended
+                ended.cancel()
+                raise
 
         def handle() -> None:
-            while one := begun.get():
-                future, message = one
-                if future.set_running_or_notify_cancel():
-                    try:
-                        with trace_of(message):
-                            handler(message)
-                        future.set_result(None)
-                    except Exception as error:
-                        future.set_exception(error)
+            while job := begun.get():
+                job()
             begun.put(None)  # for the next thread
 
         for _ in range(self._worker.concurrency - 1):

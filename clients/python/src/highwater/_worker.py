@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import itertools
 import signal
 import threading
 import time
@@ -12,12 +13,17 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from highwater._connection import Connection, log
-from highwater._record import Record, from_wire, trace_of
-from highwater.v1 import queue_pb2
+from highwater._record import Record, Value, encode, from_wire, trace_of
+from highwater.v1 import common_pb2, queue_pb2
 
-_Report = tuple["Message", queue_pb2.Outcome]
+_Report = tuple["Message", queue_pb2.Outcome, float]  # with the time when it was made
 
 _UNANSWERED_MAX = 1_000  # while this many outcomes are unanswered, no more messages are requested
+_BATCH_BYTES_MAX = 254 * 1024  # a node ends a stream on which a request has more than 256 KiB
+_REASON_LENGTH_MAX = 512  # a node keeps no more
+_RESULT_BYTES_MAX = 64 * 1024
+_KEEP_SECONDS_MAX = 7 * 24 * 3_600
+_LOST = {common_pb2.ERROR_CODE_LEASE_LOST, common_pb2.ERROR_CODE_MESSAGE_SETTLED}
 
 
 @dataclass
@@ -25,6 +31,9 @@ class Message(Record):
     """A message that is leased to this worker until it has an outcome. The first outcome counts.
 
     A handler that returns acks its message, and one that raises an exception fails it, unless it named an outcome.
+
+    When the lease is lost, another worker may have the message, so `asyncio.CancelledError` is raised in the handler:
+    at its next `await`, or without asyncio at its next Python statement.
     """
 
     attempt: int
@@ -34,10 +43,29 @@ class Message(Record):
     _token: bytes = field(repr=False)
     _report: Callable[[Message, queue_pb2.Outcome], None] = field(repr=False)
     _is_settled: bool = field(default=False, repr=False)
+    # The end of the lease that the server has confirmed, and the one that the handler has asked for.
+    _ends_at: float = field(default=0, repr=False, compare=False)
+    _asked_until: float = field(default=0, repr=False, compare=False)
+    _timer: asyncio.TimerHandle | None = field(default=None, repr=False, compare=False)
 
-    def ack(self) -> None:
-        """Finish the message: no worker of the group gets it again."""
-        self._settle(ack={})
+    def ack(self, result: Value | None = None, *, keep_for: float = 3_600) -> None:
+        """Finish the message: no worker of the group gets it again.
+
+        The status URL of the job returns `result`, a dict or a list as JSON, for `keep_for` seconds. It is limited to
+        64 KiB and to seven days.
+        """
+        if result is None:
+            self._settle(ack={})
+            return
+        value, media_type = encode(result)
+        if (size := len(value) + len(media_type)) > _RESULT_BYTES_MAX:
+            message = f"result of {size} bytes exceeds the limit of {_RESULT_BYTES_MAX} bytes: store it elsewhere"
+            raise ValueError(message)
+        if not 0 < keep_for <= _KEEP_SECONDS_MAX:
+            message = f"keep_for must be above 0 and at most {_KEEP_SECONDS_MAX} seconds, not {keep_for}"
+            raise ValueError(message)
+        kept = {"value": value, "content_type": media_type, "keep_ms": max(1, int(keep_for * 1_000))}
+        self._settle(ack={"result": kept})
 
     def release(self) -> None:
         """Give the message back to the queue. The attempt does not count."""
@@ -46,22 +74,30 @@ class Message(Record):
     def fail(self, reason: str = "", retry_after: float | None = None) -> None:
         """Retry it after this many seconds or the group's back-off. Too many failures make it a dead letter."""
         pause = {} if retry_after is None else {"retry_after_ms": int(retry_after * 1_000)}
-        self._settle(fail={"reason": reason, **pause})
+        self._settle(fail={"reason": reason[:_REASON_LENGTH_MAX], **pause})
 
     def reject(self, reason: str = "") -> None:
         """Make the message a dead letter at once, because retrying is pointless."""
-        self._settle(reject={"reason": reason})
+        self._settle(reject={"reason": reason[:_REASON_LENGTH_MAX]})
 
     def extend(self, seconds: float) -> None:
         """Lease it for this many seconds, for a process that may freeze: otherwise the worker extends leases itself."""
         if self.lease and not self._is_settled:
             self.lease = max(self.lease, seconds)
+            # After a freeze, the lease is checked before the answer to this is read.
+            self._asked_until = time.monotonic() + self.lease
+            self._renew()
+
+    def _renew(self) -> None:
+        if self.lease and not self._is_settled:
             self._report(self, queue_pb2.Outcome(token=self._token, extend={"lease_ms": int(self.lease * 1_000)}))
 
     def _settle(self, **outcome: dict[str, Any]) -> None:
         if not self._is_settled:
+            # Made first, so that a wrong argument leaves the message open for the failure that follows.
+            made = queue_pb2.Outcome(token=self._token, **outcome)
             self._is_settled = True
-            self._report(self, queue_pb2.Outcome(token=self._token, **outcome))
+            self._report(self, made)
 
 
 class AsyncWorker:
@@ -97,9 +133,9 @@ class AsyncWorker:
                     async for answer in answers:
                         if answer:
                             self._on_answer(answer, handler)
-                        elif self._is_stopping:
+                        elif self._is_stopping and not self._has_jobs():
                             break
-                while self._handlers:  # the connection was lost while the worker stopped
+                while self._handlers:  # they continue after their outcomes
                     await asyncio.wait(self._handlers)
         finally:
             for task in [extender, *self._handlers]:
@@ -123,28 +159,39 @@ class AsyncWorker:
         while True:
             await asyncio.sleep(self._lease / 3)
             for message in self._handlers.values():
-                message.extend(message.lease)
+                message._renew()
+
+    def _has_jobs(self) -> bool:
+        return any(not message._is_settled for message in self._handlers.values())
+
+    def _next_batch(self) -> list[_Report]:
+        sizes = itertools.accumulate(outcome.ByteSize() + 8 for _, outcome, _ in self._outbox[:_UNANSWERED_MAX])
+        count = max(1, sum(size <= _BATCH_BYTES_MAX for size in sizes))
+        batch, self._outbox = self._outbox[:count], self._outbox[count:]
+        return batch
 
     async def _requests(self) -> AsyncIterator[queue_pb2.WorkRequest]:
-        # Others get the messages of an earlier stream. Its unanswered outcomes are sent again, to make sure.
-        for message in self._handlers.values():
-            message.lease = 0
-        self._outbox = [report for batch in self._unanswered.values() for report in batch] + self._outbox
+        # Unanswered outcomes are sent again. Leases may have outlasted the last stream, which an extension tells.
+        reports = itertools.chain(*self._unanswered.values(), self._outbox)
+        self._outbox = [report for report in reports if not report[1].HasField("extend")]
         self._unanswered = {}
+        for message in self._handlers.values():
+            message._renew()
+        # The server would end such a stream at once, because the messages in progress came on another.
+        defers_drain = self._is_stopping
         self._opening.credit = self._granted = self._credit()
         yield queue_pb2.WorkRequest(open=self._opening)
         is_draining, batches = False, 0
         while True:
             if self._outbox:
                 batches += 1
-                batch = self._unanswered[batches] = self._outbox[:_UNANSWERED_MAX]
-                del self._outbox[:_UNANSWERED_MAX]
-                outcomes = [outcome for _, outcome in batch]
+                batch = self._unanswered[batches] = self._next_batch()
+                outcomes = [outcome for _, outcome, _ in batch]
                 yield queue_pb2.WorkRequest(settle=queue_pb2.SettleBatch(request=batches, outcomes=outcomes))
             elif credit := self._credit():
                 self._granted += credit
                 yield queue_pb2.WorkRequest(credit=queue_pb2.MessageCredit(messages=credit))
-            elif self._is_stopping and not is_draining:
+            elif self._is_stopping and not is_draining and not (defers_drain and self._handlers):
                 is_draining = True
                 yield queue_pb2.WorkRequest(drain=queue_pb2.WorkDrain())
             else:
@@ -170,14 +217,47 @@ class AsyncWorker:
             task = asyncio.create_task(self._handle(message, handler))
             self._handlers[task] = message
             task.add_done_callback(self._finish)
+            message._ends_at = time.monotonic() + lease
+            self._watch_lease(message)
         batch = self._unanswered.pop(answer.settled.request, [])
         for report, result in zip(batch, answer.settled.results, strict=False):
-            if result.error.retryable:
-                asyncio.get_running_loop().call_later(0.2, self._queue, report)
-            elif result.HasField("error"):
-                report[0].lease = 0
-                log.warning("an outcome of %s had no effect: %s", report[0].position, result.error.message)
+            self._on_result(report, result)
         self._wake.set()
+
+    def _on_result(self, report: _Report, result: queue_pb2.Settled) -> None:
+        message, outcome, made_at = report
+        if result.error.retryable:
+            asyncio.get_running_loop().call_later(0.2, self._queue, report)
+        elif not outcome.HasField("extend"):
+            if result.HasField("error"):
+                message.lease = 0
+                log.warning("an outcome of %s had no effect: %s", message.position, result.error.message)
+        elif result.state == queue_pb2.SETTLED_STATE_EXTENDED:
+            message._ends_at = max(message._ends_at, made_at + result.lease_ms / 1_000)
+        elif result.error.code in _LOST or not result.HasField("error"):
+            self._lose(message, result.error.message or "the message is done")
+        elif not message._is_settled:
+            message.lease, message._asked_until = min(message.lease, self._lease), 0
+            log.warning("the lease of %s was not extended: %s", message.position, result.error.message)
+
+    def _watch_lease(self, message: Message) -> None:
+        left = max(message._ends_at, message._asked_until) - time.monotonic()
+        if left <= 0:
+            if not message._is_settled:
+                # The stream needs an outcome, or the server would wait for it at the end.
+                self._report(message, queue_pb2.Outcome(token=message._token, fail={"reason": "the lease has run out"}))
+            self._lose(message, "it has run out")
+        else:
+            # A refused extension brings the end nearer.
+            message._timer = asyncio.get_running_loop().call_later(min(left, 1), self._watch_lease, message)
+
+    def _lose(self, message: Message, reason: str) -> None:
+        """Cancel the handler of a message that another worker may have, unless it has named an outcome."""
+        if not message._is_settled:
+            message.lease, message._is_settled = 0, True
+            log.warning("the lease of %s is lost, and its handler is cancelled: %s", message.position, reason)
+            for task in [task for task, held in self._handlers.items() if held is message]:
+                task.cancel()
 
     async def _handle(self, message: Message, handler: Callable[[Message], Awaitable[object]]) -> None:
         try:
@@ -192,13 +272,14 @@ class AsyncWorker:
             message.ack()
 
     def _finish(self, task: asyncio.Task[None]) -> None:
-        del self._handlers[task]
+        if timer := self._handlers.pop(task)._timer:
+            timer.cancel()
         self._wake.set()
 
     def _report(self, message: Message, outcome: queue_pb2.Outcome) -> None:
         """Send an outcome. Handlers may run in other threads."""
         if self._loop and not self._loop.is_closed():
-            self._loop.call_soon_threadsafe(self._queue, (message, outcome))
+            self._loop.call_soon_threadsafe(self._queue, (message, outcome, time.monotonic()))
 
     def _queue(self, report: _Report) -> None:
         self._outbox.append(report)
