@@ -1,14 +1,14 @@
-// Highwater's gRPC services, made from their .proto files: each call returns a promise.
-import { promisify } from 'node:util'
-import grpc from '@grpc/grpc-js'
-import { loadSync } from '@grpc/proto-loader'
+// Sends a request to Highwater's HTTP API. An error has the status and the server's explanation.
+const api = `${process.env.HIGHWATER_URL ?? 'http://127.0.0.1:7480'}/v1`
 
-const protos = new URL('proto', import.meta.url).pathname
-const files = ['admin', 'produce', 'queue'].map(name => `highwater/v1/${name}.proto`)
-const { v1 } = grpc.loadPackageDefinition(loadSync(files, { includeDirs: [protos], longs: Number })).highwater
-
-export function connect (service) {
-  const server = process.env.HIGHWATER_SERVER ?? '127.0.0.1:7400'
-  const client = new v1[service](server, grpc.credentials.createInsecure())
-  return method => promisify(client[method]).bind(client)
+export async function post (path, body) {
+  const response = await fetch(api + path, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify(body),
+    signal: AbortSignal.timeout(30_000)
+  })
+  const answer = await response.json()
+  if (!response.ok) throw Object.assign(new Error(answer.detail), { status: response.status })
+  return answer
 }

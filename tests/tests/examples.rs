@@ -58,7 +58,7 @@ fn beside_packages(packages: &Path, parent: &Path) -> PathBuf {
     for (name, text) in files(&source, "js") {
         std::fs::write(folder.join(name), text).expect("the folder can be written");
     }
-    for from in [packages.join("node_modules"), source.join("package.json"), root().join("proto")] {
+    for from in [packages.join("node_modules"), source.join("package.json")] {
         let name = from.file_name().expect("it has a name");
         std::os::unix::fs::symlink(&from, folder.join(name)).expect("the folder can be written");
     }
@@ -79,6 +79,9 @@ impl Setting {
             .env("PYTHONUNBUFFERED", "1");
         command.env("HIGHWATER_SERVER", self.node.address());
         command.env("KAFKA_SERVERS", kafka.expect("the node prints its address for Kafka").trim());
+        let http =
+            self.node.banner().iter().find_map(|line| line.trim().strip_prefix("HTTP ")?.split_whitespace().next());
+        command.env("HIGHWATER_URL", format!("http://{}", http.expect("the node prints its address for HTTP")));
         command
     }
 
@@ -180,6 +183,22 @@ fn node_works_on_a_queue() {
     let created = highwater(&setting.binary, setting.node.address(), &["topic", "create", "stale-keys"], b"");
     created.ok();
     setting.publish_and_work("publish.js", "worker.js", Signal::INT, Some("not in the cache"));
+}
+
+#[test]
+fn a_message_that_makes_nodes_handler_throw_fails_alone() {
+    let Some(setting) = setting(Kit::Node) else { return };
+    let run = |arguments: &[&str]| highwater(&setting.binary, setting.node.address(), arguments, b"").ok();
+    run(&["topic", "create", "stale-keys"]);
+    run(&["queue", "set", "stale-keys", "--group", "cache", "--max-attempts", "1"]);
+    run(&["produce", "stale-keys", "--key", "without a value", "--tombstone"]);
+    run(&["produce", "stale-keys", "product-17", "product-18"]);
+    let mut running = Program::start(&mut setting.command("worker.js"));
+    running.wait_for(&DELETED);
+    let (status, errors) = running.stop(Signal::TERM);
+    assert!(status.success(), "{status}\n{errors}");
+    let dead = run(&["dlq", "list", "stale-keys", "--group", "cache", "-o", "json"]);
+    assert!(dead.text().lines().count() == 1 && dead.text().contains("TypeError"), "{}", dead.text());
 }
 
 #[test]
