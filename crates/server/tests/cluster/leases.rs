@@ -1,5 +1,9 @@
 //! Leases survive planned changes: of the leader, and of the node that a worker is connected to.
 
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use highwater_client::{MessageOutcome, QueueMessage};
 use highwater_proto::v1::queue_service_client::QueueServiceClient;
 use highwater_proto::v1::{self, work_request, work_response};
 use highwater_types::PartitionId;
@@ -61,5 +65,35 @@ fn a_worker_keeps_its_messages_when_its_node_or_their_only_replica_restarts() {
             cluster.start_one(number).await.unwrap();
             check_running(cluster, entry).await;
         }
+    });
+}
+
+#[test]
+fn busy_workers_lose_no_lease_while_the_leadership_moves() {
+    with_three(Wire::Grpc, async |cluster| {
+        let topic = cluster.create_topic("orders", 1, 3).await;
+        let (client, runs) = (cluster.client().await, Arc::new(Mutex::new(Vec::new())));
+        let (worker, noted) = (client.worker("orders", "pdf").concurrency(8).build(), Arc::clone(&runs));
+        let handle = worker.handle();
+        let working = tokio::spawn(worker.run(move |message: QueueMessage| {
+            noted.lock().unwrap().push(message.record.offset.get());
+            async {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+                MessageOutcome::Ack
+            }
+        }));
+        for round in 1..=6 {
+            let batch = json!({"messages": vec![json!({"value": 1}); 200]});
+            http(cluster, 1).post("/v1/topics/orders/batch", batch).await.is(201);
+            let next = cluster.leader(&topic, 0).await % 3 + 1;
+            client.admin().transfer_leader("orders", PartitionId::new(0), node(next as u64)).await.unwrap();
+            let acked = async || client.admin().describe_queue("orders", "pdf").await.map(|it| it.partitions[0].acked);
+            until("all are acked", async || acked().await.is_ok_and(|acked| acked == round * 200)).await;
+        }
+        handle.stop();
+        working.await.unwrap().unwrap();
+        let mut runs = runs.lock().unwrap().clone();
+        runs.sort_unstable();
+        assert_eq!(runs, Vec::from_iter(0..1_200), "each message ran once");
     });
 }

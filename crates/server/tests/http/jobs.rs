@@ -135,6 +135,21 @@ async fn an_urgent_job_passes_the_backlog_also_after_a_restart() {
     assert!(is_next(&fixture.http(), 60_001).await);
 }
 
+#[tokio::test]
+async fn a_worker_that_polls_gets_messages_of_every_partition_during_a_backlog() {
+    let fixture = Fixture::new().await;
+    let http = fixture.http();
+    for partition in [0, 1] {
+        http.post(BATCH, json!({"messages": vec![json!({"value": 1, "partition": partition}); 100]})).await.is(201);
+    }
+    let mut counts = [0; 2];
+    for _ in 0..100 {
+        counts[usize::from(receive(&http, QUEUE, 1).await[0]["partition"] == 1)] += 1;
+    }
+    // A fair choice fails this less than once in a trillion runs.
+    assert!(counts.iter().all(|count| *count >= 12), "{counts:?}");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_message_that_dies_again_is_redriven_once_and_delays_no_other() {
     let fixture = Fixture::new().await;

@@ -172,19 +172,8 @@ pub(super) async fn settle(
         }
         Ok(Answer::Settle(Err(too_large))) => all(too_large.into()),
         Ok(other) => all(mismatched(&other)),
-        Err(error) => all(error_for_worker(error)),
-    }
-}
-
-/// Converts an error for the worker. Leases end with the leader that granted them, so the worker cannot settle them at
-/// another node.
-fn error_for_worker(error: QueueError) -> ApiError {
-    match error {
-        QueueError::NotLeader { .. } => {
-            let message = "the partition has a new leader, and leases from the previous leader have ended";
-            ApiError::new(ErrorCode::LeaseLost, message)
-        }
-        error => error.into(),
+        // After a planned change of leader the leases are still valid, so only the new leader can say that they are lost.
+        Err(error) => all(error.into()),
     }
 }
 
@@ -206,6 +195,16 @@ fn settled(result: Result<Settled, SettleError>, lease_ms: u64) -> v1::Settled {
 /// Returns the result of an outcome that was refused.
 pub(super) fn refused(error: &ApiError) -> v1::Settled {
     v1::Settled { error: Some(error.to_message()), ..Default::default() }
+}
+
+/// Returns an error if no outcome was settled because this node no longer leads, so that the new leader gets them.
+pub(super) fn unless_led_elsewhere(results: Vec<v1::Settled>) -> Result<Vec<v1::Settled>, ApiError> {
+    let codes = [ErrorCode::NotLeader, ErrorCode::LeaderUnavailable].map(ErrorCode::number);
+    let is_elsewhere = |result: &v1::Settled| result.error.as_ref().is_some_and(|error| codes.contains(&error.code));
+    match !results.is_empty() && results.iter().all(is_elsewhere) {
+        true => Err(QueueError::NotLeader { leader: None }.into()),
+        false => Ok(results),
+    }
 }
 
 /// Returns whether the worker's lease of the message has ended.

@@ -12,7 +12,7 @@ use tokio::time::timeout_at;
 
 use super::delivery::{Delivery, Event, Grant, Request};
 use super::limits::ANSWER_BYTES;
-use super::outcomes::{by_partition, refused};
+use super::outcomes::{by_partition, refused, unless_led_elsewhere};
 use super::partitions::LedPartition;
 use super::records::bytes_of;
 use crate::Service;
@@ -24,6 +24,8 @@ const MESSAGES_MAX: u32 = 1_000;
 const EVENTS_MAX: usize = 16;
 /// The wait for further partitions once the request has messages: they may be searching for their leader.
 const OTHERS_TIMEOUT: Duration = Duration::from_millis(20);
+/// The wait for the partition whose turn it is, before others are asked.
+const TURN_TIMEOUT: Duration = Duration::from_millis(100);
 /// The time that every partition gets to report, even if the request does not wait: its leader may be another node.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -58,9 +60,8 @@ impl Service {
             let local = |led: LedPartition| async move {
                 let (group, worker) = (GroupId::new(&part.group)?, self.worker_id(&part.worker)?);
                 let at = self.partition_id(&part.topic, partition.get())?;
-                Ok(v1::SettleResponse {
-                    results: self.settle_reported(at, led.handle.queues(), &group, &worker, outcomes).await,
-                })
+                let results = self.settle_reported(at, led.handle.queues(), &group, &worker, outcomes).await;
+                Ok(v1::SettleResponse { results: unless_led_elsewhere(results)? })
             };
             let settled = self.at_partition(&part.topic, partition.get(), methods::SETTLE, part, local).await;
             let settled = match settled {
@@ -77,6 +78,31 @@ impl Service {
     }
 }
 
+/// Waits for the first report of a random partition, and returns the partitions that have reported, that one first.
+/// Otherwise the partition that reports fastest would fill every answer while it has a backlog, and the others would starve.
+async fn first_reports(
+    delivery: &Delivery,
+    deliveries: &BTreeMap<PartitionId, mpsc::Sender<Request>>,
+    events: &mut mpsc::Receiver<(PartitionId, Event)>,
+) -> Result<VecDeque<PartitionId>> {
+    let (clock, mut available) = (&delivery.service.clock, VecDeque::new());
+    let random = usize::try_from(clock.unique_id().as_u128() & 0xFFFF_FFFF).unwrap_or(0);
+    let Some(&chosen) = deliveries.keys().nth(random % deliveries.len().max(1)) else { return Ok(available) };
+    let deadline = clock.instant() + TURN_TIMEOUT;
+    while let Ok(Some((partition, event))) = timeout_at(deadline, events.recv()).await {
+        match event {
+            Event::Available if partition == chosen => {
+                available.push_front(partition);
+                break;
+            }
+            Event::Available if !available.contains(&partition) => available.push_back(partition),
+            Event::Ended(error) if available.is_empty() => return Err(error),
+            _ => {}
+        }
+    }
+    Ok(available)
+}
+
 /// Gets messages from one partition after the other, as they report some, until there are enough or the time is up.
 async fn gather(
     delivery: &Delivery,
@@ -91,9 +117,9 @@ async fn gather(
         .collect();
     let clock = &delivery.service.clock;
     let (mut deadline, reported_by) = (clock.instant() + wait, clock.instant() + wait.max(REPORT_TIMEOUT));
-    let mut available: VecDeque<PartitionId> = VecDeque::new();
+    let mut available = first_reports(delivery, &deliveries, &mut events).await?;
     let mut gathered: Vec<v1::QueueMessage> = Vec::new();
-    let (mut is_granted, mut unheard) = (false, deliveries.len());
+    let (mut is_granted, mut unheard) = (false, deliveries.len() - available.len());
     loop {
         let left = max.saturating_sub(u32::try_from(gathered.len()).unwrap_or(u32::MAX));
         let bytes: usize = gathered.iter().map(bytes_of).sum();
