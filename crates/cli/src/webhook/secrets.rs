@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use highwater_types::text_file;
+
 use crate::error::CliError;
 
 /// Returns the secret in a file.
@@ -27,12 +29,9 @@ pub(super) fn headers(given: &[String], file: Option<&Path>) -> Result<Vec<(Stri
     Ok(headers)
 }
 
-/// Reads a file without the byte-order mark that editors on Windows add.
+/// Reads a text file, also as editors on Windows save it.
 #[allow(clippy::disallowed_methods, reason = "the user's file is not part of a data directory")]
 fn read_text(path: &Path) -> Result<String, CliError> {
     let unusable = |why: &dyn std::fmt::Display| CliError::Usage(format!("cannot read {}: {why}", path.display()));
-    let bytes = std::fs::read(path).map_err(|error| unusable(&error))?;
-    let text = String::from_utf8(bytes).ok().filter(|text| !text.contains('\0'));
-    let text = text.ok_or_else(|| unusable(&"it is not UTF-8, and may be UTF-16; save it as UTF-8"))?;
-    Ok(text.trim_start_matches('\u{feff}').to_owned())
+    std::fs::read(path).and_then(text_file::decode).map_err(|error| unusable(&error))
 }

@@ -141,6 +141,7 @@ impl Layer {
         Self::toml("default".to_owned(), &text)
     }
 
+    #[allow(clippy::disallowed_methods, reason = "the user's file is not part of a data directory")]
     fn file(path: &Path) -> Result<Self, ConfigError> {
         let text = std::fs::read(path)
             .and_then(highwater_types::text_file::decode)

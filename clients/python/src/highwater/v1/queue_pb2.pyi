@@ -49,6 +49,17 @@ class MessageState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     MESSAGE_STATE_LEASED: _ClassVar[MessageState]
     MESSAGE_STATE_SETTLING: _ClassVar[MessageState]
 
+class MessageEnding(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    MESSAGE_ENDING_UNSPECIFIED: _ClassVar[MessageEnding]
+    MESSAGE_ENDING_ACKED: _ClassVar[MessageEnding]
+    MESSAGE_ENDING_DROPPED: _ClassVar[MessageEnding]
+    MESSAGE_ENDING_CANCELLED: _ClassVar[MessageEnding]
+    MESSAGE_ENDING_EXPIRED: _ClassVar[MessageEnding]
+    MESSAGE_ENDING_TRIMMED: _ClassVar[MessageEnding]
+    MESSAGE_ENDING_SKIPPED: _ClassVar[MessageEnding]
+    MESSAGE_ENDING_FORGOTTEN: _ClassVar[MessageEnding]
+
 class DeathCause(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     DEATH_CAUSE_UNSPECIFIED: _ClassVar[DeathCause]
@@ -82,25 +93,35 @@ MESSAGE_STATE_DELAYED: MessageState
 MESSAGE_STATE_RESTING: MessageState
 MESSAGE_STATE_LEASED: MessageState
 MESSAGE_STATE_SETTLING: MessageState
+MESSAGE_ENDING_UNSPECIFIED: MessageEnding
+MESSAGE_ENDING_ACKED: MessageEnding
+MESSAGE_ENDING_DROPPED: MessageEnding
+MESSAGE_ENDING_CANCELLED: MessageEnding
+MESSAGE_ENDING_EXPIRED: MessageEnding
+MESSAGE_ENDING_TRIMMED: MessageEnding
+MESSAGE_ENDING_SKIPPED: MessageEnding
+MESSAGE_ENDING_FORGOTTEN: MessageEnding
 DEATH_CAUSE_UNSPECIFIED: DeathCause
 DEATH_CAUSE_ATTEMPTS: DeathCause
 DEATH_CAUSE_REJECTED: DeathCause
 DEATH_CAUSE_EXPIRED: DeathCause
 
 class WorkRequest(_message.Message):
-    __slots__ = ("open", "credit", "settle", "drain")
+    __slots__ = ("open", "credit", "settle", "drain", "keep")
     OPEN_FIELD_NUMBER: _ClassVar[int]
     CREDIT_FIELD_NUMBER: _ClassVar[int]
     SETTLE_FIELD_NUMBER: _ClassVar[int]
     DRAIN_FIELD_NUMBER: _ClassVar[int]
+    KEEP_FIELD_NUMBER: _ClassVar[int]
     open: WorkOpen
     credit: MessageCredit
     settle: SettleBatch
     drain: WorkDrain
-    def __init__(self, open: _Optional[_Union[WorkOpen, _Mapping]] = ..., credit: _Optional[_Union[MessageCredit, _Mapping]] = ..., settle: _Optional[_Union[SettleBatch, _Mapping]] = ..., drain: _Optional[_Union[WorkDrain, _Mapping]] = ...) -> None: ...
+    keep: WorkKeep
+    def __init__(self, open: _Optional[_Union[WorkOpen, _Mapping]] = ..., credit: _Optional[_Union[MessageCredit, _Mapping]] = ..., settle: _Optional[_Union[SettleBatch, _Mapping]] = ..., drain: _Optional[_Union[WorkDrain, _Mapping]] = ..., keep: _Optional[_Union[WorkKeep, _Mapping]] = ...) -> None: ...
 
 class WorkOpen(_message.Message):
-    __slots__ = ("topic", "group", "worker", "credit", "partition", "credit_lapses", "keeps_messages")
+    __slots__ = ("topic", "group", "worker", "credit", "partition", "credit_lapses", "keeps_messages", "is_pinned", "is_polling")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     WORKER_FIELD_NUMBER: _ClassVar[int]
@@ -108,6 +129,8 @@ class WorkOpen(_message.Message):
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     CREDIT_LAPSES_FIELD_NUMBER: _ClassVar[int]
     KEEPS_MESSAGES_FIELD_NUMBER: _ClassVar[int]
+    IS_PINNED_FIELD_NUMBER: _ClassVar[int]
+    IS_POLLING_FIELD_NUMBER: _ClassVar[int]
     topic: str
     group: str
     worker: str
@@ -115,7 +138,9 @@ class WorkOpen(_message.Message):
     partition: int
     credit_lapses: bool
     keeps_messages: bool
-    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., worker: _Optional[str] = ..., credit: _Optional[int] = ..., partition: _Optional[int] = ..., credit_lapses: bool = ..., keeps_messages: bool = ...) -> None: ...
+    is_pinned: bool
+    is_polling: bool
+    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., worker: _Optional[str] = ..., credit: _Optional[int] = ..., partition: _Optional[int] = ..., credit_lapses: bool = ..., keeps_messages: bool = ..., is_pinned: bool = ..., is_polling: bool = ...) -> None: ...
 
 class MessageCredit(_message.Message):
     __slots__ = ("messages", "bytes_max")
@@ -126,6 +151,10 @@ class MessageCredit(_message.Message):
     def __init__(self, messages: _Optional[int] = ..., bytes_max: _Optional[int] = ...) -> None: ...
 
 class WorkDrain(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class WorkKeep(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
@@ -443,6 +472,24 @@ class DeleteQueueResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
+class PurgeQueueRequest(_message.Message):
+    __slots__ = ("topic", "group", "partition", "validate_only")
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    VALIDATE_ONLY_FIELD_NUMBER: _ClassVar[int]
+    topic: str
+    group: str
+    partition: int
+    validate_only: bool
+    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., partition: _Optional[int] = ..., validate_only: bool = ...) -> None: ...
+
+class PurgeQueueResponse(_message.Message):
+    __slots__ = ("purged",)
+    PURGED_FIELD_NUMBER: _ClassVar[int]
+    purged: int
+    def __init__(self, purged: _Optional[int] = ...) -> None: ...
+
 class ListQueuesRequest(_message.Message):
     __slots__ = ("topic", "partition")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
@@ -476,16 +523,18 @@ class DescribeQueueRequest(_message.Message):
     def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., partition: _Optional[int] = ...) -> None: ...
 
 class DescribeQueueResponse(_message.Message):
-    __slots__ = ("topic", "group", "settings", "partitions")
+    __slots__ = ("topic", "group", "settings", "partitions", "workers")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     SETTINGS_FIELD_NUMBER: _ClassVar[int]
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+    WORKERS_FIELD_NUMBER: _ClassVar[int]
     topic: str
     group: str
     settings: QueueSettings
     partitions: _containers.RepeatedCompositeFieldContainer[QueuePartition]
-    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., settings: _Optional[_Union[QueueSettings, _Mapping]] = ..., partitions: _Optional[_Iterable[_Union[QueuePartition, _Mapping]]] = ...) -> None: ...
+    workers: int
+    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., settings: _Optional[_Union[QueueSettings, _Mapping]] = ..., partitions: _Optional[_Iterable[_Union[QueuePartition, _Mapping]]] = ..., workers: _Optional[int] = ...) -> None: ...
 
 class QueuePause(_message.Message):
     __slots__ = ("by", "at_ms", "reason")
@@ -498,7 +547,7 @@ class QueuePause(_message.Message):
     def __init__(self, by: _Optional[_Union[PausedBy, str]] = ..., at_ms: _Optional[int] = ..., reason: _Optional[str] = ...) -> None: ...
 
 class QueuePartition(_message.Message):
-    __slots__ = ("partition", "waiting", "ready", "blocked", "delayed", "resting", "leased", "dead", "unseen", "acked", "dropped", "trimmed", "workers", "is_full", "pause", "oldest_offset", "oldest_age_ms", "done_ranges", "log_end")
+    __slots__ = ("partition", "waiting", "ready", "blocked", "delayed", "resting", "leased", "dead", "unseen", "acked", "dropped", "trimmed", "workers", "connected_workers", "pinned_workers", "is_full", "pause", "oldest_offset", "oldest_age_ms", "done_ranges", "log_end")
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     WAITING_FIELD_NUMBER: _ClassVar[int]
     READY_FIELD_NUMBER: _ClassVar[int]
@@ -512,6 +561,8 @@ class QueuePartition(_message.Message):
     DROPPED_FIELD_NUMBER: _ClassVar[int]
     TRIMMED_FIELD_NUMBER: _ClassVar[int]
     WORKERS_FIELD_NUMBER: _ClassVar[int]
+    CONNECTED_WORKERS_FIELD_NUMBER: _ClassVar[int]
+    PINNED_WORKERS_FIELD_NUMBER: _ClassVar[int]
     IS_FULL_FIELD_NUMBER: _ClassVar[int]
     PAUSE_FIELD_NUMBER: _ClassVar[int]
     OLDEST_OFFSET_FIELD_NUMBER: _ClassVar[int]
@@ -531,16 +582,18 @@ class QueuePartition(_message.Message):
     dropped: int
     trimmed: int
     workers: int
+    connected_workers: int
+    pinned_workers: int
     is_full: bool
     pause: QueuePause
     oldest_offset: int
     oldest_age_ms: int
     done_ranges: int
     log_end: int
-    def __init__(self, partition: _Optional[int] = ..., waiting: _Optional[int] = ..., ready: _Optional[int] = ..., blocked: _Optional[int] = ..., delayed: _Optional[int] = ..., resting: _Optional[int] = ..., leased: _Optional[int] = ..., dead: _Optional[int] = ..., unseen: _Optional[int] = ..., acked: _Optional[int] = ..., dropped: _Optional[int] = ..., trimmed: _Optional[int] = ..., workers: _Optional[int] = ..., is_full: bool = ..., pause: _Optional[_Union[QueuePause, _Mapping]] = ..., oldest_offset: _Optional[int] = ..., oldest_age_ms: _Optional[int] = ..., done_ranges: _Optional[int] = ..., log_end: _Optional[int] = ...) -> None: ...
+    def __init__(self, partition: _Optional[int] = ..., waiting: _Optional[int] = ..., ready: _Optional[int] = ..., blocked: _Optional[int] = ..., delayed: _Optional[int] = ..., resting: _Optional[int] = ..., leased: _Optional[int] = ..., dead: _Optional[int] = ..., unseen: _Optional[int] = ..., acked: _Optional[int] = ..., dropped: _Optional[int] = ..., trimmed: _Optional[int] = ..., workers: _Optional[int] = ..., connected_workers: _Optional[int] = ..., pinned_workers: _Optional[int] = ..., is_full: bool = ..., pause: _Optional[_Union[QueuePause, _Mapping]] = ..., oldest_offset: _Optional[int] = ..., oldest_age_ms: _Optional[int] = ..., done_ranges: _Optional[int] = ..., log_end: _Optional[int] = ...) -> None: ...
 
 class MessageStatus(_message.Message):
-    __slots__ = ("state", "attempts", "worker", "held_ms", "left_ms", "deliver_at_ms", "death", "journal")
+    __slots__ = ("state", "attempts", "worker", "held_ms", "left_ms", "deliver_at_ms", "death", "journal", "ending")
     STATE_FIELD_NUMBER: _ClassVar[int]
     ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
     WORKER_FIELD_NUMBER: _ClassVar[int]
@@ -549,6 +602,7 @@ class MessageStatus(_message.Message):
     DELIVER_AT_MS_FIELD_NUMBER: _ClassVar[int]
     DEATH_FIELD_NUMBER: _ClassVar[int]
     JOURNAL_FIELD_NUMBER: _ClassVar[int]
+    ENDING_FIELD_NUMBER: _ClassVar[int]
     state: MessageState
     attempts: int
     worker: str
@@ -557,7 +611,8 @@ class MessageStatus(_message.Message):
     deliver_at_ms: int
     death: Death
     journal: _containers.RepeatedCompositeFieldContainer[QueueAttempt]
-    def __init__(self, state: _Optional[_Union[MessageState, str]] = ..., attempts: _Optional[int] = ..., worker: _Optional[str] = ..., held_ms: _Optional[int] = ..., left_ms: _Optional[int] = ..., deliver_at_ms: _Optional[int] = ..., death: _Optional[_Union[Death, _Mapping]] = ..., journal: _Optional[_Iterable[_Union[QueueAttempt, _Mapping]]] = ...) -> None: ...
+    ending: MessageEnding
+    def __init__(self, state: _Optional[_Union[MessageState, str]] = ..., attempts: _Optional[int] = ..., worker: _Optional[str] = ..., held_ms: _Optional[int] = ..., left_ms: _Optional[int] = ..., deliver_at_ms: _Optional[int] = ..., death: _Optional[_Union[Death, _Mapping]] = ..., journal: _Optional[_Iterable[_Union[QueueAttempt, _Mapping]]] = ..., ending: _Optional[_Union[MessageEnding, str]] = ...) -> None: ...
 
 class Death(_message.Message):
     __slots__ = ("cause", "at_ms")
@@ -582,19 +637,21 @@ class QueueAttempt(_message.Message):
     def __init__(self, worker: _Optional[str] = ..., at_ms: _Optional[int] = ..., duration_ms: _Optional[int] = ..., reason: _Optional[str] = ..., number: _Optional[int] = ...) -> None: ...
 
 class PeekQueueRequest(_message.Message):
-    __slots__ = ("topic", "group", "partition", "messages_max", "with_records")
+    __slots__ = ("topic", "group", "partition", "messages_max", "with_records", "delayed")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     FROM_FIELD_NUMBER: _ClassVar[int]
     MESSAGES_MAX_FIELD_NUMBER: _ClassVar[int]
     WITH_RECORDS_FIELD_NUMBER: _ClassVar[int]
+    DELAYED_FIELD_NUMBER: _ClassVar[int]
     topic: str
     group: str
     partition: int
     messages_max: int
     with_records: bool
-    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., partition: _Optional[int] = ..., messages_max: _Optional[int] = ..., with_records: bool = ..., **kwargs) -> None: ...
+    delayed: bool
+    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., partition: _Optional[int] = ..., messages_max: _Optional[int] = ..., with_records: bool = ..., delayed: bool = ..., **kwargs) -> None: ...
 
 class PeekQueueResponse(_message.Message):
     __slots__ = ("messages", "has_more")
@@ -683,11 +740,12 @@ class CancelResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class DeadFilter(_message.Message):
-    __slots__ = ("partition", "start", "end", "reason", "key", "dead_for_ms_min", "dead_for_ms_max", "cause")
+    __slots__ = ("partition", "start", "end", "reason", "reason_is_pattern", "key", "dead_for_ms_min", "dead_for_ms_max", "cause")
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     START_FIELD_NUMBER: _ClassVar[int]
     END_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
+    REASON_IS_PATTERN_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     DEAD_FOR_MS_MIN_FIELD_NUMBER: _ClassVar[int]
     DEAD_FOR_MS_MAX_FIELD_NUMBER: _ClassVar[int]
@@ -696,11 +754,12 @@ class DeadFilter(_message.Message):
     start: int
     end: int
     reason: str
+    reason_is_pattern: bool
     key: bytes
     dead_for_ms_min: int
     dead_for_ms_max: int
     cause: DeathCause
-    def __init__(self, partition: _Optional[int] = ..., start: _Optional[int] = ..., end: _Optional[int] = ..., reason: _Optional[str] = ..., key: _Optional[bytes] = ..., dead_for_ms_min: _Optional[int] = ..., dead_for_ms_max: _Optional[int] = ..., cause: _Optional[_Union[DeathCause, str]] = ...) -> None: ...
+    def __init__(self, partition: _Optional[int] = ..., start: _Optional[int] = ..., end: _Optional[int] = ..., reason: _Optional[str] = ..., reason_is_pattern: bool = ..., key: _Optional[bytes] = ..., dead_for_ms_min: _Optional[int] = ..., dead_for_ms_max: _Optional[int] = ..., cause: _Optional[_Union[DeathCause, str]] = ...) -> None: ...
 
 class ListDeadRequest(_message.Message):
     __slots__ = ("topic", "group", "filter", "messages_max", "with_records")
@@ -737,26 +796,41 @@ class DeadMessage(_message.Message):
     def __init__(self, partition: _Optional[int] = ..., offset: _Optional[int] = ..., status: _Optional[_Union[MessageStatus, _Mapping]] = ..., record: _Optional[_Union[_common_pb2.Record, _Mapping]] = ...) -> None: ...
 
 class MoveDeadRequest(_message.Message):
-    __slots__ = ("topic", "group", "filter", "messages_max", "validate_only")
+    __slots__ = ("topic", "group", "filter", "messages_max", "validate_only", "rate")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     FILTER_FIELD_NUMBER: _ClassVar[int]
     MESSAGES_MAX_FIELD_NUMBER: _ClassVar[int]
     VALIDATE_ONLY_FIELD_NUMBER: _ClassVar[int]
+    RATE_FIELD_NUMBER: _ClassVar[int]
+    FROM_FIELD_NUMBER: _ClassVar[int]
     topic: str
     group: str
     filter: DeadFilter
     messages_max: int
     validate_only: bool
-    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., filter: _Optional[_Union[DeadFilter, _Mapping]] = ..., messages_max: _Optional[int] = ..., validate_only: bool = ...) -> None: ...
+    rate: int
+    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., filter: _Optional[_Union[DeadFilter, _Mapping]] = ..., messages_max: _Optional[int] = ..., validate_only: bool = ..., rate: _Optional[int] = ..., **kwargs) -> None: ...
 
 class MoveDeadResponse(_message.Message):
-    __slots__ = ("messages", "has_more")
+    __slots__ = ("messages", "has_more", "next")
     MESSAGES_FIELD_NUMBER: _ClassVar[int]
     HAS_MORE_FIELD_NUMBER: _ClassVar[int]
+    NEXT_FIELD_NUMBER: _ClassVar[int]
     messages: int
     has_more: bool
-    def __init__(self, messages: _Optional[int] = ..., has_more: bool = ...) -> None: ...
+    next: DeadCursor
+    def __init__(self, messages: _Optional[int] = ..., has_more: bool = ..., next: _Optional[_Union[DeadCursor, _Mapping]] = ...) -> None: ...
+
+class DeadCursor(_message.Message):
+    __slots__ = ("partition", "offset", "started_at_ms")
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    OFFSET_FIELD_NUMBER: _ClassVar[int]
+    STARTED_AT_MS_FIELD_NUMBER: _ClassVar[int]
+    partition: int
+    offset: int
+    started_at_ms: int
+    def __init__(self, partition: _Optional[int] = ..., offset: _Optional[int] = ..., started_at_ms: _Optional[int] = ...) -> None: ...
 
 class LocateRequest(_message.Message):
     __slots__ = ("topic", "partition", "offset", "key", "message_id", "messages_max", "look_back")
