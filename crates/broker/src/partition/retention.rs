@@ -53,7 +53,7 @@ impl Partition {
             |policy: &RetentionPolicy, below: Offset| log.retention_boundary(policy, now, below.min(committed));
         let all_below = |below: Offset| end_by(&RetentionPolicy { age_ms_max: None, bytes_max: Some(0) }, below);
         // A queue group that nobody works on must not stop the node's other topics.
-        let is_full = self.handle.disk_gate.check().is_err() || log.reserve(SPACE_TO_WAIT_BYTES).is_err();
+        let is_full = self.handle.disk_gate.check().is_err();
         if self.handle.leadership().serves_writes {
             let binding = RetentionPolicy { age_ms_max: policy.age_ms_max.filter(|_| is_full), ..policy };
             let open_end = self.handle.queues.open_below(queues).and_then(all_below);

@@ -78,7 +78,7 @@ fn an_ack_that_is_refused_or_repeated_publishes_nothing() {
 }
 
 #[test]
-fn a_table_follows_a_compacted_topic_and_a_queue_takes_what_is_gone_for_done() {
+fn a_table_follows_a_compacted_topic_and_a_queue_skips_what_is_gone() {
     with_three(Wire::Grpc, async |cluster| {
         let client = cluster.client().await;
         let topic = NewTopic::new("orders").config("cleanup.policy", "compact").config("max.compaction.lag.ms", "1");
@@ -102,7 +102,7 @@ fn a_table_follows_a_compacted_topic_and_a_queue_takes_what_is_gone_for_done() {
 
         until("the topic is compacted", async || values(&client, "orders").await == ["", "new"]).await;
         assert_eq!(receive(&queue).await.record.value.unwrap(), "new");
-        assert_eq!(counts(&client).await, Some((2, 0)));
+        assert_eq!(counts(&client).await, Some((1, 0)), "no worker has acked the record that is gone");
         let refused = producer.send_and_wait("orders", Record::new("no key")).await.unwrap_err();
         assert!(format!("{refused:?}").contains("has no key"), "{refused:?}");
     });
