@@ -1,6 +1,7 @@
 //! Test of a log with more segments than the limit of memory maps.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::sync::Arc;
 
 use highwater_types::Offset;
@@ -30,10 +31,17 @@ fn a_log_of_many_segments_is_read_with_few_maps() {
             assert_eq!(BatchHeader::read(&read.batches[0]).unwrap().base_offset, from);
             from = read.next_offset;
         }
-        let maps = std::fs::read_to_string("/proc/self/maps").unwrap();
-        // By name, because a line may come twice while other tests map files.
-        let folder = dir.path().to_str().unwrap();
-        let held: BTreeSet<&str> = maps.lines().filter_map(|line| Some(&line[line.find(folder)?..])).collect();
-        assert!(held.len() <= MAPS_MAX, "{} maps of {SEGMENTS} segments", held.len());
+        // The cache belongs to the whole process: the thread of another test may still be releasing maps of this log.
+        let is_released = (0..100_000).any(|_| {
+            std::thread::yield_now();
+            maps_in(dir.path()) <= MAPS_MAX
+        });
+        assert!(is_released, "{} maps of {SEGMENTS} segments", maps_in(dir.path()));
     }
+}
+
+/// Counts by name, because a line may come twice while other tests map files.
+fn maps_in(folder: &Path) -> usize {
+    let (maps, folder) = (std::fs::read_to_string("/proc/self/maps").unwrap(), folder.to_str().unwrap());
+    maps.lines().filter_map(|line| Some(&line[line.find(folder)?..])).collect::<BTreeSet<_>>().len()
 }
