@@ -22,9 +22,10 @@ use std::ops::{Bound, RangeBounds};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use futures_util::Stream;
+use futures_util::future::Either;
+use futures_util::stream::{self, Stream, StreamExt};
 use highwater_storage::{Boundary, Entry, EntryKind, Log, LogError, LogKey, NewEntry, OnDurable, ReadError, VoteFile};
-use highwater_types::batch::{self, BatchHeader};
+use highwater_types::batch;
 use highwater_types::{EntryId, LogIndex, NodeId, Offset, OffsetRange};
 use openraft::entry::RaftEntry as _;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
@@ -36,6 +37,7 @@ use super::power_loss::VotersLoss;
 use super::proposal_guard::ProposalGuard;
 use super::sync_timer::SyncTimer;
 use super::types::{Appended, Command, LogId, RaftEntry, TypeConfig, Vote, entry_id, log_id};
+use super::unapplied::{Unapplied, placed};
 use super::{codec, joined};
 use crate::clock::Clock;
 use crate::planted::{Bug, is_planted};
@@ -60,6 +62,7 @@ pub(crate) struct LogStore {
     clock: Clock,
     installed: Installed,
     sync_timer: SyncTimer,
+    unapplied: Unapplied,
     /// This node, and what its voters may have lost.
     candidate: Option<(NodeId, VotersLoss)>,
     /// The last field, so that the log is already released when the task tracker reports that this token is gone.
@@ -99,8 +102,8 @@ impl LogStore {
         installed: Installed,
         alive: TaskTrackerToken,
     ) -> Self {
-        let sync_timer = SyncTimer::new(log.clone());
-        Self { key, log, votes, clock, installed, sync_timer, candidate: None, _alive: alive }
+        let (sync_timer, unapplied) = (SyncTimer::new(log.clone()), Unapplied::default());
+        Self { key, log, votes, clock, installed, sync_timer, unapplied, candidate: None, _alive: alive }
     }
 
     /// Lets the terms that `node` wins begin above the offsets that its voters may have lost.
@@ -280,7 +283,11 @@ impl RaftLogReader<TypeConfig> for LogStore {
             Bound::Included(start) => *start,
             _ => first,
         };
-        futures_util::stream::iter(self.entries(next, below).map(move |entry| to_applied_entry(entry?, below)))
+        let entries = match self.unapplied.take(next, below) {
+            Some(headers) => Either::Left(stream::iter(headers).map(Ok)),
+            None => Either::Right(stream::iter(self.entries(next, below))),
+        };
+        entries.map(move |entry| to_applied_entry(entry?, below))
     }
 
     async fn try_get_log_entries<RB>(&mut self, range: RB) -> io::Result<Vec<RaftEntry>>
@@ -307,16 +314,11 @@ impl RaftLogReader<TypeConfig> for LogStore {
 
 /// Sends the waiting proposers the positions of their entries. `base_offset` is the offset of the first record of all
 /// entries.
-fn report_positions(entries: &[NewEntry], listeners: Vec<Option<oneshot::Sender<Appended>>>, mut base_offset: Offset) {
-    for (entry, listener) in entries.iter().zip(listeners) {
+fn report_positions(entries: &[NewEntry], listeners: Vec<Option<oneshot::Sender<Appended>>>, base_offset: Offset) {
+    for (placed, listener) in placed(entries, base_offset).zip(listeners) {
         if let Some(listener) = listener {
             // The proposer may have stopped waiting.
-            let _ = listener.send(Appended { id: entry.id, base_offset });
-        }
-        if entry.kind == EntryKind::Data {
-            // The log has already read this header, so it is valid.
-            let records = BatchHeader::read(&entry.payload).map_or(0, |header| u64::from(header.last_offset_delta) + 1);
-            base_offset = base_offset.saturating_add(records);
+            let _ = listener.send(Appended { id: placed.entry.id, base_offset: placed.base_offset });
         }
     }
 }
@@ -364,6 +366,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         }
         let on_durable: OnDurable = Box::new(move |outcome| callback.io_completed(outcome.map_err(io::Error::other)));
         let appended = self.log.append(&entries, self.clock.now(), Some(on_durable)).map_err(io::Error::other)?;
+        self.unapplied.appended(&entries, appended.base_offset);
         if let Some(delay) = appended.sync_within {
             self.sync_timer.start(delay);
         }

@@ -14,7 +14,7 @@
 //! |---|---|
 //! | `replica`, `proposal`, `proposal_guard`, `in_flight` | what the rest of the node uses: propose an entry, and learn its outcome |
 //! | `read_barrier`, `leadership_transfer`, `membership`, `admission`, `status`, `supervisor` | further operations on a replica |
-//! | `log_store`, `sync_timer`, `state_machine`, `checkpoint`, `codec`, `fields` | openraft's storage on ours |
+//! | `log_store`, `sync_timer`, `unapplied`, `state_machine`, `checkpoint`, `codec`, `fields` | openraft's storage on ours |
 //! | `joined`, `state_transfer` | entries that compaction has joined, and the state that includes them |
 //! | `network`, `wire`, `catch_up` | requests to the other replicas |
 //! | `raft_groups`, `raft_group`, `incoming_snapshot` | the answers to their requests |
@@ -56,6 +56,7 @@ mod sync_timer;
 #[cfg(test)]
 mod tests;
 mod types;
+mod unapplied;
 mod voting;
 mod wire;
 

@@ -36,6 +36,7 @@ use super::types::{
     Applied, ApplyResponder, Command, LogId, RaftEntry, Snapshot, SnapshotMeta, StoredMembership, TypeConfig, entry_id,
     log_id,
 };
+use super::unapplied::stored_bytes;
 use crate::planted::{Bug, is_planted};
 
 /// The bytes of entries after which a checkpoint is due. A restart after a crash applies about that much again, reading
@@ -50,7 +51,8 @@ const APPLY_ENTRIES_MAX: usize = 1_024;
 /// It depends on the entries alone, not on a clock or on random numbers. Each committed entry is applied to it once, in
 /// order.
 pub trait GroupState: Send + Sync + 'static {
-    /// Applies a committed entry that is neither blank nor a membership.
+    /// Applies a committed entry that is neither blank nor a membership. Of a batch that is not a marker, the payload may
+    /// be only the header.
     ///
     /// # Errors
     /// When the entry is not understood. This stops the replica, because a state that skipped an entry stays wrong
@@ -202,7 +204,7 @@ impl StateMachine {
                     self.state.apply(&stored).map_err(io::Error::other)?;
                 }
                 self.at.next_offset = stored.next_offset();
-                self.bytes_since += stored.payload.len() as u64;
+                self.bytes_since += stored_bytes(&stored);
             }
             EntryPayload::Normal(Command::Joined(run)) => self.pass_joined(id, run)?,
             EntryPayload::Normal(Command::Proposed(_)) => {
