@@ -10,7 +10,7 @@
 //! the same log do not use up the limit faster.
 
 use std::ops::Range;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use memmap2::Mmap;
@@ -19,6 +19,10 @@ use super::map::release_pages;
 
 /// Bytes that the kernel maps around a fault of a cached page (`fault_around_bytes`).
 pub(super) const WINDOW_BYTES: usize = 64 * 1024;
+
+/// Bytes that the first window of a map counts for. Readers at the ends of a thousand logs touch a thousand windows, which
+/// would otherwise release all maps twice for one batch of each.
+const FIRST_WINDOW_BYTES: usize = 8 * 1024;
 
 /// Number of windows per word of the bitmap.
 const BITS: usize = 64;
@@ -40,15 +44,17 @@ pub(super) struct Touched {
     map: Arc<Mmap>,
     /// One bit per window.
     windows: Box<[AtomicU64]>,
+    has_window: AtomicBool,
 }
 
 impl Touched {
     pub(super) fn new(map: Arc<Mmap>) -> Self {
         let windows = map.len().div_ceil(WINDOW_BYTES) + 1;
-        Self { map, windows: (0..windows.div_ceil(BITS)).map(|_| AtomicU64::new(0)).collect() }
+        let windows = (0..windows.div_ceil(BITS)).map(|_| AtomicU64::new(0)).collect();
+        Self { map, windows, has_window: AtomicBool::new(false) }
     }
 
-    /// Marks the windows of a range as touched. Returns the size of the windows that were not marked before.
+    /// Marks the windows of a range as touched. Returns the bytes that those count for that were not marked before.
     pub(super) fn touch(&self, range: &Range<usize>) -> usize {
         let windows = range.start / WINDOW_BYTES..=range.end / WINDOW_BYTES;
         let is_new = |window: &usize| {
@@ -56,13 +62,16 @@ impl Touched {
             // The bit is usually set already. Then skip the write, because other threads read the same cache line.
             word.load(Ordering::Relaxed) & bit == 0 && word.fetch_or(bit, Ordering::Relaxed) & bit == 0
         };
-        windows.filter(is_new).count() * WINDOW_BYTES
+        let bytes = windows.filter(is_new).count() * WINDOW_BYTES;
+        let has_first = bytes > 0 && !self.has_window.swap(true, Ordering::Relaxed);
+        if has_first { bytes - WINDOW_BYTES + FIRST_WINDOW_BYTES } else { bytes }
     }
 
     fn release(&self) {
         for word in &self.windows {
             word.store(0, Ordering::Relaxed);
         }
+        self.has_window.store(false, Ordering::Relaxed);
         release_pages(&self.map);
     }
 }
@@ -116,12 +125,12 @@ mod tests {
     fn a_window_counts_once_until_all_are_released() {
         let map =
             Touched::new(Arc::new(memmap2::MmapMut::map_anon(10 * WINDOW_BYTES).unwrap().make_read_only().unwrap()));
-        assert_eq!(map.touch(&(0..10)), WINDOW_BYTES);
+        assert_eq!(map.touch(&(0..10)), FIRST_WINDOW_BYTES);
         assert_eq!(map.touch(&(5 * WINDOW_BYTES..7 * WINDOW_BYTES - 1)), 2 * WINDOW_BYTES);
         assert_eq!(map.touch(&(10..20)), 0, "a second read of the same window");
         assert_eq!(map.touch(&(0..10 * WINDOW_BYTES)), 8 * WINDOW_BYTES, "only windows that were not marked");
         map.release();
-        assert_eq!(map.touch(&(0..10)), WINDOW_BYTES);
+        assert_eq!(map.touch(&(0..10)), FIRST_WINDOW_BYTES);
     }
 
     #[test]
