@@ -14,6 +14,7 @@ use highwater_proto::v1::Acks;
 use highwater_runtime::admission::BytePermit;
 use highwater_service::{ApiError, Append, LogStart, Queued, Received, StoredBatch};
 use highwater_types::{Offset, Timestamp};
+use tokio::task::coop::unconstrained;
 use tokio::time::sleep;
 
 use super::call::{Call, Envelope, Outcome, Pending, throttle_ms};
@@ -56,7 +57,8 @@ pub(super) async fn accept(mut call: Call, permit: BytePermit, context: &Context
     let timeout = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0)).min(TIMEOUT_MAX);
     let throttle_ms = throttle_ms(&context.client);
     let form = Form { writer: call.writer(), version: call.version, throttle_ms, envelope: call.envelope() };
-    Ok(Pending::Later(Box::pin(answer(queued, timeout, form))))
+    // Without `unconstrained` the task would yield after every 128 results, each time to the work of all partitions.
+    Ok(Pending::Later(Box::pin(unconstrained(answer(queued, timeout, form)))))
 }
 
 fn read_batch(body: &mut Reader) -> Result<Received, Malformed> {

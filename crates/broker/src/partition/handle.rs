@@ -1,9 +1,13 @@
 //! The handle through which fronts append to a partition, read it and inspect it.
 
+use std::ops::Deref;
+use std::sync::Arc;
+
 use highwater_groups::transaction::Transaction;
 use highwater_storage::Log;
 use highwater_types::batch::{Marker, Record, ValidBatch};
 use highwater_types::{Offset, OffsetRange, ProducerId, Timestamp, Watermarks};
+use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, watch};
 
 use super::compaction::SharedProgress;
@@ -29,7 +33,11 @@ use crate::raft::{Leadership, Replica, ReplicaStatus};
 
 /// A handle to a partition of this node. Cheap to clone; clones use the same partition.
 #[derive(Clone, Debug)]
-pub struct PartitionHandle {
+pub struct PartitionHandle(pub(super) Arc<PartitionParts>);
+
+/// What the handles of a partition share. Each batch clones a handle, so there is one reference count for all parts.
+#[derive(Debug)]
+pub struct PartitionParts {
     pub(super) queue: mpsc::Sender<Append>,
     pub(super) reader: Reader,
     pub(super) clock: Clock,
@@ -42,6 +50,14 @@ pub struct PartitionHandle {
     pub(super) compaction: SharedProgress,
     pub(super) recount: SharedRecount,
     pub(super) open_since: OpenSince,
+}
+
+impl Deref for PartitionHandle {
+    type Target = PartitionParts;
+
+    fn deref(&self) -> &PartitionParts {
+        &self.0
+    }
 }
 
 impl PartitionHandle {
@@ -82,7 +98,13 @@ impl PartitionHandle {
         if batch.header().is_transactional && !batch.header().is_control && !is_planted(Bug::DuplicateByOldLeader) {
             ticket = ticket.confirming_duplicate(self.reader.replica.clone(), led.term);
         }
-        self.queue.send(Append { batch, reply, on_append, conditions }).await.map_err(|_| AppendError::Stopped)?;
+        // `send` would make the caller yield after every 128 batches. The partitions would then work on each request of
+        // a pipeline separately, instead of taking their batches of several requests in one append.
+        match self.queue.try_send(Append { batch, reply, on_append, conditions }) {
+            Ok(()) => {}
+            Err(TrySendError::Full(append)) => self.queue.send(append).await.map_err(|_| AppendError::Stopped)?,
+            Err(TrySendError::Closed(_)) => return Err(AppendError::Stopped),
+        }
         Ok(ticket)
     }
 

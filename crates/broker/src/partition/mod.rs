@@ -56,6 +56,7 @@ use self::deletions::{DeletedBelow, Deleter};
 pub use self::error::{AppendError, DeleteError, ReadError};
 use self::future_timestamps::FutureTimestampLimit;
 pub use self::handle::PartitionHandle;
+use self::handle::PartitionParts;
 pub use self::idempotency_keys::IdempotencyKey;
 use self::open_since::OpenSince;
 pub use self::producers::{ProducerLimits, ProducerSummary, SequenceError};
@@ -168,7 +169,7 @@ impl Partition {
             QueueTask::new(topic, reader.clone(), space, queues.clone(), clock.clone(), questions, activity.clone());
         let queues = QueueHandle::new(asked, queues, replica.clone(), activity);
         let future_limit = FutureTimestampLimit::default();
-        let handle = PartitionHandle {
+        let handle = PartitionHandle(Arc::new(PartitionParts {
             queue,
             reader,
             clock: clock.clone(),
@@ -181,7 +182,7 @@ impl Partition {
             compaction: SharedProgress::default(),
             recount: SharedRecount::default(),
             open_since,
-        };
+        }));
         let task_ended = CancellationToken::new();
         let writer = spawn_watched(&task_ended, writer.run());
         let queues = spawn_watched(&task_ended, queue_task.run(stop.clone().cancelled_owned()));
