@@ -18,6 +18,8 @@ use tempfile::TempDir;
 use tokio::runtime::Handle;
 
 const PARTITIONS: u32 = 20;
+/// The data directory, its lock, and the files `votes` and `starts`.
+const FILES_WITHOUT_LOGS: usize = 4;
 
 /// The resources that the test counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,13 +88,19 @@ async fn nothing_is_left_of_a_deleted_partition_or_a_stopped_node() {
     assert_eq!(Held::now(&data), none);
 
     let node = start(&dir).await;
-    // The node's first access to the metadata may open files that the log keeps open from then on.
+    // The node's first access to the metadata may map files that the log keeps mapped from then on.
     tokio::time::sleep(Duration::from_millis(200)).await;
-    let empty = Held::now(&data);
+    let empty = Held { open_files: FILES_WITHOUT_LOGS, ..Held::now(&data) };
     for round in 0..3 {
         create(&node).await;
         let full = Held::now(&data);
-        assert!(full.tasks > empty.tasks && full.open_files > empty.open_files && full.maps > empty.maps);
+        assert!(full.tasks > empty.tasks && full.maps > empty.maps);
+        let are_closed = async {
+            while Held::now(&data).open_files != FILES_WITHOUT_LOGS {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(10), are_closed).await.expect("idle partitions have no open file");
         node.controller().delete_topic(TopicName::new("orders").unwrap()).await.unwrap();
         empty.comes_to(&data, &format!("after deletion {round}")).await;
     }

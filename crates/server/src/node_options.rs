@@ -51,6 +51,7 @@ pub(crate) fn node_options(
         },
         free_bytes_min: config.data.free_bytes_min,
         sync_filesystem: config.data.sync_filesystem,
+        open_segments_max: config.limits.open_segments,
         catch_up_bytes_per_second: config.limits.catch_up_bytes_per_second,
         shutdown_grace: config.node.shutdown_grace,
         clock: Clock::system(),

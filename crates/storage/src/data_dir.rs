@@ -84,11 +84,18 @@ pub struct DataDirOptions {
     /// Starts the threads of the flusher and of the background work. A simulation sets `false` and calls
     /// [`Flusher::run_round`] and [`Background::run_pending`] itself.
     pub starts_flusher: bool,
+    /// The most segments that all logs together keep open for appends. Further files are open for a moment.
+    pub open_segments_max: usize,
 }
 
 impl Default for DataDirOptions {
     fn default() -> Self {
-        Self { may_create: true, sync_filesystem: SyncFilesystem::Auto, starts_flusher: true }
+        Self {
+            may_create: true,
+            sync_filesystem: SyncFilesystem::Auto,
+            starts_flusher: true,
+            open_segments_max: usize::MAX,
+        }
     }
 }
 
@@ -156,6 +163,7 @@ impl DataDir {
         }
         let mut flusher = Flusher::new(Arc::clone(&disk), path, options.sync_filesystem, Arc::default());
         flusher.held = Some(held);
+        flusher.limit_open_files(options.open_segments_max);
         flusher.reserve = Arc::new(Reserve::new(Arc::clone(&disk), path.join(RESERVE)));
         let flusher = Arc::new(flusher);
         let votes = VoteFile::open(Arc::clone(&disk), &path.join(VOTES), Arc::clone(&flusher))?;

@@ -37,10 +37,12 @@ use crate::poison::{Poison, PoisonHook, Poisoned};
 use crate::reserve::Reserve;
 
 mod gather;
+mod open_files;
 #[cfg(test)]
 mod tests;
 
 use gather::Gather;
+pub(crate) use open_files::{OpenFiles, SegmentFile};
 
 /// Maximum number of dirty files that are synced one by one; with more, the whole filesystem is synced once.
 ///
@@ -122,6 +124,8 @@ pub struct Flusher {
     pub(crate) held: Option<Box<dyn DiskLock>>,
     /// Space for writes that must succeed on a full disk. Kept here because all of them have access to the flusher.
     pub(crate) reserve: Arc<Reserve>,
+    /// The descriptors of the logs' segments. Kept here because only a sync allows one to be closed.
+    pub(crate) open_files: Arc<OpenFiles>,
 }
 
 impl Flusher {
@@ -140,7 +144,14 @@ impl Flusher {
             counts: Mutex::default(),
             full_writes: AtomicU64::new(0),
         };
-        Self { shared: Arc::new(shared), thread: Mutex::new(None), held: None, reserve: Arc::default() }
+        let shared = Arc::new(shared);
+        let open_files = OpenFiles::new(&shared, usize::MAX);
+        Self { shared, thread: Mutex::new(None), held: None, reserve: Arc::default(), open_files }
+    }
+
+    /// Limits the number of segments that are open for appends. Must be called before a log is opened.
+    pub(crate) fn limit_open_files(&mut self, open_max: usize) {
+        self.open_files = OpenFiles::new(&self.shared, open_max);
     }
 
     /// Announces pending bytes of a log. Call it after the write, under the lock that orders the log's writes. One call

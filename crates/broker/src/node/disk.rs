@@ -11,9 +11,11 @@ use crate::{raft, runtime};
 /// Opens the data directory, and lists its logs before anything is changed.
 pub(super) async fn open_data(options: &NodeOptions) -> Result<(Arc<DataDir>, Vec<LogKey>), StartError> {
     let (disk, path, sync_filesystem) = (Arc::clone(&options.disk), options.data_dir.clone(), options.sync_filesystem);
+    let open_segments_max = options.open_segments_max;
     on_disk(move || {
         let starts_flusher = !runtime::is_simulated();
-        let options = DataDirOptions { starts_flusher, sync_filesystem, ..DataDirOptions::default() };
+        let options =
+            DataDirOptions { starts_flusher, sync_filesystem, open_segments_max, ..DataDirOptions::default() };
         let data = DataDir::open(disk, &path, options)?;
         let logs = data.logs()?;
         crate::simulated_threads::drive(&data);

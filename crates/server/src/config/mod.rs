@@ -208,6 +208,8 @@ pub struct LimitsConfig {
     /// Concurrent client connections over both protocols together, for which the limit on open files leaves room beside
     /// the log.
     pub connections_together: usize,
+    /// Segments that the logs keep open for appends.
+    pub open_segments: usize,
     /// Concurrent connections from other nodes.
     pub node_connections: usize,
     /// Connections that remain for metrics and health when clients have taken all others.

@@ -239,6 +239,7 @@ impl Check {
             receive_window_bytes: as_usize(rest / 2),
             connections: self.connections(raw.connections, files.clients)?,
             connections_together: as_usize(files.clients),
+            open_segments: as_usize(files::open_segments(usage::open_files_limit(), replicas)),
             node_connections: as_usize(files.nodes),
             http_connections: as_usize(files.http),
             streams_per_connection: self.number(
@@ -386,7 +387,8 @@ mod tests {
     #[test]
     fn replicas_are_bounded_by_memory_and_by_files() {
         assert_eq!(replicas_auto(Some(8 * GIB), 2 * GIB, Some(1 << 20)), 3_072);
-        assert_eq!(replicas_auto(Some(64 * GIB), 4 * GIB, Some(1_024)), 192);
+        assert_eq!(replicas_auto(Some(64 * GIB), 4 * GIB, Some(1_024)), 384);
+        assert_eq!(replicas_auto(Some(64 * GIB), 4 * GIB, Some(20_000)), 10_000);
         assert_eq!(replicas_auto(Some(1 << 45), 4 * GIB, None), REPLICAS_AUTO_MAX);
         assert_eq!(replicas_auto(None, GIB, Some(0)), 1);
     }

@@ -13,8 +13,12 @@ use crate::entry::{EntryKind, NewEntry};
 use crate::testing::{NOW, claim_version, edit_file, entry, identity, with_every_crash, write_file};
 
 const DIR: &str = "/data/highwater";
-const BY_HAND: DataDirOptions =
-    DataDirOptions { may_create: true, sync_filesystem: SyncFilesystem::Auto, starts_flusher: false };
+const BY_HAND: DataDirOptions = DataDirOptions {
+    may_create: true,
+    sync_filesystem: SyncFilesystem::Auto,
+    starts_flusher: false,
+    open_segments_max: usize::MAX,
+};
 const MUST_BE_THERE: DataDirOptions = DataDirOptions { may_create: false, ..BY_HAND };
 
 fn dir() -> &'static Path {

@@ -228,6 +228,9 @@ pub enum AppendError {
     /// The disk is full. Nothing was written.
     #[error(transparent)]
     NoSpace(#[from] NoSpace),
+    /// The file of an idle log cannot be opened again. Nothing was written.
+    #[error("{0}; check that file and the open file limit (LimitNOFILE, ulimit -n)")]
+    NotOpened(#[source] FileError),
     /// The log was closed.
     #[error("the log is closed")]
     Closed,

@@ -55,6 +55,9 @@ impl Flushable for Inner {
             writer.advance_flushed(mark);
             self.publish(&writer);
         }
+        if let Some(active) = writer.active.as_ref().filter(|active| outcome.is_ok() && !active.is_dirty) {
+            active.space.file.note_synced();
+        }
         // Appends with a deferred sync join the callbacks until the last one was called, so that none overtakes.
         while let Some(taken) = writer.taken.as_mut().filter(|taken| !taken.callbacks.is_empty()) {
             let callbacks = std::mem::take(&mut taken.callbacks);

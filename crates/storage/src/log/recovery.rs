@@ -26,8 +26,8 @@ use super::writer::{Active, Writer};
 use crate::disk::{Disk, DiskFile};
 use crate::error::{FileError, FileStep};
 use crate::files::{self, if_exists};
+use crate::flush::Flusher;
 use crate::log_key::LogKey;
-use crate::reserve::Reserve;
 use crate::sealed_file::{self, FileKind};
 
 /// Findings and actions of opening a log.
@@ -71,7 +71,7 @@ pub(super) struct Place<'log> {
     pub(super) dir: &'log Path,
     pub(super) key: LogKey,
     pub(super) options: &'log LogOptions,
-    pub(super) reserve: &'log Reserve,
+    pub(super) flusher: &'log Flusher,
 }
 
 type OpenFile = Arc<dyn DiskFile>;
@@ -239,7 +239,7 @@ fn write_sealed_again(
     report: &RecoveryReport,
 ) -> Result<(), OpenLogError> {
     let again = |write: &dyn Fn() -> Result<(), FileError>| {
-        match place.reserve.retry_when_full(write) {
+        match place.flusher.reserve.retry_when_full(write) {
             // A full disk must not prevent a log from opening, because space is freed by purging logs.
             Err(error) if error.is_disk_full() && report.torn_tail.is_none() => {
                 tracing::debug!(%error, "the disk is full: a log file could not be rewritten");
@@ -281,7 +281,7 @@ fn assemble(
         writer.membership.clone_from(&last.membership);
         let is_active = last.is_active;
         let segment = Arc::new(share(place, segment, Some(last)));
-        writer.active = is_active.then(|| reopened(&segment, file, place.options.segment_bytes_max));
+        writer.active = is_active.then(|| reopened(place, &segment, &file));
         // If the manifest says that no entries follow its end, it must be replaced before the next entry is
         // acknowledged.
         writer.is_manifest_due = is_active && manifest.tail != Tail::Open;
@@ -310,13 +310,13 @@ fn share(place: &Place<'_>, opened: Opened, last: Option<LastSegment>) -> Segmen
 }
 
 /// Creates the active segment, so that appends continue in it.
-fn reopened(segment: &Arc<Segment>, file: Arc<dyn DiskFile>, limit: u64) -> Active {
+fn reopened(place: &Place<'_>, segment: &Arc<Segment>, file: &OpenFile) -> Active {
     let end = segment.end();
     Active {
         // Only written bytes count as allocated: in a copy of the file, allocated space may have become a hole.
-        space: Arc::new(Space::existing(Arc::clone(&segment.path), file, end.position)),
+        space: Arc::new(Space::existing(&place.flusher.open_files, Arc::clone(&segment.path), file, end.position)),
         segment: Arc::clone(segment),
-        limit,
+        limit: place.options.segment_bytes_max,
         position: end.position,
         last_point: segment.last_point_position(),
         end: Some(end),

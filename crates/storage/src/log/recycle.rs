@@ -53,7 +53,8 @@ impl Inner {
             let Some(place) = writer.spares.iter().position(is_free) else { return Ok(None) };
             writer.spares.remove(place)
         };
-        let space = Space::recycle(&*self.disk, &spare.path, number.segment_path(&self.dir).into(), &self.options());
+        let path = number.segment_path(&self.dir).into();
+        let space = Space::recycle(&*self.disk, &self.flusher.open_files, &spare.path, path, &self.options());
         self.remove_files(&spare);
         space
     }
@@ -80,8 +81,12 @@ impl Inner {
 
     /// Frees the old frames behind the ends of sealed segments. Blocks.
     pub(super) fn discard_stale_tails(&self) {
-        let tails = std::mem::take(&mut lock(&self.writer).stale_tails);
-        tails.iter().for_each(|(space, end)| space.discard_from(*end));
+        let tails: Vec<_> = {
+            let mut writer = lock(&self.writer);
+            // A file that was removed meanwhile has nothing left to free.
+            writer.stale_tails.drain(..).filter_map(|(space, end)| Some((space.open().ok()?, space, end))).collect()
+        };
+        tails.iter().for_each(|(file, space, end)| space.discard_from(&**file, *end));
     }
 
     /// Removes all spares. Blocks.

@@ -49,7 +49,7 @@ impl Log {
     /// of one entry. Reservations do not add up: pass the total of everything that is not appended yet.
     ///
     /// # Errors
-    /// When the disk is full; nothing was written then.
+    /// When the disk is full, or the log's file cannot be opened; nothing was written then.
     pub fn reserve(&self, bytes: u64) -> Result<(), ReserveError> {
         let inner = &*self.inner;
         let mut writer = lock(&inner.writer);
@@ -78,7 +78,8 @@ impl Log {
         inner.prepare(&mut writer, bytes)
     }
 
-    /// Seals the active segment if it is too old, and removes spares and a mark that are no longer used. Call it regularly.
+    /// Seals the active segment if it is too old, removes spares and a mark that are no longer used, and closes files
+    /// that were not used since the previous call. Call it regularly.
     ///
     /// # Errors
     /// When the log is closed or poisoned.
@@ -94,6 +95,7 @@ impl Log {
             inner.announce(writer);
         }
         inner.review_recycling(writer, now);
+        writer.spaces().for_each(|space| space.file.close_if_unused());
         inner.request_background(writer);
         let recycles = writer.recycles;
         drop(guard);
@@ -102,6 +104,15 @@ impl Log {
         }
         inner.flusher.reserve.refill();
         inner.remove_unused_mark(now).map_err(|error| inner.refusal(error))
+    }
+
+    /// Returns whether [`Log::maintain`] has nothing left to release: no open file, no recycled file and no mark. Until
+    /// the next append, it can only find the active segment too old.
+    #[must_use]
+    pub fn is_at_rest(&self) -> bool {
+        let writer = lock(&self.inner.writer);
+        let holds_files = writer.spaces().any(|space| space.is_recycled() || space.file.is_open());
+        !holds_files && writer.spares.is_empty() && writer.marked_below.is_none()
     }
 }
 
@@ -129,9 +140,10 @@ impl Inner {
         self.activate(writer, bytes, first, now)
     }
 
-    /// Ensures that at least `bytes` bytes of a file are allocated.
+    /// Ensures that a file is open, and that at least `bytes` bytes of it are allocated.
     fn ensure(&self, space: &Space, bytes: u64) -> Result<(), AppendError> {
-        space.ensure(bytes, &self.options()).map_err(|error| self.refusal(error))
+        let file = space.open().map_err(AppendError::NotOpened)?;
+        space.ensure(&*file, bytes, &self.options()).map_err(|error| self.refusal(error))
     }
 
     /// Ensures that the file of the next segment exists, with space for its header and `bytes` more.
@@ -148,7 +160,13 @@ impl Inner {
     }
 
     fn create_space(&self, number: SegmentNumber, bytes: u64) -> Result<Space, FileError> {
-        Space::create(&*self.disk, number.segment_path(&self.dir).into(), bytes, &self.options())
+        Space::create(
+            &*self.disk,
+            &self.flusher.open_files,
+            number.segment_path(&self.dir).into(),
+            bytes,
+            &self.options(),
+        )
     }
 
     /// Seals the active segment. Its index is written to a file later, the manifest in the next round.
@@ -246,12 +264,16 @@ impl Inner {
 
     /// Runs one job without holding the writer's lock. Returns whether there was a job and it succeeded.
     fn do_next_job(&self) -> bool {
+        let mut opened = None;
         let job = {
             let mut writer = lock(&self.writer);
             let job = self.next_job(&writer).filter(|_| self.flusher.poison().check().is_ok());
             writer.is_background_due = job.is_some();
-            if let Some(Job::Prepare(number)) = &job {
-                writer.preparing = Some(*number);
+            match &job {
+                Some(Job::Prepare(number)) => writer.preparing = Some(*number),
+                // If this fails, the next reservation reports it.
+                Some(Job::Extend(space)) => opened = space.open().ok(),
+                _ => {}
             }
             job
         };
@@ -267,7 +289,9 @@ impl Inner {
                 self.discard_stale_tails();
                 true
             }
-            Some(Job::Extend(space)) => self.is_fine_ahead(space.extend(&self.options())),
+            Some(Job::Extend(space)) => {
+                opened.is_some_and(|file| self.is_fine_ahead(space.extend(&*file, &self.options())))
+            }
             Some(Job::Prepare(number)) => self.prepare_ahead(number),
         };
         if !went_well {

@@ -13,7 +13,7 @@ use super::options::LogOptions;
 use crate::disk::{Disk, DiskFile, ZEROS, write_zeros};
 use crate::error::{FileError, FileStep};
 use crate::files;
-use crate::flush::DirtyFile;
+use crate::flush::{DirtyFile, OpenFiles, SegmentFile};
 use crate::frame::align;
 use crate::locks::lock;
 
@@ -24,7 +24,7 @@ const GRAIN_BYTES: u64 = 4096;
 #[derive(Debug)]
 pub(super) struct Space {
     pub(super) path: Arc<Path>,
-    pub(super) file: Arc<dyn DiskFile>,
+    pub(super) file: Arc<SegmentFile>,
     pub(super) overwrites_in_place: bool,
     /// Length of the file when it was recycled; 0 for a new file.
     stale_bytes: u64,
@@ -37,13 +37,15 @@ impl Space {
     /// Creates a new file with its first space, and makes its name durable.
     pub(super) fn create(
         disk: &dyn Disk,
+        open_files: &Arc<OpenFiles>,
         path: Arc<Path>,
         bytes: u64,
         options: &LogOptions,
     ) -> Result<Self, FileError> {
         let file = disk.create(&path).map_err(FileError::io(FileStep::Create, &path))?;
-        let space = Self::existing(path, file, 0);
-        let made = space.ensure(bytes, options).and_then(|()| files::sync_dir(disk, files::parent(&space.path)));
+        let space = Self::existing(open_files, path, &file, 0);
+        let made =
+            space.ensure(&*file, bytes, options).and_then(|()| files::sync_dir(disk, files::parent(&space.path)));
         if let Err(error) = made {
             // Frees the space. If this fails, the next open removes the file.
             let _best_effort = disk.remove(&space.path);
@@ -55,21 +57,24 @@ impl Space {
     /// Gives the file of a purged segment a new name, durably. Returns `None` if it must not be overwritten.
     pub(super) fn recycle(
         disk: &dyn Disk,
+        open_files: &Arc<OpenFiles>,
         old: &Path,
         path: Arc<Path>,
         options: &LogOptions,
     ) -> Result<Option<Self>, FileError> {
         let failed = |step| FileError::io(step, old);
         let file = disk.open(old).map_err(failed(FileStep::Open))?;
-        let space = Self { stale_bytes: file.size().map_err(failed(FileStep::Read))?, ..Self::existing(path, file, 0) };
+        let stale_bytes = file.size().map_err(failed(FileStep::Read))?;
+        // Until the rename, the space could not open its file again, so all steps use `file`.
+        let space = Self { stale_bytes, ..Self::existing(open_files, path, &file, 0) };
         if !space.overwrites_in_place {
             return Ok(None);
         }
         // The file may have holes.
-        space.grow(0, space.stale_bytes.min(options.segment_bytes_max))?;
+        space.grow(&*file, 0, space.stale_bytes.min(options.segment_bytes_max))?;
         // With its old header and its new name, recovery would take it for a segment that the manifest has lost.
-        write_zeros(&*space.file, 0..GRAIN_BYTES.min(space.allocated())).map_err(failed(FileStep::Write))?;
-        space.file.sync_data().map_err(failed(FileStep::Sync))?;
+        write_zeros(&*file, 0..GRAIN_BYTES.min(space.allocated())).map_err(failed(FileStep::Write))?;
+        file.sync_data().map_err(failed(FileStep::Sync))?;
         disk.rename(old, &space.path).map_err(failed(FileStep::Rename))?;
         files::sync_dir(disk, files::parent(old))?;
         Ok(Some(space))
@@ -87,13 +92,14 @@ impl Space {
     }
 
     /// Frees the old frames behind the end of a sealed segment.
-    pub(super) fn discard_from(&self, end: u64) {
-        self.file.discard(end.next_multiple_of(GRAIN_BYTES)..self.stale_bytes);
+    pub(super) fn discard_from(&self, file: &dyn DiskFile, end: u64) {
+        file.discard(end.next_multiple_of(GRAIN_BYTES)..self.stale_bytes);
     }
 
     /// Wraps an existing file, of which `bytes` bytes are allocated.
-    pub(super) fn existing(path: Arc<Path>, file: Arc<dyn DiskFile>, bytes: u64) -> Self {
+    pub(super) fn existing(open_files: &Arc<OpenFiles>, path: Arc<Path>, file: &Arc<dyn DiskFile>, bytes: u64) -> Self {
         let overwrites_in_place = file.overwrites_in_place();
+        let file = open_files.adopt(&path, Arc::clone(file));
         Self {
             path,
             file,
@@ -110,11 +116,17 @@ impl Space {
     }
 
     pub(super) fn dirty(&self) -> DirtyFile {
-        DirtyFile { path: Arc::clone(&self.path), file: Arc::clone(&self.file) }
+        self.file.dirty()
+    }
+
+    /// Returns the descriptor with which the space is changed. Requires the writer's lock: without it, the log may be
+    /// deleted, and the name may belong to the file of a later log.
+    pub(super) fn open(&self) -> Result<Arc<dyn DiskFile>, FileError> {
+        self.file.open().map_err(FileError::io(FileStep::Open, &self.path))
     }
 
     /// Ensures that at least `bytes` bytes are allocated. Grows the file by a step of the usual size.
-    pub(super) fn ensure(&self, bytes: u64, options: &LogOptions) -> Result<(), FileError> {
+    pub(super) fn ensure(&self, file: &dyn DiskFile, bytes: u64, options: &LogOptions) -> Result<(), FileError> {
         if self.allocated() >= bytes {
             return Ok(());
         }
@@ -124,23 +136,23 @@ impl Space {
             return Ok(());
         }
         let end = grown(start, bytes, options);
-        match self.grow(start, end) {
+        match self.grow(file, start, end) {
             // A smaller step may still fit.
-            Err(error) if error.is_disk_full() && end > bytes => self.grow(start, bytes),
+            Err(error) if error.is_disk_full() && end > bytes => self.grow(file, start, bytes),
             grown => grown,
         }
     }
 
     /// Grows the file by a full step or not at all. Space that is only reserved in advance must not use up the last
     /// bytes of a disk.
-    pub(super) fn extend(&self, options: &LogOptions) -> Result<(), FileError> {
+    pub(super) fn extend(&self, file: &dyn DiskFile, options: &LogOptions) -> Result<(), FileError> {
         let _one_at_a_time = lock(&self.growing);
         let start = self.allocated();
-        self.grow(start, grown(start, start + 1, options))
+        self.grow(file, start, grown(start, start + 1, options))
     }
 
-    fn grow(&self, start: u64, end: u64) -> Result<(), FileError> {
-        self.file.allocate(start..end).map_err(FileError::io(FileStep::Allocate, &self.path))?;
+    fn grow(&self, file: &dyn DiskFile, start: u64, end: u64) -> Result<(), FileError> {
+        file.allocate(start..end).map_err(FileError::io(FileStep::Allocate, &self.path))?;
         self.allocated.store(end, Ordering::Release);
         Ok(())
     }

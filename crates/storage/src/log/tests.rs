@@ -9,6 +9,7 @@ mod full_disk;
 mod joined;
 mod maps;
 mod model;
+mod open_files;
 mod options;
 mod recycle;
 mod rewrite;

@@ -183,6 +183,11 @@ impl Writer {
         Some(active)
     }
 
+    /// Returns the space of the active segment and of the next one.
+    pub(super) fn spaces(&self) -> impl Iterator<Item = &Arc<Space>> {
+        self.active.iter().map(|active| &active.space).chain(self.prepared.iter().map(|prepared| &prepared.space))
+    }
+
     pub(super) fn active_bytes(&self) -> u64 {
         self.active.as_ref().map_or(0, |active| active.position)
     }

@@ -46,6 +46,10 @@ impl Inner {
         for _ in 0..pieces {
             let writer = &mut *lock(&self.writer);
             let Some(active) = writer.active.as_mut().filter(|_| !writer.is_closed) else { break };
+            if active.space.open().is_err() {
+                // The next reservation reports it.
+                break;
+            }
             let start = active.zeroed_below.max(active.position);
             let end = (start + 1).next_multiple_of(PIECE_BYTES).min(active.space.allocated());
             write_zeros(&*active.space.file, start..end).map_err(FileError::io(FileStep::Write, &active.space.path))?;

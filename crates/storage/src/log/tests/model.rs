@@ -42,7 +42,8 @@ struct Machine {
 
 impl Machine {
     fn start(disk: &SimDisk) -> Result<Self, Box<dyn Error>> {
-        let options = DataDirOptions { starts_flusher: false, ..DataDirOptions::default() };
+        // With one descriptor, the active segment and the next one take it from each other, and are opened again.
+        let options = DataDirOptions { starts_flusher: false, open_segments_max: 1, ..DataDirOptions::default() };
         let data_dir = data_dir(Arc::new(disk.clone()), Path::new("/data"), options)?;
         let (log, report) = data_dir.open_log(KEY, small_segments())?;
         Ok(Self { data_dir, log, report })

@@ -1,0 +1,247 @@
+//! The file descriptors of the segments that logs append to (`docs/adr/015`).
+//!
+//! Owns: the limit on their number, closing those that are not used, and opening them again. Never: closes a descriptor
+//! with writes that were not synced, because the kernel may forget a failed write-back once the file is closed.
+//!
+//! At the limit, the least recently used descriptors are closed, synced ones first. So a log that needs its file never
+//! waits for another log to give one up.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::io::{self, IoSlice};
+use std::ops::Range;
+use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
+
+use rustix::io::Errno;
+
+use super::{DirtyFile, Shared};
+use crate::disk::{DiskFile, FileView};
+use crate::locks::lock;
+
+/// This fraction of the descriptors is closed at once, so that the whole list is rarely sorted.
+const CLOSED_ONE_IN: usize = 8;
+
+/// The open segment files of a data directory.
+pub(crate) struct OpenFiles {
+    flusher: Arc<Shared>,
+    open_max: usize,
+    /// The files that have a descriptor, by number. Locked after a file's state, never before.
+    open: Mutex<BTreeMap<u64, Weak<SegmentFile>>>,
+    /// Numbers the files and their uses.
+    clock: AtomicU64,
+}
+
+/// A file that is opened when it is used. Its name must lead to the same file, or to none, whenever it is used.
+pub(crate) struct SegmentFile {
+    files: Arc<OpenFiles>,
+    number: u64,
+    path: Arc<Path>,
+    state: Mutex<State>,
+    me: Weak<Self>,
+}
+
+#[derive(Default)]
+struct State {
+    descriptor: Option<Arc<dyn DiskFile>>,
+    /// The number of writes, and the number of those that are known to be durable.
+    writes: u64,
+    synced: u64,
+    /// The number of the last use, and its value at the last call of [`SegmentFile::close_if_unused`].
+    used: u64,
+    used_before: u64,
+}
+
+impl State {
+    const fn is_dirty(&self) -> bool {
+        self.synced < self.writes
+    }
+}
+
+impl OpenFiles {
+    pub(super) fn new(flusher: &Arc<Shared>, open_max: usize) -> Arc<Self> {
+        Arc::new(Self { flusher: Arc::clone(flusher), open_max, open: Mutex::default(), clock: AtomicU64::new(1) })
+    }
+
+    /// Takes over the descriptor of a file that has no unsynced writes.
+    pub(crate) fn adopt(self: &Arc<Self>, path: &Arc<Path>, descriptor: Arc<dyn DiskFile>) -> Arc<SegmentFile> {
+        self.make_room();
+        let number = self.tick();
+        let file = Arc::new_cyclic(|me| SegmentFile {
+            files: Arc::clone(self),
+            number,
+            path: Arc::clone(path),
+            state: Mutex::new(State { descriptor: Some(descriptor), used: number, ..State::default() }),
+            me: me.clone(),
+        });
+        lock(&self.open).insert(number, Arc::downgrade(&file));
+        file
+    }
+
+    /// Returns the number of files that have a descriptor.
+    #[cfg(test)]
+    pub(crate) fn count(&self) -> usize {
+        lock(&self.open).len()
+    }
+
+    fn tick(&self) -> u64 {
+        self.clock.fetch_add(1, Ordering::Relaxed)
+    }
+
+    fn reopen(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        self.make_room();
+        let is_exhausted = |error: &io::Error| matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE));
+        loop {
+            match self.flusher.disk.open(path) {
+                Err(error) if is_exhausted(&error) && self.close_some() => {}
+                opened => return opened,
+            }
+        }
+    }
+
+    fn make_room(&self) {
+        let is_full = lock(&self.open).len() >= self.open_max;
+        if is_full {
+            self.close_some();
+        }
+    }
+
+    /// Closes the descriptors that are needed least. Waits for a sync only if nearly all files have unsynced writes.
+    /// Returns whether it closed any.
+    fn close_some(&self) -> bool {
+        let mut files: Vec<Arc<SegmentFile>> = lock(&self.open).values().filter_map(Weak::upgrade).collect();
+        files.sort_by_cached_key(|file| {
+            let state = lock(&file.state);
+            (state.is_dirty(), state.used)
+        });
+        files.truncate(files.len().div_ceil(CLOSED_ONE_IN));
+        let (mut dirty, mut writes) = (Vec::new(), Vec::new());
+        for file in &files {
+            let state = lock(&file.state);
+            if state.is_dirty() {
+                dirty.push(file.dirty());
+                writes.push((file, state.writes));
+            }
+        }
+        // A failure poisons the directory, and leaves the files open.
+        if !dirty.is_empty() && self.flusher.sync_alone(|| self.flusher.sync(&dirty)).is_ok() {
+            writes.into_iter().for_each(|(file, writes)| file.note_synced_through(writes));
+        }
+        files.iter().filter(|file| file.close(&mut lock(&file.state))).count() > 0
+    }
+}
+
+impl SegmentFile {
+    /// Returns the descriptor, and opens the file if it has none. Writes must not go through the result, because they
+    /// would not be known to need a sync.
+    pub(crate) fn open(&self) -> io::Result<Arc<dyn DiskFile>> {
+        self.lock_open().map(|(_, descriptor)| descriptor)
+    }
+
+    /// Writes to the file, which then stays open until it is synced.
+    pub(crate) fn write_at(&self, position: u64, slices: &mut [IoSlice<'_>]) -> io::Result<()> {
+        // The lock is held during the write, so that no sync that began before its end is taken to cover it.
+        let (mut state, descriptor) = self.lock_open()?;
+        state.writes += 1;
+        descriptor.write_at(position, slices)
+    }
+
+    pub(crate) fn is_open(&self) -> bool {
+        lock(&self.state).descriptor.is_some()
+    }
+
+    /// Returns the file as a flush round takes it.
+    pub(crate) fn dirty(self: &Arc<Self>) -> DirtyFile {
+        DirtyFile { path: Arc::clone(&self.path), file: Arc::<Self>::clone(self) }
+    }
+
+    /// Notes that all writes are durable. A sync of the filesystem does not pass through the file.
+    pub(crate) fn note_synced(&self) {
+        let mut state = lock(&self.state);
+        state.synced = state.writes;
+    }
+
+    /// Closes the descriptor if the file is synced and was not used since the previous call.
+    pub(crate) fn close_if_unused(&self) {
+        let state = &mut *lock(&self.state);
+        if std::mem::replace(&mut state.used_before, state.used) == state.used {
+            self.close(state);
+        }
+    }
+
+    fn note_synced_through(&self, writes: u64) {
+        let mut state = lock(&self.state);
+        state.synced = state.synced.max(writes);
+    }
+
+    /// Closes the descriptor unless it has unsynced writes. Returns whether it did.
+    fn close(&self, state: &mut State) -> bool {
+        let is_closed = !state.is_dirty() && state.descriptor.take().is_some();
+        if is_closed {
+            lock(&self.files.open).remove(&self.number);
+        }
+        is_closed
+    }
+
+    fn lock_open(&self) -> io::Result<(MutexGuard<'_, State>, Arc<dyn DiskFile>)> {
+        let mut state = lock(&self.state);
+        let descriptor = if let Some(descriptor) = &state.descriptor {
+            Arc::clone(descriptor)
+        } else {
+            // Making room locks the states of other files, whose owners may be doing the same.
+            drop(state);
+            let opened = self.files.reopen(&self.path)?;
+            state = lock(&self.state);
+            lock(&self.files.open).insert(self.number, self.me.clone());
+            Arc::clone(state.descriptor.get_or_insert(opened))
+        };
+        state.used = self.files.tick();
+        Ok((state, descriptor))
+    }
+}
+
+impl DiskFile for SegmentFile {
+    fn write_at(&self, position: u64, slices: &mut [IoSlice<'_>]) -> io::Result<()> {
+        Self::write_at(self, position, slices)
+    }
+
+    fn read_at(&self, position: u64, buffer: &mut [u8]) -> io::Result<usize> {
+        self.open()?.read_at(position, buffer)
+    }
+
+    fn allocate(&self, range: Range<u64>) -> io::Result<()> {
+        self.open()?.allocate(range)
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        let (descriptor, writes) = {
+            let state = lock(&self.state);
+            (state.descriptor.clone(), state.writes)
+        };
+        // A file without a descriptor was synced before it was closed.
+        descriptor.map_or(Ok(()), |descriptor| descriptor.sync_data())?;
+        self.note_synced_through(writes);
+        Ok(())
+    }
+
+    fn size(&self) -> io::Result<u64> {
+        self.open()?.size()
+    }
+
+    fn map(&self, bytes: u64) -> io::Result<Arc<dyn FileView>> {
+        self.open()?.map(bytes)
+    }
+}
+
+impl Drop for SegmentFile {
+    fn drop(&mut self) {
+        lock(&self.files.open).remove(&self.number);
+    }
+}
+
+impl fmt::Debug for SegmentFile {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SegmentFile").field("path", &self.path).finish_non_exhaustive()
+    }
+}
