@@ -347,6 +347,15 @@ impl DataDir {
         Ok(keys)
     }
 
+    /// Returns whether a log exists, without listing all others.
+    ///
+    /// # Errors
+    /// When its folder cannot be listed.
+    pub fn has_log(&self, key: LogKey) -> Result<bool, FileError> {
+        let folder = self.log_path(key);
+        Ok(if_exists(self.disk.list(&folder)).map_err(FileError::io(FileStep::List, &folder))?.is_some())
+    }
+
     /// Deletes a log and its votes durably. The log must be closed and its last handle not in use. Deleting a log that
     /// does not exist succeeds. The disk space is free once readers have dropped their last slice of the log.
     ///

@@ -38,11 +38,13 @@ use crate::reserve::Reserve;
 
 mod gather;
 mod open_files;
+mod shared_sync;
 #[cfg(test)]
 mod tests;
 
 use gather::Gather;
 pub(crate) use open_files::{OpenFiles, SegmentFile};
+use shared_sync::SharedSync;
 
 /// Maximum number of dirty files that are synced one by one; with more, the whole filesystem is synced once.
 ///
@@ -141,6 +143,7 @@ impl Flusher {
             woken: Condvar::new(),
             round: Mutex::new(()),
             syncing: Mutex::new(()),
+            opening: SharedSync::default(),
             counts: Mutex::default(),
             full_writes: AtomicU64::new(0),
         };
@@ -292,6 +295,8 @@ struct Shared {
     /// Held while files are synced and until a failure has been recorded. The kernel reports a failed write-back only
     /// once per open file, so a concurrent sync of the same file could return `Ok`.
     syncing: Mutex<()>,
+    /// The syncs of logs that are being opened.
+    opening: SharedSync,
     counts: Mutex<FlushCounts>,
     /// Writes that found the disk full, and changed nothing.
     full_writes: AtomicU64,

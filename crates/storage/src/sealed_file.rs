@@ -25,6 +25,7 @@ use crate::codec::{checksum, field, length_on_disk, verified_checksum};
 use crate::disk::{Disk, DiskFile};
 use crate::error::{Damage, FileError, FileStep};
 use crate::files;
+use crate::flush::DirtyFile;
 
 #[cfg(test)]
 mod tests;
@@ -105,6 +106,20 @@ pub fn write_version(
     replace(disk, path, &mut [IoSlice::new(&header), IoSlice::new(payload)]).map(drop)
 }
 
+/// Writes the temporary file of [`write_version`], for a caller that shares the syncs with others. It has to sync the
+/// result, rename it to `path`, and sync the folder.
+pub(crate) fn stage(
+    disk: &dyn Disk,
+    path: &Path,
+    kind: FileKind,
+    version: u16,
+    payload: &[u8],
+) -> Result<DirtyFile, FileError> {
+    let (header, temporary) = (encode_header(kind, version, payload), temporary_path(path));
+    let file = write_temporary(disk, &temporary, &mut [IoSlice::new(&header), IoSlice::new(payload)], |_| Ok(()))?;
+    Ok(DirtyFile { path: temporary.into(), file })
+}
+
 /// Returns the bytes of a sealed file with this payload, for callers that write them in place.
 pub(crate) fn seal(kind: FileKind, payload: &[u8]) -> Vec<u8> {
     [&encode_header(kind, kind.version(), payload), payload].concat()
@@ -134,25 +149,29 @@ pub(crate) fn replace(
     slices: &mut [IoSlice<'_>],
 ) -> Result<Arc<dyn DiskFile>, FileError> {
     let temporary = temporary_path(path);
-    let file = write_temporary(disk, &temporary, slices).inspect_err(|_| {
-        // Free the space, since a full disk may be the reason. The next write would remove the file as well.
-        let _best_effort = disk.remove(&temporary);
-    })?;
+    let sync = |file: &dyn DiskFile| file.sync_data().map_err(FileError::io(FileStep::Sync, &temporary));
+    let file = write_temporary(disk, &temporary, slices, sync)?;
     disk.rename(&temporary, path).map_err(FileError::io(FileStep::Rename, path))?;
     files::sync_dir(disk, files::parent(path))?;
     Ok(file)
 }
 
+/// Creates a temporary file, and calls `finish` with it.
 fn write_temporary(
     disk: &dyn Disk,
     temporary: &Path,
     slices: &mut [IoSlice<'_>],
+    finish: impl FnOnce(&dyn DiskFile) -> Result<(), FileError>,
 ) -> Result<Arc<dyn DiskFile>, FileError> {
     files::remove(disk, temporary)?;
-    let file = disk.create(temporary).map_err(FileError::io(FileStep::Create, temporary))?;
-    file.write_at(0, slices).map_err(FileError::io(FileStep::Write, temporary))?;
-    file.sync_data().map_err(FileError::io(FileStep::Sync, temporary))?;
-    Ok(file)
+    let written = disk.create(temporary).map_err(FileError::io(FileStep::Create, temporary)).and_then(|file| {
+        file.write_at(0, slices).map_err(FileError::io(FileStep::Write, temporary))?;
+        finish(&*file).map(|()| file)
+    });
+    written.inspect_err(|_| {
+        // Free the space, since a full disk may be the reason. The next write would remove the file as well.
+        let _best_effort = disk.remove(temporary);
+    })
 }
 
 /// Reads the file at `path`; returns `None` if it does not exist. Ignores a temporary file left by a crash.

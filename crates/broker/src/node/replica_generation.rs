@@ -43,7 +43,7 @@ pub(super) async fn prepare(data: &Arc<DataDir>, desired: &DesiredPartition, nod
             tracing::warn!(partition = %name, generation, "the log lacks the mark of its generation; writing it again");
             return Ok(data.adopt_generation(key, generation)?);
         }
-        if data.logs()?.contains(&key) {
+        if data.has_log(key)? {
             tracing::info!(partition = %name, generation, "deleting the log of an earlier replica on this node");
         }
         Ok(data.begin_generation(key, generation)?)

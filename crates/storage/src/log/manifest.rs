@@ -39,6 +39,7 @@ use crate::codec::{get_id, length_on_disk, put_id, take};
 use crate::disk::Disk;
 use crate::entry::MembershipEntry;
 use crate::error::{Damage, FileError};
+use crate::flush::DirtyFile;
 use crate::log_key::{LOG_KEY_BYTES, LogKey};
 use crate::sealed_file::{self, FileKind};
 
@@ -164,6 +165,11 @@ impl Manifest {
     /// Replaces the file at `path`, durably.
     pub(crate) fn write(&self, disk: &dyn Disk, path: &Path) -> Result<(), FileError> {
         sealed_file::write_version(disk, path, FileKind::Manifest, self.version(), &self.encode())
+    }
+
+    /// Writes the file that is to replace the one at `path`, without a sync.
+    pub(super) fn stage(&self, disk: &dyn Disk, path: &Path) -> Result<DirtyFile, FileError> {
+        sealed_file::stage(disk, path, FileKind::Manifest, self.version(), &self.encode())
     }
 
     /// Decodes the result of [`Self::encode`].

@@ -7,12 +7,13 @@
 //! first read. The open segment is read to its end (see `scan`), unless the log was closed cleanly.
 
 mod last;
+mod rewrite;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use self::last::{LastSegment, make_durable, recover_last};
+use self::last::{LastSegment, adopt_end, recover_last};
 use super::error::{Corrupt, CorruptCause, OpenLogError};
 use super::file_name::{CHECKPOINT, FileName, MANIFEST, SegmentNumber};
 use super::manifest::{Manifest, SegmentFacts, Tail};
@@ -28,7 +29,7 @@ use crate::error::{FileError, FileStep};
 use crate::files::{self, if_exists};
 use crate::flush::Flusher;
 use crate::log_key::LogKey;
-use crate::sealed_file::{self, FileKind};
+use crate::sealed_file;
 
 /// Findings and actions of opening a log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -85,7 +86,6 @@ struct Opened {
 
 pub(super) fn recover(place: &Place<'_>) -> Result<Recovered, OpenLogError> {
     let (dir, disk) = (place.dir, place.disk);
-    disk.create_dir_all(dir).map_err(FileError::io(FileStep::CreateDir, dir))?;
     let names = list(place)?;
     let mut report = RecoveryReport { foreign: names.foreign.clone(), ..RecoveryReport::default() };
     let mut manifest = match read_manifest(place)? {
@@ -93,6 +93,7 @@ pub(super) fn recover(place: &Place<'_>) -> Result<Recovered, OpenLogError> {
         None if names.is_used() => return Err(OpenLogError::NoManifest(dir.join(MANIFEST))),
         None => {
             report.is_new = true;
+            disk.create_dir_all(dir).map_err(FileError::io(FileStep::CreateDir, dir))?;
             let manifest = Manifest::empty(place.key);
             manifest.write(&**disk, &dir.join(MANIFEST))?;
             manifest
@@ -106,11 +107,12 @@ pub(super) fn recover(place: &Place<'_>) -> Result<Recovered, OpenLogError> {
         None => None,
     };
     // All checks have passed. Files are changed only from here on.
-    if let (Some((segment, file)), Some(end)) = (&last, &end) {
-        make_durable(&mut manifest, segment, file, end, &report)?;
-    }
+    let written = match (&last, &end) {
+        (Some((segment, file)), Some(end)) => adopt_end(&mut manifest, segment, file, end, &report)?,
+        _ => None,
+    };
     if !report.is_new {
-        write_sealed_again(place, &manifest, &names, &report)?;
+        rewrite::make_durable(place, written, &manifest, names.has_checkpoint, &report)?;
     }
     for path in &unlisted {
         files::remove(&**disk, path)?;
@@ -226,35 +228,6 @@ fn check_never_durable(place: &Place<'_>, path: &Path) -> Result<(), OpenLogErro
     let proves = matches!(found.rest, Rest::Damaged { cause: CorruptCause::Witnessed { .. }, .. });
     if proves || found.durable_through > header.header.base_index.get() {
         return Err(Corrupt::new(path, 0, CorruptCause::Unlisted).into());
-    }
-    Ok(())
-}
-
-/// Writes the manifest and the checkpoint again. If the last process stopped because the sync of a rename failed, the
-/// contents that were just read may exist only in the page cache, and another sync would not report that.
-fn write_sealed_again(
-    place: &Place<'_>,
-    manifest: &Manifest,
-    names: &Names,
-    report: &RecoveryReport,
-) -> Result<(), OpenLogError> {
-    let again = |write: &dyn Fn() -> Result<(), FileError>| {
-        match place.flusher.reserve.retry_when_full(write) {
-            // A full disk must not prevent a log from opening, because space is freed by purging logs.
-            Err(error) if error.is_disk_full() && report.torn_tail.is_none() => {
-                tracing::debug!(%error, "the disk is full: a log file could not be rewritten");
-                Ok(())
-            }
-            written => written,
-        }
-    };
-    again(&|| manifest.write(&**place.disk, &place.dir.join(MANIFEST)))?;
-    if names.has_checkpoint {
-        // A damaged checkpoint is left unchanged; reading it reports the damage.
-        let path = place.dir.join(CHECKPOINT);
-        if let Ok(Some(checkpoint)) = sealed_file::read(&**place.disk, &path, FileKind::Checkpoint) {
-            again(&|| sealed_file::write(&**place.disk, &path, FileKind::Checkpoint, &checkpoint.payload))?;
-        }
     }
     Ok(())
 }

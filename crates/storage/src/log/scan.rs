@@ -19,7 +19,7 @@ use super::error::CorruptCause;
 use super::index::{Index, Point};
 use super::manifest::SegmentEnd;
 use super::segment_header::{FoundHeader, SEGMENT_HEADER_BYTES_MIN, SegmentHeader, SegmentHeaderError};
-use crate::disk::DiskFile;
+use crate::disk::{DiskFile, ZEROS};
 use crate::entry::{EntryKind, MembershipEntry};
 use crate::error::{FileError, FileStep};
 use crate::frame::{self, FRAME_ALIGN, FRAME_HEADER_BYTES, FrameError, FrameHeader, NewerFrame};
@@ -28,6 +28,9 @@ use crate::planted::{Bug, is_planted};
 
 /// Number of bytes per read.
 const WINDOW_BYTES: usize = 1024 * 1024;
+/// Number of bytes per read at the start of a file, and in its empty rest. Thousands of logs may have little else, and a
+/// large buffer costs each of them more than its reads.
+const SMALL_WINDOW_BYTES: usize = 32 * 1024;
 /// Number of bytes per read if only the header of a segment is needed: a log can have thousands of segments.
 const HEADER_WINDOW_BYTES: usize = 4096;
 
@@ -36,7 +39,7 @@ pub(crate) struct Window {
     file: Arc<dyn DiskFile>,
     path: Arc<Path>,
     size: u64,
-    /// Minimum number of bytes per read.
+    /// Minimum number of bytes per read. At the start of the file, reads are smaller.
     step: usize,
     start: u64,
     bytes: Vec<u8>,
@@ -76,7 +79,8 @@ impl Window {
         let length = length.min(left);
         let is_inside = position >= self.start && position + length as u64 <= self.start + self.bytes.len() as u64;
         if !is_inside {
-            self.bytes.resize(length.max(self.step).min(left), 0);
+            let step = usize::try_from(position).unwrap_or(usize::MAX).max(SMALL_WINDOW_BYTES).min(self.step);
+            self.bytes.resize(length.max(step).min(left), 0);
             let read = self.file.read_at(position, &mut self.bytes);
             self.bytes.truncate(read.map_err(FileError::io(FileStep::Read, &self.path))?);
             self.start = position;
@@ -272,6 +276,9 @@ fn classify_rest(
     salt: u32,
     cause: FrameError,
 ) -> Result<Rest, FileError> {
+    if is_zero_from(window, position)? {
+        return Ok(Rest::Zeros);
+    }
     let mut last_written = None;
     let mut at = position;
     while at < window.size() {
@@ -339,10 +346,12 @@ fn witness(
 }
 
 /// Returns whether the file contains only zeros from `position` to its end.
-pub(super) fn is_zero_from(window: &mut Window, mut position: u64) -> Result<bool, FileError> {
+pub(super) fn is_zero_from(window: &Window, mut position: u64) -> Result<bool, FileError> {
+    let (file, path) = (Arc::clone(&window.file), Arc::clone(&window.path));
+    let mut window = Window { file, path, size: window.size, step: SMALL_WINDOW_BYTES, start: 0, bytes: Vec::new() };
     while position < window.size() {
-        let bytes = window.get(position, WINDOW_BYTES)?;
-        if bytes.is_empty() || bytes.iter().any(|byte| *byte != 0) {
+        let bytes = window.get(position, SMALL_WINDOW_BYTES)?;
+        if bytes.is_empty() || !ZEROS.starts_with(bytes) {
             return Ok(bytes.is_empty());
         }
         position += bytes.len() as u64;

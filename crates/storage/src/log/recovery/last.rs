@@ -1,16 +1,18 @@
-//! Recovery of a log's last segment: finds its end, and makes the entries there durable.
+//! Recovery of a log's last segment: finds its end, and writes the entries there again.
 //!
 //! Owns: distinguishing a clean end, a torn tail and damage. Never: changes a file before the whole log was checked;
-//! [`make_durable`] is called after that.
+//! [`adopt_end`] is called after that.
 
 use std::io::IoSlice;
 use std::ops::Range;
+use std::sync::Arc;
 
 use bytes::Bytes;
 
 use super::{OpenFile, Opened, Place, RecoveryReport, TornTail};
 use crate::entry::{EntryKind, MembershipEntry};
 use crate::error::{FileError, FileStep};
+use crate::flush::DirtyFile;
 use crate::frame::FrameHeader;
 use crate::log::error::{Corrupt, CorruptCause, OpenLogError};
 use crate::log::index::{self, Index, IndexOwner};
@@ -42,7 +44,7 @@ pub(super) fn recover_last(
 ) -> Result<LastSegment, OpenLogError> {
     let mark = last.facts.end;
     let mut window = Window::new(file, &last.path)?;
-    let is_closed = manifest.tail == Tail::Sealed || is_zero_from(&mut window, mark.position)?;
+    let is_closed = manifest.tail == Tail::Sealed || is_zero_from(&window, mark.position)?;
     report.was_clean = manifest.tail != Tail::Open && is_closed;
     let is_active = manifest.tail != Tail::Sealed;
     let saved = if report.was_clean && is_active { saved_index(place, last) } else { None };
@@ -113,20 +115,17 @@ fn membership_at(
     Ok(Some((header.id, Bytes::copy_from_slice(header.payload(bytes)))))
 }
 
-/// Makes the entries in `last.unsure` durable, because they may exist only in the page cache and the replica relies on
+/// Writes the entries in `last.unsure` again, because they may exist only in the page cache and the replica relies on
 /// them from now on. Then updates the end of the segment in `manifest`. After a torn tail it seals the segment, so that
-/// the tail is never overwritten.
-pub(super) fn make_durable(
+/// the tail is never overwritten. Returns the file if it has to be synced before the manifest is replaced.
+pub(super) fn adopt_end(
     manifest: &mut Manifest,
     segment: &Opened,
     file: &OpenFile,
     last: &LastSegment,
     report: &RecoveryReport,
-) -> Result<(), OpenLogError> {
-    if !last.unsure.is_empty() {
-        write_again(segment, file, last.unsure.clone())?;
-        file.sync_data().map_err(FileError::io(FileStep::Sync, &segment.path))?;
-    }
+) -> Result<Option<DirtyFile>, OpenLogError> {
+    write_again(segment, file, last.unsure.clone())?;
     if let Some(torn) = &report.torn_tail {
         tracing::info!(
             file = %torn.file.display(), position = torn.position, bytes = torn.bytes,
@@ -137,17 +136,18 @@ pub(super) fn make_durable(
     if let Some(facts) = manifest.segments.last_mut() {
         facts.end = last.end;
     }
-    Ok(())
+    Ok((!last.unsure.is_empty()).then(|| DirtyFile { path: Arc::clone(&segment.path), file: Arc::clone(file) }))
 }
 
 /// Writes bytes of a segment over themselves. A sync alone is not enough: after a failed sync, which may have ended the
 /// last process, the kernel treats the pages as written, and the next sync returns `Ok` without writing them.
 fn write_again(segment: &Opened, file: &OpenFile, range: Range<u64>) -> Result<(), FileError> {
-    let mut buffer = vec![0; REWRITE_BYTES];
+    let mut buffer = Vec::new();
     let mut position = range.start;
     while position < range.end {
         let left = usize::try_from(range.end - position).unwrap_or(REWRITE_BYTES);
-        let part = buffer.split_at_mut(left.min(REWRITE_BYTES)).0;
+        buffer.resize(left.min(REWRITE_BYTES), 0);
+        let part = buffer.as_mut_slice();
         file.read_at(position, part).map_err(FileError::io(FileStep::Read, &segment.path))?;
         let written = file.write_at(position, &mut [IoSlice::new(part)]);
         written.map_err(FileError::io(FileStep::Write, &segment.path))?;
