@@ -245,9 +245,18 @@ impl Router {
     /// Returns all partitions with records that run on this node, sorted by id.
     #[must_use]
     pub fn open_partitions(&self) -> Vec<(TopicPartition, PartitionHandle)> {
+        self.open_partitions_where(|_, _| true)
+    }
+
+    /// Returns the open partitions that a caller wants, sorted by id. The others cost no clone of their handle.
+    pub(crate) fn open_partitions_where(
+        &self,
+        is_wanted: impl Fn(TopicPartition, &PartitionHandle) -> bool,
+    ) -> Vec<(TopicPartition, PartitionHandle)> {
         let partitions = self.partitions.borrow();
-        let open = partitions.iter().filter_map(|(id, open)| Some((*id, open.partition()?.clone())));
-        let mut open: Vec<_> = open.collect();
+        let open = partitions.iter().filter_map(|(id, open)| Some((*id, open.partition()?)));
+        let mut open: Vec<_> =
+            open.filter(|(id, handle)| is_wanted(*id, handle)).map(|(id, handle)| (id, handle.clone())).collect();
         open.sort_unstable_by_key(|(id, _)| *id);
         open
     }

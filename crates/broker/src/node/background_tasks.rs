@@ -31,6 +31,8 @@ impl Node {
         let gate = self.router.disk_gate();
         failures.spawn_vital(tasks, "partitions", Arc::clone(&self.partitions).follow(tasks.requested()));
         failures.spawn_vital(tasks, "place in the cluster", self.join_cluster());
+        let idle = tasks.token().clone().run_until_cancelled_owned(self.partitions.wake_idle(gate.clone()));
+        failures.spawn_vital(tasks, "idle partitions", idle.map(drop));
         let (options, peers, stop) = (self.local.options().clone(), self.peers.clone(), tasks.requested());
         let addresses = address_book::keep(node, options, images.clone(), peers, failures.clone(), stop);
         failures.spawn_vital(tasks, "address book", addresses);
@@ -106,7 +108,7 @@ impl Node {
     fn heartbeat(&self, clock: Clock) -> HeartbeatSource {
         let (identity, gate, replicas) = (self.identity, self.router.disk_gate().clone(), self.replicas.clone());
         Arc::new(move || {
-            let (replicas, leaders) = replicas.counts();
+            let (replicas, leaders) = replicas.recent_counts();
             NodeHeartbeat {
                 node: identity.node.get(),
                 uuid: bytes::Bytes::copy_from_slice(&identity.uuid.to_bytes()),

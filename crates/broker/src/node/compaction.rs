@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use highwater_storage::{LogError, ReadError};
-use highwater_types::{Offset, TopicPartition};
+use highwater_types::{Offset, TopicId, TopicPartition};
 
 use super::supervise::Failures;
 use crate::cluster_description::ClusterDescription;
@@ -16,7 +16,13 @@ use crate::router::Router;
 pub(super) async fn run(router: Router, cluster: ClusterDescription, failures: Failures, pause: Duration) {
     loop {
         let (mut has_worked, mut result) = (false, Ok(()));
-        for (id, handle) in router.open_partitions() {
+        let compacted: BTreeSet<TopicId> = router
+            .image()
+            .topics()
+            .filter(|topic| topic.settings.compaction().is_some())
+            .map(|topic| topic.id)
+            .collect();
+        for (id, handle) in router.open_partitions_where(|id, _| compacted.contains(&id.topic)) {
             let policy = router.image().topic_by_id(id.topic).and_then(|topic| topic.settings.compaction());
             let Some(policy) = policy else { continue };
             let everywhere_below = match handle.waits_for_replicas() {

@@ -5,7 +5,7 @@
 //! |---|---|---|
 //! | the disk is full | at once | room |
 //! | the disk is slow | when a small write takes 3 s | a better disk, or less load |
-//! | partitions have no majority | after 10 s | the nodes that are down |
+//! | partitions have no majority | after 10 s, or later with thousands of them (`pace`) | the nodes that are down |
 //! | upkeep of partitions fails | after 10 s | what the error says |
 //!
 //! Owns: the text of these lines, and when a condition counts as begun and as ended.
@@ -23,6 +23,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use self::spell::{Spell, Turn};
+use super::pace::Pace;
 use crate::clock::Clock;
 use crate::disk_gate::DiskGate;
 use crate::peer::Peers;
@@ -110,6 +111,9 @@ pub(super) struct Conditions {
     slow: Spell,
     without_majority: Spell,
     failing: Spell,
+    pace: Pace,
+    /// The number of partitions that had no majority when they were last counted.
+    lacking: usize,
 }
 
 impl Conditions {
@@ -121,6 +125,8 @@ impl Conditions {
             slow: Spell::new(Duration::ZERO),
             without_majority: Spell::new(PATIENCE),
             failing: Spell::new(PATIENCE),
+            pace: Pace::default(),
+            lacking: 0,
         }
     }
 
@@ -142,7 +148,11 @@ impl Conditions {
 
     fn check(&mut self, now: Instant) {
         let is_full = self.check_disk(now);
-        let (open, here) = self.without_majority();
+        let here = self.signs.partitions.borrow().len();
+        if self.pace.is_due(here, self.lacking > 0) {
+            self.lacking = self.without_majority();
+        }
+        let open = self.lacking;
         match self.without_majority.observe(now, open) {
             Some(Turn::Begins) => tracing::warn!(
                 "{open} of the {here} partitions on this node have had no majority of their replicas for {} s: nothing can \
@@ -208,10 +218,10 @@ impl Conditions {
         }
     }
 
-    /// Returns the number of partitions here whose replicas have no majority, and the number of all.
-    fn without_majority(&self) -> (usize, usize) {
+    /// Returns the number of partitions here whose replicas have no majority.
+    fn without_majority(&self) -> usize {
         let partitions = self.signs.partitions.borrow();
-        (partitions.values().filter(|open| !self.has_majority(open.replica())).count(), partitions.len())
+        partitions.values().filter(|open| !self.has_majority(open.replica())).count()
     }
 
     /// Returns whether a replica leads a majority, or its leader is alive. Without a majority, no other leader is elected

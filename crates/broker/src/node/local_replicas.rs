@@ -3,12 +3,14 @@
 //! Never: contacts other nodes. Only the answer of a leader has the progress of its followers.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use highwater_proto::internal::v1::{OldestTransaction, PeerDescription, ReplicaDescription, ReplicasDescribed};
 use highwater_storage::log_key::LOG_KEY_BYTES;
 use highwater_types::{LogIndex, NodeId};
 use tokio::sync::watch;
 
+use super::pace::Pace;
 use crate::controller::METADATA_LOG;
 use crate::partition::log_key;
 use crate::raft::{Members, PeerProgress, Replica, ReplicaStatus};
@@ -19,11 +21,13 @@ use crate::router::{Open, OpenPartitions};
 pub(crate) struct LocalReplicas {
     metadata: Replica,
     partitions: watch::Receiver<OpenPartitions>,
+    /// The last result of [`LocalReplicas::recent_counts`].
+    counted: Arc<Mutex<(Pace, (u32, u32))>>,
 }
 
 impl LocalReplicas {
     pub(super) fn new(metadata: Replica, partitions: watch::Receiver<OpenPartitions>) -> Self {
-        Self { metadata, partitions }
+        Self { metadata, partitions, counted: Arc::default() }
     }
 
     /// Describes the replicas of this node with these keys; without keys, all of them.
@@ -55,6 +59,16 @@ impl LocalReplicas {
         let leads = partitions.values().filter(|open| open.replica().leadership().borrow().is_leader).count();
         let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
         (count(partitions.len()), count(leads))
+    }
+
+    /// Like [`LocalReplicas::counts`], for a periodic caller. With many partitions the leaders are not counted each time.
+    pub(super) fn recent_counts(&self) -> (u32, u32) {
+        let partitions = self.partitions.borrow().len();
+        let (pace, counts) = &mut *self.counted.lock().unwrap_or_else(PoisonError::into_inner);
+        if pace.is_due(partitions, usize::try_from(counts.0) != Ok(partitions)) {
+            *counts = self.counts();
+        }
+        *counts
     }
 }
 

@@ -13,10 +13,11 @@ use std::time::Duration;
 use highwater_metadata::{MetadataImage, TopicSettings};
 use highwater_storage::{Log, RetentionPolicy};
 use highwater_types::{NodeId, Offset, TopicId};
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 use tokio::time::{Interval, MissedTickBehavior, interval};
 
 use super::error::GroupName;
+use super::idle_partitions::{Maintained, Place};
 use super::supervise::{Failures, NodeFailure};
 use crate::clock::Clock;
 use crate::coordinator::Coordinator;
@@ -33,6 +34,9 @@ pub(super) trait OpenGroup: Send + Sync + 'static {
 
     /// Does the regular maintenance, by the settings of its topic; `None` if the topic does not exist any more.
     fn maintain(&self, settings: Option<TopicSettings>) -> impl Future<Output = Result<(), ReplicaError>> + Send;
+
+    /// Returns whether the next maintenance leaves nothing to do until the log or the settings change, or segments expire.
+    fn may_become_idle(&self) -> bool;
 
     /// Resolves when the Raft group fails.
     fn failed(&self) -> impl Future<Output = ReplicaFailure> + Send;
@@ -54,6 +58,12 @@ impl OpenGroup for Partition {
         }
     }
 
+    fn may_become_idle(&self) -> bool {
+        // An entry that is applied later needs a checkpoint, although the log does not change.
+        let status = self.handle().replica().status();
+        status.applied_index == status.last_index
+    }
+
     async fn failed(&self) -> ReplicaFailure {
         Self::failed(self).await
     }
@@ -73,6 +83,11 @@ impl OpenGroup for Coordinator {
         Self::maintain(self).await
     }
 
+    /// A node has few coordinators.
+    fn may_become_idle(&self) -> bool {
+        false
+    }
+
     async fn failed(&self) -> ReplicaFailure {
         Self::failed(self).await
     }
@@ -85,6 +100,8 @@ impl OpenGroup for Coordinator {
 /// The task that owns one partition.
 pub(super) struct PartitionLifecycle<G> {
     pub(super) partition: G,
+    pub(super) log: Log,
+    pub(super) place: Place,
     pub(super) topic: TopicId,
     pub(super) name: GroupName,
     pub(super) images: watch::Receiver<Arc<MetadataImage>>,
@@ -109,18 +126,22 @@ pub(super) struct FallbackBootstrap {
 impl<G: OpenGroup> PartitionLifecycle<G> {
     /// Maintains the partition until `closing`, then finishes accepted work and closes it.
     pub(super) async fn run(self, closing: impl Future<Output = ()>) {
-        let Self { partition, topic, name, images, failures, pause, fallback, reopen } = self;
+        let Self { partition, log, place, topic, name, images, failures, pause, fallback, reopen } = self;
         tokio::pin!(closing);
         {
             let mut ticks = ticks(pause);
             let bootstrap = bootstrap_late(&name, &partition, &failures, fallback);
             tokio::pin!(bootstrap);
-            let mut is_bootstrapped = false;
+            let (mut is_bootstrapped, mut woken) = (false, None);
             loop {
                 let maintenance = async {
-                    ticks.tick().await;
+                    until_due(&mut ticks, &mut woken).await;
                     let settings = images.borrow().topic_by_id(topic).map(|topic| topic.settings.clone());
-                    partition.maintain(settings).await
+                    let state = log.state();
+                    let is_idle = place.is_among_many() && log.is_at_rest() && partition.may_become_idle();
+                    partition.maintain(settings.clone()).await?;
+                    woken = is_idle.then(|| place.become_idle(Maintained { log: log.clone(), state, topic, settings }));
+                    Ok::<(), ReplicaError>(())
                 };
                 tokio::select! {
                     biased;
@@ -139,8 +160,20 @@ impl<G: OpenGroup> PartitionLifecycle<G> {
                 }
             }
         }
+        drop((place, log));
         failures.upkeep.forget(&name);
         partition.shutdown().await;
+    }
+}
+
+/// Waits for the next tick or, if the partition is idle, until it is woken.
+async fn until_due(ticks: &mut Interval, woken: &mut Option<oneshot::Receiver<()>>) {
+    if let Some(waiting) = woken {
+        let _sender_dropped = waiting.await;
+        *woken = None;
+        ticks.reset();
+    } else {
+        ticks.tick().await;
     }
 }
 

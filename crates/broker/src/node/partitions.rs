@@ -29,6 +29,7 @@ use tokio::sync::watch;
 use super::conditions::{Conditions, DiskProbe, Signs};
 use super::desired_partitions::{Bootstrap, DesiredPartition, desired_partitions};
 use super::error::{GroupName, StartError};
+use super::idle_partitions::IdlePartitions;
 use super::partition_lifecycle::{FallbackBootstrap, OpenGroup, PartitionLifecycle};
 use super::supervise::Failures;
 use super::{on_disk, open_log, replica_generation};
@@ -101,6 +102,7 @@ pub(super) struct Partitions {
     spec: PartitionsSpec,
     running: Mutex<BTreeMap<TopicPartition, Running>>,
     cold_reads: ColdReads,
+    idle: Arc<IdlePartitions>,
     /// Set once the image is known to include everything that this node had ever received.
     is_current: watch::Sender<bool>,
     /// The partitions that have given up their logs, and are to be opened with new ones.
@@ -114,6 +116,7 @@ impl Partitions {
             spec,
             running: Mutex::default(),
             cold_reads,
+            idle: Arc::default(),
             is_current: watch::Sender::new(false),
             to_reopen: watch::Sender::default(),
         }
@@ -131,6 +134,11 @@ impl Partitions {
             peers,
             upkeep: failures.upkeep.clone(),
         })
+    }
+
+    /// Returns the task that wakes idle partitions for their maintenance. It never ends.
+    pub(super) fn wake_idle(&self, gate: DiskGate) -> impl Future<Output = ()> + Send + use<> {
+        Arc::clone(&self.idle).run(self.spec.images.clone(), gate, self.spec.maintenance_pause)
     }
 
     pub(super) const fn group_config(&self) -> Config {
@@ -294,14 +302,14 @@ impl Partitions {
         };
         let task = Shutdown::new();
         let opened = match is_coordinator {
-            true => self.open_coordinator(&name, id, log, first_voters).await.map(|coordinator| {
+            true => self.open_coordinator(&name, id, log.clone(), first_voters).await.map(|coordinator| {
                 let open = Open::Coordinator(coordinator.handle());
-                self.start_task(coordinator, &name, id, fallback, &task);
+                self.start_task(coordinator, log, &name, id, fallback, &task);
                 open
             }),
-            false => self.open_partition(&name, id, log, first_voters).await.map(|partition| {
+            false => self.open_partition(&name, id, log.clone(), first_voters).await.map(|partition| {
                 let open = Open::Partition(partition.handle());
-                self.start_task(partition, &name, id, fallback, &task);
+                self.start_task(partition, log, &name, id, fallback, &task);
                 open
             }),
         };
@@ -371,6 +379,7 @@ impl Partitions {
     fn start_task(
         &self,
         partition: impl OpenGroup,
+        log: Log,
         name: &GroupName,
         id: TopicPartition,
         fallback: Option<FallbackBootstrap>,
@@ -385,6 +394,8 @@ impl Partitions {
         let lifecycle = PartitionLifecycle {
             reopen: Box::new(reopen),
             partition,
+            log,
+            place: self.idle.place(),
             topic: id.topic,
             name: name.clone(),
             images: self.spec.images.clone(),

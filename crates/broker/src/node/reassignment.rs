@@ -32,6 +32,7 @@ use highwater_metadata::{Assignment, Command, Leading, Member, MetadataImage, No
 use highwater_types::{NodeId, TopicPartition};
 use tokio::sync::watch;
 
+use super::pace::Pace;
 use crate::clock::Clock;
 use crate::controller::ControllerHandle;
 use crate::controller::health::node_list;
@@ -46,6 +47,10 @@ use steps::{Action, History, Step, find_steps};
 
 /// The pause between two checks of all Raft groups, unless something changes before.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The number of checks in a row without a change or a finding after which a node with many partitions checks less often.
+/// The elections that follow a change are over by then.
+const CALM_CHECKS: u32 = 5;
 
 /// The minimum pause between two checks.
 const CHECK_PAUSE: Duration = Duration::from_millis(50);
@@ -98,21 +103,28 @@ impl ReassignmentExecutor {
         let (mut images, mut partitions) = (self.controller.image(), self.partitions.clone());
         let (mut history, mut busy) = (History::default(), BTreeSet::new());
         let mut in_progress = FuturesUnordered::new();
+        let (mut pace, mut calm_checks) = (Pace::default(), 0_u32);
         loop {
+            // A change may also have come while the loop was not waiting for one.
+            calm_checks = if images.has_changed().unwrap_or(false) { 0 } else { calm_checks };
             let image = Arc::clone(&images.borrow_and_update());
-            partitions.mark_unchanged();
-            for step in find_steps(&self, &image, &mut history, &busy, STEPS_MAX - in_progress.len()) {
-                busy.insert(step.partition);
-                in_progress.push(self.carry_out(step));
+            let count = partitions.borrow_and_update().len();
+            if pace.is_due(count, calm_checks < CALM_CHECKS || self.disk_space.is_full_here()) {
+                for step in find_steps(&self, &image, &mut history, &busy, STEPS_MAX - in_progress.len()) {
+                    busy.insert(step.partition);
+                    in_progress.push(self.carry_out(step));
+                }
+                let is_calm = busy.is_empty() && !history.is_waiting();
+                calm_checks = if is_calm { calm_checks.saturating_add(1) } else { 0 };
             }
             let is_at_its_limit = in_progress.len() == STEPS_MAX;
             let change = async {
                 tokio::time::sleep(CHECK_PAUSE).await;
                 // A closed channel means that the node is stopping, which `stop` reports.
                 tokio::select! {
-                    _ = images.changed() => {}
-                    _ = partitions.changed() => {}
-                    () = tokio::time::sleep(CHECK_INTERVAL) => {}
+                    _ = images.changed() => true,
+                    _ = partitions.changed() => true,
+                    () = tokio::time::sleep(CHECK_INTERVAL) => false,
                 }
             };
             tokio::pin!(change);
@@ -125,7 +137,10 @@ impl ReassignmentExecutor {
                     () = &mut stop => return,
                     Some(done) = in_progress.next(), if !in_progress.is_empty() => drop(busy.remove(&done)),
                     () = &mut pause, if is_at_its_limit && in_progress.is_empty() => break,
-                    () = &mut change => break,
+                    has_changed = &mut change => {
+                        calm_checks = if has_changed { 0 } else { calm_checks };
+                        break;
+                    }
                 }
             }
         }

@@ -30,7 +30,7 @@ impl Transactions {
 
     fn open_here(&self) -> BTreeSet<(TopicPartition, Transaction)> {
         let mut open = BTreeSet::new();
-        for (at, partition) in self.router.open_partitions() {
+        for (at, partition) in self.router.open_partitions_where(|_, handle| !handle.open_transactions().is_empty()) {
             if partition.leadership().serves_writes {
                 open.extend(partition.open_transactions().into_iter().map(|transaction| (at, transaction)));
             }

@@ -39,6 +39,13 @@ pub(super) enum Action {
 #[derive(Debug, Default)]
 pub(super) struct History(BTreeMap<TopicPartition, Observation>);
 
+impl History {
+    /// Returns whether a leadership is to be transferred after a delay.
+    pub(super) fn is_waiting(&self) -> bool {
+        self.0.values().any(|observation| observation.better.is_some())
+    }
+}
+
 #[derive(Clone, Copy, Debug)]
 struct Observation {
     term: Term,
