@@ -28,6 +28,7 @@ use tokio::time::{sleep, timeout};
 use super::api::Api;
 use super::call::{BadRequest, Call, ConnectionInfo, Outcome, Pending};
 use super::context::Context;
+use super::fetch::SessionSlot;
 use super::frame::{Frame, FrameError, Frames};
 use super::front::Kafka;
 use super::sasl::Sasl;
@@ -86,6 +87,7 @@ async fn accept_requests(
     answers: mpsc::Sender<Pending>,
 ) {
     let (peer, mut closing) = (info.peer, pin!(closing.requested()));
+    let mut fetch_session = SessionSlot::default();
     loop {
         if let Some(session) = sasl.session() {
             tokio::select! {
@@ -98,6 +100,7 @@ async fn accept_requests(
         let frame = tokio::select! {
             frame = frames.next() => frame,
             () = &mut closing => return,
+            never = fetch_session.expire() => match never {},
             () = sasl.ended() => {
                 return tracing::debug!(%peer, "closed a Kafka connection whose login is no longer valid");
             }
@@ -109,7 +112,7 @@ async fn accept_requests(
         };
         let Ok(place) = answers.reserve().await else { return };
         // On the heap, so that an idle connection uses little memory.
-        let accepting: Accepting<'_> = Box::pin(accept(frame, &info, &mut sasl, &front));
+        let accepting: Accepting<'_> = Box::pin(accept(frame, &info, &mut sasl, &mut fetch_session, &front));
         match accepting.await {
             Ok(Some(pending)) => place.send(pending),
             Ok(None) => return,
@@ -122,6 +125,7 @@ async fn accept(
     frame: Frame,
     info: &ConnectionInfo,
     sasl: &mut Sasl,
+    fetch_session: &mut SessionSlot,
     front: &Arc<Kafka>,
 ) -> Result<Option<Pending>, BadRequest> {
     if sasl.expects_bare_message() {
@@ -145,7 +149,7 @@ async fn accept(
                     let body = if call.api == Api::Metadata { metadata::directions(call, &context)? } else { None };
                     return Ok(body.map(|body| Pending::Ready(envelope.seal(body))));
                 }
-                let pending = dispatch::accept(call, frame.permit, &context).await?;
+                let pending = dispatch::accept(call, frame.permit, &context, fetch_session).await?;
                 // Kafka has no code for a login that ends during a request, and clients take a denial for final.
                 return Ok(Some(pending).filter(|_| !context.client.has_lost_login()));
             }

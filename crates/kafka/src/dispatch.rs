@@ -6,6 +6,7 @@ use highwater_runtime::admission::BytePermit;
 use super::api::Api;
 use super::call::{BadRequest, Call, Pending};
 use super::context::Context;
+use super::fetch::SessionSlot;
 use super::wire::{Malformed, Writer};
 use super::{
     acls, alter_configs, alter_partition_reassignments, create_partitions, create_topics, delete_records,
@@ -16,12 +17,17 @@ use super::{
 };
 
 /// Accepts a request. `permit` covers its bytes.
-pub(super) async fn accept(call: Call, permit: BytePermit, context: &Context) -> Result<Pending, BadRequest> {
+pub(super) async fn accept(
+    call: Call,
+    permit: BytePermit,
+    context: &Context,
+    fetch_session: &mut SessionSlot,
+) -> Result<Pending, BadRequest> {
     if call.api == Api::Produce {
         return Ok(produce::accept(call, permit, context).await?);
     }
     let envelope = call.envelope();
-    let body = answer(call, context).await?;
+    let body = answer(call, context, fetch_session).await?;
     drop(permit);
     Ok(Pending::Ready(envelope.seal(body)))
 }
@@ -33,11 +39,11 @@ fn ready(answer: Result<Writer, Malformed>) -> Answer<'static> {
 }
 
 /// Each API has a future of its own, so that a request does not allocate the size of the largest.
-fn answer(call: Call, context: &Context) -> Answer<'_> {
+fn answer<'a>(call: Call, context: &'a Context, fetch_session: &'a mut SessionSlot) -> Answer<'a> {
     match call.api {
         // Handled before: the answer of the first follows later, and the others need no login.
         Api::Produce | Api::ApiVersions | Api::SaslHandshake | Api::SaslAuthenticate => ready(Err(Malformed::Null)),
-        Api::Fetch => Box::pin(fetch::answer(call, context)),
+        Api::Fetch => Box::pin(fetch::answer(call, context, fetch_session)),
         Api::ListOffsets => Box::pin(list_offsets::answer(call, context)),
         Api::Metadata => Box::pin(metadata::answer(call, context)),
         Api::OffsetCommit | Api::TxnOffsetCommit => Box::pin(groups::offset_commit::answer(call, context)),

@@ -11,6 +11,7 @@ use highwater_net::{LogOnce, Port, Trust};
 use highwater_service::front::{Connection, Front, Protocol, Resources, Throttling};
 
 use crate::connection;
+use crate::fetch::SessionLimits;
 use crate::frame::{Budgets, IDLE_TIMEOUT};
 
 const PROTOCOL: Protocol = Protocol {
@@ -48,6 +49,7 @@ pub(crate) struct Kafka {
     pub(crate) budgets: Budgets,
     /// Counts fetches, so that partitions take turns at being read first.
     pub(crate) turns: AtomicUsize,
+    pub(crate) fetch_sessions: SessionLimits,
     pub(crate) logged: Logged,
 }
 
@@ -68,7 +70,13 @@ pub fn front(mut options: Options, resources: &Resources) -> Arc<dyn Front> {
     // Absolute, because clients on other machines do not know the working directory.
     options.data_dir = std::path::absolute(&options.data_dir).unwrap_or(options.data_dir);
     let budgets = Budgets::new(resources.produce_budget.clone());
-    Arc::new(Kafka { options, budgets, turns: AtomicUsize::new(0), logged: Logged::default() })
+    Arc::new(Kafka {
+        options,
+        budgets,
+        turns: AtomicUsize::new(0),
+        fetch_sessions: SessionLimits::default(),
+        logged: Logged::default(),
+    })
 }
 
 impl Front for Kafka {

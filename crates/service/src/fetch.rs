@@ -1,138 +1,168 @@
-//! Reads several partitions for one request: divides the answer among them, and waits until it is large enough.
+//! Reads several partitions for one request: divides the answer among them, and knows which of them need a read.
+//!
+//! A partition is read when it is new or changed, when its alarm has gone off, and in each request while it has an error
+//! or records beyond the client's offset. All are looked up and read again when the metadata or the login changes.
 //!
 //! Never: copies a batch, as the results are slices of the memory-mapped segments. Spawns a task per partition, as one
 //! request waits for all of its partitions together.
 
-use std::time::Duration;
+mod alarm;
+mod partition;
+mod session;
 
-use futures_util::stream::{FuturesUnordered, StreamExt};
-use highwater_broker::partition::{ReadFrom, ReadResult, View};
-use highwater_types::{Offset, limits};
-use tokio::time::sleep;
+use std::collections::VecDeque;
+use std::sync::{Arc, Weak};
 
-use super::Service;
-use super::error::ApiError;
-use super::local_replica::LocalReplica;
-use crate::traces::Delivered;
+use highwater_broker::partition::View;
+use highwater_metadata::MetadataImage;
+use highwater_types::Offset;
 
-/// The maximum size of the records in one answer; a larger batch is still returned whole.
-const ANSWER_BYTES_MAX: usize = 2 * limits::READ_BYTES_MAX;
+use self::alarm::Woken;
+use self::partition::Partition;
+pub use self::session::{FetchSession, FetchedPartition};
+use crate::local_replica::LocalReplica;
+use crate::session::SessionState;
+use crate::{Fetch, FetchPartition, FetchTopic, Fetched, Rejection, Service};
 
-/// A read of several partitions.
-#[derive(Debug)]
-pub(crate) struct Reads {
-    /// The partitions.
-    pub(crate) partitions: Vec<ReplicaRead>,
-    /// The most bytes to return; a single larger batch is returned whole.
-    pub(crate) bytes_max: usize,
-    /// The read waits until it has this many bytes, `wait` is over, or a partition has an error.
-    pub(crate) bytes_min: usize,
-    /// The longest wait for `bytes_min`.
-    pub(crate) wait: Duration,
-    /// Selects the partition that is read first, which gets the largest share.
-    pub(crate) turn: usize,
+/// Checks that the client may read a partition here. Returns the replica, which leads, and the first offset wanted.
+pub(crate) type Lookup<'a> =
+    dyn FnMut(&Arc<FetchTopic>, &FetchPartition) -> Result<(LocalReplica, Offset), Rejection> + Send + 'a;
+
+/// What one answer may contain.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Limits {
+    /// The most bytes to return; a single larger batch is returned whole. `None` to return no records at all.
+    pub(crate) bytes_max: Option<usize>,
     /// What the reader sees of transactions.
     pub(crate) view: View,
 }
 
-/// A partition to read.
-#[derive(Debug)]
-pub(crate) struct ReplicaRead {
-    /// The local replica. The caller has checked that it leads; committed records stay committed under every leader.
-    pub(crate) replica: LocalReplica,
-    /// The first offset wanted. Its batch is returned whole, so the result may begin earlier.
-    pub(crate) from: Offset,
-    /// The most bytes to return of this partition.
-    pub(crate) bytes_max: usize,
+/// The partitions of a request, or of a session.
+#[derive(Default)]
+pub(crate) struct Partitions {
+    /// `None` is the place of a partition that has left its session.
+    all: Vec<Option<Partition>>,
+    /// The partitions to read, in order. The first gets the largest share.
+    due: VecDeque<usize>,
+    /// The partitions that have a result in this request, in the order of their first reads.
+    read: Vec<usize>,
+    /// Those of them that have no alarm yet. A request that neither waits nor has a session needs none.
+    unarmed: Vec<usize>,
+    woken: Arc<Woken>,
+    /// The size of the records in the results.
+    bytes: usize,
+    has_error: bool,
+    /// The metadata and the login with which the partitions were looked up.
+    image: Weak<MetadataImage>,
+    login: Weak<SessionState>,
 }
 
-/// The result for each partition, in the order of the request.
-pub(crate) type FetchResults = Vec<Result<ReadResult, ApiError>>;
+impl Partitions {
+    /// Returns the partitions of a request without a session.
+    pub(crate) fn of(request: &Fetch) -> Self {
+        let mut all: Vec<Option<Partition>> = Vec::new();
+        for (topic, partitions) in &request.topics {
+            let topic = Arc::new(topic.clone());
+            all.extend(partitions.iter().map(|wanted| Some(Partition::new(Arc::clone(&topic), *wanted))));
+        }
+        let count = all.len();
+        let first = request.turn.checked_rem(count).unwrap_or(0);
+        let mut partitions = Self { all, ..Self::default() };
+        (first..count).chain(0..first).for_each(|index| partitions.make_due(index));
+        partitions
+    }
 
-/// Reads until the results are large enough, the wait is over, a partition has an error, or the node stops.
-pub(crate) async fn fetch(service: &Service, request: Reads) -> FetchResults {
-    let results = wait_for_enough(service, &request).await;
-    for (ReplicaRead { replica, .. }, result) in request.partitions.iter().zip(&results) {
-        if let Ok(result) = result {
-            let place = (replica.topic.name.as_str(), replica.partition.get());
-            service.tracer().deliver(place, None, Delivered::Batches(&result.batches));
+    /// Returns the results of such a request, in its order.
+    pub(crate) fn into_results(self, service: &Service) -> Vec<Result<Fetched, Rejection>> {
+        self.all.into_iter().flatten().filter_map(|mut partition| partition.deliver(service)).collect()
+    }
+
+    fn get(&mut self, index: usize) -> Option<&mut Partition> {
+        self.all.get_mut(index)?.as_mut()
+    }
+
+    fn make_due(&mut self, index: usize) {
+        if self.get(index).is_some_and(|partition| !std::mem::replace(&mut partition.is_due, true)) {
+            self.due.push_back(index);
         }
     }
-    results
-}
 
-async fn wait_for_enough(service: &Service, request: &Reads) -> FetchResults {
-    let wait = request.wait.min(Duration::from_millis(limits::READ_WAIT_MS_MAX));
-    let mut deadline = Box::pin(sleep(wait));
-    loop {
-        let results = read_once(request).await;
-        let bytes: usize = results.iter().flatten().map(|result| result.bytes).sum();
-        let is_enough = results.iter().any(Result::is_err) || bytes >= request.bytes_min;
-        if is_enough || wait.is_zero() || results.is_empty() {
-            return results;
-        }
-        tokio::select! {
-            has_more = any_changed(&request.partitions, &results) => if !has_more {
-                // Reading again would find the same, without waiting. The client's next request gets the reason.
-                return results;
-            },
-            () = &mut deadline => return results,
-            () = service.shutdown.requested() => return results,
+    /// Returns whether the lookups of the partitions still hold for this request.
+    pub(crate) fn is_current(&self, service: &Service) -> bool {
+        let image = service.router.image();
+        std::ptr::eq(self.image.as_ptr(), Arc::as_ptr(&image))
+            && std::ptr::eq(self.login.as_ptr(), Arc::as_ptr(&service.request.session))
+            && service.is_valid(service.login(), &image)
+            && service.check_contact("fetch").is_ok()
+    }
+
+    /// Drops all lookups and results, so that every partition is checked and read again.
+    pub(crate) fn reset(&mut self, service: &Service) {
+        self.image = Arc::downgrade(&service.router.image());
+        self.login = Arc::downgrade(&service.request.session);
+        (self.bytes, self.has_error) = (0, false);
+        self.unarmed.clear();
+        self.all.iter_mut().flatten().for_each(Partition::reset);
+        for index in std::mem::take(&mut self.read).into_iter().chain(0..self.all.len()) {
+            self.make_due(index);
         }
     }
-}
 
-/// Reads all partitions once, without waiting.
-async fn read_once(request: &Reads) -> FetchResults {
-    let partitions = &request.partitions;
-    let mut bytes_left = request.bytes_max.min(ANSWER_BYTES_MAX);
-    let mut results: Vec<Option<Result<ReadResult, ApiError>>> = partitions.iter().map(|_| None).collect();
-    let (later, sooner) = partitions.split_at(request.turn.checked_rem(partitions.len()).unwrap_or(0));
-    let numbered = (later.len()..).zip(sooner).chain((0..).zip(later));
-    let mut is_first = true;
-    for (index, partition) in numbered {
-        let result = read_one(partition, request.view, bytes_left, is_first).await;
-        if let Ok(result) = &result {
-            bytes_left = bytes_left.saturating_sub(result.bytes);
-            is_first &= result.bytes == 0;
+    /// Reads the partitions that need it, without waiting. A [`Partitions::reset`] has to follow if this is cancelled.
+    pub(crate) async fn read_due(&mut self, limits: Limits, lookup: &mut Lookup<'_>) {
+        for index in self.woken.take() {
+            self.make_due(index);
         }
-        if let Some(slot) = results.get_mut(index) {
-            *slot = Some(result);
+        while let Some(index) = self.due.pop_front() {
+            let Some(Some(partition)) = self.all.get_mut(index) else { continue };
+            partition.is_due = false;
+            if partition.result.is_none() {
+                self.read.push(index);
+            }
+            let other_bytes = self.bytes.saturating_sub(partition.bytes());
+            partition.read(limits, other_bytes, lookup).await;
+            self.bytes = other_bytes + partition.bytes();
+            self.has_error |= matches!(partition.result, Some(Err(_)));
+            if partition.needs_alarm() {
+                self.unarmed.push(index);
+            }
         }
     }
-    results.into_iter().flatten().collect()
-}
 
-async fn read_one(
-    partition: &ReplicaRead,
-    view: View,
-    bytes_left: usize,
-    is_first: bool,
-) -> Result<ReadResult, ApiError> {
-    let ReplicaRead { replica, from, bytes_max } = partition;
-    let bytes_max = (*bytes_max).min(bytes_left).min(limits::READ_BYTES_MAX);
-    let request = ReadFrom { from: *from, bytes_max, bytes_min: 0, wait: Duration::ZERO, may_follow: true };
-    let result = replica.handle.read_now(view, request).await?;
-    let fits = is_first || result.bytes <= bytes_left;
-    Ok(if fits { result } else { ReadResult { batches: Vec::new(), bytes: 0, next_offset: *from, ..result } })
-}
+    /// Returns whether the results need no wait: they have this many bytes or an error, or there are no partitions.
+    pub(crate) const fn has_enough(&self, bytes_min: usize) -> bool {
+        self.has_error || self.bytes >= bytes_min || self.all.is_empty()
+    }
 
-/// Resolves to true when one of the partitions has more records than were found, and to false when one has stopped or is
-/// no longer led by this node.
-async fn any_changed(partitions: &[ReplicaRead], results: &FetchResults) -> bool {
-    let changes = partitions.iter().zip(results).filter_map(|(partition, result)| {
-        let known = result.as_ref().ok()?.high_watermark;
-        Some(changed(&partition.replica, known))
-    });
-    let mut changes: FuturesUnordered<_> = changes.collect();
-    changes.next().await.unwrap_or(false)
-}
+    /// Gives an alarm to each partition that was read. Returns false if one has stopped or lost its leadership since.
+    pub(crate) fn arm(&mut self) -> bool {
+        let mut are_armed = true;
+        for index in self.unarmed.drain(..) {
+            if let Some(Some(partition)) = self.all.get_mut(index) {
+                are_armed &= partition.arm(index, &self.woken);
+            }
+        }
+        are_armed
+    }
 
-async fn changed(replica: &LocalReplica, known: Offset) -> bool {
-    let (mut committed, mut leadership) = (replica.handle.committed(), replica.handle.leaderships());
-    tokio::select! {
-        biased;
-        grown = committed.wait_for(|committed| *committed > known) => grown.is_ok(),
-        _ = leadership.wait_for(|led| !led.serves_writes) => false,
+    /// Resolves when an alarm has gone off, or the metadata has changed.
+    pub(crate) fn changed<'a>(&'a self, service: &'a Service) -> impl Future<Output = ()> + Send + 'a {
+        let (woken, known) = (&self.woken, &self.image);
+        async move {
+            tokio::select! {
+                biased;
+                () = woken.any() => {}
+                () = service.router.until(|image| !std::ptr::eq(image, known.as_ptr())) => {}
+            }
+        }
+    }
+
+    /// Looks up the partitions that were read once more, and replaces the results of those that are now rejected.
+    pub(crate) fn verify(&mut self, lookup: &mut Lookup<'_>) {
+        for index in &self.read {
+            if let Some(Some(partition)) = self.all.get_mut(*index) {
+                partition.verify(lookup);
+            }
+        }
     }
 }

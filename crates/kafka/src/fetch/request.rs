@@ -4,41 +4,44 @@ use std::time::Duration;
 
 use highwater_service::{Fetch, FetchPartition, FetchTopic};
 
+use super::session::{CLOSING_EPOCH, NO_SESSION};
 use crate::wire::{Malformed, Reader};
 
-/// Reads a request; `None` if it relies on an earlier one in its session.
-pub(super) fn read(body: &mut Reader, version: i16, turn: usize) -> Result<Option<Fetch>, Malformed> {
+/// A request. In a session, `fetch` has only the partitions that are new or changed.
+pub(super) struct Request {
+    pub(super) fetch: Fetch,
+    pub(super) session_id: i32,
+    pub(super) session_epoch: i32,
+    /// The partitions that leave the session.
+    pub(super) forgotten: Vec<(FetchTopic, Vec<i32>)>,
+    pub(super) has_topic_ids: bool,
+}
+
+pub(super) fn read(body: &mut Reader, version: i16, turn: usize) -> Result<Request, Malformed> {
     if version < 15 {
         let _replica = body.i32()?;
     }
     let (wait_ms, bytes_min, bytes_max) = (body.i32()?, body.i32()?, body.i32()?);
     let reads_committed = body.bool()?;
-    if version >= 7 {
-        let _session_id = body.i32()?;
-    }
-    let session_epoch = if version >= 7 { body.i32()? } else { -1 };
-    let topics = body.structs(|body| {
-        let topic = if version >= 13 { FetchTopic::Id(body.topic_id()?) } else { FetchTopic::Name(body.text()?) };
-        Ok((topic, body.structs(|body| partition(body, version))?))
-    })?;
-    if version >= 7 {
-        // Partitions to remove from the session; there are no sessions.
-        let _forgotten = body.structs(|body| {
-            match version >= 13 {
-                true => drop(body.topic_id()?),
-                false => drop(body.text()?),
-            }
-            body.array(Reader::i32).map(drop)
-        })?;
-    }
+    let (session_id, session_epoch) =
+        if version >= 7 { (body.i32()?, body.i32()?) } else { (NO_SESSION, CLOSING_EPOCH) };
+    let has_topic_ids = version >= 13;
+    let topic = |body: &mut Reader| match has_topic_ids {
+        true => body.topic_id().map(FetchTopic::Id),
+        false => body.text().map(FetchTopic::Name),
+    };
+    let topics = body.structs(|body| Ok((topic(body)?, body.structs(|body| partition(body, version))?)))?;
+    let forgotten = match version >= 7 {
+        true => body.structs(|body| Ok((topic(body)?, body.array(Reader::i32)?)))?,
+        false => Vec::new(),
+    };
     if version >= 11 {
         let _rack = body.text()?;
     }
     body.tags()?;
     let wait = Duration::from_millis(u64::try_from(wait_ms).unwrap_or(0));
     let fetch = Fetch { topics, bytes_max: size(bytes_max), bytes_min: size(bytes_min), wait, reads_committed, turn };
-    // Epochs 0 and -1 start and end a session, and their requests are complete.
-    Ok(matches!(session_epoch, -1 | 0).then_some(fetch))
+    Ok(Request { fetch, session_id, session_epoch, forgotten, has_topic_ids })
 }
 
 fn partition(body: &mut Reader, version: i16) -> Result<FetchPartition, Malformed> {

@@ -1,8 +1,11 @@
 //! Writes the answer to a fetch: small headers, and between them records as they are in the log.
 
-use bytes::Bytes;
-use highwater_service::{Fetch, FetchTopic, Fetched, Rejection};
+use std::sync::Arc;
 
+use bytes::Bytes;
+use highwater_service::{Fetch, FetchTopic, Fetched, FetchedPartition, Rejection};
+
+use super::session::NO_SESSION;
 use crate::error::{KafkaCode, Refusal};
 use crate::rejection::rejected;
 use crate::wire::Writer;
@@ -12,12 +15,13 @@ const NO_PREFERRED_REPLICA: i32 = -1;
 
 /// Writes an answer with only an error code.
 pub(super) fn refused(mut body: Writer, version: i16, code: KafkaCode) -> Writer {
-    write_head(&mut body, version, 0, code);
+    write_head(&mut body, version, 0, code, NO_SESSION);
     body.empty_array();
     body.tags();
     body
 }
 
+/// Writes the answer to a request without a session.
 pub(super) fn found(
     mut body: Writer,
     version: i16,
@@ -25,13 +29,10 @@ pub(super) fn found(
     request: &Fetch,
     results: Vec<Result<Fetched, Rejection>>,
 ) -> Writer {
-    write_head(&mut body, version, throttle_ms, KafkaCode::NONE);
+    write_head(&mut body, version, throttle_ms, KafkaCode::NONE, NO_SESSION);
     let mut results = results.into_iter();
     body.structs(&request.topics, |body, (topic, partitions)| {
-        match topic {
-            FetchTopic::Name(name) => body.text(name),
-            FetchTopic::Id(id) => body.topic_id(*id),
-        }
+        write_topic(body, topic);
         body.structs(partitions.iter().zip(results.by_ref()), |body, (partition, result)| {
             write_partition(body, version, partition.partition, result.map_err(rejected));
         });
@@ -40,12 +41,41 @@ pub(super) fn found(
     body
 }
 
-fn write_head(body: &mut Writer, version: i16, throttle_ms: i32, code: KafkaCode) {
+/// Writes the answer to a request in a session.
+pub(super) fn changed(
+    mut body: Writer,
+    version: i16,
+    throttle_ms: i32,
+    session_id: i32,
+    changes: Vec<FetchedPartition>,
+) -> Writer {
+    write_head(&mut body, version, throttle_ms, KafkaCode::NONE, session_id);
+    let by_topic = changes.chunk_by(|one, next| one.topic == next.topic);
+    let topics: Vec<(Arc<FetchTopic>, usize)> =
+        by_topic.filter_map(|same| Some((Arc::clone(&same.first()?.topic), same.len()))).collect();
+    let mut changes = changes.into_iter();
+    body.structs(topics, |body, (topic, count)| {
+        write_topic(body, &topic);
+        body.structs(changes.by_ref().take(count), |body, change| {
+            write_partition(body, version, change.partition, change.result.map_err(rejected));
+        });
+    });
+    body.tags();
+    body
+}
+
+fn write_topic(body: &mut Writer, topic: &FetchTopic) {
+    match topic {
+        FetchTopic::Name(name) => body.text(name),
+        FetchTopic::Id(id) => body.topic_id(*id),
+    }
+}
+
+fn write_head(body: &mut Writer, version: i16, throttle_ms: i32, code: KafkaCode, session_id: i32) {
     body.i32(throttle_ms);
     if version >= 7 {
         body.i16(code.number());
-        // The session id 0: no session, so the next fetch has to be complete.
-        body.i32(0);
+        body.i32(session_id);
     }
 }
 

@@ -21,7 +21,7 @@ fn delete_request(topic: &str, partition: i32, offset: i64, timeout_ms: i32) -> 
 }
 
 /// Deletes the records below an offset; returns the error code and the partition's new start.
-fn delete(client: &mut Client, version: i16, topic: &str, partition: i32, offset: i64) -> (i16, i64) {
+pub(super) fn delete(client: &mut Client, version: i16, topic: &str, partition: i32, offset: i64) -> (i16, i64) {
     let answer = client.call(version, &delete_request(topic, partition, offset, 10_000));
     let told = &answer.topics[0].partitions[0];
     assert_eq!(told.partition_index, partition);

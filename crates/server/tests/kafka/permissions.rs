@@ -220,7 +220,7 @@ impl Caller<'_> {
     }
 }
 
-fn log_in(client: &mut Client, user: &str) {
+pub(super) fn log_in(client: &mut Client, user: &str) {
     client.call(1, &SaslHandshakeRequest::default().with_mechanism(text("PLAIN")));
     let login = SaslAuthenticateRequest::default().with_auth_bytes(format!("\0{user}\0{user}").into());
     assert_eq!(client.call(2, &login).error_code, 0, "{user}");

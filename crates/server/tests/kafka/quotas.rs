@@ -12,7 +12,7 @@ use crate::batches::batch;
 const LIMIT: f64 = 2_000.0;
 
 /// Sets or removes a limit of the client of these tests; returns the error code.
-fn limit(client: &mut Client, kind: &str, name: &str, is_removed: bool) -> i16 {
+pub(super) fn limit(client: &mut Client, kind: &str, name: &str, is_removed: bool) -> i16 {
     let entity = EntityData::default().with_entity_type(text("client-id")).with_entity_name(Some(text("witness")));
     let change = OpData::default().with_key(text(kind)).with_value(LIMIT).with_remove(is_removed);
     let entity = if name.is_empty() { vec![entity] } else { vec![entity.with_entity_type(text(name))] };

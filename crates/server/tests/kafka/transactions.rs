@@ -33,7 +33,7 @@ fn id() -> TransactionalId {
 }
 
 impl Producer {
-    fn start(client: &mut Client, timeout_ms: i32) -> Self {
+    pub(super) fn start(client: &mut Client, timeout_ms: i32) -> Self {
         let request = InitProducerIdRequest::default().with_transactional_id(Some(id()));
         let request = request.with_transaction_timeout_ms(timeout_ms);
         let started =
@@ -78,12 +78,12 @@ impl Producer {
         }
     }
 
-    fn end(self, client: &mut Client, version: i16, is_commit: bool) -> i16 {
+    pub(super) fn end(self, client: &mut Client, version: i16, is_commit: bool) -> i16 {
         let request = EndTxnRequest::default().with_transactional_id(id()).with_committed(is_commit);
         client.call(version, &request.with_producer_id(self.id).with_producer_epoch(self.epoch)).error_code
     }
 
-    fn produce(self, client: &mut Client, version: i16, sequence: i32) -> i16 {
+    pub(super) fn produce(self, client: &mut Client, version: i16, sequence: i32) -> i16 {
         let batch = ValidBatch::check(sequenced(self.id.0, self.epoch, sequence), usize::MAX).unwrap();
         let batch = batch.clone().in_transaction(batch.header().producer.unwrap()).into_bytes();
         let request = produce_request(TOPIC, -1, &[(0, batch)]).with_transactional_id(Some(id()));

@@ -1,18 +1,20 @@
-//! The operation that reads batches from several partitions of this node, for clients that find the leaders themselves.
+//! The operations that read batches from several partitions of this node, for clients that find the leaders themselves.
 
+use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use highwater_broker::partition::{ReadResult, View};
+use highwater_broker::partition::View;
 use highwater_metadata::Access;
-use highwater_types::{ErrorCode, LeaderEpoch, Offset, Operation, ProducerId, QuotaKind, TopicId, TopicName};
+use highwater_types::{ErrorCode, LeaderEpoch, Offset, Operation, ProducerId, QuotaKind, TopicId, TopicName, limits};
+use tokio::time::sleep;
 
 use super::Client;
 use super::lookups::negative_offset;
-use crate::fetch::{self, Reads, ReplicaRead};
-use crate::topics::check_name;
+use crate::fetch::{FetchSession, FetchedPartition, Limits, Lookup, Partitions};
 use crate::{ApiError, Rejection, Result, Subject};
 
 /// The request of [`Client::fetch`].
@@ -34,7 +36,7 @@ pub struct Fetch {
 }
 
 /// A topic to read.
-#[derive(Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FetchTopic {
     /// The topic with this name.
     Name(String),
@@ -43,7 +45,7 @@ pub enum FetchTopic {
 }
 
 /// A partition to read.
-#[derive(Debug, Default)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct FetchPartition {
     /// Its number.
     pub partition: i32,
@@ -70,89 +72,104 @@ pub struct Fetched {
     pub aborted: Vec<(ProducerId, Offset)>,
 }
 
-type Results = Vec<Result<Fetched, Rejection>>;
-
 impl Client {
     /// Reads partitions, and returns the result for each in the order of the request. The wait for records ends when the
     /// login or the permission for one of the topics is withdrawn; the other topics are still read.
     pub fn fetch<'a>(&'a self, request: &'a Fetch) -> BoxFuture<'a, Vec<Result<Fetched, Rejection>>> {
         Box::pin(async move {
-            let known = self.0.router.image();
-            let waiting = async { Ok(self.fetch_within(request, request.wait).await) };
-            let mut results = match self.0.while_allowed(waiting).await {
-                Ok(results) => results,
-                Err(_withdrawn) => Box::pin(self.fetch_within(request, Duration::ZERO)).await,
-            };
-            // A withdrawal during the last read has not ended the wait, and the records may be newer than it.
-            if !Arc::ptr_eq(&known, &self.0.router.image()) {
-                results = self.reads_of(request).zip(results).map(|(read, result)| read.and(result)).collect();
-            }
-            let bytes = || results.iter().flatten().flat_map(|fetched| &fetched.batches).map(Bytes::len).sum();
-            self.0.pay(QuotaKind::ConsumerByteRate, bytes).await;
+            let mut partitions = Partitions::of(request);
+            self.read_partitions(&mut partitions, request).await;
+            let results = partitions.into_results(&self.0);
+            self.0.pay(QuotaKind::ConsumerByteRate, || results.iter().map(bytes_of).sum()).await;
             results
         })
     }
 
-    async fn fetch_within(&self, request: &Fetch, wait: Duration) -> Results {
-        let (mut partitions, mut rejections) = (Vec::new(), Vec::new());
-        for read in self.reads_of(request) {
-            rejections.push(read.map(|read| partitions.push(read)).err());
-        }
-        let allowed = self.0.answer_bytes_max().unwrap_or(usize::MAX);
-        let reads = Reads {
-            partitions,
-            bytes_max: request.bytes_max.min(allowed),
-            bytes_min: request.bytes_min.min(allowed),
-            // A rejected partition is reported at once.
-            wait: if rejections.iter().any(Option::is_some) { Duration::ZERO } else { wait },
-            view: if request.reads_committed { View::Stable } else { View::Uncommitted },
-            turn: request.turn,
-        };
-        let mut results = fetch::fetch(&self.0, reads).await.into_iter();
-        // The first batch is read whatever its size is.
-        let fetched = |read| match fetched(read) {
-            whole if allowed > 0 => whole,
-            whole => Fetched { batches: Vec::new(), aborted: Vec::new(), ..whole },
-        };
-        let result = |rejection: Option<Rejection>| match rejection {
-            Some(rejection) => Some(Err(rejection)),
-            None => Some(results.next()?.map(fetched).map_err(Rejection::from)),
-        };
-        rejections.into_iter().filter_map(result).collect()
-    }
-
-    /// Finds the local replicas of the partitions, in the order of the request.
-    fn reads_of(&self, request: &Fetch) -> impl Iterator<Item = Result<ReplicaRead, Rejection>> {
-        request.topics.iter().flat_map(move |(topic, partitions)| {
-            let name = self.hold_topic(topic);
-            partitions.iter().map(move |wanted| {
-                let name = name.as_ref().map_err(Clone::clone)?;
-                let replica = self.local_leader_in(name, wanted.partition, wanted.leader_epoch)?;
-                let from = Offset::from_wire(wanted.offset).ok_or_else(negative_offset)?;
-                Ok(ReplicaRead { replica, from, bytes_max: wanted.bytes_max })
-            })
+    /// Does the same for the partitions of a session, which take the place of `topics` and `turn` in the request.
+    /// Returns only those that are new in the session or have records, an error or other offsets than in the last answer.
+    /// A session whose fetch was cancelled has to be dropped.
+    pub fn fetch_in<'a>(
+        &'a self,
+        session: &'a mut FetchSession,
+        request: &'a Fetch,
+    ) -> BoxFuture<'a, Vec<FetchedPartition>> {
+        Box::pin(async move {
+            session.check_log_starts(self.0.clock.instant());
+            self.read_partitions(&mut session.partitions, request).await;
+            let changes = session.take_changes(&self.0);
+            self.0.pay(QuotaKind::ConsumerByteRate, || changes.iter().map(|one| bytes_of(&one.result)).sum()).await;
+            changes
         })
     }
 
-    /// Returns the name of a topic, and holds the permission to read it. An error does not disclose the name for an id.
-    fn hold_topic(&self, topic: &FetchTopic) -> Result<TopicName, Rejection> {
-        let hold = |name: &TopicName| self.0.hold_access("fetch", &Access::topic(Operation::Read, name.as_str()));
+    async fn read_partitions(&self, partitions: &mut Partitions, request: &Fetch) {
+        let waiting = async {
+            self.read_within(partitions, request, request.wait).await;
+            Ok(())
+        };
+        if self.0.while_allowed(waiting).await.is_err() {
+            partitions.reset(&self.0);
+            Box::pin(self.read_within(partitions, request, Duration::ZERO)).await;
+        }
+        // A withdrawal during the last read has not ended the wait, and the records may be newer than it.
+        if !partitions.is_current(&self.0) {
+            partitions.verify(&mut *self.lookup());
+        }
+    }
+
+    /// Reads until the results are large enough, the wait is over, a partition has an error, or the node stops.
+    async fn read_within(&self, partitions: &mut Partitions, request: &Fetch, wait: Duration) {
+        let allowed = self.0.answer_bytes_max().unwrap_or(usize::MAX);
+        let view = if request.reads_committed { View::Stable } else { View::Uncommitted };
+        let answer = Limits { bytes_max: (allowed > 0).then_some(request.bytes_max.min(allowed)), view };
+        let mut deadline = pin!(sleep(wait.min(Duration::from_millis(limits::READ_WAIT_MS_MAX))));
+        loop {
+            if !partitions.is_current(&self.0) {
+                partitions.reset(&self.0);
+            }
+            partitions.read_due(answer, &mut *self.lookup()).await;
+            // If a replica cannot be watched, the client's next request gets the reason.
+            if partitions.has_enough(request.bytes_min.min(allowed)) || wait.is_zero() || !partitions.arm() {
+                return;
+            }
+            let changed = partitions.changed(&self.0);
+            tokio::select! {
+                biased;
+                () = &mut deadline => return,
+                () = self.0.shutdown.requested() => return,
+                () = changed => {}
+            }
+        }
+    }
+
+    /// Returns the lookup of partitions for one pass over them. It checks each topic once.
+    fn lookup(&self) -> Box<Lookup<'_>> {
+        let mut names: BTreeMap<Arc<FetchTopic>, Result<TopicName, Rejection>> = BTreeMap::new();
+        Box::new(move |topic: &Arc<FetchTopic>, wanted: &FetchPartition| {
+            let name = names.entry(Arc::clone(topic)).or_insert_with(|| self.fetched_name(topic));
+            let name = name.as_ref().map_err(Clone::clone)?;
+            let replica = self.local_leader_in(name, wanted.partition, wanted.leader_epoch)?;
+            Ok((replica, Offset::from_wire(wanted.offset).ok_or_else(negative_offset)?))
+        })
+    }
+
+    /// Returns the name of a topic that the client may read. An error does not disclose the name for an id.
+    fn fetched_name(&self, topic: &FetchTopic) -> Result<TopicName, Rejection> {
         let id = match topic {
-            FetchTopic::Name(name) => return Ok(check_name(name).and_then(|name| hold(&name).map(|()| name))?),
+            FetchTopic::Name(name) => return Ok(self.permitted_name("fetch", Operation::Read, name)?),
             FetchTopic::Id(id) => *id,
         };
         let image = self.0.router.image();
         let unknown =
             || Subject::TopicId.with(ApiError::new(ErrorCode::UnknownTopic, format!("unknown topic id {id}")));
         let name = &image.topic_by_id(id).filter(|topic| !topic.is_internal()).ok_or_else(unknown)?.name;
-        hold(name)
+        self.0
+            .check("fetch", &Access::topic(Operation::Read, name.as_str()))
             .map_err(|error| ApiError::new(error.code, format!("no permission to read the topic with id {id}")))?;
         Ok(name.clone())
     }
 }
 
-fn fetched(read: ReadResult) -> Fetched {
-    let ReadResult { batches, log_start, high_watermark, last_stable, aborted, .. } = read;
-    let aborted = aborted.into_iter().map(|aborted| (aborted.producer, aborted.first_offset)).collect();
-    Fetched { batches, log_start, high_watermark, last_stable, aborted }
+fn bytes_of(result: &Result<Fetched, Rejection>) -> usize {
+    result.iter().flat_map(|fetched| &fetched.batches).map(Bytes::len).sum()
 }

@@ -27,7 +27,7 @@ use crate::login::{LoginOptions, Mechanism, ScramCredential};
 use crate::topics::{NewTopic, TopicChange, TopicKey};
 use crate::webhooks::{Webhook, WebhookCaller};
 use crate::{Answer, Host, JoinGroup, Membership, OffsetSpec, ProduceCall, Producer, Publish, ReaderMemory};
-use crate::{RequestHead, Requests, ServiceOptions, SyncGroup};
+use crate::{FetchSession, RequestHead, Requests, ServiceOptions, SyncGroup};
 
 const TOPIC: &str = "secret-topic";
 const GROUP: &str = "secret-group";
@@ -68,7 +68,7 @@ macro_rules! rows {
     (@ $call:expr) => { $call.await };
 }
 
-const RECORDS: [Row; 13] = rows! { id;
+const RECORDS: [Row; 14] = rows! { id;
     produce(produce_call());
     publish(publish());
     publish_one(publish());
@@ -81,6 +81,7 @@ const RECORDS: [Row; 13] = rows! { id;
         permit: permit(),
     });
     fetch(&Fetch { topics: vec![(FetchTopic::Id(id), vec![FetchPartition::default()])], ..Fetch::default() });
+    fetch_in(&mut fetch_session(id), &Fetch::default());
     readable_topic(TOPIC) sync;
     find_offset(PARTITION, OffsetSpec::Latest, false);
     end_of_epoch(PARTITION, LeaderEpoch::new(0));
@@ -225,6 +226,12 @@ fn every_operation_is_in_the_test() {
     let tested: Vec<&str> = all().into_iter().map(|(name, _)| name).chain(NO_OPERATIONS).collect();
     found.retain(|name| !tested.contains(&name.as_str()));
     assert!(found.is_empty(), "add these operations to {}: {found:?}", file!());
+}
+
+fn fetch_session(id: TopicId) -> FetchSession {
+    let mut session = FetchSession::default();
+    session.set(&FetchTopic::Id(id), &[FetchPartition::default()]);
+    session
 }
 
 /// Creates the users, and something for each list. Returns the id of the topic.

@@ -1,0 +1,158 @@
+//! One partition of a fetch: what the client wants of it, its replica, and what was read.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_broker::partition::{ReadFrom, ReadResult};
+use highwater_types::{Offset, limits};
+
+use super::alarm::{Alarm, Woken};
+use super::{Limits, Lookup};
+use crate::local_replica::LocalReplica;
+use crate::traces::Delivered;
+use crate::{ApiError, FetchPartition, FetchTopic, Fetched, Rejection, Service};
+
+/// The maximum size of the records in one answer; a larger batch is still returned whole.
+const ANSWER_BYTES_MAX: usize = 2 * limits::READ_BYTES_MAX;
+
+pub(super) struct Partition {
+    pub(super) topic: Arc<FetchTopic>,
+    pub(super) wanted: FetchPartition,
+    /// `None` until the partition is looked up, and after an error.
+    source: Option<Box<Source>>,
+    /// True while the partition is in the queue of those to read.
+    pub(super) is_due: bool,
+    /// The result in the current request.
+    pub(super) result: Option<Result<ReadResult, Rejection>>,
+    /// What the client of a session was last told; `None` if that was nothing, or an error.
+    reported: Option<Marks>,
+}
+
+struct Source {
+    /// The replica led when it was looked up; committed records stay committed under every leader.
+    replica: LocalReplica,
+    from: Offset,
+    alarm: Option<Alarm>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Marks {
+    log_start: Offset,
+    high_watermark: Offset,
+    last_stable: Offset,
+}
+
+impl Partition {
+    pub(super) const fn new(topic: Arc<FetchTopic>, wanted: FetchPartition) -> Self {
+        Self { topic, wanted, source: None, is_due: false, result: None, reported: None }
+    }
+
+    /// Replaces what the client wants. Another epoch and an invalid offset need another lookup.
+    pub(super) fn change(&mut self, wanted: FetchPartition) {
+        match (&mut self.source, Offset::from_wire(wanted.offset)) {
+            (Some(source), Some(from)) if wanted.leader_epoch == self.wanted.leader_epoch => source.from = from,
+            _ => self.source = None,
+        }
+        self.wanted = wanted;
+    }
+
+    pub(super) fn reset(&mut self) {
+        (self.source, self.result) = (None, None);
+    }
+
+    fn found(&self) -> Option<&ReadResult> {
+        self.result.as_ref()?.as_ref().ok()
+    }
+
+    /// Returns the size of the records in the result.
+    pub(super) fn bytes(&self) -> usize {
+        self.found().map_or(0, |found| found.bytes)
+    }
+
+    /// Reads the partition for an answer that has `other_bytes` of other partitions.
+    pub(super) async fn read(&mut self, limits: Limits, other_bytes: usize, lookup: &mut Lookup<'_>) {
+        self.result = Some(self.try_read(limits, other_bytes, lookup).await);
+    }
+
+    async fn try_read(
+        &mut self,
+        Limits { bytes_max: allowed, view }: Limits,
+        other_bytes: usize,
+        lookup: &mut Lookup<'_>,
+    ) -> Result<ReadResult, Rejection> {
+        let source = self.take_source(lookup)?;
+        let (from, handle) = (source.from, &source.replica.handle);
+        let bytes_left = allowed.unwrap_or(0).min(ANSWER_BYTES_MAX).saturating_sub(other_bytes);
+        let bytes_max = self.wanted.bytes_max.min(bytes_left).min(limits::READ_BYTES_MAX);
+        let request = ReadFrom { from, bytes_max, bytes_min: 0, wait: Duration::ZERO, may_follow: true };
+        let found = handle.read_now(view, request).await.map_err(ApiError::from)?;
+        self.source = Some(source);
+        if found.bytes <= bytes_left || (other_bytes == 0 && allowed.is_some()) {
+            return Ok(found);
+        }
+        Ok(ReadResult { batches: Vec::new(), bytes: 0, next_offset: from, aborted: Vec::new(), ..found })
+    }
+
+    /// Returns the known replica if its alarm confirms that it still leads, and looks the partition up otherwise.
+    fn take_source(&mut self, lookup: &mut Lookup<'_>) -> Result<Box<Source>, Rejection> {
+        if let Some(mut source) = self.source.take() {
+            source.alarm = source.alarm.take().and_then(Alarm::rearm);
+            if source.alarm.is_some() {
+                return Ok(source);
+            }
+        }
+        let (replica, from) = lookup(&self.topic, &self.wanted)?;
+        Ok(Box::new(Source { replica, from, alarm: None }))
+    }
+
+    pub(super) fn needs_alarm(&self) -> bool {
+        self.source.as_ref().is_some_and(|source| source.alarm.is_none())
+    }
+
+    /// Arms an alarm for what happens after the last read. Returns false if the replica no longer serves this client.
+    pub(super) fn arm(&mut self, index: usize, woken: &Arc<Woken>) -> bool {
+        let (Some(source), Some(Ok(found))) = (&mut self.source, &self.result) else { return false };
+        source.alarm = Alarm::new(&source.replica.handle, self.wanted.leader_epoch, found.high_watermark, index, woken);
+        source.alarm.is_some()
+    }
+
+    /// Replaces a result by the rejection, if a lookup now fails.
+    pub(super) fn verify(&mut self, lookup: &mut Lookup<'_>) {
+        if self.found().is_some()
+            && let Err(rejection) = lookup(&self.topic, &self.wanted)
+        {
+            (self.source, self.result) = (None, Some(Err(rejection)));
+        }
+    }
+
+    /// Returns whether the next request can leave the partition to its alarm, because the client has all its records.
+    pub(super) fn is_idle(&self) -> bool {
+        let both = self.source.as_ref().zip(self.found());
+        both.is_some_and(|(source, found)| source.alarm.is_some() && source.from >= found.high_watermark)
+    }
+
+    /// Returns whether the start of the log differs from what the client was told. No alarm goes off for that.
+    pub(super) fn has_new_log_start(&self) -> bool {
+        let both = self.source.as_ref().zip(self.reported);
+        both.is_some_and(|(source, reported)| source.replica.log_start() != reported.log_start)
+    }
+
+    /// Takes the result for an answer, unless it has no records, no error, and the offsets that the client knows.
+    pub(super) fn deliver(&mut self, service: &Service) -> Option<Result<Fetched, Rejection>> {
+        let (result, reported) = (self.result.take()?, self.reported.take());
+        let ReadResult { batches, log_start, high_watermark, last_stable, aborted, .. } = match result {
+            Ok(found) => found,
+            Err(rejection) => return Some(Err(rejection)),
+        };
+        self.reported = Some(Marks { log_start, high_watermark, last_stable });
+        if batches.is_empty() && self.reported == reported {
+            return None;
+        }
+        if let Some(replica) = self.source.as_ref().map(|source| &source.replica) {
+            let place = (replica.topic.name.as_str(), replica.partition.get());
+            service.tracer().deliver(place, None, Delivered::Batches(&batches));
+        }
+        let aborted = aborted.into_iter().map(|aborted| (aborted.producer, aborted.first_offset)).collect();
+        Some(Ok(Fetched { batches, log_start, high_watermark, last_stable, aborted }))
+    }
+}
