@@ -139,7 +139,7 @@ struct Channels {
 /// The source of the messages.
 enum Source {
     Local(PartitionHandle),
-    Remote(RemoteStream<v1::WorkRequest, v1::WorkResponse>),
+    Remote(Box<RemoteStream<v1::WorkRequest, v1::WorkResponse>>),
 }
 
 /// The reason why a delivery left its source.
@@ -210,7 +210,7 @@ impl Delivery {
         let error = loop {
             let stopped = match self.source(&mut search, &channels).await {
                 Ok(Some(Source::Local(handle))) => self.serve_local(&handle, &mut channels).await,
-                Ok(Some(Source::Remote(stream))) => self.serve_remote(stream, &mut channels).await,
+                Ok(Some(Source::Remote(stream))) => self.serve_remote(*stream, &mut channels).await,
                 Ok(None) => return,
                 Err(error) => break error,
             };
@@ -235,7 +235,7 @@ impl Delivery {
             }
             let source = match search.next().await? {
                 Target::Local => self.service.led_partition(&self.topic, self.id.partition.get()).map(Source::Local),
-                Target::Leader(leader) => self.open_remote(leader).await.map(Source::Remote),
+                Target::Leader(leader) => self.open_remote(leader).await.map(Box::new).map(Source::Remote),
             };
             if let Some(source) = search.result(source)? {
                 return Ok(Some(source));

@@ -100,7 +100,7 @@ enum Source {
     /// The source is not chosen yet.
     None,
     Local(Reading),
-    Remote(RemoteStream<v1::ReadStreamRequest, v1::ReadResponse>),
+    Remote(Box<RemoteStream<v1::ReadStreamRequest, v1::ReadResponse>>),
 }
 
 /// The parameters of a local read, and its position.
@@ -177,7 +177,7 @@ impl Session<'_> {
                 let open = v1::ReadOpen { credit_bytes: u64::try_from(self.credit).unwrap_or(0), ..self.open.clone() };
                 let first = v1::ReadStreamRequest { kind: Some(Kind::Open(open)) };
                 let opened = self.service.nodes.open(leader, methods::READ_STREAM, first, CREDITS_WAITING_MAX).await;
-                opened.map(Source::Remote)
+                opened.map(Box::new).map(Source::Remote)
             }
         };
         if let Some(source) = self.search.result(source)? {
