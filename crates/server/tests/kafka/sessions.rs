@@ -284,7 +284,7 @@ async fn a_session_reports_a_wrong_epoch_and_a_leader_that_has_moved() {
                 // A new partition may still change its leader, which then answers with another code.
                 let checks_epoch = told(&reader.call(ahead)) == [(0, 75, -1, false)];
                 let recovers = reader.fetch(&[(0, 0)]) == [(0, 0, 0, false)];
-                (leads && checks_epoch && recovers).then(|| (router, reader))
+                (leads && checks_epoch && recovers).then_some((router, reader))
             })
         });
         reader.send(waiting());
