@@ -75,7 +75,7 @@ pub fn open_log(
     }
     if data.is_marked_damaged(key) {
         set_aside(data, key, group, "damage was found while it was open")?;
-    } else if data.votes().get(key).is_some() && !data.logs()?.contains(&key) {
+    } else if data.votes().get(key).is_some() && !data.has_log(key)? {
         tracing::error!(group, log = %key, "the log is missing, but this node has voted; it starts with an empty log");
         data.begin_recovery(key, "the log was missing")?;
     }
