@@ -43,6 +43,12 @@ pub enum ControllerError {
         /// The message about the disk.
         reason: String,
     },
+    /// The file of an idle log cannot be opened again. Nothing changed.
+    #[error("{reason}")]
+    NotOpened {
+        /// The file, its error, and what to do.
+        reason: String,
+    },
     /// The leadership or the node was lost while the change was in progress.
     #[error("the change was in progress when the controller stopped or lost its leadership; check whether it was made")]
     OutcomeUnknown,
@@ -68,6 +74,7 @@ impl ControllerError {
             Self::NotController { leader: None } | Self::Unreachable { .. } => ErrorCode::LeaderUnavailable,
             Self::Stopped => ErrorCode::ShuttingDown,
             Self::DiskFull { .. } => ErrorCode::DiskFull,
+            Self::NotOpened { .. } => ErrorCode::Overloaded,
             Self::OutcomeUnknown => ErrorCode::OutcomeUnknown,
             Self::StorageFailed { .. } => ErrorCode::StorageFailed,
             Self::WrongReply => ErrorCode::Internal,
@@ -87,6 +94,7 @@ impl From<Refusal> for ControllerError {
             Refusal::NotLeader { leader } => Self::NotController { leader },
             Refusal::Stopped => Self::Stopped,
             Refusal::DiskFull { reason } => Self::DiskFull { reason },
+            Refusal::NotOpened { reason } => Self::NotOpened { reason },
         }
     }
 }
@@ -97,6 +105,7 @@ impl From<ReserveError> for ControllerError {
             ReserveError::Closed => Self::Stopped,
             // This command has written nothing yet, but earlier writes may be lost.
             ReserveError::Poisoned(poisoned) => Self::StorageFailed { reason: poisoned.reason().to_owned() },
+            ReserveError::NotOpened(_) => Self::NotOpened { reason: error.to_string() },
             other => Self::DiskFull { reason: other.to_string() },
         }
     }

@@ -132,6 +132,7 @@ pub(super) fn to_error(error: &ControllerError) -> Error {
         ControllerError::Refused(_)
         | ControllerError::RefusedThere { .. }
         | ControllerError::DiskFull { .. }
+        | ControllerError::NotOpened { .. }
         | ControllerError::WrongReply => (Reason::Refused, 0),
     };
     let code = error.code().number();

@@ -22,6 +22,12 @@ pub enum CoordinatorError {
         /// The error of the disk.
         reason: String,
     },
+    /// The file of an idle log cannot be opened again. The request was not carried out.
+    #[error("{reason}")]
+    NotOpened {
+        /// The file, its error, and what to do.
+        reason: String,
+    },
     /// The coordinator may have moved to another node. The request may or may not have been carried out.
     #[error(
         "the group's coordinator changed before the request was committed; it may or may not have been carried out"
@@ -38,6 +44,7 @@ impl CoordinatorError {
             Self::NotCoordinator { leader: None } => ErrorCode::LeaderUnavailable,
             Self::Stopped => ErrorCode::ShuttingDown,
             Self::DiskFull { .. } => ErrorCode::DiskFull,
+            Self::NotOpened { .. } => ErrorCode::Overloaded,
             Self::OutcomeUnknown => ErrorCode::OutcomeUnknown,
         }
     }
@@ -49,6 +56,7 @@ impl From<Refusal> for CoordinatorError {
             Refusal::NotLeader { leader } => Self::NotCoordinator { leader },
             Refusal::Stopped => Self::Stopped,
             Refusal::DiskFull { reason } => Self::DiskFull { reason },
+            Refusal::NotOpened { reason } => Self::NotOpened { reason },
         }
     }
 }

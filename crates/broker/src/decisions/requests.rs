@@ -32,6 +32,8 @@ pub(crate) enum Refusal {
     Stopped,
     /// The disk has no room for the records of the request.
     DiskFull { reason: String },
+    /// The file of the log cannot be opened again.
+    NotOpened { reason: String },
 }
 
 impl From<ReadBarrierError> for Refusal {

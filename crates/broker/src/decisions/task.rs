@@ -185,6 +185,7 @@ impl<D: Decider> DecisionTask<D> {
         let needed = self.decider.claim(leading.in_flight.bytes() + D::LIMITS.headroom_bytes) + OWN_BYTES_MAX;
         self.log.reserve(needed).map_err(|error| match error {
             ReserveError::Closed | ReserveError::Poisoned(_) => Refusal::Stopped,
+            ReserveError::NotOpened(_) => Refusal::NotOpened { reason: error.to_string() },
             full => Refusal::DiskFull { reason: full.to_string() },
         })
     }

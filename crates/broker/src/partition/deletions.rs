@@ -13,7 +13,7 @@
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use highwater_storage::{EntryKind, framed_bytes};
+use highwater_storage::{EntryKind, ReserveError, framed_bytes};
 use highwater_types::{Offset, OffsetRange, Watermark};
 use tokio::sync::Semaphore;
 
@@ -101,6 +101,7 @@ impl Deleter {
             let needed = space.claim(Writes::Deletions, framed_bytes(PAYLOAD_BYTES)) + OWN_BYTES_MAX;
             let proposed = match log.reserve(needed) {
                 Ok(()) => replica.submit(proposal).await.await.map_err(DeleteError::from),
+                Err(error @ ReserveError::NotOpened(_)) => Err(DeleteError::NotOpened { reason: error.to_string() }),
                 Err(no_space) => Err(DeleteError::DiskFull { reason: no_space.to_string() }),
             };
             space.claim(Writes::Deletions, 0);

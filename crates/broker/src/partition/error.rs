@@ -46,6 +46,12 @@ pub enum AppendError {
         /// The error of the disk.
         reason: String,
     },
+    /// The file of an idle log cannot be opened again. Nothing was stored.
+    #[error("{reason}")]
+    NotOpened {
+        /// The file, its error, and what to do.
+        reason: String,
+    },
     /// The partition is stopping and takes no more batches. Nothing was stored.
     #[error("the partition is stopping; nothing was stored")]
     Stopped,
@@ -68,7 +74,7 @@ impl AppendError {
             Self::NotLeader { leader: Some(_) } => ErrorCode::NotLeader,
             Self::NotLeader { leader: None } | Self::NoTransaction | Self::OutOfTurn => ErrorCode::LeaderUnavailable,
             Self::KeyReused => ErrorCode::InvalidRequest,
-            Self::TooManyTransactions | Self::TooManyKeys => ErrorCode::Overloaded,
+            Self::TooManyTransactions | Self::TooManyKeys | Self::NotOpened { .. } => ErrorCode::Overloaded,
             Self::Sequence(refusal) => refusal.code(),
             Self::DiskFull { .. } | Self::BelowFloor(_) => ErrorCode::DiskFull,
             Self::Stopped => ErrorCode::ShuttingDown,
@@ -112,6 +118,12 @@ pub enum DeleteError {
         /// The error of the disk.
         reason: String,
     },
+    /// The file of an idle log cannot be opened again. Nothing was deleted.
+    #[error("{reason}")]
+    NotOpened {
+        /// The file, its error, and what to do.
+        reason: String,
+    },
     /// The partition is stopping. Nothing was deleted.
     #[error("the partition is stopping; nothing was deleted")]
     Stopped,
@@ -129,6 +141,7 @@ impl DeleteError {
             Self::NotLeader { leader: None } => ErrorCode::LeaderUnavailable,
             Self::OffsetOutOfRange { .. } => ErrorCode::OffsetOutOfRange,
             Self::DiskFull { .. } => ErrorCode::DiskFull,
+            Self::NotOpened { .. } => ErrorCode::Overloaded,
             Self::Stopped => ErrorCode::ShuttingDown,
             Self::OutcomeUnknown => ErrorCode::OutcomeUnknown,
         }

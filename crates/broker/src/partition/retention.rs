@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 
 use highwater_groups::queue::GroupId;
 use highwater_metadata::{QueueRetention, TopicSettings};
-use highwater_storage::RetentionPolicy;
+use highwater_storage::{ReserveError, RetentionPolicy};
 use highwater_types::Offset;
 
 use super::Partition;
@@ -60,7 +60,9 @@ impl Partition {
             let ends = [end_by(&policy, committed), end_by(&binding, committed), open_end];
             self.prepare_queues(ends.map(|end| end.map(|boundary| boundary.next_offset))).await;
         }
-        let waits = |below| self.handle.queues.dead_in_log(below) > 0 && log.reserve(SPACE_TO_WAIT_BYTES).is_ok();
+        // Only a lack of space justifies deleting dead letters that have no copy yet.
+        let has_space = || matches!(log.reserve(SPACE_TO_WAIT_BYTES), Ok(()) | Err(ReserveError::NotOpened(_)));
+        let waits = |below| self.handle.queues.dead_in_log(below) > 0 && has_space();
         let needed_from = self.handle.queues.done_below(&QueueRetention::Interest).filter(|_| !is_full);
         let by_policy = end_by(&policy, needed_from.unwrap_or(committed)).filter(|end| !waits(end.next_offset));
         // Uses this replica's own state, which holds only what is committed.

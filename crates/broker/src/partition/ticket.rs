@@ -160,7 +160,7 @@ impl Future for AppendTicket {
         if let Stage::Confirmed(Confirmation(confirmed)) = &mut ticket.stage {
             ready!(confirmed.as_mut().poll(cx)).map_err(|refusal| match refusal {
                 Refusal::NotLeader { leader } => AppendError::NotLeader { leader },
-                Refusal::Stopped | Refusal::DiskFull { .. } => AppendError::Stopped,
+                Refusal::Stopped | Refusal::DiskFull { .. } | Refusal::NotOpened { .. } => AppendError::Stopped,
             })?;
         }
         Poll::Ready(Ok(ticket.ack))

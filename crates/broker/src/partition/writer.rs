@@ -306,6 +306,7 @@ impl Writer {
             Ok(()) => None,
             Err(ReserveError::Closed) => Some(AppendError::Stopped),
             Err(ReserveError::Poisoned(reason)) => Some(AppendError::StorageFailed { reason: reason.to_string() }),
+            Err(error @ ReserveError::NotOpened(_)) => Some(AppendError::NotOpened { reason: error.to_string() }),
             Err(no_space) => Some(AppendError::DiskFull { bytes, reason: no_space.to_string() }),
         }
     }

@@ -23,6 +23,12 @@ pub enum QueueError {
         /// The error of the disk.
         reason: String,
     },
+    /// The file of an idle log cannot be opened again. The request was not carried out.
+    #[error("{reason}")]
+    NotOpened {
+        /// The file, its error, and what to do.
+        reason: String,
+    },
     /// The partition has no queue group of this name.
     #[error("this topic has no queue group '{group}'; create it with 'highwater queue set', or start a worker")]
     UnknownGroup {
@@ -55,6 +61,7 @@ impl QueueError {
             Self::NotLeader { leader: None } => ErrorCode::LeaderUnavailable,
             Self::Stopped => ErrorCode::ShuttingDown,
             Self::DiskFull { .. } => ErrorCode::DiskFull,
+            Self::NotOpened { .. } => ErrorCode::Overloaded,
             Self::UnknownGroup { .. } => ErrorCode::UnknownGroup,
             Self::Config { .. } => ErrorCode::InvalidConfig,
             Self::TooManyGroups { .. } => ErrorCode::GroupLimit,
@@ -69,6 +76,7 @@ impl From<Refusal> for QueueError {
             Refusal::NotLeader { leader } => Self::NotLeader { leader },
             Refusal::Stopped => Self::Stopped,
             Refusal::DiskFull { reason } => Self::DiskFull { reason },
+            Refusal::NotOpened { reason } => Self::NotOpened { reason },
         }
     }
 }

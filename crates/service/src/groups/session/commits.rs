@@ -139,8 +139,8 @@ impl Commits {
                 Outcome::Answered(answer, Committed::default())
             }
             Ok(other) => Outcome::Over(mismatched(&other)),
-            Err(full @ CoordinatorError::DiskFull { .. }) => {
-                let answer = answered(Vec::new(), Some(&full.into()));
+            Err(refused @ (CoordinatorError::DiskFull { .. } | CoordinatorError::NotOpened { .. })) => {
+                let answer = answered(Vec::new(), Some(&refused.into()));
                 Outcome::Answered(answer, Committed::default())
             }
             Err(error) => Outcome::Over(error.into()),
