@@ -18,6 +18,7 @@ from .server import Server
 Start = Callable[[Server], None]
 IDLE_AFTER_SECONDS = 1.0
 MANY_PARTITIONS_SHARE = 0.13
+THREE_NODES_MANY_PARTITIONS_SHARE = 0.35
 
 
 @dataclass(frozen=True)
@@ -58,9 +59,11 @@ class Parts:
 
     def three_nodes(self, deadline: float) -> None:
         """Measure the loads over Kafka's protocol on three nodes."""
+        reserved = THREE_NODES_MANY_PARTITIONS_SHARE * (deadline - time.monotonic())
         with self._running(3, plan.HIGHWATER, plan.KAFKA) as servers:
             self._warm_up(servers.get(plan.KAFKA), plan.THREE_NODES_WARM_UP)
-            self._measure_logs(servers, plan.THREE_NODES, deadline)
+            self._measure_logs(servers, plan.THREE_NODES, deadline - reserved)
+            self._measure_logs(servers, plan.THREE_NODES_MANY_PARTITIONS, deadline)
 
     def _measure_logs(self, servers: Mapping[str, Server | RunError], loads: plan.LogLoads, deadline: float) -> None:
         cases: dict[str, dict[str, Measure]] = {load: {} for load in loads}

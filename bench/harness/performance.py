@@ -14,9 +14,9 @@ from .results import Results, read_results
 
 # Each part in the order in which they run, with the share of the time limit by which it has to end.
 PARTS = {
-    "start": (Parts.start, 0.12),
-    "queues": (Parts.queues, 0.25),
-    "three-nodes": (Parts.three_nodes, 0.48),
+    "start": (Parts.start, 0.10),
+    "queues": (Parts.queues, 0.21),
+    "three-nodes": (Parts.three_nodes, 0.56),
     "one-node": (Parts.one_node, 0.98),
 }
 
@@ -27,7 +27,7 @@ def parse_arguments() -> argparse.Namespace:
     add = parser.add_argument
     add("--binary", type=options.executable, help="Highwater's binary (default: that of `cargo build --release`)")
     add("--seconds", type=options.positive, default=2, help="measured time of each run (default: %(default)s)")
-    add("--minutes", type=options.positive, default=10, help="time limit, which drops rounds (default: %(default)s)")
+    add("--minutes", type=options.positive, default=12, help="time limit, which drops rounds (default: %(default)s)")
     add("--only", choices=PARTS, help="measure one part, and print its tables instead of writing the pages")
     instead = parser.add_mutually_exclusive_group().add_argument
     instead("--install", action="store_true", help="install the load generator and the other servers, and exit")

@@ -37,6 +37,7 @@ THREE_NODES: LogLoads = {
     "replicated-16": ("produce", "-replicas 3 -partitions 16", DEFAULTS),
     "replicated-100": ("produce", "-replicas 3 -partitions 100", DEFAULTS),
 }
+THREE_NODES_MANY_PARTITIONS: LogLoads = {"replicated-1000": ("produce", "-replicas 3 -partitions 1000 -keep", DEFAULTS)}
 
 # Kafka gets these loads unmeasured first. Small requests make the JVM compile the paths that run once per request.
 ONE_NODE_WARM_UP = [

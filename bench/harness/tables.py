@@ -27,6 +27,7 @@ LATENCY: list[Row] = [("p50", "latency", "p50_ms"), ("p99", "latency", "p99_ms")
 REPLICATED: list[Row] = [
     ("produce, 16 partitions", "replicated-16", RATE),
     ("produce, 100 partitions", "replicated-100", RATE),
+    ("produce, 1,000 partitions", "replicated-1000", RATE),
 ]
 COST: list[Row] = [
     ("produce, 1 partition", "produce-1", CPU),

@@ -13,7 +13,7 @@ from harness.results import Results, Series, read_results
 
 FIGURES = ("records_per_s", "server_cpu_s_per_gib", "p50_ms", "p99_ms", "published_per_s")
 FIGURES += ("first_message_s", "resident_mib")
-LOG_LOADS = plan.ONE_NODE | plan.MANY_PARTITIONS | plan.THREE_NODES
+LOG_LOADS = plan.ONE_NODE | plan.MANY_PARTITIONS | plan.THREE_NODES | plan.THREE_NODES_MANY_PARTITIONS
 
 
 def series(*values, failures=()):
