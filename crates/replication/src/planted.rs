@@ -8,6 +8,10 @@
 pub enum Bug {
     /// A vote is granted before it is on disk.
     VoteNotSynced,
+    /// A leader in its steady state takes one acknowledgement for a majority.
+    MinorityCommits,
+    /// A core is resumed on entries that are not synced, and takes them for durable.
+    ResumedBeforeSync,
     /// The end of a partition is returned without a check that this replica still leads.
     StaleEnd,
     /// A request whose connection broke counts as not carried out.

@@ -4,8 +4,10 @@
 //! the bulk lane that are sent or queued never exceed its byte budget.
 
 use std::collections::BTreeMap;
+use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -52,10 +54,13 @@ pub(crate) struct Answer {
 
 impl Answer {
     pub(crate) async fn get(&mut self) -> Result<Frame, PeerError> {
-        match (&mut self.reply).await {
-            Ok(reply) => reply,
-            Err(_) => Err(PeerError::lost(&self.address, "it was closed")),
-        }
+        std::future::poll_fn(|cx| self.poll_get(cx)).await
+    }
+
+    pub(crate) fn poll_get(&mut self, cx: &mut Context<'_>) -> Poll<Result<Frame, PeerError>> {
+        Pin::new(&mut self.reply)
+            .poll(cx)
+            .map(|reply| reply.unwrap_or_else(|_| Err(PeerError::lost(&self.address, "it was closed"))))
     }
 
     /// Returns the answer, if it has arrived.
@@ -75,12 +80,11 @@ impl LinkHandle {
             }
             Lane::Bulk => (&self.bulk, Some(self.budget.acquire(bytes).await.map_err(|_| self.gone())?)),
         };
+        // Nothing is awaited after this, so a caller that gives up leaves no request behind that is never answered.
+        let place = queue.reserve().await.map_err(|_| self.gone())?;
         let (answered, reply) = oneshot::channel();
         let id = self.pending.add(Waiting { answered, _permit: permit }).ok_or_else(|| self.gone())?;
-        if queue.send((Message { id, kind, body }, timing)).await.is_err() {
-            self.pending.take(id);
-            return Err(self.gone());
-        }
+        place.send((Message { id, kind, body }, timing));
         Ok(Answer { address: Arc::clone(&self.address), reply })
     }
 

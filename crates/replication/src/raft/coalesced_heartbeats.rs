@@ -14,20 +14,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
-use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
-use futures_util::{StreamExt, stream};
 use highwater_storage::LogKey;
 use highwater_types::NodeId;
 use tokio::time::Instant;
 
 use super::election_timer::{Action, IdleState};
+use super::inbox::Input;
 use super::network::PeerNetwork;
 use super::raft_groups::RaftGroups;
-use super::replica_timer::ReplicaTimer;
 use super::wire::{self, Reply};
 use crate::clock::Clock;
 use crate::peer::{Lane, Peers, Timing};
@@ -41,12 +40,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum number of Raft groups in one message.
 const GROUPS_MAX: usize = 2_000;
 
-/// The maximum number of concurrent commands to campaign or to send heartbeats. A command waits only while the queue of
-/// its core is full.
-const COMMANDS_MAX: usize = 256;
-
 type IdleGroups = Vec<(LogKey, IdleState)>;
-type DueActions = Vec<(Arc<ReplicaTimer>, Action)>;
 
 /// A coalesced heartbeat to one node, and the Raft groups about which the node did not agree.
 struct Answered {
@@ -77,14 +71,12 @@ impl PeerNetwork {
         let mut sends = false;
         while let Some(groups) = groups.upgrade() {
             sends = !sends;
-            let (actions, idle) = check_all(&groups, clock.instant());
-            for (node, idle) in idle {
+            for (node, idle) in check_all(&groups, clock.instant()) {
                 if let Some(peers) = peers.clone().filter(|_| sends && busy.insert(node)) {
                     unanswered.push(send(peers, node, idle, clock.instant()));
                 }
             }
-            let acting = stream::iter(actions).for_each_concurrent(COMMANDS_MAX, |(timer, action)| timer.act(action));
-            let round = async { tokio::join!(acting, tokio::time::sleep(CHECK_INTERVAL)) };
+            let round = tokio::time::sleep(CHECK_INTERVAL);
             tokio::pin!(round);
             loop {
                 tokio::select! {
@@ -97,7 +89,7 @@ impl PeerNetwork {
                             note(&groups, answered);
                         });
                     }
-                    _ = &mut round => break,
+                    () = &mut round => break,
                 }
             }
         }
@@ -105,21 +97,21 @@ impl PeerNetwork {
     }
 }
 
-/// Checks the timers of all replicas. Returns the actions that are due, and the idle Raft groups to report to each other
-/// node.
-fn check_all(groups: &RaftGroups, now: Instant) -> (DueActions, BTreeMap<NodeId, IdleGroups>) {
-    let (mut actions, mut to_report) = (Vec::new(), BTreeMap::<_, IdleGroups>::new());
-    groups.for_each(|key, group| {
+/// Checks the timers of all replicas, and does what is due. Returns the idle Raft groups to report to each other node.
+fn check_all(groups: &RaftGroups, now: Instant) -> BTreeMap<NodeId, IdleGroups> {
+    let mut to_report = BTreeMap::<_, IdleGroups>::new();
+    groups.for_each_timed(|key, group| {
         let (action, idle) = group.timer.check(now);
-        let is_able = action != Action::Campaign || group.is_able_to_lead();
-        if action != Action::Nothing && is_able {
-            actions.push((Arc::clone(&group.timer), action));
+        match action {
+            Action::Heartbeat => group.inbox.notify(Input::Heartbeat),
+            Action::Campaign if group.is_able_to_lead() => group.inbox.notify(Input::Campaign),
+            Action::Campaign | Action::Nothing => {}
         }
         if let Some((idle, others)) = idle {
             others.into_iter().for_each(|node| to_report.entry(node).or_default().push((key, idle)));
         }
     });
-    (actions, to_report)
+    to_report
 }
 
 /// Reports idle Raft groups to a node, in as many messages as they take.

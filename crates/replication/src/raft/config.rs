@@ -4,19 +4,28 @@
 //! openraft's defaults.
 //! Never: reads a user setting: a cluster whose nodes disagree about these values has no leader.
 
+use std::time::Duration;
+
 use highwater_storage::JOINED_ENTRIES_MAX;
 use openraft::{Config, SnapshotPolicy};
 
 /// The timeout of a heartbeat, in milliseconds. The [timer](super::election_timer) decides when heartbeats are sent.
-const HEARTBEAT_MS: u64 = 400;
+pub(super) const HEARTBEAT_MS: u64 = 400;
 /// The lower end of openraft's range of election timeouts. It has no effect, because the core campaigns only on
 /// request.
 const ELECTION_MS_MIN: u64 = ELECTION_MS_MAX - 100;
 /// The lease of a leader, in milliseconds: for this long after its last message, the cores vote for no other candidate.
 pub(super) const ELECTION_MS_MAX: u64 = 800;
+pub(super) const LEADER_LEASE: Duration = Duration::from_millis(ELECTION_MS_MAX);
+/// The maximum number, and the maximum size, of unanswered appends of one Raft group to one peer.
+pub(super) const IN_FLIGHT_MAX: usize = 64;
+pub(super) const IN_FLIGHT_BYTES_MAX: usize = 8 * 1024 * 1024;
+/// The time that a request with only a new commit index waits for entries to travel with. Only reads at a follower
+/// notice.
+pub(super) const COMMIT_LINGER: Duration = Duration::from_millis(5);
 
 /// Returns the configuration of the Raft group that messages call `group`.
-pub(super) fn config(group: &str) -> Config {
+pub(super) fn config(group: &str, keeps_leading: bool) -> Config {
     Config {
         cluster_name: group.to_owned(),
         heartbeat_interval: HEARTBEAT_MS,
@@ -32,8 +41,8 @@ pub(super) fn config(group: &str) -> Config {
         enable_tick: false,
         // The leader repairs a replica that lost an unacknowledged tail.
         allow_log_reversion: Some(true),
-        // A restarted leader has to win a new term, so that one leader epoch never spans a restart.
-        enable_leader_restore: Some(false),
+        // Only a resumed core continues its term, so that one leader epoch never spans a restart of the process.
+        enable_leader_restore: Some(keeps_leading),
         ..Config::default()
     }
 }

@@ -28,7 +28,7 @@ use std::time::Duration;
 use highwater_types::{LogIndex, NodeId, Term};
 use tokio::time::Instant;
 
-use super::config::ELECTION_MS_MAX;
+use super::config::{ELECTION_MS_MAX, LEADER_LEASE};
 use crate::runtime::pseudo_random;
 
 /// The time without writes after which a Raft group may become quiet.
@@ -67,7 +67,7 @@ pub(super) struct IdleState {
     pub(super) last: LogIndex,
 }
 
-/// The role of a replica, as its metrics show it.
+/// The role of a replica, as its view shows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Role {
     Leader {
@@ -116,7 +116,7 @@ impl LeaderContact {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Action {
     Nothing,
-    /// Make the core send heartbeats.
+    /// Send heartbeats.
     Heartbeat,
     /// Make the core campaign.
     Campaign,
@@ -272,10 +272,21 @@ impl ElectionTimer {
     }
 
     /// Returns whether this replica refuses to support a candidate, because its leader is alive. Only coalesced heartbeats
-    /// count here; the core judges the appends that it received.
+    /// count here; see [`Self::is_leased`] for appends.
     pub(super) fn refuses_candidate(&self, candidate: NodeId, now: Instant) -> bool {
         let heartbeat = self.contact.filter(|contact| contact.is_heartbeat && contact.leader != candidate);
         heartbeat.is_some_and(|contact| now.duration_since(contact.at) < LEASE)
+    }
+
+    /// Returns whether the leader of this term has made contact recently.
+    pub(super) fn hears_leader(&self, term: Term, now: Instant) -> bool {
+        let lease = |contact: &LeaderContact| if contact.is_heartbeat { LEASE } else { LEADER_LEASE };
+        self.contact.is_some_and(|contact| contact.term == term && now < contact.at + lease(&contact))
+    }
+
+    /// Returns whether the lease from the last append of this term lasts.
+    pub(super) fn is_leased(&self, term: Term, now: Instant) -> bool {
+        self.hears_leader(term, now) && self.contact.is_some_and(|contact| !contact.is_heartbeat)
     }
 
     /// Forgets the leader, which gives up its place: an election may begin at any time.

@@ -12,6 +12,7 @@ use highwater_types::{LogIndex, NodeId};
 use openraft::async_runtime::watch::WatchReceiver;
 
 use super::replica::Replica;
+use super::types::Raft;
 
 /// The number of entries that the target may lack when the leader begins to hold back writes.
 const LAG_MAX: u64 = 16 * 1024;
@@ -87,9 +88,9 @@ impl Replica {
                 return Err(TransferError::Lagging { to, matched: progress.and_then(|peer| peer.matched) });
             }
             let _pause = self.pause_writes().ok_or(TransferError::InProgress)?;
-            self.renew_lease().await;
-            self.wait_until_complete(to).await?;
-            self.raft().trigger().transfer_leader(to.get()).await.map_err(|_| TransferError::Stopped)?;
+            let core = self.leading_core().await.map_err(|_| TransferError::Stopped)?;
+            self.wait_until_complete(&core, to).await?;
+            core.trigger().transfer_leader(to.get()).await.map_err(|_| TransferError::Stopped)?;
             let mut leadership = self.leadership();
             let gone = leadership.wait_for(|now| now.term > led.term && now.leader.is_some());
             match tokio::time::timeout(ELECTION_TIMEOUT, gone).await {
@@ -102,8 +103,8 @@ impl Replica {
 
     /// Waits until `to` has every entry of this log. Only entries that were already on their way are still added
     /// meanwhile.
-    async fn wait_until_complete(&self, to: NodeId) -> Result<(), TransferError> {
-        let mut metrics = self.raft().metrics();
+    async fn wait_until_complete(&self, core: &Raft, to: NodeId) -> Result<(), TransferError> {
+        let mut metrics = core.metrics();
         let mut matched = None;
         let wait = async {
             loop {

@@ -12,18 +12,17 @@
 //!   offset of the next record is known.
 //! - The committed index is not saved: after a start, the leader's commit index decides what is applied.
 //!
-//! The core's task makes appends inline (`docs/adr/020`). Truncation and purge sync the disk, so they run on other
+//! Appends are made inline (`docs/adr/020`). Truncation and purge sync the disk, so they run on other
 //! threads.
 
 use std::collections::VecDeque;
 use std::fmt::Debug;
 use std::io;
-use std::ops::{Bound, RangeBounds};
+use std::ops::{Bound, RangeBounds, RangeInclusive};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use futures_util::future::Either;
-use futures_util::stream::{self, Stream, StreamExt};
+use futures_util::stream::{self, Stream};
 use highwater_storage::{Boundary, Entry, EntryKind, Log, LogError, LogKey, NewEntry, OnDurable, ReadError, VoteFile};
 use highwater_types::batch;
 use highwater_types::{EntryId, LogIndex, NodeId, Offset, OffsetRange};
@@ -36,6 +35,7 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 use super::power_loss::VotersLoss;
 use super::proposal_guard::ProposalGuard;
 use super::sync_timer::SyncTimer;
+use super::term_ends::TermEnds;
 use super::types::{Appended, Command, LogId, RaftEntry, TypeConfig, Vote, entry_id, log_id};
 use super::unapplied::{Unapplied, placed};
 use super::{codec, joined};
@@ -45,7 +45,7 @@ use crate::runtime;
 use crate::sync::lock;
 
 /// The maximum size of the entries that one read for replication returns. One larger entry is returned whole.
-const REPLICATE_BYTES_MAX: usize = 2 * 1024 * 1024;
+pub(super) const REPLICATE_BYTES_MAX: usize = 2 * 1024 * 1024;
 
 /// The maximum number of entries that one read for replication returns. A run of joined entries counts as one.
 pub(super) const REPLICATE_ENTRIES_MAX: u64 = 300;
@@ -63,6 +63,7 @@ pub(crate) struct LogStore {
     installed: Installed,
     sync_timer: SyncTimer,
     unapplied: Unapplied,
+    term_ends: TermEnds,
     /// This node, and what its voters may have lost.
     candidate: Option<(NodeId, VotersLoss)>,
     /// The last field, so that the log is already released when the task tracker reports that this token is gone.
@@ -103,7 +104,18 @@ impl LogStore {
         alive: TaskTrackerToken,
     ) -> Self {
         let (sync_timer, unapplied) = (SyncTimer::new(log.clone()), Unapplied::default());
-        Self { key, log, votes, clock, installed, sync_timer, unapplied, candidate: None, _alive: alive }
+        Self {
+            key,
+            log,
+            votes,
+            clock,
+            installed,
+            sync_timer,
+            unapplied,
+            term_ends: TermEnds::default(),
+            candidate: None,
+            _alive: alive,
+        }
     }
 
     /// Lets the terms that `node` wins begin above the offsets that its voters may have lost.
@@ -116,16 +128,49 @@ impl LogStore {
     fn gap_for(&self, blank: EntryId) -> Option<Bytes> {
         let ((node, loss), state) = (self.candidate.as_ref()?, self.log.state());
         let lost_below = loss.in_term(blank.term).max(self.log.lost_below()).filter(|below| *below > state.log_end)?;
-        let leader = codec::decode_vote(self.votes.get(self.key)?).ok()?.leader_id;
+        let leader = self.vote().ok()??.leader_id;
         let begins_own_term =
             (leader.term, leader.voted_for) == (blank.term.get(), node.get()) && state.last?.term < blank.term;
         batch::gap(OffsetRange::new(state.log_end, lost_below), self.clock.now())
             .filter(|_| begins_own_term && !is_planted(Bug::OffsetsReused))
     }
 
-    #[cfg(test)]
-    pub(crate) fn log(&self) -> &Log {
+    pub(crate) const fn log(&self) -> &Log {
         &self.log
+    }
+
+    /// Returns the last vote that was saved.
+    pub(super) fn vote(&self) -> io::Result<Option<Vote>> {
+        self.votes.get(self.key).map(codec::decode_vote).transpose().map_err(io::Error::other)
+    }
+
+    /// Appends entries with one write, and returns the offset of their first record.
+    pub(super) fn write(&self, entries: &[NewEntry], on_durable: OnDurable) -> io::Result<Offset> {
+        let appended = self.log.append(entries, self.clock.now(), Some(on_durable)).map_err(io::Error::other)?;
+        self.unapplied.appended(entries, appended.base_offset);
+        if let Some(delay) = appended.sync_within {
+            self.sync_timer.start(delay);
+        }
+        Ok(appended.base_offset)
+    }
+
+    /// Waits until the log has released all appends.
+    pub(super) async fn until_released(&self) -> io::Result<()> {
+        let state = self.log.state();
+        if state.flushed.map(|flushed| flushed.id) == state.last {
+            return Ok(());
+        }
+        let (on_durable, is_durable) = durable();
+        self.write(&[], on_durable)?;
+        is_durable.await
+    }
+
+    /// Returns the entries of a range as the state machine needs them. An error is the last item.
+    pub(super) fn to_apply(&self, next: u64, below: u64) -> impl Iterator<Item = io::Result<RaftEntry>> + use<> {
+        let headers = self.unapplied.take(next, below);
+        let stored = headers.is_none().then(|| self.entries(next, below));
+        let entries = headers.into_iter().flatten().map(Ok).chain(stored.into_iter().flatten());
+        entries.map(move |entry| to_applied_entry(entry?, below))
     }
 
     fn read(&self, from: u64, below: u64, bytes_max: usize) -> io::Result<Vec<Entry>> {
@@ -155,7 +200,7 @@ impl LogStore {
     }
 
     /// Returns the first entries of a range, as many as one request to another replica carries.
-    fn for_replication(&self, mut next: u64, below: u64) -> io::Result<Vec<RaftEntry>> {
+    pub(super) fn for_replication(&self, mut next: u64, below: u64) -> io::Result<Vec<RaftEntry>> {
         let (mut entries, mut count, mut bytes) = (Vec::new(), 0, 0);
         loop {
             let read = self.read(next, below.min(next + REPLICATE_ENTRIES_MAX - count), REPLICATE_BYTES_MAX)?;
@@ -226,7 +271,7 @@ fn missing(index: u64) -> io::Error {
 }
 
 /// Converts an entry for the log, and returns the channel of the proposer that waits for its position.
-fn to_log_entry(entry: RaftEntry) -> (NewEntry, Option<oneshot::Sender<Appended>>) {
+pub(super) fn to_log_entry(entry: RaftEntry) -> (NewEntry, Option<oneshot::Sender<Appended>>) {
     let id = entry_id(&entry.log_id());
     let new = |kind, payload| NewEntry { id, kind, payload, expected_base_offset: None };
     match entry.payload {
@@ -283,11 +328,13 @@ impl RaftLogReader<TypeConfig> for LogStore {
             Bound::Included(start) => *start,
             _ => first,
         };
-        let entries = match self.unapplied.take(next, below) {
-            Some(headers) => Either::Left(stream::iter(headers).map(Ok)),
-            None => Either::Right(stream::iter(self.entries(next, below))),
-        };
-        entries.map(move |entry| to_applied_entry(entry?, below))
+        stream::iter(self.to_apply(next, below))
+    }
+
+    async fn get_key_log_ids(&mut self, range: RangeInclusive<LogId>) -> io::Result<Vec<LogId>> {
+        let id_at = |index: u64| self.id_at(LogIndex::new(index))?.ok_or_else(|| missing(index));
+        let ends = self.term_ends.find(entry_id(range.start()), entry_id(range.end()), id_at)?;
+        Ok(ends.into_iter().map(log_id).collect())
     }
 
     async fn try_get_log_entries<RB>(&mut self, range: RB) -> io::Result<Vec<RaftEntry>>
@@ -308,7 +355,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
-        self.votes.get(self.key).map(codec::decode_vote).transpose().map_err(io::Error::other)
+        self.vote()
     }
 }
 
@@ -336,20 +383,13 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
-        let (saved, is_saved) = oneshot::channel();
-        let on_durable: OnDurable = Box::new(move |outcome| {
-            // The receiver is gone if the Raft group was stopped meanwhile.
-            let _ = saved.send(outcome);
-        });
+        let (on_durable, is_durable) = durable();
         self.log.request_sync();
         self.votes.save(self.key, codec::encode_vote(vote), on_durable);
         if is_planted(Bug::VoteNotSynced) {
             return Ok(());
         }
-        match is_saved.await {
-            Ok(outcome) => outcome.map_err(io::Error::other),
-            Err(_) => Err(io::Error::other("the flusher stopped before the vote was durable")),
-        }
+        is_durable.await
     }
 
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig>) -> io::Result<()>
@@ -365,19 +405,21 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             (first.kind, first.payload) = (EntryKind::Data, gap);
         }
         let on_durable: OnDurable = Box::new(move |outcome| callback.io_completed(outcome.map_err(io::Error::other)));
-        let appended = self.log.append(&entries, self.clock.now(), Some(on_durable)).map_err(io::Error::other)?;
-        self.unapplied.appended(&entries, appended.base_offset);
-        if let Some(delay) = appended.sync_within {
-            self.sync_timer.start(delay);
+        if let (Some(last), Some(first)) = (self.log.state().last, entries.first())
+            && last.term < first.id.term
+        {
+            self.term_ends.note(last);
         }
+        let base_offset = self.write(&entries, on_durable)?;
         if listeners.iter().any(Option::is_some) {
-            report_positions(&entries, listeners, appended.base_offset);
+            report_positions(&entries, listeners, base_offset);
         }
         Ok(())
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
         let from = last.map_or(LogIndex::new(0), |last| LogIndex::new(last.index).next());
+        self.term_ends.truncate_from(from);
         let log = self.log.clone();
         blocking(move || log.truncate_from(from)).await?.map_err(io::Error::other)
     }
@@ -408,6 +450,15 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             ))),
         }
     }
+}
+
+/// Returns a callback for the flusher, and a future of its outcome.
+fn durable() -> (OnDurable, impl Future<Output = io::Result<()>>) {
+    let (sender, outcome) = oneshot::channel();
+    // The receiver is gone if the Raft group was stopped meanwhile.
+    let on_durable: OnDurable = Box::new(move |outcome| drop(sender.send(outcome)));
+    let stopped = |_| io::Error::other("the flusher stopped before the write was durable");
+    (on_durable, async move { outcome.await.map_err(stopped)?.map_err(io::Error::other) })
 }
 
 /// Runs work that syncs the disk on the blocking threads.

@@ -169,14 +169,14 @@ impl Replica {
         if !led.is_leader {
             return Err(MembershipError::NotLeader { leader: led.leader });
         }
-        Ok(Members::of(&self.raft().metrics().borrow_watched().membership_config))
+        Ok(self.raft_group().view.read(|view| Members::of(&view.members)))
     }
 
     /// Commits one step of a change.
     async fn commit(&self, change: ChangeMembers<u64, ()>, retain: bool) -> Result<(), MembershipError> {
         self.make_room_for_own().map_err(|no_space| MembershipError::NoSpace { reason: no_space.to_string() })?;
-        self.renew_lease().await;
-        let done = tokio::time::timeout(COMMIT_TIMEOUT, self.raft().change_membership(change, retain)).await;
+        let core = self.leading_core().await.map_err(|_| MembershipError::Stopped)?;
+        let done = tokio::time::timeout(COMMIT_TIMEOUT, core.change_membership(change, retain)).await;
         match done {
             Err(_) => Err(MembershipError::TimedOut),
             Ok(Ok(_)) => Ok(()),
@@ -189,8 +189,9 @@ impl Replica {
     async fn wait_until_caught_up(&self, node: NodeId) -> Result<(), MembershipError> {
         let progress = || self.progress_of(node).ok_or(MembershipError::NotLeader { leader: None });
         let mut now = progress()?;
+        let core = self.core().await.map_err(|_| MembershipError::Stopped)?;
         let catching_up = async {
-            let mut metrics = self.raft().metrics();
+            let mut metrics = core.metrics();
             while !is_near(now) {
                 let before = now.matched;
                 let advancing = async {

@@ -4,9 +4,9 @@
 //! Never: interprets an entry; the [`GroupState`] does.
 //!
 //! ```text
-//!   propose ──► replica ──► openraft core ──► log_store ──► storage::Log ──► flush round
-//!                  ▲              │  commit                                      │
-//!                  └── answer ── state_machine ◄──── entries from the log ◄──────┘
+//!   propose ──► replica ──► driver: steady, or openraft's core ──► log_store ──► storage::Log ──► flush round
+//!                  ▲              │  commit                                                           │
+//!                  └── answer ── state_machine ◄──── entries from the log ◄───────────────────────────┘
 //!                                  └► watermarks: applied, committed
 //! ```
 //!
@@ -14,7 +14,8 @@
 //! |---|---|
 //! | `replica`, `proposal`, `proposal_guard`, `in_flight` | what the rest of the node uses: propose an entry, and learn its outcome |
 //! | `read_barrier`, `leadership_transfer`, `membership`, `admission`, `status`, `supervisor` | further operations on a replica |
-//! | `log_store`, `sync_timer`, `unapplied`, `state_machine`, `checkpoint`, `codec`, `fields` | openraft's storage on ours |
+//! | `inbox`, `driver`, `steady`, `view` | the task of a replica, which runs the core only when it is needed |
+//! | `log_store`, `sync_timer`, `term_ends`, `unapplied`, `state_machine`, `checkpoint`, `codec`, `fields` | openraft's storage on ours |
 //! | `joined`, `state_transfer` | entries that compaction has joined, and the state that includes them |
 //! | `network`, `wire`, `catch_up` | requests to the other replicas |
 //! | `raft_groups`, `raft_group`, `incoming_snapshot` | the answers to their requests |
@@ -29,9 +30,11 @@ mod coalesced_heartbeats;
 mod codec;
 mod config;
 mod damage;
+mod driver;
 mod election_timer;
 mod fields;
 mod in_flight;
+mod inbox;
 mod incoming_snapshot;
 mod joined;
 mod leadership_transfer;
@@ -51,12 +54,15 @@ mod runtime;
 mod state_machine;
 mod state_transfer;
 mod status;
+mod steady;
 mod supervisor;
 mod sync_timer;
+mod term_ends;
 #[cfg(test)]
 mod tests;
 mod types;
 mod unapplied;
+mod view;
 mod voting;
 mod wire;
 

@@ -10,9 +10,7 @@ use std::sync::Arc;
 use highwater_storage::LogKey;
 use highwater_types::FeatureLevel;
 
-pub(crate) use self::client::GroupNetwork;
-#[cfg(test)]
-pub(crate) use self::client::ReplicaClient;
+pub(crate) use self::client::{GroupNetwork, ReplicaClient};
 use super::catch_up::CatchUp;
 use super::raft_groups::RaftGroups;
 use super::voting::Voting;

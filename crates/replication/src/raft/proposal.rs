@@ -6,12 +6,13 @@ use std::task::{Context, Poll, ready};
 use bytes::Bytes;
 use highwater_storage::EntryKind;
 use highwater_types::{EntryId, NodeId, Offset, Term};
-use openraft::errors::ClientWriteError;
-use openraft::raft::ClientWriteResult;
+use openraft::errors::{ClientWriteError, ForwardToLeader};
+use openraft::raft::responder::Responder as _;
+use openraft::raft::{ClientWriteResponse, ClientWriteResult};
 use tokio::sync::oneshot;
 
-use super::proposal_guard::ProposalGuard;
-use super::types::{Appended, TypeConfig, entry_id};
+use super::proposal_guard::{GuardedResponder, ProposalGuard};
+use super::types::{Appended, Applied, Proposed, TypeConfig, entry_id, log_id};
 
 /// An entry to append to the log of a Raft group.
 #[derive(Debug)]
@@ -65,7 +66,59 @@ impl ProposeError {
 }
 
 type Answer = ClientWriteResult<TypeConfig>;
-pub(super) type AnswerReceiver = oneshot::Receiver<Answer>;
+type AnswerReceiver = oneshot::Receiver<Answer>;
+
+/// A proposal in the inbox of its replica.
+pub(super) struct Submitted {
+    pub(super) entry: Proposed,
+    pub(super) term: Option<Term>,
+    pub(super) responder: GuardedResponder<Answer>,
+}
+
+impl Submitted {
+    pub(super) fn new(Proposal { kind, payload, term, on_append, guard }: Proposal) -> (Self, ProposeTicket) {
+        let (responder, answer) = GuardedResponder::new_pair(guard.clone());
+        (Self { entry: Proposed { kind, payload, on_append, guard }, term, responder }, ProposeTicket(Ok(answer)))
+    }
+
+    /// Returns whether the validation of the proposal still holds for a leader of this term.
+    pub(super) fn holds_in(&self, term: Term) -> bool {
+        self.term.is_none_or(|own| own == term) && !self.entry.guard.as_ref().is_some_and(ProposalGuard::is_closed)
+    }
+
+    pub(super) fn refuse(self, leader: Option<NodeId>) {
+        let forward = leader.map_or_else(ForwardToLeader::empty, |leader| ForwardToLeader::new(leader.get(), ()));
+        self.responder.on_complete(Err(ClientWriteError::ForwardToLeader(forward)));
+    }
+
+    pub(super) fn appended(self, id: EntryId, base_offset: Offset) -> Undecided {
+        if let Some(listener) = self.entry.on_append {
+            // The proposer may have stopped waiting.
+            let _ = listener.send(Appended { id, base_offset });
+        }
+        Undecided { id, base_offset, responder: self.responder }
+    }
+}
+
+/// A proposal that a steady leader has appended.
+pub(super) struct Undecided {
+    pub(super) id: EntryId,
+    base_offset: Offset,
+    responder: GuardedResponder<Answer>,
+}
+
+impl Undecided {
+    pub(super) fn commit(mut self) {
+        let (log_id, data) = (log_id(self.id), Applied { base_offset: self.base_offset, is_blank: false });
+        self.responder.on_commit(log_id);
+        self.responder.on_complete(Ok(ClientWriteResponse { log_id, data, membership: None }));
+    }
+
+    /// Answers that the outcome is unknown: another replica may still have the entry.
+    pub(super) fn discard(self) {
+        self.responder.on_complete(Err(ClientWriteError::LogEntryDiscarded(ForwardToLeader::empty())));
+    }
+}
 
 /// A future that resolves when the entry is committed and applied here, or when its outcome can no longer be known.
 /// Tickets of one Raft group resolve in the order of their proposals, except for refused ones.
@@ -74,10 +127,6 @@ pub(super) type AnswerReceiver = oneshot::Receiver<Answer>;
 pub struct ProposeTicket(Result<AnswerReceiver, ProposeError>);
 
 impl ProposeTicket {
-    pub(super) const fn waiting(answer: AnswerReceiver) -> Self {
-        Self(Ok(answer))
-    }
-
     /// Returns a ticket of a proposal that was refused before it was sent.
     pub const fn refused(error: ProposeError) -> Self {
         Self(Err(error))

@@ -41,12 +41,19 @@ pub(crate) struct GuardedResponder<T> {
     answer: oneshot::Sender<T>,
     guard: Option<ProposalGuard>,
     is_committed: bool,
+    /// Held until the proposal is answered.
+    _count: Option<Arc<()>>,
 }
 
 impl<T> GuardedResponder<T> {
     pub(super) fn new_pair(guard: Option<ProposalGuard>) -> (Self, oneshot::Receiver<T>) {
         let (answer, is_answered) = oneshot::channel();
-        (Self { answer, guard, is_committed: false }, is_answered)
+        (Self { answer, guard, is_committed: false, _count: None }, is_answered)
+    }
+
+    /// Makes the proposal count among the owners of `count` until it is answered.
+    pub(super) fn counted(self, count: &Arc<()>) -> Self {
+        Self { _count: Some(Arc::clone(count)), ..self }
     }
 }
 

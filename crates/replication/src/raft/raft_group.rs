@@ -9,16 +9,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use highwater_storage::{EntryKind, Joined, Log, ReserveError, framed_bytes};
 use highwater_types::{EntryId, NodeId, Term};
 use openraft::EntryPayload;
-use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest};
-use tokio::sync::watch;
 
 use super::checkpoint::Saved;
 use super::damage::{DamageHandler, contradicts};
+use super::inbox::{Inbox, Input};
 use super::incoming_snapshot::IncomingSnapshot;
 use super::recovery::Recovery;
 use super::replica_timer::ReplicaTimer;
-use super::types::{Command, Raft, RaftEntry, Snapshot, TypeConfig, entry_id};
+use super::types::{Command, RaftEntry, Snapshot, TypeConfig, entry_id};
+use super::view::{SharedView, View};
 use super::wire::{Reply, Request, SnapshotPart};
 use super::{admission, codec, joined};
 use crate::disk_gate::DiskGate;
@@ -28,16 +28,15 @@ use crate::disk_gate::DiskGate;
 /// not add up.
 pub const OWN_BYTES_MAX: u64 = 4096;
 
-/// The core of a replica, and what has to be checked before a request reaches it.
+/// The inbox of a replica, and what has to be checked before a request reaches it.
 pub(crate) struct RaftGroup {
-    pub(super) raft: Raft,
+    pub(super) inbox: Inbox,
+    pub(super) view: SharedView,
     pub(super) log: Log,
     pub(super) recovery: Recovery,
     pub(super) timer: Arc<ReplicaTimer>,
     pub(super) damage: DamageHandler,
     disk_gate: DiskGate,
-    /// The last entry that was applied, in this run or before.
-    applied: watch::Receiver<Option<EntryId>>,
     /// The bytes of the appends that openraft has not answered yet.
     arriving_bytes: Arc<AtomicU64>,
     snapshot: IncomingSnapshot,
@@ -60,15 +59,15 @@ impl Drop for Arriving {
 
 impl RaftGroup {
     pub(super) fn new(
-        (raft, log, applied, saved): (Raft, Log, watch::Receiver<Option<EntryId>>, Saved),
+        (inbox, view, log, saved): (Inbox, SharedView, Log, Saved),
         recovery: Recovery,
-        timer: ReplicaTimer,
+        timer: Arc<ReplicaTimer>,
         damage: DamageHandler,
         disk_gate: DiskGate,
     ) -> Self {
-        let (timer, arriving_bytes, snapshot) = (Arc::new(timer), Arc::default(), IncomingSnapshot::default());
+        let (arriving_bytes, snapshot) = (Arc::default(), IncomingSnapshot::default());
         let state = IncomingSnapshot::default();
-        Self { raft, log, recovery, timer, damage, disk_gate, applied, arriving_bytes, snapshot, state, saved }
+        Self { inbox, view, log, recovery, timer, damage, disk_gate, arriving_bytes, snapshot, state, saved }
     }
 
     /// Answers a request of another node. The error is a text.
@@ -90,9 +89,12 @@ impl RaftGroup {
             Request::Append(append) => self.append(from, append).await.map(Reply::Append),
             Request::LogEnd => Ok(Reply::LogEnd(self.recovery.log_end(&self.log))),
             Request::Admit { generation, committed } => admission::answer(&self.log, generation, committed).await,
+            Request::Vote(vote) | Request::PreVote(vote) if !vote.leadership_transfer && self.has_live_leader() => {
+                Err("its leader is alive".to_owned())
+            }
             Request::Vote(vote) => {
                 let lost_below = self.log.lost_below();
-                let response = self.raft.vote(vote).await.map_err(|fatal| fatal.to_string())?;
+                let response = self.inbox.core().await?.vote(vote).await.map_err(|fatal| fatal.to_string())?;
                 Ok(match lost_below {
                     Some(lost_below) if response.vote_granted => Reply::VoteAfterLoss(response, lost_below),
                     _ => Reply::Vote(response),
@@ -102,7 +104,7 @@ impl RaftGroup {
                 Err("its leader is alive".to_owned())
             }
             Request::PreVote(vote) => {
-                self.raft.pre_vote(vote).await.map(Reply::Vote).map_err(|fatal| fatal.to_string())
+                self.inbox.core().await?.pre_vote(vote).await.map(Reply::Vote).map_err(|fatal| fatal.to_string())
             }
             Request::TransferLeader(transfer) => self.take_over(transfer).await,
             Request::Snapshot(part) => self.take_snapshot_part(from, part).await,
@@ -120,7 +122,7 @@ impl RaftGroup {
         self.check_history(from, sent.map(entry_id)).await?;
         let _arriving = self.make_room(&append.entries)?;
         let committed = append.leader_commit.as_ref().map(entry_id);
-        let response = self.raft.append_entries(append).await.map_err(|error| error.to_string())?;
+        let response = self.inbox.ask(|reply| Input::Append(append, reply)).await?;
         if matches!(response, AppendEntriesResponse::Success | AppendEntriesResponse::PartialSuccess(_)) {
             self.recovery.append_accepted(committed, term);
         }
@@ -135,15 +137,27 @@ impl RaftGroup {
         if self.make_room_for_own().is_err() {
             return Err("its disk is full".to_owned());
         }
+        let core = self.inbox.core().await?;
+        // A resumed core does not know yet that its log is the leader's, and would wait for an append that shows it.
+        if let Some(last) = transfer.last_log_id().filter(|last| self.log.state().last == Some(entry_id(last))) {
+            let heartbeat = AppendEntriesRequest {
+                vote: *transfer.from_leader(),
+                prev_log_id: Some(*last),
+                entries: Vec::new(),
+                leader_commit: None,
+            };
+            core.append_entries(heartbeat).await.map_err(|error| error.to_string())?;
+        }
         self.timer.lock().forget_leader();
-        let response = self.raft.handle_transfer_leader(transfer).await;
+        let response = core.handle_transfer_leader(transfer).await;
         response.map(Reply::TransferLeader).map_err(|fatal| fatal.to_string())
     }
 
     async fn take_snapshot_part(&self, from: NodeId, part: SnapshotPart) -> Result<Reply, String> {
         let Some(snapshot) = self.snapshot.add(from, &part)? else { return Ok(Reply::SnapshotPart) };
         self.check_history(from, part.meta.last_log_id.iter().map(entry_id)).await?;
-        let installed = self.raft.install_full_snapshot(part.vote, Snapshot { meta: part.meta, snapshot }).await;
+        let core = self.inbox.core().await?;
+        let installed = core.install_full_snapshot(part.vote, Snapshot { meta: part.meta, snapshot }).await;
         installed.map(Reply::Snapshot).map_err(|fatal| fatal.to_string())
     }
 
@@ -164,9 +178,21 @@ impl RaftGroup {
 
     /// Returns the last entry that is known here to be committed.
     pub(super) fn committed(&self) -> Option<EntryId> {
-        let committed = self.raft.metrics().borrow_watched().local_committed.as_ref().map(entry_id);
-        // openraft's metrics are empty until its core runs, and it may receive an append before.
-        committed.max(*self.applied.borrow())
+        self.view.read(|view| view.committed.max(view.applied))
+    }
+
+    /// Returns whether this replica leads, and a majority has answered its appends or its coalesced heartbeats recently.
+    pub(super) fn leads_a_majority(&self) -> bool {
+        let now = self.timer.now();
+        let (is_leader, has_lease) = self.view.read(|view| (view.is_leader, view.has_lease(now)));
+        has_lease || (is_leader && self.timer.lock().is_quiet())
+    }
+
+    /// Returns whether candidates are refused. The core cannot judge that: it sees neither coalesced heartbeats nor what
+    /// happened before it was resumed.
+    fn has_live_leader(&self) -> bool {
+        let term = self.view.read(View::term);
+        self.leads_a_majority() || self.timer.lock().is_leased(term, self.timer.now())
     }
 
     /// Returns whether the log allows a campaign. A replica on a full disk does not campaign, but votes for others,

@@ -15,7 +15,21 @@ use super::wire::{self, Received};
 use crate::peer::{Frame, RaftRequests};
 use crate::sync::{read, write};
 
-type Table = RwLock<BTreeMap<LogKey, SharedGroup>>;
+#[derive(Default)]
+struct Groups {
+    all: BTreeMap<LogKey, SharedGroup>,
+    /// Those that may have to campaign or send heartbeats.
+    timed: BTreeMap<LogKey, SharedGroup>,
+}
+
+impl Groups {
+    fn remove(&mut self, key: LogKey) {
+        self.all.remove(&key);
+        self.timed.remove(&key);
+    }
+}
+
+type Table = RwLock<Groups>;
 
 /// A shared Raft group. It is a trait object so that the code that drops openraft's types is compiled into this crate
 /// alone, and not into every crate that drops a replica or the network.
@@ -56,8 +70,8 @@ impl Drop for Registration {
     fn drop(&mut self) {
         let mut groups = write(&self.table.0);
         // Another replica of the Raft group may have been opened since.
-        if groups.get(&self.key).is_some_and(|group| Arc::ptr_eq(&group.0, &self.group.0)) {
-            groups.remove(&self.key);
+        if groups.all.get(&self.key).is_some_and(|group| Arc::ptr_eq(&group.0, &self.group.0)) {
+            groups.remove(self.key);
         }
     }
 }
@@ -66,13 +80,23 @@ impl RaftGroups {
     /// Leads requests for `key` to `group` until the result is dropped.
     pub(super) fn register(&self, key: LogKey, group: RaftGroup) -> Registration {
         let group = SharedGroup(Arc::new(group));
-        write(&self.0).insert(key, group.clone());
+        write(&self.0).all.insert(key, group.clone());
+        self.set_timed(key, true);
         Registration { table: self.clone(), key, group }
     }
 
     /// Refuses requests for `key` from now on.
     pub(crate) fn remove(&self, key: LogKey) {
-        write(&self.0).remove(&key);
+        write(&self.0).remove(key);
+    }
+
+    /// Sets whether [`Self::for_each_timed`] visits a Raft group.
+    pub(super) fn set_timed(&self, key: LogKey, is_timed: bool) {
+        let mut groups = write(&self.0);
+        match groups.all.get(&key).filter(|_| is_timed).cloned() {
+            Some(group) => groups.timed.insert(key, group),
+            None => groups.timed.remove(&key),
+        };
     }
 
     pub(crate) fn downgrade(&self) -> WeakRaftGroups {
@@ -80,12 +104,12 @@ impl RaftGroups {
     }
 
     pub(super) fn get(&self, key: LogKey) -> Option<SharedGroup> {
-        read(&self.0).get(&key).cloned()
+        read(&self.0).all.get(&key).cloned()
     }
 
-    /// Visits all Raft groups, in the order of their keys. `visit` must not register any.
-    pub(super) fn for_each(&self, mut visit: impl FnMut(LogKey, &RaftGroup)) {
-        read(&self.0).iter().for_each(|(key, group)| visit(*key, group));
+    /// Visits the Raft groups that need a timer, in the order of their keys. `visit` must not register any.
+    pub(super) fn for_each_timed(&self, mut visit: impl FnMut(LogKey, &RaftGroup)) {
+        read(&self.0).timed.iter().for_each(|(key, group)| visit(*key, group));
     }
 }
 

@@ -9,7 +9,9 @@ use highwater_types::{NodeId, Offset};
 use openraft::ReadPolicy;
 use openraft::errors::{LinearizableReadError, RaftError};
 
+use super::inbox::Input;
 use super::replica::Replica;
+use super::types::Raft;
 
 /// An error of [`Replica::read_barrier`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -37,16 +39,22 @@ impl Replica {
     /// [`ReadBarrierError`], at the latest after the length of a leader's lease.
     pub fn read_barrier(&self) -> BoxFuture<'_, Result<Offset, ReadBarrierError>> {
         Box::pin(async move {
-            match self.raft().ensure_linearizable(ReadPolicy::ReadIndex).await {
-                // Everything that was committed is applied here by now, and the high watermark has moved with it.
-                Ok(_) => Ok(*self.committed().borrow()),
-                Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
-                    let leader = forward.leader_id.map(NodeId::new).filter(|leader| *leader != self.node());
-                    Err(ReadBarrierError::NotLeader { leader })
-                }
-                Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_))) => Err(ReadBarrierError::NoQuorum),
-                Err(RaftError::Fatal(_)) => Err(ReadBarrierError::Stopped),
-            }
+            self.raft_group().inbox.ask(Input::Read).await.map_err(|_| ReadBarrierError::Stopped)??;
+            // Everything that was acknowledged is applied here by now, and the high watermark has moved with it.
+            Ok(*self.committed().borrow())
         })
+    }
+}
+
+/// Has a majority confirm the leadership of a core, which also renews its lease.
+pub(super) async fn of_core(raft: &Raft) -> Result<(), ReadBarrierError> {
+    match raft.ensure_linearizable(ReadPolicy::ReadIndex).await {
+        Ok(_) => Ok(()),
+        Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
+            let leader = forward.leader_id.filter(|leader| leader != raft.node_id()).map(NodeId::new);
+            Err(ReadBarrierError::NotLeader { leader })
+        }
+        Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_))) => Err(ReadBarrierError::NoQuorum),
+        Err(RaftError::Fatal(_)) => Err(ReadBarrierError::Stopped),
     }
 }

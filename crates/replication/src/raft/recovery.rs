@@ -28,15 +28,13 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use highwater_storage::{DataDir, Log, LogKey, LogOptions, OpenLogError, RecoveryReport};
 use highwater_types::{EntryId, NodeId, Term};
-use openraft::async_runtime::WatchReceiver;
-use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::checkpoint;
 use super::network::GroupNetwork;
 use super::power_loss::{LogEnd, Survey};
 use super::status::Members;
-use super::types::Raft;
+use super::view::SharedView;
 use super::voting::Voting;
 use crate::clock::Clock;
 use crate::planted::{Bug, is_planted};
@@ -46,10 +44,9 @@ use crate::sync::lock;
 /// The parts of a replica that its recovery watches.
 pub(super) struct Surroundings {
     pub(super) group: String,
-    pub(super) raft: Raft,
+    pub(super) view: SharedView,
     pub(super) network: GroupNetwork,
     pub(super) clock: Clock,
-    pub(super) applied: watch::Receiver<Option<EntryId>>,
 }
 
 /// The interval at which a recovering replica checks whether it has caught up.
@@ -185,7 +182,7 @@ impl Recovery {
     }
 
     /// Asks for the ends of the other logs while no leader makes contact, and decides about an early vote. Never ends.
-    async fn survey(&self, log: &Log, Surroundings { raft, network, clock, .. }: &Surroundings) {
+    async fn survey(&self, log: &Log, Surroundings { view, network, clock, .. }: &Surroundings) {
         let mut survey = Survey::default();
         loop {
             tokio::time::sleep(SURVEY_INTERVAL).await;
@@ -194,10 +191,9 @@ impl Recovery {
                 self.allow_early_vote(log, None);
                 continue;
             }
-            let metrics = raft.server_metrics().borrow_watched().clone();
-            let members = Members::of(&metrics.membership_config);
+            let (me, members) = view.read(|view| (view.node, Members::of(&view.members)));
             let ask = |node: NodeId| async move {
-                Some((node, if node.get() == metrics.id { self.log_end(log) } else { network.log_end(node).await? }))
+                Some((node, if node == me { self.log_end(log) } else { network.log_end(node).await? }))
             };
             let ends = join_all(members.all_voters().into_iter().map(ask)).await.into_iter().flatten().collect();
             self.allow_early_vote(log, survey.decide(&members, &ends, clock.instant()));
@@ -214,12 +210,12 @@ impl Recovery {
         }
     }
 
-    async fn catch_up(&self, log: &Log, Surroundings { group, raft, applied, .. }: &Surroundings) {
+    async fn catch_up(&self, log: &Log, Surroundings { group, view, .. }: &Surroundings) {
         while self.is_active() {
             tokio::time::sleep(CHECK_INTERVAL).await;
-            let (metrics, applied) = (raft.server_metrics().borrow_watched().clone(), *applied.borrow());
-            if metrics.state.is_leader() {
-                self.append_accepted(applied, Term::new(metrics.vote.leader_id.term));
+            let (is_leader, term, applied) = view.read(|view| (view.is_leader, view.term(), view.applied));
+            if is_leader {
+                self.append_accepted(applied, term);
             }
             if !self.has_caught_up(log, applied) {
                 continue;

@@ -15,23 +15,20 @@ mod open;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
 use highwater_storage::{EntryKind, LogKey, LogOptions, ReserveError};
 use highwater_types::{FeatureLevel, NodeId, Offset};
-use openraft::errors::Fatal;
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 pub use self::error::ReplicaError;
 pub use self::open::ReplicaSpec;
+use super::inbox::{Core, Input};
 use super::network::{GroupNetwork, PeerNetwork};
-use super::proposal::{AnswerReceiver, Committed, Proposal, ProposeError, ProposeTicket};
-use super::proposal_guard::GuardedResponder;
+use super::proposal::{Committed, Proposal, ProposeError, ProposeTicket, Submitted};
 use super::raft_group::RaftGroup;
 use super::raft_groups::Registration;
 use super::supervisor::{Leadership, ReplicaFailure};
-use super::types::{Command, Proposed, Raft, TypeConfig};
 use crate::clock::Clock;
 
 /// A handle to a replica, which runs until [`Replica::shutdown`]. Cheap to clone; clones share state.
@@ -69,35 +66,21 @@ impl Replica {
     }
 
     /// Submits a proposal. Proposals of one task are appended in the order of the calls, and those that arrive together
-    /// are appended with one write. Waits only while the queue of the Raft group's core is full.
+    /// are appended with one write. Waits only while a leader that was quiet renews its lease.
     pub async fn submit(&self, proposal: Proposal) -> ProposeTicket {
         self.renew_lease().await;
-        let (sent, answer) = self.write(proposal);
-        match sent.await {
-            Ok(()) => ProposeTicket::waiting(answer),
+        let (submitted, ticket) = Submitted::new(proposal);
+        match self.raft_group().inbox.push(Input::Propose(submitted)) {
+            Ok(()) => ticket,
             Err(_) => ProposeTicket::refused(ProposeError::Stopped),
         }
     }
 
-    /// Returns the future that queues a proposal for the core, and the receiver of its outcome. openraft has boxed that
-    /// future already, so [`Replica::submit`], which runs for every batch, needs no box of its own.
-    fn write(&self, proposal: Proposal) -> (BoxFuture<'_, Result<(), Fatal<TypeConfig>>>, AnswerReceiver) {
-        let Proposal { kind, payload, term, on_append, guard } = proposal;
-        let (responder, answer) = GuardedResponder::new_pair(guard.clone());
-        let command = Command::Proposed(Proposed { kind, payload, on_append, guard });
-        let mut request = self.raft().write(command).responder(responder);
-        if let Some(term) = term {
-            request = request.with_leader(term.get());
-        }
-        (request.into_future(), answer)
-    }
-
-    /// Prepares a write: renews the lease of a leader that was quiet, because the core would refuse the write
-    /// otherwise.
+    /// Prepares a write: renews the lease of a leader that was quiet, because it would refuse the write otherwise.
     pub(super) async fn renew_lease(&self) {
         let timer = &self.raft_group().timer;
         if timer.lock().begin_write(timer.now()) {
-            // Without a majority, the core refuses the write and reports it.
+            // Without a majority, the leader refuses the write and reports it.
             let _ = self.read_barrier().await;
             timer.lock().lease_renewed();
         }
@@ -176,8 +159,17 @@ impl Replica {
         self.0.network.of_group(self.0.key)
     }
 
-    pub(super) fn raft(&self) -> &Raft {
-        &self.raft_group().raft
+    /// Returns openraft's core, which is resumed if necessary.
+    pub(super) async fn core(&self) -> Result<Core, ReplicaError> {
+        self.raft_group().inbox.core().await.map_err(|stopped| self.raft_error(&stopped))
+    }
+
+    /// Returns the core for a write. One that was just resumed has no lease yet, and would refuse it.
+    pub(super) async fn leading_core(&self) -> Result<Core, ReplicaError> {
+        let core = self.core().await?;
+        // Without a majority, the core refuses the write and reports it.
+        let _ = self.read_barrier().await;
+        Ok(core)
     }
 
     pub(super) fn raft_group(&self) -> &RaftGroup {

@@ -16,6 +16,8 @@
 //!   including some that the state already includes: those up to `seen` are not applied to the state again.
 //! - **Joined entries** cannot be applied. The state has to include them already (`state_transfer`).
 
+mod lent;
+
 use std::io;
 
 use bytes::Bytes;
@@ -28,6 +30,7 @@ use openraft::{EntryPayload, OptionalSend};
 use tokio::sync::watch;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
+pub(crate) use self::lent::LentMachine;
 use super::checkpoint::{self, CheckpointError, CheckpointWriter, Saved};
 use super::codec::{self, Checkpoint, SnapshotData};
 use super::joined::EXPANDED_ENTRY_BYTES;
@@ -44,7 +47,7 @@ use crate::planted::{Bug, is_planted};
 const CHECKPOINT_BYTES: u64 = 256 * 1024 * 1024;
 
 /// The maximum number of entries that are applied before the positions are published and the proposers answered.
-const APPLY_ENTRIES_MAX: usize = 1_024;
+pub(super) const APPLY_ENTRIES_MAX: usize = 1_024;
 
 /// The state of one Raft group: the result of all its entries.
 ///
@@ -88,20 +91,12 @@ pub struct RestoreError {
     pub reason: String,
 }
 
-/// The channels on which the state machine publishes its progress.
-#[derive(Debug)]
-pub(crate) struct Marks {
-    /// The last applied entry.
-    pub(crate) applied: watch::Sender<Option<EntryId>>,
-    /// The high watermark: the first offset that is not committed. Consumers read only below it.
-    pub(crate) committed: watch::Sender<Offset>,
-}
-
 /// The state machine of one Raft group.
 pub(crate) struct StateMachine {
     log: Log,
     state: Box<dyn GroupState>,
-    marks: Marks,
+    /// The high watermark: the first offset that is not committed. Consumers read only below it.
+    committed: watch::Sender<Offset>,
     installed: Installed,
     writer: CheckpointWriter,
     /// The content of the next checkpoint, except for the state's bytes.
@@ -123,7 +118,7 @@ impl StateMachine {
         log: Log,
         mut state: Box<dyn GroupState>,
         mut at: Checkpoint,
-        marks: Marks,
+        committed: watch::Sender<Offset>,
         installed: Installed,
         alive: TaskTrackerToken,
     ) -> Result<Self, CheckpointError> {
@@ -135,7 +130,7 @@ impl StateMachine {
         }
         let writer = CheckpointWriter::new(log.clone(), at.seen);
         let checkpointed = at.applied;
-        let machine = Self { log, state, marks, installed, writer, at, bytes_since: 0, checkpointed, alive };
+        let machine = Self { log, state, committed, installed, writer, at, bytes_since: 0, checkpointed, alive };
         machine.publish();
         Ok(machine)
     }
@@ -184,6 +179,21 @@ impl StateMachine {
         }
         self.at.boundary = Some(boundary);
         Some(self.checkpoint())
+    }
+
+    /// Returns the last applied entry.
+    pub(super) const fn applied(&self) -> Option<EntryId> {
+        self.at.applied
+    }
+
+    /// Applies committed entries, and publishes the high watermark.
+    pub(super) fn apply_all(&mut self, entries: impl Iterator<Item = io::Result<RaftEntry>>) -> io::Result<()> {
+        for entry in entries {
+            self.apply_entry(entry?)?;
+        }
+        self.publish();
+        self.checkpoint_if_due();
+        Ok(())
     }
 
     /// Applies one committed entry.
@@ -247,8 +257,7 @@ impl StateMachine {
     }
 
     fn publish(&self) {
-        self.marks.applied.send_replace(self.at.applied);
-        self.marks.committed.send_if_modified(|committed| {
+        self.committed.send_if_modified(|committed| {
             let moves = *committed < self.at.next_offset;
             *committed = self.at.next_offset.max(*committed);
             moves
@@ -287,7 +296,7 @@ fn stored_membership(membership: Option<&MembershipEntry>) -> io::Result<StoredM
     Ok(StoredMembership::new(Some(log_id(*id)), membership))
 }
 
-impl RaftStateMachine<TypeConfig> for StateMachine {
+impl RaftStateMachine<TypeConfig> for LentMachine {
     type SnapshotData = Bytes;
     type SnapshotBuilder = SnapshotBuilder;
 

@@ -42,7 +42,8 @@ impl RaftGroup {
     /// Takes a part of the leader's state. The answer to the last part waits until the state is durable.
     pub(super) async fn take_state_part(&self, from: NodeId, part: SnapshotPart) -> Result<Reply, String> {
         let Some(state) = self.state.add(from, &part)? else { return Ok(Reply::SnapshotPart) };
-        let vote = self.raft.with_raft_state(|state| *state.vote_ref()).await.map_err(|fatal| fatal.to_string())?;
+        let core = self.inbox.core().await?;
+        let vote = core.with_raft_state(|state| *state.vote_ref()).await.map_err(|fatal| fatal.to_string())?;
         // After a power loss, the Raft group may have gone on without entries that a former leader has applied.
         let is_current = part.vote.leader_id.term >= vote.leader_id.term;
         if let Some(seen) = part.meta.last_log_id.as_ref().map(entry_id).filter(|_| is_current) {
@@ -53,11 +54,9 @@ impl RaftGroup {
     }
 
     async fn adopt(&self, seen: EntryId, state: Bytes) -> Result<(), String> {
-        let adopted = self.raft.with_state_machine(move |machine| {
-            let written = machine.adopt(seen, &state).map(|()| machine.checkpoint());
-            Box::pin(async move { written })
-        });
-        let written = adopted.await.map_err(|fatal| fatal.to_string())?.map_err(|error| error.to_string())?;
+        let adopted =
+            self.inbox.with_machine(move |machine| machine.adopt(seen, &state).map(|()| machine.checkpoint()));
+        let written = adopted.await?.map_err(|error| error.to_string())?;
         written.await.map_err(|error| error.to_string())
     }
 }

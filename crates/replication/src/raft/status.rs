@@ -1,22 +1,18 @@
 //! The status of a replica: the members of its Raft group, its positions, and the progress of each peer.
 //!
-//! Owns: the conversion from openraft's metrics.
+//! Owns: the conversion from its view.
 //! Never: makes a decision. A status is a moment old when it is read, and fields that only a leader knows are empty
 //! elsewhere.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use highwater_types::{LogIndex, NodeId};
-use openraft::Instant as _;
-use openraft::async_runtime::watch::WatchReceiver;
-use openraft::metrics::RaftMetrics;
 
-use super::config::ELECTION_MS_MAX;
 use super::replica::Replica;
 use super::replica_timer::ReplicaTimer;
 use super::supervisor::Leadership;
-use super::types::{StoredMembership, TypeConfig};
+use super::types::StoredMembership;
+use super::view::{PeerView, View};
 
 /// The members of a Raft group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -109,31 +105,26 @@ pub(super) struct Matched {
 impl Replica {
     /// Returns the progress of a member; `None` if this replica does not lead.
     pub(super) fn progress_of(&self, node: NodeId) -> Option<Matched> {
-        let metrics = self.raft().metrics();
-        let metrics = metrics.borrow_watched();
-        let matched = metrics.replication.as_ref()?.get(&node.get()).and_then(|id| id.as_ref());
-        let matched = matched.map(|id| LogIndex::new(id.index));
-        Some(Matched { matched, end: LogIndex::new(metrics.last_log_index.unwrap_or_default()) })
+        self.raft_group().view.read(|view| {
+            let matched = view.peer(node).and_then(|peer| peer.matched).map(|id| id.index);
+            view.is_leader.then(|| Matched { matched, end: view.last.unwrap_or_default() })
+        })
     }
 
     /// Returns the current status of this replica.
     #[must_use]
     pub fn status(&self) -> ReplicaStatus {
-        let metrics = self.raft().metrics();
-        let metrics = metrics.borrow_watched();
-        let members = Members::of(&metrics.membership_config);
-        let peers = peers(&metrics, &members, &self.raft_group().timer);
-        let index = |id: &Option<super::types::LogId>| id.as_ref().map(|id| LogIndex::new(id.index));
+        let view = self.raft_group().view.get();
         ReplicaStatus {
             group: self.group().to_owned(),
             leadership: *self.leadership().borrow(),
-            members,
-            members_are_committed: metrics.membership_config == metrics.committed_membership_config,
-            last_index: metrics.last_log_index.map(LogIndex::new),
-            committed_index: index(&metrics.local_committed),
-            applied_index: index(&metrics.last_applied),
+            members: Members::of(&view.members),
+            members_are_committed: view.members_are_committed,
+            last_index: view.last,
+            committed_index: view.committed.map(|id| id.index),
+            applied_index: view.applied.map(|id| id.index),
             is_recovering: self.is_recovering(),
-            peers,
+            peers: view.peers.iter().map(|peer| progress(peer, &view, &self.raft_group().timer)).collect(),
         }
     }
 
@@ -141,32 +132,21 @@ impl Replica {
     /// replica does not lead, returns whether it knows the leader.
     #[must_use]
     pub fn is_in_touch(&self) -> bool {
-        let metrics = self.raft().metrics();
-        let metrics = metrics.borrow_watched();
-        if !metrics.state.is_leader() {
-            return metrics.current_leader.is_some_and(|leader| leader != metrics.id);
-        }
-        let is_alone = metrics.membership_config.voter_ids().eq([metrics.id]);
-        is_alone
-            || self.raft_group().timer.lock().is_quiet()
-            || metrics.last_quorum_acked.is_some_and(|at| at.elapsed() < Duration::from_millis(ELECTION_MS_MAX))
+        let group = self.raft_group();
+        group.view.read(|view| !view.is_leader && view.leader.is_some_and(|leader| leader != view.node))
+            || group.leads_a_majority()
+    }
+
+    /// Returns whether the replica is in its steady state, in which it works without openraft's core.
+    #[must_use]
+    pub fn is_steady(&self) -> bool {
+        self.raft_group().view.is_steady()
     }
 }
 
-fn peers(metrics: &RaftMetrics<TypeConfig>, members: &Members, timer: &ReplicaTimer) -> Vec<PeerProgress> {
-    let Some(replication) = &metrics.replication else { return Vec::new() };
-    let heard_ms = |id: &u64| {
-        let heard = metrics.heartbeat.as_ref().and_then(|heard| heard.get(id))?.as_ref()?;
-        u64::try_from(heard.elapsed().as_millis()).ok()
-    };
-    let voters = members.all_voters();
-    let others = replication.iter().filter(|(id, _)| **id != metrics.id);
-    let progress = others.map(|(id, matched)| {
-        let node = NodeId::new(*id);
-        let matched = matched.as_ref().map(|matched| LogIndex::new(matched.index));
-        // The last answer to the core or to a coalesced heartbeat, whichever is newer.
-        let heard_ms = heard_ms(id).into_iter().chain(timer.agreed_ms(node)).min();
-        PeerProgress { node, is_voter: voters.contains(&node), matched, heard_ms }
-    });
-    progress.collect()
+fn progress(&PeerView { node, matched, heard_at }: &PeerView, view: &View, timer: &ReplicaTimer) -> PeerProgress {
+    // The last answer to an append or to a coalesced heartbeat, whichever is newer.
+    let heard_at = heard_at.max(timer.lock().agreed_at(node));
+    let heard_ms = heard_at.and_then(|at| u64::try_from(timer.now().duration_since(at).as_millis()).ok());
+    PeerProgress { node, is_voter: view.is_voter(node), matched: matched.map(|id| id.index), heard_ms }
 }

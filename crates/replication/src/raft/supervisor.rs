@@ -1,23 +1,14 @@
-//! Publishes the leadership of a Raft group as far as this replica can be sure of it, and detects that the replica has
-//! failed.
+//! Publishes the leadership of a Raft group as far as this replica can be sure of it, and the failure of the replica.
 //!
-//! It does not rely on metrics alone: those of a core that panicked look healthy, so the core is called every few
-//! seconds. And a new leader is not ready before it has applied everything that its log held when it was elected: until
-//! then it knows neither what is committed nor what producers have stored.
-
-use std::time::Duration;
+//! A new leader is not ready before it has applied everything that its log held when it was elected: until then it knows
+//! neither what is committed nor what producers have stored.
 
 use highwater_storage::Log;
 use highwater_types::{EntryId, LeaderEpoch, NodeId, Term};
-use openraft::ServerState;
-use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
 
-use super::types::{Raft, TypeConfig};
-
-/// The interval at which the core is called to check that it still answers.
-const PROBE_INTERVAL: Duration = Duration::from_secs(5);
+use super::driver::End;
+use super::view::View;
 
 /// The leadership of a Raft group, as one of its replicas knows it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -53,83 +44,64 @@ pub struct ReplicaFailure {
     pub reason: String,
 }
 
-/// The inputs of the supervisor, and the channels on which it publishes.
+/// The channels on which a replica publishes its leadership and its failure.
 pub(super) struct Supervisor {
-    pub(super) group: String,
-    pub(super) raft: Raft,
-    pub(super) log: Log,
-    pub(super) applied: watch::Receiver<Option<EntryId>>,
-    pub(super) leadership: watch::Sender<Leadership>,
-    pub(super) failure: watch::Sender<Option<ReplicaFailure>>,
-    pub(super) stop: CancellationToken,
+    group: String,
+    /// `None` once the replica is being stopped.
+    leadership: Option<watch::Sender<Leadership>>,
+    failure: watch::Sender<Option<ReplicaFailure>>,
+    /// The entry that has to be applied before this node is ready in the term that it leads.
+    barrier: Option<(Term, Option<EntryId>)>,
 }
 
 impl Supervisor {
-    /// Publishes the leadership until the replica is stopped or fails.
-    pub(super) async fn run(mut self) {
-        let stop = self.stop.clone();
-        let reason = tokio::select! {
-            biased;
-            () = stop.cancelled() => None,
-            // After a request to stop, the core is gone because of that, not because of a failure.
-            reason = self.watch() => Some(reason).filter(|_| !stop.is_cancelled()),
-        };
-        self.leadership.send_replace(Leadership::default());
-        if let Some(reason) = reason {
+    pub(super) const fn new(
+        group: String,
+        leadership: watch::Sender<Leadership>,
+        failure: watch::Sender<Option<ReplicaFailure>>,
+    ) -> Self {
+        Self { group, leadership: Some(leadership), failure, barrier: None }
+    }
+
+    /// Returns the name of the Raft group in messages.
+    pub(super) fn group(&self) -> &str {
+        &self.group
+    }
+
+    /// Publishes the leadership that a view shows.
+    pub(super) fn observe(&mut self, view: &View, log: &Log) {
+        let (term, is_leader) = (view.term(), view.is_leader);
+        if !is_leader {
+            self.barrier = None;
+        } else if self.barrier.is_none_or(|(of, _)| of != term) {
+            // The log holds everything from before this term by now: only this node appends, and only in this term.
+            self.barrier = Some((term, log.state().last));
+        }
+        let serves_writes = self.barrier.is_some_and(|(_, last)| view.applied >= last);
+        let seen = Leadership { leader: view.leader, term, epoch: term.into(), is_leader, serves_writes };
+        if let Some(leadership) = &self.leadership {
+            leadership.send_if_modified(|leadership| std::mem::replace(leadership, seen) != seen);
+        }
+    }
+
+    /// Publishes that the replica knows no leader any more. Whatever ends it from now on is no failure.
+    pub(super) fn retire(&mut self) {
+        if let Some(leadership) = self.leadership.take() {
+            leadership.send_replace(Leadership::default());
+        }
+    }
+
+    /// Publishes the end of the replica.
+    pub(super) fn end(&mut self, end: End, log: &Log) {
+        let was_running = self.leadership.is_some();
+        self.retire();
+        if let (End::Failed(reason), true) = (end, was_running) {
             // A disk that failed stops every replica of the node, and has a line of its own.
-            match self.log.poisoned() {
+            match log.poisoned() {
                 Some(_) => tracing::debug!(group = self.group, reason, "the replica stopped with the disk"),
                 None => tracing::error!(group = self.group, reason, "the replica stopped by itself"),
             }
-            self.failure.send_replace(Some(ReplicaFailure { group: self.group, reason }));
-        }
-    }
-
-    /// Publishes changes until the replica fails, and returns the reason.
-    async fn watch(&mut self) -> String {
-        let mut metrics = self.raft.server_metrics();
-        let mut probe = tokio::time::interval(PROBE_INTERVAL);
-        // The entry that has to be applied before this node is ready in the term that it leads.
-        let mut barrier: Option<(Term, Option<EntryId>)> = None;
-        loop {
-            let seen = self.current(&metrics.borrow_watched(), &mut barrier);
-            self.leadership.send_if_modified(|leadership| std::mem::replace(leadership, seen) != seen);
-            let waits_for_applied = seen.is_leader && !seen.serves_writes;
-            let lives = tokio::select! {
-                changed = metrics.changed() => changed.map_err(|_| "its core has stopped".to_owned()),
-                changed = self.applied.changed(), if waits_for_applied => {
-                    changed.map_err(|_| "its state machine has stopped".to_owned())
-                }
-                _ = probe.tick() => {
-                    self.raft.with_raft_state(|_| ()).await.map_err(|fatal| fatal.to_string())
-                }
-            };
-            if let Err(reason) = lives {
-                return self.raft.with_raft_state(|_| ()).await.map_or_else(|fatal| fatal.to_string(), |()| reason);
-            }
-        }
-    }
-
-    fn current(
-        &mut self,
-        metrics: &openraft::metrics::RaftServerMetrics<TypeConfig>,
-        barrier: &mut Option<(Term, Option<EntryId>)>,
-    ) -> Leadership {
-        let term = Term::new(metrics.vote.leader_id.term);
-        let is_leader = metrics.state == ServerState::Leader && metrics.vote.committed;
-        if !is_leader {
-            *barrier = None;
-        } else if barrier.is_none_or(|(of, _)| of != term) {
-            // The log holds everything from before this term by now: only this node appends, and only in this term.
-            *barrier = Some((term, self.log.state().last));
-        }
-        let applied = *self.applied.borrow_and_update();
-        Leadership {
-            leader: metrics.current_leader.map(NodeId::new),
-            term,
-            epoch: term.into(),
-            is_leader,
-            serves_writes: barrier.is_some_and(|(_, last)| applied >= last),
+            self.failure.send_replace(Some(ReplicaFailure { group: self.group.clone(), reason }));
         }
     }
 }

@@ -14,7 +14,7 @@ use openraft::{OptionalSend, RaftTypeConfig};
 use tokio::sync::oneshot;
 
 use super::proposal_guard::{GuardedResponder, ProposalGuard};
-use super::state_machine::StateMachine;
+use super::state_machine::LentMachine;
 
 /// The types of every Raft group of this broker.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,7 +50,7 @@ pub(crate) type StoredMembership = openraft::alias::StoredMembershipOf<TypeConfi
 pub(crate) type SnapshotMeta = openraft::alias::SnapshotMetaOf<TypeConfig>;
 pub(crate) type Snapshot = openraft::alias::SnapshotOf<TypeConfig, Bytes>;
 pub(crate) type ApplyResponder = openraft::storage::ApplyResponder<TypeConfig>;
-pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachine>;
+pub(crate) type Raft = openraft::Raft<TypeConfig, LentMachine>;
 
 /// The payload of an application entry inside openraft.
 pub(crate) enum Command {

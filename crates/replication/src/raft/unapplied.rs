@@ -71,7 +71,7 @@ pub(super) fn placed(entries: &[NewEntry], mut next_offset: Offset) -> impl Iter
 }
 
 impl Placed<'_> {
-    fn record_count(&self) -> u32 {
+    pub(super) fn record_count(&self) -> u32 {
         self.header.map_or(0, |header| header.last_offset_delta.saturating_add(1))
     }
 

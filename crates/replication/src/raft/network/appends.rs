@@ -3,29 +3,20 @@
 //! Invariant: the results follow the order of the requests, and the stream ends after one that openraft has to act on.
 
 use std::collections::VecDeque;
-use std::time::Duration;
 
 use futures_util::{Stream, StreamExt};
 use openraft::OptionalSend;
 use openraft::entry::RaftEntry as _;
 use openraft::errors::{RPCError, Unreachable};
 use openraft::raft::AppendEntriesRequest;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
-use super::client::{Appended, ReplicaClient, Rpc, reply, stream_result, unexpected, unreachable};
-use crate::peer::{Answer, Frame, PeerError, Peers, Timing};
+use super::client::{APPEND_TIMEOUT, Appended, ReplicaClient, Rpc, reply, stream_result, unexpected};
+use crate::peer::{Answer, Frame, PeerError, Peers};
+use crate::raft::config::{COMMIT_LINGER, IN_FLIGHT_BYTES_MAX, IN_FLIGHT_MAX};
 use crate::raft::joined::{self, EXPANDED_ENTRY_BYTES};
 use crate::raft::types::{LogId, TypeConfig, Vote};
 use crate::raft::wire::{self, Reply, Request};
-
-/// The maximum number, and the maximum size, of unanswered appends of one Raft group to one peer.
-const IN_FLIGHT_MAX: usize = 64;
-const IN_FLIGHT_BYTES_MAX: usize = 8 * 1024 * 1024;
-/// The time that a request with only a new commit index waits for entries to travel with. Only reads at a follower
-/// notice.
-const COMMIT_LINGER: Duration = Duration::from_millis(5);
-/// The timeout of an append. A disk may be slow; a hanging peer is noticed by its silence long before.
-const APPEND_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A pipeline of appends to one replica.
 pub(super) struct Appends<'s, S> {
@@ -151,14 +142,7 @@ where
         let expanded_bytes = request.entries.iter().filter_map(joined::run_of).count() * EXPANDED_ENTRY_BYTES;
         let body = wire::encode_request(self.client.key, &Request::Append(request));
         let bytes = body.len();
-        if carries {
-            self.client.progress.send(bytes, is_late).await;
-        }
-        let sent = self.peers.send_raft(self.client.target, self.client.lane, Timing::Now, body, APPEND_TIMEOUT);
-        let answer = match timeout(APPEND_TIMEOUT, sent).await {
-            Ok(sent) => sent.map_err(unreachable)?,
-            Err(_) => return Err(self.client.timed_out(APPEND_TIMEOUT)),
-        };
+        let answer = self.client.send_append(body, carries.then_some(is_late)).await?;
         if self.in_flight.is_empty() {
             self.oldest_since = self.peers.clock().instant();
         }

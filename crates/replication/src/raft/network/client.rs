@@ -24,15 +24,19 @@ use tokio::time::timeout;
 
 use super::appends::Appends;
 use super::probe::{Search, VotersLogs};
-use crate::peer::{Frame, Lane, PeerError, Peers, Timing};
+use crate::peer::{Answer, Frame, Lane, PeerError, Peers, Timing};
 use crate::raft::catch_up::{CatchUp, Progress};
+use crate::raft::config::HEARTBEAT_MS;
 use crate::raft::power_loss::{LogEnd, VotersLoss};
 use crate::raft::raft_groups::WeakRaftGroups;
 use crate::raft::state_transfer::saved_state;
-use crate::raft::types::{LogId, Snapshot, TypeConfig, Vote};
+use crate::raft::types::{LogId, Snapshot, TypeConfig, Vote, log_id};
+use crate::raft::view::View;
 use crate::raft::wire::{self, Reply, Request, SnapshotPart};
 use crate::runtime::blocking;
 
+/// The timeout of an append. A disk may be slow; a hanging peer is noticed by its silence long before.
+pub(super) const APPEND_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout of a part of a snapshot, including the last one, which is answered only after the installation.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The size of the parts in which a snapshot is sent, so that appends of other Raft groups pass in between.
@@ -83,6 +87,28 @@ impl GroupNetwork {
         }
     }
 
+    /// Returns the client with which a steady leader reaches a peer.
+    pub(in crate::raft) fn for_appends(&self, node: NodeId) -> ReplicaClient {
+        self.client(node.get(), Lane::Bulk)
+    }
+
+    /// Spares a resumed core most of its search for the entries that the peers have.
+    pub(in crate::raft) fn note_matched(&self, view: &View) {
+        self.voters_logs.replace(
+            view.peers
+                .iter()
+                .filter_map(|peer| Some((peer.node, (view.term().get(), log_id(peer.matched?)))))
+                .collect(),
+        );
+    }
+
+    /// Sets whether the node's timer visits the replica.
+    pub(in crate::raft) fn set_timed(&self, is_timed: bool) {
+        if let Some(groups) = self.groups.upgrade() {
+            groups.set_timed(self.key, is_timed);
+        }
+    }
+
     fn client(&self, target: u64, lane: Lane) -> ReplicaClient {
         let (peers, target, progress) = (self.peers.clone(), NodeId::new(target), Progress::new(self.catch_up.clone()));
         let search = Search::new(self.voters_logs.clone(), target);
@@ -107,10 +133,10 @@ impl RaftNetworkFactory<TypeConfig> for GroupNetwork {
 pub(crate) struct ReplicaClient {
     peers: Option<Peers>,
     pub(super) key: LogKey,
-    pub(super) target: NodeId,
+    target: NodeId,
     /// The lane of its appends.
-    pub(super) lane: Lane,
-    pub(super) progress: Progress,
+    lane: Lane,
+    progress: Progress,
     search: Search,
     voters_loss: VotersLoss,
     groups: WeakRaftGroups,
@@ -133,6 +159,21 @@ impl ReplicaClient {
             Ok(reply) => reply,
             Err(_) => Err(self.timed_out(within)),
         }
+    }
+
+    /// Puts an encoded append on the link. If it has entries, `is_late` says whether all of them are committed already.
+    pub(in crate::raft) async fn send_append(&self, body: Frame, is_late: Option<bool>) -> Result<Answer, Rpc> {
+        if let Some(is_late) = is_late {
+            self.progress.send(body.len(), is_late).await;
+        }
+        let sent =
+            self.peers().map_err(unreachable)?.send_raft(self.target, self.lane, Timing::Now, body, APPEND_TIMEOUT);
+        timeout(APPEND_TIMEOUT, sent).await.map_err(|_| self.timed_out(APPEND_TIMEOUT))?.map_err(unreachable)
+    }
+
+    /// Sends an append without entries, and waits for its reply.
+    pub(in crate::raft) async fn send_heartbeat(&self, request: &Request) -> Result<Reply, Rpc> {
+        self.call(Lane::Urgent, Timing::Soon, request, Duration::from_millis(HEARTBEAT_MS)).await
     }
 
     pub(super) fn timed_out(&self, within: Duration) -> Rpc {

@@ -16,9 +16,16 @@ use openraft::raft::{AppendEntriesRequest, VoteRequest, VoteResponse};
 use crate::raft::types::{LogId, TypeConfig};
 use crate::sync::lock;
 
-/// For each replica that voted for this one: the term, and the last entry that both had. Clones share state.
+/// For each replica that voted for this one or has followed it: the term, and the last entry that both had. Clones
+/// share state.
 #[derive(Clone, Debug, Default)]
 pub(super) struct VotersLogs(Arc<Mutex<BTreeMap<NodeId, (u64, LogId)>>>);
+
+impl VotersLogs {
+    pub(super) fn replace(&self, logs: BTreeMap<NodeId, (u64, LogId)>) {
+        *lock(&self.0) = logs;
+    }
+}
 
 /// The search in the log of one replica.
 #[derive(Debug)]

@@ -7,6 +7,7 @@ use highwater_storage::{Boundary, LogError};
 use highwater_types::LogIndex;
 
 use super::{Replica, ReplicaError};
+use crate::raft::inbox::Input;
 use crate::raft::state_machine::StateMachine;
 use crate::raft::types::log_id;
 use crate::runtime::blocking;
@@ -26,7 +27,8 @@ impl Replica {
     pub fn trim(&self, boundary: Boundary) -> BoxFuture<'_, Result<(), ReplicaError>> {
         Box::pin(async move {
             let id = boundary.id;
-            let set = self.raft().with_state_machine(move |machine| {
+            let core = self.core().await?;
+            let set = core.with_state_machine(move |machine| {
                 let written = machine.set_boundary(boundary);
                 Box::pin(async move {
                     match written {
@@ -40,9 +42,10 @@ impl Replica {
             if !is_set {
                 return Ok(());
             }
-            self.raft().trigger().snapshot().await.map_err(|fatal| self.raft_error(&fatal))?;
-            let is_trimmed = self
-                .raft()
+            core.trigger().snapshot().await.map_err(|fatal| self.raft_error(&fatal))?;
+            // A core that was started with this boundary finds nothing new in the snapshot, and would not purge.
+            core.trigger().purge_log(id.index.get()).await.map_err(|fatal| self.raft_error(&fatal))?;
+            let is_trimmed = core
                 .wait(Some(TRIM_TIMEOUT))
                 .metrics(|metrics| metrics.purged >= Some(log_id(id)), "the log is cut at the retention boundary")
                 .await;
@@ -93,6 +96,7 @@ impl Replica {
         Box::pin(async move {
             let log = self.raft_group().log.clone();
             self.0.stop.cancel();
+            self.raft_group().inbox.notify(Input::Retire);
             if log.poisoned().is_none()
                 && let Err(error) = self.checkpoint_if(StateMachine::has_news).await
             {
@@ -117,10 +121,7 @@ impl Replica {
         Box::pin(async move {
             self.0.stop.cancel();
             self.0.network.groups().remove(self.0.key);
-            if let Err(error) = self.raft().shutdown().await {
-                tracing::error!(group = self.0.group, %error, "the replica's core failed to shut down");
-            }
-            // openraft itself waits for its core, but not for the state machine's task.
+            self.raft_group().inbox.close();
             self.0.tasks.close();
             if tokio::time::timeout(TASKS_TIMEOUT, self.0.tasks.wait()).await.is_err() {
                 tracing::error!(group = self.0.group, "a task of the replica did not end in time");
@@ -132,10 +133,7 @@ impl Replica {
         &self,
         is_due: impl FnOnce(&StateMachine) -> bool + Send + 'static,
     ) -> Result<(), ReplicaError> {
-        let written = self.raft().with_state_machine(move |machine| {
-            let written = is_due(machine).then(|| machine.checkpoint());
-            Box::pin(async move { written })
-        });
+        let written = self.raft_group().inbox.with_machine(|machine| is_due(machine).then(|| machine.checkpoint()));
         match written.await.map_err(|fatal| self.raft_error(&fatal))? {
             Some(written) => written.await.map_err(|reason| self.checkpoint_error(reason)),
             None => Ok(()),
@@ -154,6 +152,6 @@ impl Replica {
 impl Replica {
     /// Returns the snapshot that a replica far behind would receive.
     pub(crate) async fn snapshot(&self) -> Option<crate::raft::types::Snapshot> {
-        self.raft().get_snapshot().await.unwrap()
+        self.core().await.unwrap().get_snapshot().await.unwrap()
     }
 }

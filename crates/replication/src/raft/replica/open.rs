@@ -1,6 +1,6 @@
 //! Starts a replica from its log and checkpoint, and gives a new Raft group its first members.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
@@ -13,16 +13,18 @@ use tokio_util::task::TaskTracker;
 use super::{Inner, Replica, ReplicaError};
 use crate::clock::Clock;
 use crate::raft::checkpoint::{self, CheckpointError};
-use crate::raft::config::config;
 use crate::raft::damage::DamageHandler;
+use crate::raft::driver::{Driver, RunningCore};
+use crate::raft::inbox::Inbox;
 use crate::raft::log_store::{Installed, LogStore};
 use crate::raft::network::PeerNetwork;
 use crate::raft::raft_group::RaftGroup;
 use crate::raft::recovery::{Recovery, Surroundings};
 use crate::raft::replica_timer::ReplicaTimer;
-use crate::raft::state_machine::{GroupState, Marks, StateMachine};
+use crate::raft::state_machine::{GroupState, StateMachine};
 use crate::raft::supervisor::{Leadership, Supervisor};
-use crate::raft::types::{Raft, raft_node};
+use crate::raft::types::raft_node;
+use crate::raft::view::SharedView;
 use crate::runtime::blocking;
 
 /// The parts of a replica.
@@ -64,44 +66,39 @@ impl Replica {
         let loading = log.clone();
         let loaded = blocking(move || checkpoint::load(&loading)).await.unwrap_or(Err(CheckpointError::Interrupted));
         let at = loaded.map_err(checkpoint_failed)?;
-        let (applied_marks, applied) = watch::channel(at.applied);
         let (committed_marks, committed) = watch::channel(at.next_offset);
-        let marks = Marks { applied: applied_marks, committed: committed_marks };
         let (installed, tasks) = (Installed::default(), TaskTracker::new());
-        let machine = StateMachine::new(log.clone(), state, at, marks, installed.clone(), tasks.token());
-        let machine = machine.map_err(checkpoint_failed)?;
+        let machine = StateMachine::new(log.clone(), state, at, committed_marks, installed.clone(), tasks.token());
+        let machine = Box::new(machine.map_err(checkpoint_failed)?);
         let saved = machine.saved();
         let peers = network.of_group(key);
         let store = LogStore::new(key, log.clone(), votes, clock.clone(), installed, tasks.token());
         let store = store.of_candidate(node, peers.voters_loss.clone());
 
         let recovery = Recovery::of(&log, network.voting().clone());
-        let config = config(&group).validate().map_err(|error| raft_failed(error.to_string()))?;
-        let raft = Raft::new(raft_node(node), Arc::new(config), peers.clone(), store, machine).await;
-        let raft = raft.map_err(|fatal| raft_failed(fatal.to_string()))?;
-        let timer = ReplicaTimer::new(key, raft.clone(), recovery.clone(), clock.clone());
+        let core = RunningCore::start((&group, node), peers.clone(), store.clone(), machine, false)
+            .await
+            .map_err(raft_failed)?;
+        let (inbox, view) = (Inbox::default(), SharedView::new(&core.raft, clock.clone()));
+
+        let timer = Arc::new(ReplicaTimer::new(key, view.clone(), recovery.clone(), clock.clone()));
         let (failure_marks, failure) = watch::channel(None);
         let damage = DamageHandler::new(group.clone(), log.clone(), failure_marks.clone());
-        let (core, disk_gate) = ((raft.clone(), log.clone(), applied.clone(), saved), network.disk_gate().clone());
-        let raft_group = RaftGroup::new(core, recovery.clone(), timer, damage, disk_gate);
+        let (parts, disk_gate) = ((inbox.clone(), view.clone(), log.clone(), saved), network.disk_gate().clone());
+        let raft_group = RaftGroup::new(parts, recovery.clone(), Arc::clone(&timer), damage, disk_gate);
         let registration = network.groups().register(key, raft_group);
 
-        let (leadership_marks, leadership) = watch::channel(Leadership::default());
         let stop = CancellationToken::new();
-        let supervisor = Supervisor {
-            group: group.clone(),
-            raft: raft.clone(),
-            log: log.clone(),
-            applied: applied.clone(),
-            leadership: leadership_marks,
-            failure: failure_marks,
-            stop: stop.clone(),
-        };
-        tasks.spawn(supervisor.run());
         if recovery.is_active() {
-            let around = Surroundings { group: group.clone(), raft, network: peers, clock: clock.clone(), applied };
-            tasks.spawn(recovery.finish(log, around, stop.clone()));
+            let around =
+                Surroundings { group: group.clone(), view: view.clone(), network: peers.clone(), clock: clock.clone() };
+            tasks.spawn(recovery.clone().finish(log, around, stop.clone()));
         }
+        let (leadership_marks, leadership) = watch::channel(Leadership::default());
+        let supervisor = Supervisor::new(group.clone(), leadership_marks, failure_marks);
+        let (taken, undecided) = (VecDeque::new(), VecDeque::new());
+        let driver = Driver { inbox, taken, undecided, view, network: peers, timer, recovery, supervisor, store };
+        tasks.spawn(Box::new(driver).run(core));
         let replica = Self(Arc::new(Inner {
             group,
             key,
@@ -127,17 +124,14 @@ impl Replica {
     /// When the replica has stopped.
     pub fn elect_if_alone(&self) -> BoxFuture<'_, Result<(), ReplicaError>> {
         Box::pin(async move {
-            // Reads the state of the core, because its metrics are empty before its first round.
-            let voters = self.raft().with_raft_state(|state| state.membership_state.effective().voter_ids().collect());
-            let voters: BTreeSet<u64> = voters.await.map_err(|fatal| self.raft_error(&fatal))?;
-            if voters.into_iter().ne([raft_node(self.0.node)]) {
+            if self.raft_group().view.read(|view| view.is_leader || view.voters().ne([view.node])) {
                 return Ok(());
             }
             let RaftGroup { recovery, log, .. } = self.raft_group();
             recovery.allow_early_vote(log, log.state().last);
             // On a full disk, the timer repeats the election until it succeeds.
             if recovery.may_campaign() && self.raft_group().is_able_to_lead() {
-                self.raft().trigger().elect(false).await.map_err(|fatal| self.raft_error(&fatal))?;
+                self.core().await?.trigger().elect(false).await.map_err(|fatal| self.raft_error(&fatal))?;
             }
             Ok(())
         })
@@ -159,7 +153,7 @@ impl Replica {
             let voters: BTreeSet<u64> = voters.iter().copied().map(raft_node).collect();
             // openraft campaigns by itself now. An explicit election would begin a second term in the middle of the
             // first one.
-            self.raft().initialize(voters).await.map_err(|error| self.initialize_error(&error))
+            self.core().await?.initialize(voters).await.map_err(|error| self.initialize_error(&error))
         })
     }
 
@@ -168,7 +162,12 @@ impl Replica {
     /// # Errors
     /// When the replica has stopped.
     pub fn is_initialized(&self) -> BoxFuture<'_, Result<bool, ReplicaError>> {
-        Box::pin(async move { self.raft().is_initialized().await.map_err(|fatal| self.raft_error(&fatal)) })
+        Box::pin(async move {
+            if self.is_steady() {
+                return Ok(true);
+            }
+            self.core().await?.is_initialized().await.map_err(|fatal| self.raft_error(&fatal))
+        })
     }
 
     /// Gives the Raft group its first members after opening, if `first_voters` has any and the group has none. If that

@@ -15,7 +15,7 @@ use crate::clock::Clock;
 use crate::peer::{Hello, MemoryNetwork, Peers};
 use crate::raft::checkpoint;
 use crate::raft::log_store::{Installed, LogStore};
-use crate::raft::state_machine::{Marks, StateMachine};
+use crate::raft::state_machine::{LentMachine, StateMachine};
 use crate::raft::types::RaftEntry;
 use crate::raft::{ApplyError, GroupState, Replica, ReplicaError, RestoreError};
 
@@ -26,13 +26,16 @@ impl Rig {
     }
 
     /// Opens a log, and the storage on it that openraft uses.
-    pub(crate) fn storage(&self, state: Seen, installed: Installed) -> (StateMachine, LogStore) {
+    pub(crate) fn storage(&self, state: Seen, installed: Installed) -> (LentMachine, LogStore) {
         let (log, alive) = (self.log(), TaskTracker::new().token());
         let at = checkpoint::load(&log).unwrap();
-        let marks = Marks { applied: watch::channel(None).0, committed: watch::channel(Offset::ZERO).0 };
-        let machine = StateMachine::new(log.clone(), Box::new(state), at, marks, installed.clone(), alive.clone());
+        let committed = watch::channel(Offset::ZERO).0;
+        let machine = StateMachine::new(log.clone(), Box::new(state), at, committed, installed.clone(), alive.clone());
         let votes = Arc::clone(self.data.votes());
-        (machine.unwrap(), LogStore::new(KEY, log, votes, self.clock.clone(), installed, alive))
+        (
+            LentMachine::new(Box::new(machine.unwrap())).0,
+            LogStore::new(KEY, log, votes, self.clock.clone(), installed, alive),
+        )
     }
 
     pub(crate) fn store(&self, log: &Log) -> LogStore {

@@ -7,7 +7,7 @@ use openraft::storage::{RaftLogStorage, RaftStateMachine};
 use super::replica::{Seen, append};
 use super::rig::{Rig, batch};
 use crate::raft::log_store::{Installed, LogStore};
-use crate::raft::state_machine::StateMachine;
+use crate::raft::state_machine::LentMachine;
 use crate::raft::types::{RaftEntry, Snapshot, entry_id};
 
 /// Returns a leader with 40 batches, of which retention has purged the first, and its snapshot.
@@ -31,7 +31,7 @@ async fn leader_and_snapshot() -> (Rig, Seen, Snapshot, Vec<RaftEntry>) {
     (rig, seen, snapshot, retained)
 }
 
-async fn apply(machine: &mut StateMachine, store: &mut LogStore) {
+async fn apply(machine: &mut LentMachine, store: &mut LogStore) {
     use futures_util::StreamExt;
     let entries = openraft::RaftLogReader::entries_stream(store, ..).await;
     let entries = entries.map(|entry| entry.map(|entry| (entry, None)));

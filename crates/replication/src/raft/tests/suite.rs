@@ -8,13 +8,13 @@ use openraft::testing::log::{StoreBuilder, Suite};
 use super::replica::Seen;
 use super::rig::Rig;
 use crate::raft::log_store::{Installed, LogStore};
-use crate::raft::state_machine::StateMachine;
+use crate::raft::state_machine::LentMachine;
 use crate::raft::types::TypeConfig;
 
 pub(super) struct Builder;
 
-impl StoreBuilder<TypeConfig, LogStore, StateMachine, Rig> for Builder {
-    async fn build(&self) -> Result<(Rig, LogStore, StateMachine), StorageError<TypeConfig>> {
+impl StoreBuilder<TypeConfig, LogStore, LentMachine, Rig> for Builder {
+    async fn build(&self) -> Result<(Rig, LogStore, LentMachine), StorageError<TypeConfig>> {
         let (rig, installed) = (Rig::new(), Installed::default());
         // The suite purges beyond the end of the log as if a snapshot had been installed there. Outside tests, one was.
         for (term, index) in SNAPSHOTS {

@@ -1,20 +1,15 @@
 //! The cost of an idle replica, and the result of stopping one.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_storage::EntryKind;
-use openraft::testing::log::StoreBuilder;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
 
 use super::replica::Seen;
-use super::rig::{KEY, NODE, Rig, batch};
-use super::suite::Builder;
-use crate::raft::network::PeerNetwork;
+use super::rig::{Rig, batch};
+use crate::raft::driver::End;
 use crate::raft::supervisor::{Leadership, Supervisor};
-use crate::raft::types::{Raft, raft_node};
 
 /// A node has thousands of idle Raft groups. With openraft's ticks, each would wake two tasks twenty times a second.
 #[tokio::test]
@@ -39,20 +34,15 @@ async fn a_leader_without_peers_sleeps_until_it_has_work() {
 
 #[tokio::test]
 async fn a_replica_that_was_asked_to_stop_has_not_failed() {
-    let (_rig, store, machine) = Builder.build().await.unwrap();
-    let log = store.log().clone();
-    let config = Arc::new(openraft::Config::default().validate().unwrap());
-    let raft = Raft::new(raft_node(NODE), config, PeerNetwork::alone().of_group(KEY), store, machine).await.unwrap();
-    raft.shutdown().await.unwrap();
-    // As if the core had gone before the supervisor is polled again.
-    for _ in 0..50 {
-        let (leadership, _leads) = watch::channel(Leadership::default());
+    let rig = Rig::new();
+    let log = rig.log();
+    for is_asked in [true, false] {
         let (failure, failed) = watch::channel(None);
-        let (_applied, applied) = watch::channel(None);
-        let stop = CancellationToken::new();
-        stop.cancel();
-        let (group, raft, log) = ("test".to_owned(), raft.clone(), log.clone());
-        Supervisor { group, raft, log, applied, leadership, failure, stop }.run().await;
-        assert_eq!(*failed.borrow(), None);
+        let mut supervisor = Supervisor::new("test".to_owned(), watch::Sender::new(Leadership::default()), failure);
+        if is_asked {
+            supervisor.retire();
+        }
+        supervisor.end(End::failed("its core has stopped"), &log);
+        assert_eq!(failed.borrow().is_none(), is_asked);
     }
 }
