@@ -28,6 +28,7 @@ mod error;
 mod formation;
 mod freshness;
 mod idle_partitions;
+mod journal;
 mod local_node;
 mod local_replicas;
 mod long_wait;
@@ -243,7 +244,12 @@ impl Node {
             tracing::warn!("shutdown timed out waiting for the connections to other nodes");
         }
         let flusher = Arc::clone(self.data.flusher());
-        if let Err(error) = runtime::blocking(move || flusher.stop()).await {
+        if let Err(error) = runtime::blocking(move || {
+            flusher.stop();
+            let _replayed_by_the_next_start = flusher.remove_journal();
+        })
+        .await
+        {
             tracing::error!(%error, "the flusher failed to stop");
         }
         tracing::info!(node = %self.identity.node, "the node is down");

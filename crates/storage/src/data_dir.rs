@@ -8,6 +8,7 @@
 //!   DATA/votes       the term and vote of each log's replica
 //!   DATA/starts      how often the node was started, and what it stores about other nodes (see `starts`)
 //!   DATA/reserve     space for what must be written when the disk is full
+//!   DATA/journal.N   copies of appends whose segments are not synced yet
 //!   DATA/logs/KEY/   one folder per log
 //!   DATA/generations marks that tell a log from an earlier one with its key (see `generations`)
 //!   DATA/recovering  marks of logs that may lack what they acknowledged (see `quarantine` and `power_loss`)
@@ -40,7 +41,7 @@ use crate::files::{if_exists, list};
 use crate::flush::{Flusher, SyncFilesystem};
 use crate::identity::{Identity, SetIdentityError};
 use crate::locks::lock;
-use crate::log::{Log, LogOptions, LogWatch, OpenLogError, RecoveryReport};
+use crate::log::LogWatch;
 use crate::log_key::LogKey;
 use crate::reserve::Reserve;
 use crate::sealed_file::{self, FileKind};
@@ -48,12 +49,13 @@ use crate::starts::{STARTS, StartFile};
 use crate::votes::VoteFile;
 
 pub(crate) mod generations;
+mod logs;
 pub(crate) mod power_loss;
 pub(crate) mod quarantine;
 #[cfg(test)]
 mod tests;
 
-use self::generations::{GENERATIONS, Generation};
+use self::generations::GENERATIONS;
 use self::quarantine::{Mark, Marks, QUARANTINE, RECOVERING};
 
 const LOCK: &str = "LOCK";
@@ -70,6 +72,7 @@ pub const FIRST_PASSWORD: &str = "first-password";
 /// Suffix of a log's folder once the log is deleted and its files are being removed.
 const DELETED: &str = ".deleted";
 
+const INCOMPLETE: &str = "it lacks acknowledged entries, whose copy in the journal was damaged";
 /// Contents of `format`, for a person who opens the file.
 const FORMAT_TEXT: &[u8] = b"This is a Highwater data directory. Its format is the version in this file's header.\n";
 
@@ -168,6 +171,8 @@ impl DataDir {
         let flusher = Arc::new(flusher);
         let votes = VoteFile::open(Arc::clone(&disk), &path.join(VOTES), Arc::clone(&flusher))?;
         let marks = Arc::new(Marks::read(&disk, path, &flusher)?);
+        let on_loss = |key: LogKey| marks.set(Mark::Incomplete, key, INCOMPLETE);
+        flusher.replay_journal(&|key| log_path(path, key), &on_loss)?;
         let identity = Identity::read(&*disk, &path.join(IDENTITY))?;
         let ours = [LOCK, FORMAT, IDENTITY, JOINING, VOTES, STARTS, LOGS, RESERVE, GENERATIONS, RECOVERING, QUARANTINE];
         let of_the_node = [LOCAL_SOCKET, FIRST_PASSWORD];
@@ -288,98 +293,6 @@ impl DataDir {
         &self.background
     }
 
-    /// Opens a log and creates an empty one if it does not exist. Open each log once and clone the handle.
-    ///
-    /// # Errors
-    /// When a file of the log is damaged, missing or has a newer format, the disk fails, or the log is already open.
-    ///
-    /// # Panics
-    /// When the identity was not set: the next start would refuse a directory that has logs but no identity.
-    pub fn open_log(&self, key: LogKey, options: LogOptions) -> Result<(Log, RecoveryReport), OpenLogError> {
-        assert!(self.identity().is_some(), "the identity of a data directory must be set before its first log is made");
-        let path = self.log_path(key);
-        if !self.begin_open(key) {
-            // The flusher and the background work may hold the last handles of a log that was closed. Let them finish.
-            self.flusher.drain();
-            self.background.run_pending();
-            if !self.begin_open(key) {
-                return Err(OpenLogError::AlreadyOpen(path));
-            }
-        }
-        let opened = Log::open(&self.disk, &path, key, options, &self.flusher, &self.background);
-        let opened = opened.and_then(|(log, report)| {
-            log.set_marks(&self.marks)?;
-            Ok((log, report))
-        });
-        match &opened {
-            Ok((log, _)) => {
-                lock(&self.opened).insert(key, Some(log.watch()));
-            }
-            Err(_) => {
-                lock(&self.opened).remove(&key);
-            }
-        }
-        opened
-    }
-
-    /// Marks a log as being opened, unless it is already open. Returns whether it did.
-    fn begin_open(&self, key: LogKey) -> bool {
-        let mut opened = lock(&self.opened);
-        let is_free = opened.get(&key).is_none_or(|watch| watch.as_ref().is_some_and(|watch| !watch.may_write()));
-        if is_free {
-            opened.insert(key, None);
-        }
-        is_free
-    }
-
-    /// Returns the folder of a log, which need not exist.
-    #[must_use]
-    pub fn log_path(&self, key: LogKey) -> PathBuf {
-        self.path.join(LOGS).join(key.to_string())
-    }
-
-    /// Returns the keys of the existing logs, sorted.
-    ///
-    /// # Errors
-    /// When the folder cannot be listed.
-    pub fn logs(&self) -> Result<Vec<LogKey>, FileError> {
-        let keys = self.log_entries()?.iter().filter_map(log_key).collect();
-        Ok(keys)
-    }
-
-    /// Returns whether a log exists, without listing all others.
-    ///
-    /// # Errors
-    /// When its folder cannot be listed.
-    pub fn has_log(&self, key: LogKey) -> Result<bool, FileError> {
-        let folder = self.log_path(key);
-        Ok(if_exists(self.disk.list(&folder)).map_err(FileError::io(FileStep::List, &folder))?.is_some())
-    }
-
-    /// Deletes a log and its votes durably. The log must be closed and its last handle not in use. Deleting a log that
-    /// does not exist succeeds. The disk space is free once readers have dropped their last slice of the log.
-    ///
-    /// # Errors
-    /// When the disk fails; a failed sync poisons the directory.
-    pub fn delete_log(&self, key: LogKey) -> Result<(), FileError> {
-        let folder = self.log_path(key);
-        let mut deleted = folder.clone().into_os_string();
-        deleted.push(DELETED);
-        // Rename the folder first: a crash could otherwise leave a folder with only some segments, which looks like
-        // damage.
-        if_exists(self.disk.rename(&folder, Path::new(&deleted))).map_err(FileError::io(FileStep::Rename, &folder))?;
-        self.flusher.sync_dir(&self.path.join(LOGS))?;
-        // A log that is still open stays registered, so that opening it again is refused.
-        lock(&self.opened).retain(|other, watch| *other != key || watch.as_ref().is_none_or(LogWatch::may_write));
-        // Remove the votes only after the log: a replica without its vote could vote twice in one term.
-        self.votes.remove(key);
-        self.clear_mark(Mark::Recovering, key)?;
-        self.clear_mark(Mark::Damaged, key)?;
-        self.marks.offsets.set(key, None)?;
-        self.marks.generations.update(key, |_| Generation::default())?;
-        self.finish_deletes()
-    }
-
     /// Returns the free and total space of the directory's filesystem.
     ///
     /// # Errors
@@ -438,7 +351,12 @@ impl Drop for DataDir {
         self.background.stop();
         self.background.run_pending();
         self.flusher.drain();
+        let _replayed_by_the_next_start = self.flusher.remove_journal();
     }
+}
+
+fn log_path(data: &Path, key: LogKey) -> PathBuf {
+    data.join(LOGS).join(key.to_string())
 }
 
 fn take_lock(disk: &dyn Disk, path: &Path) -> Result<Box<dyn DiskLock>, OpenError> {

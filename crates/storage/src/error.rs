@@ -152,6 +152,11 @@ impl FileError {
         matches!(self, Self::Damaged { .. })
     }
 
+    /// Returns true if a sync has failed, which is final.
+    pub(crate) const fn is_failed_sync(&self) -> bool {
+        matches!(self, Self::Io { step, .. } if step.is_sync())
+    }
+
     /// Creates the error for a damaged `file`.
     #[must_use]
     pub fn damaged(file: &Path, damage: Damage) -> Self {

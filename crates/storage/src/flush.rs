@@ -5,7 +5,7 @@
 //! writers:
 //!
 //! ```text
-//!   take votes ─► take logs ─► sync files ─► logs' manifests ─► votes ─► release logs ─► release votes
+//!   take votes ─► take logs ─► journal, sync files ─► logs' manifests ─► votes ─► release logs ─► release votes
 //! ```
 //!
 //! Rounds run back to back while there is work. Writes that arrive during a round form the batch of the next one, so
@@ -23,7 +23,6 @@
 
 use std::fmt;
 use std::io;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
@@ -37,12 +36,16 @@ use crate::poison::{Poison, PoisonHook, Poisoned};
 use crate::reserve::Reserve;
 
 mod gather;
+mod journal;
 mod open_files;
+mod round;
 mod shared_sync;
 #[cfg(test)]
 mod tests;
 
-use gather::Gather;
+pub(crate) use journal::COPY_BYTES_MAX;
+use journal::Journal;
+pub use journal::{JournalOptions, PendingCopy};
 pub(crate) use open_files::{OpenFiles, SegmentFile};
 use shared_sync::SharedSync;
 
@@ -73,7 +76,9 @@ pub trait Flushable: Send + Sync + 'static {
     /// Begins the round: adds every file with pending bytes to `dirty` and sets aside the callbacks that wait for these
     /// bytes. Anything written after this returns belongs to a later round and must be announced again with
     /// [`Flusher::mark_dirty`]. Must be fast, because writers may be waiting.
-    fn take_pending(&self, dirty: &mut Vec<DirtyFile>);
+    ///
+    /// It may return a copy of the pending bytes in place of adding their file, which lets the round use the journal.
+    fn take_pending(&self, dirty: &mut Vec<DirtyFile>) -> Option<PendingCopy>;
 
     /// Runs after the files were synced. Writes, durably, other data that must be durable before the callbacks run,
     /// such as a manifest that lists a new segment. Does nothing if nothing is due.
@@ -116,6 +121,8 @@ pub struct FlushCounts {
     pub file_syncs: u64,
     /// Syncs of the filesystem.
     pub filesystem_syncs: u64,
+    /// Syncs of the journal.
+    pub journal_syncs: u64,
 }
 
 /// Flusher of one data directory. Dropping it runs a last round and stops its thread.
@@ -144,6 +151,7 @@ impl Flusher {
             round: Mutex::new(()),
             syncing: Mutex::new(()),
             opening: SharedSync::default(),
+            journal: Journal::default(),
             counts: Mutex::default(),
             full_writes: AtomicU64::new(0),
         };
@@ -160,8 +168,14 @@ impl Flusher {
     /// Announces pending bytes of a log. Call it after the write, under the lock that orders the log's writes. One call
     /// is enough until the log's next [`Flushable::take_pending`].
     pub fn mark_dirty(&self, log: Arc<dyn Flushable>) {
-        lock(&self.shared.queue).logs.push(log);
-        self.shared.woken.notify_one();
+        let mut queue = lock(&self.shared.queue);
+        // The thread waits only for an empty queue, and each notification is a system call.
+        let may_wait = queue.is_empty();
+        queue.logs.push(log);
+        drop(queue);
+        if may_wait {
+            self.shared.woken.notify_one();
+        }
     }
 
     /// Announces pending votes, which are taken before the logs and written after them.
@@ -297,6 +311,7 @@ struct Shared {
     syncing: Mutex<()>,
     /// The syncs of logs that are being opened.
     opening: SharedSync,
+    journal: Journal,
     counts: Mutex<FlushCounts>,
     /// Writes that found the disk full, and changed nothing.
     full_writes: AtomicU64,
@@ -316,100 +331,7 @@ impl Queue {
     }
 }
 
-/// Sources taken by one round.
-struct Round {
-    votes: Vec<Arc<dyn Flushable>>,
-    logs: Vec<Arc<dyn Flushable>>,
-}
-
-impl Round {
-    fn in_order(&self) -> impl Iterator<Item = &Arc<dyn Flushable>> {
-        self.logs.iter().chain(&self.votes)
-    }
-}
-
 impl Shared {
-    /// Main loop of the thread: runs rounds while there is work, otherwise sleeps.
-    fn run(&self) {
-        let mut gather = Gather::default();
-        loop {
-            {
-                let mut queue = lock(&self.queue);
-                if queue.is_empty() && !queue.is_stopping {
-                    let waited = self.woken.wait_timeout(queue, gather::IDLE_AFTER);
-                    queue = waited.unwrap_or_else(std::sync::PoisonError::into_inner).0;
-                    if queue.is_empty() {
-                        gather.reset();
-                    }
-                }
-                while queue.is_empty() && !queue.is_stopping {
-                    queue = self.woken.wait(queue).unwrap_or_else(std::sync::PoisonError::into_inner);
-                }
-                if queue.is_empty() {
-                    return;
-                }
-            }
-            if let Some(pause) = gather.pause() {
-                #[expect(clippy::disallowed_methods, reason = "the condition variable would wake it at every append")]
-                thread::sleep(pause);
-            }
-            self.run_round(|round| gather.note(round.logs.iter().map(|log| Arc::as_ptr(log).addr())));
-        }
-    }
-
-    /// Runs one round and calls `see` with it before the sources are released. Returns whether anything was pending.
-    fn run_round(&self, see: impl FnOnce(&Round)) -> bool {
-        let _one_at_a_time = lock(&self.round);
-        let votes = std::mem::take(&mut lock(&self.queue).votes);
-        let mut round = Round { votes, logs: Vec::new() };
-        let outcome = match catch_unwind(AssertUnwindSafe(|| self.make_durable(&mut round))) {
-            Ok(outcome) => outcome,
-            Err(_panic) => Err(self.poison.set("the flush round panicked; see the log")),
-        };
-        see(&round);
-        let did_something = round.in_order().next().is_some();
-        for source in round.in_order() {
-            // Data that is durable stays durable even if a callback panics, so the remaining sources get the true
-            // outcome.
-            if catch_unwind(AssertUnwindSafe(|| source.release(outcome.clone()))).is_err() {
-                self.poison.set("a callback of the flush round panicked; see the log");
-            }
-        }
-        if outcome.is_ok()
-            && round.logs.len() <= DIRTY_FILES_MAX
-            && lock(&self.queue).is_empty()
-            && let Err(error) = round.logs.iter().try_for_each(|log| log.use_idle_time())
-        {
-            self.poison.set(error);
-        }
-        did_something
-    }
-
-    /// Takes everything that is pending and makes it durable. `round` holds all sources that were taken, even after an
-    /// error.
-    fn make_durable(&self, round: &mut Round) -> Result<(), Poisoned> {
-        let mut dirty = Vec::new();
-        for source in &round.votes {
-            source.take_pending(&mut dirty);
-        }
-        // Take the logs after the votes: a log that was written before one of these votes was saved is in the queue by
-        // now.
-        round.logs = std::mem::take(&mut lock(&self.queue).logs);
-        for source in &round.logs {
-            source.take_pending(&mut dirty);
-        }
-        self.poison.check()?;
-        if round.in_order().next().is_some() {
-            lock(&self.counts).rounds += 1;
-        }
-        self.sync_alone(|| self.sync(&dirty))?;
-        for source in round.in_order() {
-            source.write_metadata().map_err(|error| self.poison.set(error))?;
-        }
-        // A concurrent write may have failed in the middle of the bytes that were taken.
-        self.poison.check()
-    }
-
     /// Runs a sync while no other sync runs. Its result is recorded before the next one begins.
     fn sync_alone(&self, sync: impl FnOnce() -> Result<(), FileError>) -> Result<(), Poisoned> {
         let _one_at_a_time = lock(&self.syncing);

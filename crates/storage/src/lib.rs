@@ -36,7 +36,9 @@ pub use data_dir::{DataDir, DataDirOptions, DataDirReport, FIRST_PASSWORD, LOCAL
 pub use disk::give_back_free_memory;
 pub use entry::{Boundary, Entry, EntryKind, MembershipEntry, NewEntry};
 pub use error::{Damage, FileError, FileStep, REPLACE_THE_NODE};
-pub use flush::{DIRTY_FILES_MAX, DirtyFile, FlushCounts, Flushable, Flusher, OnDurable, SyncFilesystem};
+pub use flush::{
+    DIRTY_FILES_MAX, DirtyFile, FlushCounts, Flushable, Flusher, JournalOptions, OnDurable, PendingCopy, SyncFilesystem,
+};
 pub use identity::{Identity, SetIdentityError};
 pub use joined::{JOINED_ENTRIES_MAX, Joined};
 pub use log::{

@@ -16,6 +16,8 @@ pub enum Bug {
     ForgetTruncation,
     /// Appends continue after a torn tail in the same file.
     AppendBehindTornTail,
+    /// A file of the journal is emptied although its segments were not synced.
+    JournalEmptiedBeforeSync,
 }
 
 #[cfg(any(test, debug_assertions))]

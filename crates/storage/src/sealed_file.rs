@@ -57,6 +57,8 @@ pub enum FileKind {
     Mark = 5,
     /// Starts of the node. The file holds two copies, which are written in place.
     Starts = 6,
+    /// Header of a file of the journal. The file begins with two copies, which are written in place.
+    Journal = 7,
 }
 
 impl FileKind {
@@ -64,7 +66,7 @@ impl FileKind {
     #[must_use]
     pub const fn version(self) -> u16 {
         match self {
-            Self::Format | Self::Identity | Self::Checkpoint | Self::Mark | Self::Starts => 1,
+            Self::Format | Self::Identity | Self::Checkpoint | Self::Mark | Self::Starts | Self::Journal => 1,
             Self::Manifest => 2,
         }
     }

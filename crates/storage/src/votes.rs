@@ -27,7 +27,7 @@ use self::layout::{MARK_POSITIONS, RECORDS_START, Votes};
 use crate::disk::{Disk, DiskFile};
 use crate::error::{FileError, FileStep};
 use crate::files;
-use crate::flush::{DirtyFile, Flushable, Flusher, OnDurable};
+use crate::flush::{DirtyFile, Flushable, Flusher, OnDurable, PendingCopy};
 use crate::locks::lock;
 use crate::log_key::LogKey;
 use crate::maps;
@@ -184,10 +184,11 @@ struct Pending {
 }
 
 impl Flushable for Shared {
-    fn take_pending(&self, _dirty: &mut Vec<DirtyFile>) {
+    fn take_pending(&self, _dirty: &mut Vec<DirtyFile>) -> Option<PendingCopy> {
         // Adds no dirty file: votes are written only after the logs are durable.
         let pending = std::mem::take(&mut lock(&self.latest).pending);
         lock(&self.writer).taken.extend(pending);
+        None
     }
 
     fn write_metadata(&self) -> Result<(), FileError> {

@@ -10,6 +10,7 @@
 //! | 5 | compaction, transactions |
 //! | 6 | topics that are synced after their acknowledgements |
 //! | 7 | links through other nodes, generations of replicas, joined entries of compacted logs |
+//! | 8 | the journal of a data directory |
 //!
 //! The level of a cluster is the highest one that all of its nodes support. It never decreases, because data of that
 //! level may already be stored. Code that writes or sends something new must check the level first, and use the old
@@ -40,7 +41,9 @@ impl FeatureLevel {
     /// Level with links through other nodes, generations of replicas, joined entries of compacted logs, and queues that
     /// record leases, priorities and copies of waiting messages.
     pub const SEVEN: Self = Self::new(7);
+    /// Level with the journal of a data directory.
+    pub const EIGHT: Self = Self::new(8);
 
     /// Highest level that this version supports.
-    pub const NEWEST: Self = Self::SEVEN;
+    pub const NEWEST: Self = Self::EIGHT;
 }

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use highwater_proto::internal::v1::NodeHeartbeat;
+use highwater_storage::JournalOptions;
 use highwater_types::{FeatureLevel, Timestamp};
 
 use super::metadata::Metadata;
 use super::partition_lifecycle::maintain_metadata;
 use super::supervise::NodeFailure;
-use super::{Node, address_book, compaction, contact, disk_watch, membership};
+use super::{Node, address_book, compaction, contact, disk_watch, journal, membership};
 use crate::clock::Clock;
 use crate::controller::HeartbeatSource;
 
@@ -50,6 +51,10 @@ impl Node {
         let conditions = self.partitions.conditions(gate.clone(), self.freshness.disk_probe(), self.peers.clone());
         failures.spawn_vital(tasks, "conditions", conditions.watch(tasks.requested()));
         let Metadata { replica, log, .. } = &*self.metadata;
+        let options = JournalOptions::new(clock.unique_id().as_u64_pair().1);
+        let journal =
+            journal::run(Arc::clone(&self.data), (replica.clone(), images.clone()), options, maintenance_pause);
+        failures.spawn_vital(tasks, "journal", tasks.token().clone().run_until_cancelled_owned(journal).map(drop));
         let (replica, log, stop) = (replica.clone(), log.clone(), tasks.requested());
         let metadata = maintain_metadata(replica, log, clock.clone(), failures.clone(), maintenance_pause, stop);
         failures.spawn_vital(tasks, "metadata", metadata);

@@ -4,6 +4,7 @@
 //!   DATA/quarantine/KEY.N     the unchanged folder of a damaged log; nothing here is ever deleted
 //!   DATA/recovering/KEY       sealed: the log was recreated and lacks entries that its replica acknowledged
 //!   DATA/recovering/KEY.bad   sealed: damage was found while the log was open; the next open quarantines the log
+//!   DATA/recovering/KEY.cut   sealed: the log lacks bytes whose copy in the journal was damaged
 //! ```
 //!
 //! Owns: the order of the steps: first the mark, then the move. Never: changes the votes. A vote that the replica gave
@@ -22,7 +23,7 @@ use super::power_loss::OffsetMarks;
 use super::{DataDir, LOGS};
 use crate::disk::Disk;
 use crate::error::{FileError, FileStep};
-use crate::files::{self, if_exists};
+use crate::files;
 use crate::flush::Flusher;
 use crate::locks::lock;
 use crate::log_key::LogKey;
@@ -41,14 +42,19 @@ pub(crate) enum Mark {
     Recovering,
     /// Damage was found while the log was open.
     Damaged,
+    /// The log lacks bytes whose copy in the journal was damaged. It is never opened again.
+    Incomplete,
 }
 
 impl Mark {
+    pub(super) const ALL: [Self; 3] = [Self::Recovering, Self::Damaged, Self::Incomplete];
+
     /// Returns what follows the log's key in the name of the mark.
     const fn suffix(self) -> &'static str {
         match self {
             Self::Recovering => "",
             Self::Damaged => ".bad",
+            Self::Incomplete => ".cut",
         }
     }
 }
@@ -66,9 +72,8 @@ pub(crate) struct Marks {
 impl Marks {
     /// Reads the existing marks. Only the name counts: a mark with unreadable contents is still a mark.
     pub(super) fn read(disk: &Arc<dyn Disk>, data: &Path, flusher: &Arc<Flusher>) -> Result<Self, FileError> {
-        let parse = |name: &str| match name.strip_suffix(Mark::Damaged.suffix()) {
-            Some(key) => Some((Mark::Damaged, key.parse().ok()?)),
-            None => Some((Mark::Recovering, name.parse().ok()?)),
+        let parse = |name: &str| {
+            Mark::ALL.into_iter().find_map(|mark| Some((mark, name.strip_suffix(mark.suffix())?.parse().ok()?)))
         };
         let names = files::list(&**disk, &data.join(RECOVERING))?;
         let present = Mutex::new(names.iter().filter_map(|entry| parse(&entry.name)).collect());
@@ -133,15 +138,15 @@ impl DataDir {
     /// When the disk fails; a failed sync poisons the directory.
     pub fn quarantine_log(&self, key: LogKey, reason: &str) -> Result<Option<PathBuf>, FileError> {
         self.begin_recovery(key, reason)?;
-        let folder = self.log_path(key);
         let quarantine = self.path.join(QUARANTINE);
         self.disk.create_dir_all(&quarantine).map_err(FileError::io(FileStep::CreateDir, &quarantine))?;
         self.flusher.sync_dir(&self.path)?;
         let target = self.free_name(&quarantine, key)?;
-        let moved = if_exists(self.disk.rename(&folder, &target)).map_err(FileError::io(FileStep::Rename, &folder))?;
+        let moved = self.move_log(key, &target)?;
         self.flusher.sync_dir(&quarantine)?;
         self.flusher.sync_dir(&self.path.join(LOGS))?;
         self.clear_mark(Mark::Damaged, key)?;
+        self.clear_mark(Mark::Incomplete, key)?;
         Ok(moved.map(|()| target))
     }
 

@@ -10,6 +10,7 @@ use super::*;
 use crate::disk::os::OsDisk;
 use crate::disk::sim::{Fault, SimDisk};
 use crate::entry::{EntryKind, NewEntry};
+use crate::log::{Log, LogOptions, OpenLogError};
 use crate::testing::{NOW, claim_version, edit_file, entry, identity, with_every_crash, write_file};
 
 const DIR: &str = "/data/highwater";

@@ -19,6 +19,7 @@ use rustix::io::Errno;
 use super::{DirtyFile, Shared};
 use crate::disk::{DiskFile, FileView};
 use crate::locks::lock;
+use crate::poison::Poisoned;
 
 /// This fraction of the descriptors is closed at once, so that the whole list is rarely sorted.
 const CLOSED_ONE_IN: usize = 8;
@@ -48,6 +49,8 @@ struct State {
     /// The number of writes, and the number of those that are known to be durable.
     writes: u64,
     synced: u64,
+    /// The number of writes at the last copy to the journal, until the file itself is synced.
+    journaled: Option<u64>,
     /// The number of the last use, and its value at the last call of [`SegmentFile::close_if_unused`].
     used: u64,
     used_before: u64,
@@ -55,7 +58,7 @@ struct State {
 
 impl State {
     const fn is_dirty(&self) -> bool {
-        self.synced < self.writes
+        self.synced < self.writes || self.journaled.is_some()
     }
 }
 
@@ -116,23 +119,43 @@ impl OpenFiles {
             (state.is_dirty(), state.used)
         });
         files.truncate(files.len().div_ceil(CLOSED_ONE_IN));
+        // A failure poisons the directory, and leaves the files open.
+        let _final = self.flusher.sync_segments(&files);
+        files.iter().filter(|file| file.close(&mut lock(&file.state))).count() > 0
+    }
+}
+
+impl Shared {
+    /// Syncs those of the files that have unsynced writes, outside of a round.
+    pub(super) fn sync_segments(&self, files: &[Arc<SegmentFile>]) -> Result<(), Poisoned> {
         let (mut dirty, mut writes) = (Vec::new(), Vec::new());
-        for file in &files {
+        for file in files {
             let state = lock(&file.state);
             if state.is_dirty() {
                 dirty.push(file.dirty());
                 writes.push((file, state.writes));
             }
         }
-        // A failure poisons the directory, and leaves the files open.
-        if !dirty.is_empty() && self.flusher.sync_alone(|| self.flusher.sync(&dirty)).is_ok() {
-            writes.into_iter().for_each(|(file, writes)| file.note_synced_through(writes));
+        if !dirty.is_empty() {
+            self.sync_alone(|| self.sync(&dirty))?;
         }
-        files.iter().filter(|file| file.close(&mut lock(&file.state))).count() > 0
+        writes.into_iter().for_each(|(file, writes)| file.note_synced_through(writes));
+        Ok(())
     }
 }
 
 impl SegmentFile {
+    /// Returns a number that no other file has.
+    pub(super) const fn number(&self) -> u64 {
+        self.number
+    }
+
+    /// Notes that writes are durable only in the journal. The file stays open until it is synced itself.
+    pub(super) fn note_journaled(&self) {
+        let mut state = lock(&self.state);
+        state.journaled = Some(state.writes);
+    }
+
     /// Returns the descriptor, and opens the file if it has none. Writes must not go through the result, because they
     /// would not be known to need a sync.
     pub(crate) fn open(&self) -> io::Result<Arc<dyn DiskFile>> {
@@ -173,6 +196,7 @@ impl SegmentFile {
     fn note_synced_through(&self, writes: u64) {
         let mut state = lock(&self.state);
         state.synced = state.synced.max(writes);
+        state.journaled.take_if(|journaled| *journaled <= writes);
     }
 
     /// Closes the descriptor unless it has unsynced writes. Returns whether it did.

@@ -70,13 +70,14 @@ impl Source {
 }
 
 impl Flushable for Source {
-    fn take_pending(&self, dirty: &mut Vec<DirtyFile>) {
+    fn take_pending(&self, dirty: &mut Vec<DirtyFile>) -> Option<PendingCopy> {
         if let Some(hook) = lock(&self.when_taken).take() {
             hook();
         }
         let mut state = lock(&self.state);
         state.taken = std::mem::take(&mut state.pending);
         dirty.push(DirtyFile { path: Arc::clone(&self.path), file: Arc::clone(&self.file) });
+        None
     }
 
     fn write_metadata(&self) -> Result<(), FileError> {
@@ -120,7 +121,7 @@ fn a_round_makes_durable_then_releases_in_order() {
     assert!(lock(&events).is_empty(), "nothing is released before a round");
     assert!(flusher.run_round());
     assert_eq!(*lock(&events), ["a metadata", "b metadata", "a1 durable", "a2 durable", "b1 durable"]);
-    assert_eq!(flusher.counts(), FlushCounts { rounds: 1, file_syncs: 2, filesystem_syncs: 0 });
+    assert_eq!(flusher.counts(), FlushCounts { rounds: 1, file_syncs: 2, filesystem_syncs: 0, journal_syncs: 0 });
     assert!(!flusher.run_round());
     assert_eq!(size_after_crash(&disk, "a"), 2);
 }
@@ -129,8 +130,8 @@ fn a_round_makes_durable_then_releases_in_order() {
 fn many_dirty_files_are_one_sync_of_the_filesystem() {
     const NAMES: [&str; DIRTY_FILES_MAX + 1] = ["a", "b", "c", "d"];
     for (mode, expected) in [
-        (SyncFilesystem::Auto, FlushCounts { rounds: 1, file_syncs: 0, filesystem_syncs: 1 }),
-        (SyncFilesystem::Never, FlushCounts { rounds: 1, file_syncs: 4, filesystem_syncs: 0 }),
+        (SyncFilesystem::Auto, FlushCounts { rounds: 1, file_syncs: 0, filesystem_syncs: 1, journal_syncs: 0 }),
+        (SyncFilesystem::Never, FlushCounts { rounds: 1, file_syncs: 4, filesystem_syncs: 0, journal_syncs: 0 }),
     ] {
         let (disk, _, events) = set_up(1);
         let flusher = Flusher::new(Arc::new(disk.clone()), Path::new(DIR), mode, Arc::default());

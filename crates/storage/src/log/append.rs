@@ -112,6 +112,9 @@ impl Inner {
         let mut slices = slices(header.as_deref(), &writer.plan, &writer.heads, entries);
         let header_bytes = header.as_ref().map_or(0, |header| header.len() as u64);
         let start = active.position - header_bytes;
+        let options = self.options();
+        // A deferred sync gains nothing from the journal: it is rare, and nobody waits for it.
+        active.extend_copy(&slices, bytes, self.flusher.has_journal() && options.deferred_sync.is_none());
         if active.space.is_recycled() {
             let end = start + slices.iter().map(|slice| slice.len() as u64).sum::<u64>();
             slices.push(IoSlice::new(active.space.zeros_after(end)));
@@ -124,7 +127,7 @@ impl Inner {
         }
         active.is_dirty = true;
         let new_segment = header.map(|_| Arc::clone(&active.segment));
-        advance(active, &writer.plan, entries, self.options().index_interval_bytes, bytes);
+        advance(active, &writer.plan, entries, options.index_interval_bytes, bytes);
         active.segment.note_append(now);
         if let Some(end) = active.end {
             writer.last = Some(end.last);

@@ -4,29 +4,38 @@
 //! append before the manifest that lists its segment is durable.
 
 use std::collections::BTreeMap;
+use std::io::IoSlice;
+use std::sync::Arc;
 
 use super::Inner;
 use super::error::LogError;
 use super::file_name::MANIFEST;
 use super::manifest::{Manifest, SegmentFacts, Tail};
-use super::writer::{Flushed, NumberedManifest, Taken, Writer};
+use super::writer::{Active, Flushed, NumberedManifest, Taken, Writer};
 use crate::error::FileError;
-use crate::flush::{DirtyFile, Flushable, OnDurable};
+use crate::flush::{COPY_BYTES_MAX, DirtyFile, Flushable, OnDurable, PendingCopy};
 use crate::locks::lock;
+use crate::log_key::LogKey;
 use crate::planted::{Bug, is_planted};
 use crate::poison::Poisoned;
 
 impl Flushable for Inner {
-    fn take_pending(&self, dirty: &mut Vec<DirtyFile>) {
+    fn take_pending(&self, dirty: &mut Vec<DirtyFile>) -> Option<PendingCopy> {
         let mut guard = lock(&self.writer);
         let writer = &mut *guard;
         writer.is_announced = false;
         let mut files = std::mem::take(&mut writer.unsynced);
+        dirty.extend_from_slice(&files);
+        let mut copy = None;
         if let Some(active) = writer.active.as_mut().filter(|active| active.is_dirty) {
             active.is_dirty = false;
             files.push(active.space.dirty());
+            copy = active.take_copy(self.key);
+            if copy.is_none() {
+                active.synced_space = active.space.allocated();
+                dirty.push(active.space.dirty());
+            }
         }
-        dirty.extend_from_slice(&files);
         let manifest = std::mem::take(&mut writer.is_manifest_due).then(|| self.number_manifest(writer));
         writer.small_rounds.note(std::mem::take(&mut writer.backlog).bytes, !writer.pending.is_empty());
         writer.taken = Some(Taken {
@@ -37,6 +46,7 @@ impl Flushable for Inner {
             mark: writer.mark(),
             manifest,
         });
+        copy
     }
 
     fn write_metadata(&self) -> Result<(), FileError> {
@@ -80,6 +90,28 @@ fn release_too_early(bug: Bug, callbacks: Vec<OnDurable>) -> Vec<OnDurable> {
     }
     callbacks.into_iter().for_each(|callback| callback(Ok(())));
     Vec::new()
+}
+
+impl Active {
+    /// Adds the frames of an append, which take `bytes` with their padding, to the copy for the journal, or gives it up.
+    pub(super) fn extend_copy(&mut self, frames: &[IoSlice<'_>], bytes: u64, is_wanted: bool) {
+        let (is_whole, total) = (!self.is_dirty || !self.copy.is_empty(), self.copy.len() as u64 + bytes);
+        // A start has to be able to write the copy even if the disk is full by then.
+        let fits = total <= COPY_BYTES_MAX && self.position + bytes <= self.synced_space;
+        let Some(total) = usize::try_from(total).ok().filter(|_| is_wanted && is_whole && fits) else {
+            self.copy = Vec::new();
+            return;
+        };
+        self.copy.reserve(total - self.copy.len());
+        frames.iter().for_each(|part| self.copy.extend_from_slice(part));
+        self.copy.resize(total, 0);
+    }
+
+    fn take_copy(&mut self, key: LogKey) -> Option<PendingCopy> {
+        let bytes = Some(std::mem::take(&mut self.copy)).filter(|bytes| !bytes.is_empty())?;
+        let (segment, position) = (self.segment.header.number, self.position - bytes.len() as u64);
+        Some(PendingCopy { key, segment, position, bytes, file: Arc::clone(&self.space.file) })
+    }
 }
 
 impl Writer {
@@ -147,7 +179,7 @@ impl Inner {
         self.announce(writer);
         writer.unsynced.clear();
         if let Some(active) = &mut writer.active {
-            active.is_dirty = false;
+            (active.is_dirty, active.copy) = (false, Vec::new());
         }
         Ok(())
     }

@@ -296,5 +296,7 @@ fn reopened(place: &Place<'_>, segment: &Arc<Segment>, file: &OpenFile) -> Activ
         header: None,
         is_dirty: false,
         zeroed_below: 0,
+        copy: Vec::new(),
+        synced_space: 0,
     }
 }

@@ -228,6 +228,8 @@ impl Inner {
             header: Some(encoded.bytes),
             is_dirty: false,
             zeroed_below: 0,
+            copy: Vec::new(),
+            synced_space: 0,
         });
         Ok(())
     }

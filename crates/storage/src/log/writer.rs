@@ -49,6 +49,10 @@ pub(super) struct Active {
     pub(super) is_dirty: bool,
     /// End of the zeros that were written ahead.
     pub(super) zeroed_below: u64,
+    /// All bytes that were written since a round last took the log, if they are few; otherwise empty.
+    pub(super) copy: Vec<u8>,
+    /// End of the space whose allocation is durable, or becomes so in the current round.
+    pub(super) synced_space: u64,
 }
 
 /// File prepared for the next segment.

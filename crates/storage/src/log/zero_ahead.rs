@@ -55,6 +55,7 @@ impl Inner {
             write_zeros(&*active.space.file, start..end).map_err(FileError::io(FileStep::Write, &active.space.path))?;
             active.zeroed_below = end;
             active.is_dirty |= start < end;
+            active.copy = Vec::new();
             self.announce(writer);
         }
         Ok(())

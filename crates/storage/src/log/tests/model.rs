@@ -26,10 +26,13 @@ use self::world::World;
 use super::small_segments;
 use crate::disk::sim::{CrashMode, FaultRates, Random, SimDisk};
 use crate::planted::{Bug, plant};
-use crate::testing::data_dir;
-use crate::{DataDir, DataDirOptions, Log, LogKey, RecoveryReport};
+use crate::testing::{NOW, data_dir, entry};
+use crate::{DataDir, DataDirOptions, EntryKind, JournalOptions, Log, LogKey, LogOptions, RecoveryReport};
 
 const KEY: LogKey = LogKey::new([5; 16], 2);
+
+/// The scenarios from this seed on have a journal.
+const WITH_JOURNAL: u64 = 1_000_000_000;
 
 type Outcome = Result<(), Box<dyn Error>>;
 
@@ -38,20 +41,45 @@ struct Machine {
     data_dir: DataDir,
     log: Log,
     report: RecoveryReport,
+    /// A second log, without which no round would use the journal.
+    companion: Option<Log>,
 }
 
 impl Machine {
-    fn start(disk: &SimDisk) -> Result<Self, Box<dyn Error>> {
+    fn start(disk: &SimDisk, seed: u64) -> Result<Self, Box<dyn Error>> {
         // With one descriptor, the active segment and the next one take it from each other, and are opened again.
-        let options = DataDirOptions { starts_flusher: false, open_segments_max: 1, ..DataDirOptions::default() };
+        let has_journal = seed >= WITH_JOURNAL;
+        let open_segments_max = if has_journal { 3 } else { 1 };
+        let options = DataDirOptions { starts_flusher: false, open_segments_max, ..DataDirOptions::default() };
         let data_dir = data_dir(Arc::new(disk.clone()), Path::new("/data"), options)?;
         let (log, report) = data_dir.open_log(KEY, small_segments())?;
-        Ok(Self { data_dir, log, report })
+        let companion = has_journal
+            .then(|| {
+                data_dir
+                    .open_log(LogKey::new([6; 16], 0), LogOptions { allocate_bytes_min: 8192, ..LogOptions::default() })
+            })
+            .transpose()?;
+        if has_journal {
+            // A file holds two blocks.
+            data_dir
+                .flusher()
+                .enable_journal(JournalOptions { nonce: seed, file_bytes_max: 16 << 10 }, data_dir.background());
+        }
+        Ok(Self { data_dir, log, report, companion: companion.map(|(log, _)| log) })
+    }
+
+    fn run_round(&self) -> Outcome {
+        if let Some(log) = &self.companion {
+            let index = log.state().last.map_or(0, |last| last.index.next().get());
+            log.append(&[entry(1, index, EntryKind::Blank, "")], NOW, None)?;
+        }
+        self.data_dir.flusher().run_round();
+        Ok(self.data_dir.flusher().poison().check()?)
     }
 
     /// Starts a machine that has no reason to fail.
-    fn must_start(disk: &SimDisk) -> Self {
-        Self::start(disk).unwrap_or_else(|error| panic!("REFUSED without a fault: {error}"))
+    fn must_start(disk: &SimDisk, seed: u64) -> Self {
+        Self::start(disk, seed).unwrap_or_else(|error| panic!("REFUSED without a fault: {error}"))
     }
 }
 
@@ -82,8 +110,8 @@ fn run(seed: u64, cut: Option<(u64, CrashMode)>) -> (u64, Seen) {
     }
     let mut seen = Seen::default();
     for boot in 0..3 {
-        let Ok(machine) = Machine::start(&disk) else {
-            assert!(disk.is_crashed(), "REFUSED: {:?}", Machine::start(&disk).err());
+        let Ok(machine) = Machine::start(&disk, seed) else {
+            assert!(disk.is_crashed(), "REFUSED: {:?}", Machine::start(&disk, seed).err());
             disk = disk.reboot();
             continue;
         };
@@ -126,7 +154,7 @@ fn run(seed: u64, cut: Option<(u64, CrashMode)>) -> (u64, Seen) {
         world.listen();
         disk = disk.reboot();
     }
-    add(&mut seen, settle(&mut world, &Machine::must_start(&disk)));
+    add(&mut seen, settle(&mut world, &Machine::must_start(&disk, seed)));
     (disk.operations(), seen)
 }
 
@@ -142,11 +170,11 @@ fn run_with_faults(seed: u64) -> u64 {
         if boot > 0 && random.below(2) == 0 {
             disk.set_rates(rates);
         }
-        let machine = Machine::start(&disk).unwrap_or_else(|_| {
+        let machine = Machine::start(&disk, seed).unwrap_or_else(|_| {
             failures += 1;
             disk.clear_faults();
             // Only the process restarts, so the page cache may still hold data that was never written.
-            Machine::must_start(&disk)
+            Machine::must_start(&disk, seed)
         });
         disk.clear_faults();
         if boot > 0 {
@@ -162,7 +190,7 @@ fn run_with_faults(seed: u64) -> u64 {
             disk = disk.reboot();
         }
     }
-    world.settle(&Machine::must_start(&disk.reboot()));
+    world.settle(&Machine::must_start(&disk.reboot(), seed));
     failures
 }
 
@@ -207,6 +235,13 @@ fn no_cut_of_the_power_loses_what_was_acknowledged() {
 }
 
 #[test]
+fn no_cut_of_the_power_loses_what_the_journal_acknowledged() {
+    let seed = WITH_JOURNAL + from_environment("HIGHWATER_SEED", 1) % WITH_JOURNAL;
+    println!("HIGHWATER_SEED={seed}");
+    explore(seed, from_environment("HIGHWATER_CRASH_POINTS", 20_000));
+}
+
+#[test]
 fn no_failed_call_loses_what_was_acknowledged() {
     let first = from_environment("HIGHWATER_SEED", 1);
     let run = |seed| {
@@ -215,14 +250,17 @@ fn no_failed_call_loses_what_was_acknowledged() {
     let failures: u64 = (first..first + 1500).map(run).sum();
     println!("HIGHWATER_SEED={first}: {failures} failures in 1500 runs, nothing lost");
     assert!(failures > 1500, "the scenarios cause too few rare events");
+    let with_journal: u64 = (first..first + 1500).map(|seed| run(WITH_JOURNAL + seed)).sum();
+    assert!(with_journal > 1500, "the scenarios with a journal cause too few failures");
 }
 
 /// Checks that the test finds an injected bug. Otherwise a successful run would prove nothing.
 #[test]
 fn injected_bugs_are_caught() {
-    for bug in [Bug::AckBeforeSync, Bug::AckBeforeManifest, Bug::ForgetTruncation, Bug::AppendBehindTornTail] {
+    let bugs = [Bug::AckBeforeSync, Bug::AckBeforeManifest, Bug::ForgetTruncation, Bug::AppendBehindTornTail];
+    for (bug, seed) in bugs.map(|bug| (bug, 1)).into_iter().chain([(Bug::JournalEmptiedBeforeSync, WITH_JOURNAL)]) {
         plant(Some(bug));
-        let caught = catch_unwind(|| explore(1, 4000));
+        let caught = catch_unwind(|| explore(seed, 4000));
         plant(None);
         let Err(cause) = caught else { panic!("{bug:?} was injected but not caught") };
         let text = cause.downcast_ref::<String>().cloned().unwrap_or_default();

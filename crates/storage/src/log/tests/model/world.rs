@@ -72,12 +72,14 @@ impl World {
     pub(super) fn step(&mut self, machine: &Machine) -> Outcome {
         self.now_ms += i64::try_from(self.random.below(40)).unwrap();
         match self.random.below(42) {
-            0..15 => self.append(machine)?,
-            15..23 => {
-                machine.data_dir.flusher().run_round();
-                self.listen();
-                machine.data_dir.flusher().poison().check()?;
+            // Only a round with a few appends to a segment that was synced before uses the journal.
+            0..8 if machine.companion.is_some() => {
+                self.append(machine)?;
+                self.run_round(machine)?;
             }
+            15..18 if machine.companion.is_some() => machine.data_dir.flusher().maintain_journal()?,
+            0..15 => self.append(machine)?,
+            15..23 => self.run_round(machine)?,
             23..29 => {
                 machine.data_dir.background().run_pending();
             }
@@ -90,6 +92,12 @@ impl World {
             _ => self.look(&machine.log),
         }
         Ok(())
+    }
+
+    fn run_round(&mut self, machine: &Machine) -> Outcome {
+        let outcome = machine.run_round();
+        self.listen();
+        outcome
     }
 
     /// Fills some segments and purges them, so that the next ones are recycled.

@@ -1,0 +1,111 @@
+//! A flush round, and the thread that runs one after the other. The invariants are those of [`super`].
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::thread;
+
+use super::gather::{self, Gather};
+use super::{DIRTY_FILES_MAX, Flushable, PendingCopy, Shared};
+use crate::locks::lock;
+use crate::poison::Poisoned;
+
+/// Sources taken by one round.
+pub(super) struct Round {
+    votes: Vec<Arc<dyn Flushable>>,
+    is_journaled: bool,
+    logs: Vec<Arc<dyn Flushable>>,
+}
+
+impl Round {
+    fn in_order(&self) -> impl Iterator<Item = &Arc<dyn Flushable>> {
+        self.logs.iter().chain(&self.votes)
+    }
+}
+
+impl Shared {
+    /// Main loop of the thread: runs rounds while there is work, otherwise sleeps.
+    pub(super) fn run(&self) {
+        let mut gather = Gather::default();
+        loop {
+            {
+                let mut queue = lock(&self.queue);
+                if queue.is_empty() && !queue.is_stopping {
+                    let waited = self.woken.wait_timeout(queue, gather::IDLE_AFTER);
+                    queue = waited.unwrap_or_else(std::sync::PoisonError::into_inner).0;
+                    if queue.is_empty() {
+                        gather.reset();
+                    }
+                }
+                while queue.is_empty() && !queue.is_stopping {
+                    queue = self.woken.wait(queue).unwrap_or_else(std::sync::PoisonError::into_inner);
+                }
+                if queue.is_empty() {
+                    return;
+                }
+            }
+            if let Some(pause) = gather.pause() {
+                #[expect(clippy::disallowed_methods, reason = "the condition variable would wake it at every append")]
+                thread::sleep(pause);
+            }
+            self.run_round(|round| gather.note(round.logs.iter().map(|log| Arc::as_ptr(log).addr())));
+        }
+    }
+
+    /// Runs one round and calls `see` with it before the sources are released. Returns whether anything was pending.
+    pub(super) fn run_round(&self, see: impl FnOnce(&Round)) -> bool {
+        let _one_at_a_time = lock(&self.round);
+        let votes = std::mem::take(&mut lock(&self.queue).votes);
+        let mut round = Round { votes, logs: Vec::new(), is_journaled: false };
+        let outcome = match catch_unwind(AssertUnwindSafe(|| self.make_durable(&mut round))) {
+            Ok(outcome) => outcome,
+            Err(_panic) => Err(self.poison.set("the flush round panicked; see the log")),
+        };
+        see(&round);
+        let did_something = round.in_order().next().is_some();
+        for source in round.in_order() {
+            // Data that is durable stays durable even if a callback panics, so the remaining sources get the true
+            // outcome.
+            if catch_unwind(AssertUnwindSafe(|| source.release(outcome.clone()))).is_err() {
+                self.poison.set("a callback of the flush round panicked; see the log");
+            }
+        }
+        if outcome.is_ok()
+            && !round.is_journaled
+            && round.logs.len() <= DIRTY_FILES_MAX
+            && lock(&self.queue).is_empty()
+            && let Err(error) = round.logs.iter().try_for_each(|log| log.use_idle_time())
+        {
+            self.poison.set(error);
+        }
+        did_something
+    }
+
+    /// Takes everything that is pending and makes it durable. `round` holds all sources that were taken, even after an
+    /// error.
+    fn make_durable(&self, round: &mut Round) -> Result<(), Poisoned> {
+        let mut dirty = Vec::new();
+        for source in &round.votes {
+            source.take_pending(&mut dirty);
+        }
+        // Take the logs after the votes: a log that was written before one of these votes was saved is in the queue by
+        // now.
+        round.logs = std::mem::take(&mut lock(&self.queue).logs);
+        let copies: Vec<PendingCopy> = round.logs.iter().filter_map(|source| source.take_pending(&mut dirty)).collect();
+        self.poison.check()?;
+        if round.in_order().next().is_some() {
+            lock(&self.counts).rounds += 1;
+        }
+        round.is_journaled = self.write_journal(&copies, dirty.len()).map_err(|error| self.poison.set(error))?;
+        if !round.is_journaled {
+            dirty.extend(copies.iter().map(|copy| copy.file.dirty()));
+        }
+        if !dirty.is_empty() {
+            self.sync_alone(|| if round.is_journaled { self.sync_each(&dirty) } else { self.sync(&dirty) })?;
+        }
+        for source in round.in_order() {
+            source.write_metadata().map_err(|error| self.poison.set(error))?;
+        }
+        // A concurrent write may have failed in the middle of the bytes that were taken.
+        self.poison.check()
+    }
+}
