@@ -176,8 +176,9 @@ async fn no_more_connections_are_held_than_there_are_places() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_port_is_named_when_it_is_taken_and_free_after_the_stop() {
-    let fixture = Fixture::empty(&[]).await;
-    let taken = address(&fixture).to_string();
+    // Another test could get a port that the system has chosen, as soon as it is free.
+    let taken = format!("127.0.0.1:{}", highwater_tests::cluster::ports::free());
+    let fixture = Fixture::empty(&[("http.listen", &taken)]).await;
     let data = tempfile::tempdir().unwrap();
     let error = Server::start(config(&data, &[("http.listen", &taken)])).await.unwrap_err();
     assert!(matches!(&error, StartError::Bind(bind) if bind.key == "http.listen"));
