@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use highwater_net::WriteHalf;
+use highwater_runtime::Seldom;
 use highwater_runtime::shutdown::Shutdown;
 use highwater_service::front::Connection;
 use highwater_service::{Origin, RequestHead};
@@ -54,10 +55,10 @@ pub(super) async fn serve(front: Arc<Kafka>, connection: Connection) {
     let frames = Frames::new(receiving, front.budgets.clone());
     let info = ConnectionInfo { peer, listener: guest.listener() };
     let turned_away = guest.turned_away();
-    let turned_away = async {
+    let turned_away = Seldom::new(async move {
         sleep(DIRECTIONS_TIME).await;
         turned_away.await;
-    };
+    });
     let mut accepting = pin!(accept_requests(frames, info, Sasl::new(guest), front, closing, answers));
     let mut answering = pin!(answer(sending, pending));
     let served = async {
@@ -86,7 +87,7 @@ async fn accept_requests(
     closing: Shutdown,
     answers: mpsc::Sender<Pending>,
 ) {
-    let (peer, mut closing) = (info.peer, pin!(closing.requested()));
+    let (peer, mut closing) = (info.peer, Seldom::new(closing.requested()));
     let mut fetch_session = SessionSlot::default();
     loop {
         if let Some(session) = sasl.session() {

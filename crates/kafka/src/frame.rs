@@ -15,7 +15,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use highwater_net::ReadHalf;
 use highwater_runtime::admission::{AdmissionError, ByteBudget, BytePermit};
 use highwater_types::limits;
-use tokio::io::AsyncReadExt;
+use tokio::io::{AsyncReadExt, BufReader};
 use tokio::time::timeout;
 
 use super::api::Api;
@@ -47,6 +47,8 @@ pub(super) const PAUSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time limit for a whole request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 
+/// A request up to this size takes one system call instead of three. The rest of a larger one is not copied.
+const READ_AHEAD_BYTES: usize = 2048;
 const LENGTH_BYTES: usize = 4;
 /// The length and the API key, which selects the budget for the rest.
 const HEAD_BYTES: usize = 6;
@@ -106,7 +108,7 @@ pub(super) enum FrameError {
 /// The receiving half of a connection.
 #[derive(Debug)]
 pub(super) struct Frames {
-    stream: ReadHalf,
+    stream: BufReader<ReadHalf>,
     budgets: Budgets,
     /// The smallest frame at the moment.
     bytes_min: usize,
@@ -118,6 +120,7 @@ pub(super) struct Frames {
 
 impl Frames {
     pub(super) fn new(stream: ReadHalf, budgets: Budgets) -> Self {
+        let stream = BufReader::with_capacity(READ_AHEAD_BYTES, stream);
         Self { stream, budgets, bytes_min: FRAME_BYTES_MIN, bytes_max: REQUEST_BYTES_MAX, last_bytes: 0 }
     }
 

@@ -25,7 +25,7 @@ pub(super) struct PartialRequest {
 
 /// Reads a Produce request of `length` bytes, the first of which are given, and keeps at most `bytes_max` bytes of it.
 pub(super) async fn read_oversized(
-    stream: &mut ReadHalf,
+    stream: &mut BufReader<ReadHalf>,
     first: &[u8],
     length: usize,
     bytes_max: usize,
@@ -40,7 +40,7 @@ pub(super) async fn read_oversized(
 
 /// Reads a request field by field.
 struct FieldReader<'a> {
-    source: BufReader<Take<&'a mut ReadHalf>>,
+    source: BufReader<Take<&'a mut BufReader<ReadHalf>>>,
     /// The request so far, without the omitted batches.
     bytes: BytesMut,
     bytes_max: usize,

@@ -6,7 +6,7 @@
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
+use highwater_runtime::Seldom;
 use highwater_service::ApiError;
 use highwater_service::login::Mechanism;
 use highwater_service::{Guest, ScramLogin, Session};
@@ -28,7 +28,7 @@ pub(super) struct Sasl {
     /// `None` before the login, and after one that failed.
     session: Option<Session>,
     /// Resolves when the latest login is no longer valid.
-    end: Option<BoxFuture<'static, ()>>,
+    end: Option<Seldom<()>>,
     /// The user, who stays the same when the client logs in again.
     user: Option<String>,
     exchange: Option<Exchange>,
@@ -50,7 +50,14 @@ impl Sasl {
     /// Begins a connection. It needs no login while the cluster needs none, or if its certificate stands for a user.
     pub(super) fn new(guest: Guest) -> Self {
         let session = guest.login_without_password();
-        Self { guest, end: session.as_ref().map(Session::ended), session, user: None, exchange: None, is_bare: false }
+        Self {
+            guest,
+            end: session.as_ref().map(Session::ended).map(Seldom::new),
+            session,
+            user: None,
+            exchange: None,
+            is_bare: false,
+        }
     }
 
     pub(super) const fn guest(&self) -> &Guest {
@@ -159,7 +166,7 @@ impl Sasl {
                     "re-authentication cannot change the user; open a new connection",
                 )));
             }
-            (self.end, self.user, self.exchange) = (Some(session.ended()), user, None);
+            (self.end, self.user, self.exchange) = (Some(Seldom::new(session.ended())), user, None);
             self.session = Some(session);
         }
         Ok(Some(answer))

@@ -7,7 +7,9 @@
 
 pub mod admission;
 pub mod clock;
+mod seldom;
 pub mod shutdown;
 mod simulation;
 
+pub use seldom::Seldom;
 pub use simulation::{Simulation, blocking, disk_delay, is_simulated, pseudo_random, seeded, simulate};

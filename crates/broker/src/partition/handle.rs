@@ -38,7 +38,7 @@ pub struct PartitionHandle(pub(super) Arc<PartitionParts>);
 /// What the handles of a partition share. Each batch clones a handle, so there is one reference count for all parts.
 #[derive(Debug)]
 pub struct PartitionParts {
-    pub(super) queue: mpsc::Sender<Append>,
+    pub(super) queue: mpsc::Sender<Box<Append>>,
     pub(super) reader: Reader,
     pub(super) clock: Clock,
     pub(super) queues: QueueHandle,
@@ -100,7 +100,7 @@ impl PartitionHandle {
         }
         // `send` would make the caller yield after every 128 batches. The partitions would then work on each request of
         // a pipeline separately, instead of taking their batches of several requests in one append.
-        match self.queue.try_send(Append { batch, reply, on_append, conditions }) {
+        match self.queue.try_send(Box::new(Append { batch, reply, on_append, conditions })) {
             Ok(()) => {}
             Err(TrySendError::Full(append)) => self.queue.send(append).await.map_err(|_| AppendError::Stopped)?,
             Err(TrySendError::Closed(_)) => return Err(AppendError::Stopped),

@@ -43,6 +43,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use highwater_storage::{Log, LogKey, VoteFile};
 use highwater_types::{NodeId, TopicPartition};
 use tokio::sync::mpsc;
@@ -253,10 +254,8 @@ impl Partition {
 /// Spawns a task that cancels `ended` when it ends, even by a panic.
 fn spawn_watched(ended: &CancellationToken, task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
     let guard = ended.clone().drop_guard();
-    tokio::spawn(async move {
-        let _guard = guard;
-        task.await;
-    })
+    // An async block would hold the memory of the task twice.
+    tokio::spawn(task.map(move |()| drop(guard)))
 }
 
 /// Returns the key of a partition's log.

@@ -20,6 +20,7 @@
 //! - No batch waits for ever. A leader without contact to its peers answers batches in flight with "outcome unknown".
 //! - Disk space is reserved before anything is proposed: a full disk is a definite refusal, never a failed append.
 
+mod changes;
 mod election;
 mod keys;
 mod order;
@@ -76,7 +77,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// the refused one are still on the wire, and would be stored before it.
 const UNNUMBERED_PAUSE: Duration = Duration::from_millis(100);
 
-/// A batch in the writer's queue.
+/// A batch in the writer's queue. It is boxed there, because even an empty queue holds the memory of 32 items.
 pub(super) struct Append {
     pub(super) batch: ValidBatch,
     pub(super) reply: Reply,
@@ -113,11 +114,13 @@ pub(super) struct Writer {
     leadership: watch::Receiver<Leadership>,
     /// True while leadership is being transferred. The writer then takes no batches until the new leader is known.
     writes_paused: watch::Receiver<bool>,
+    /// The last values of these two.
+    observed: (Leadership, bool),
     election: Election,
     producers: SharedProducers,
     keys: SharedKeys,
     transactions: SharedTransactions,
-    queue: mpsc::Receiver<Append>,
+    queue: mpsc::Receiver<Box<Append>>,
     stop: CancellationToken,
     checks: Interval,
     /// The leadership for which `in_flight_producers` is valid.
@@ -168,13 +171,14 @@ impl Writer {
         keys: SharedKeys,
         space: Space,
         disk_gate: DiskGate,
-    ) -> (Self, mpsc::Sender<Append>) {
+    ) -> (Self, mpsc::Sender<Box<Append>>) {
         let mut checks = tokio::time::interval(CHECK_INTERVAL);
         checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let (sender, queue) = mpsc::channel(QUEUE_BATCHES_MAX);
         let writer = Self {
             leadership: reader.replica.leadership(),
             writes_paused: reader.replica.writes_paused(),
+            observed: (Leadership::default(), false),
             election: Election::default(),
             replica: reader.replica.clone(),
             log: reader.log.clone(),
@@ -205,26 +209,27 @@ impl Writer {
     /// Runs until it is stopped, then waits until the batches in flight are decided. Batches still in the queue are
     /// refused.
     pub(super) async fn run(mut self) {
-        let mut taken = Vec::with_capacity(QUEUE_BATCHES_MAX);
-        let stop = self.stop.clone();
+        let mut changed = self.observe();
         loop {
-            let is_paused = *self.writes_paused.borrow_and_update();
-            let led = *self.leadership.borrow();
-            let is_elected = self.election.is_completing(led, self.replica.node(), self.clock.instant());
+            let (mut taken, (led, is_paused)) = (Vec::new(), self.observed);
+            let is_elected =
+                !led.serves_writes && self.election.is_completing(led, self.replica.node(), self.clock.instant());
             let has_room = self.in_flight.len() < IN_FLIGHT_BATCHES_MAX && !is_paused && !is_elected;
             let waits = self.in_flight.len() > self.given_up || is_elected;
             tokio::select! {
                 biased;
                 (identity, outcome) = self.in_flight.next() => self.settle(identity, outcome),
-                () = stop.cancelled() => break,
-                // Never closes while the writer runs: the replica holds the sender, and the writer holds the replica.
-                _ = self.writes_paused.changed() => {}
-                Ok(()) = self.leadership.changed() => self.update_leadership(),
+                () = &mut changed => {
+                    if self.stop.is_cancelled() {
+                        break;
+                    }
+                    changed = self.observe();
+                }
                 count = self.queue.recv_many(&mut taken, QUEUE_BATCHES_MAX), if has_room => {
                     if count == 0 {
                         break;
                     }
-                    self.propose(&mut taken).await;
+                    self.propose(taken.into_iter().map(|append| *append).collect()).await;
                 }
                 _ = self.checks.tick(), if waits => self.give_up_if_timed_out(),
             }
@@ -239,16 +244,15 @@ impl Writer {
     }
 
     /// Judges batches in order and proposes the accepted ones.
-    async fn propose(&mut self, taken: &mut Vec<Append>) {
-        self.update_leadership();
-        let led = *self.leadership.borrow();
+    async fn propose(&mut self, taken: Vec<Append>) {
+        let led = self.update_leadership();
         let bytes = taken.iter().map(framed).sum::<u64>();
         let refusal = self.refusal(led, bytes);
         let mut accepted = Vec::with_capacity(taken.len());
         {
             let producers = self.producers.clone();
             let producers = producers.lock();
-            for append in taken.drain(..) {
+            for append in taken {
                 if let Some(append) = self.judge(&producers, append, refusal.as_ref()) {
                     self.accept(&producers, append, &mut accepted);
                 }

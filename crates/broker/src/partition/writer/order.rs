@@ -18,6 +18,7 @@ use super::{FirstSequence, Writer};
 use crate::partition::error::AppendError;
 use crate::partition::producers::{Place, Producers, SequenceError, Stamped, Verdict};
 use crate::partition::retries::Turn;
+use crate::raft::Leadership;
 
 /// The term of a Raft group's first leader, unless the first election had to be repeated.
 const FIRST_TERM: Term = Term::new(1);
@@ -29,12 +30,13 @@ const AFTER_LEADER_CHANGE: Duration = Duration::from_secs(60);
 const AFTER_CREATION: Duration = Duration::from_secs(1);
 
 impl Writer {
-    /// Records when this replica began to lead.
-    pub(super) fn update_leadership(&mut self) {
+    /// Records when this replica began to lead. Returns the current leadership.
+    pub(super) fn update_leadership(&mut self) -> Leadership {
         let led = *self.leadership.borrow_and_update();
         if led.serves_writes && self.serves_since.is_none_or(|(term, _)| term != led.term) {
             self.serves_since = Some((led.term, self.clock.instant()));
         }
+        led
     }
 
     /// Decides on a batch of an idempotent producer: `Ok(None)` to append it, or the position where it already is.
