@@ -95,6 +95,11 @@ async fn four_clients_process_exactly_once_through_kills() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_search_for_a_coordinator_outlasts_its_election() {
+    works("coordinator.py", Tool::Python, 3).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "takes both cores for minutes: just kafka-systems"]
 async fn connect_and_streams_count_exactly_through_kills() {
     works("systems.py", Tool::Java, 3).await;

@@ -1,5 +1,9 @@
 //! `FindCoordinator`: finds the node that coordinates a consumer group or a transactional id.
 
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
 use crate::call::Call;
 use crate::context::{Broker, Context, node_number};
 use crate::error::{KafkaCode, Refusal, code_of, message_of};
@@ -10,12 +14,18 @@ use crate::wire::{Malformed, Reader, Writer};
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 
+/// The time that a request waits for the election of a coordinator. After three refusals, which take it a third of a
+/// second, librdkafka stops asking, and `send_offsets_to_transaction` never returns.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(3);
+const ELECTION_CHECK_INTERVAL: Duration = Duration::from_millis(50);
+
 pub(crate) async fn answer(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
     let version = call.version;
     let (kind, keys) = read(&mut call.body, version)?;
     let mut results = Vec::with_capacity(keys.len());
+    let deadline = context.client.clock().instant() + ELECTION_TIMEOUT;
     for key in keys {
-        let found = find(kind, &key, call.listener.as_deref(), context).await;
+        let found = find(kind, &key, call.listener.as_deref(), deadline, context).await;
         let found = found.map_err(|refusal| Refusal { code: refusal.code.in_find_coordinator(), ..refusal });
         results.push((key, found));
     }
@@ -50,11 +60,27 @@ fn read(body: &mut Reader, version: i16) -> Result<(i8, Vec<String>), Malformed>
     Ok((kind, keys))
 }
 
-async fn find(kind: i8, key: &str, listener: Option<&str>, context: &Context) -> Result<Broker, Refusal> {
-    let coordinator = match kind {
-        GROUP => context.client.find_group_coordinator(key).await.map_err(rejected)?,
-        TRANSACTION => context.client.find_transaction_coordinator(key).await.map_err(transactions::refused(false))?,
-        _ => return Err(Refusal::new(KafkaCode::INVALID_REQUEST, "only groups and transactions have coordinators")),
+async fn find(
+    kind: i8,
+    key: &str,
+    listener: Option<&str>,
+    deadline: Instant,
+    context: &Context,
+) -> Result<Broker, Refusal> {
+    let coordinator = loop {
+        let coordinator = match kind {
+            GROUP => context.client.find_group_coordinator(key).await.map_err(rejected)?,
+            TRANSACTION => {
+                context.client.find_transaction_coordinator(key).await.map_err(transactions::refused(false))?
+            }
+            _ => {
+                return Err(Refusal::new(KafkaCode::INVALID_REQUEST, "only groups and transactions have coordinators"));
+            }
+        };
+        if coordinator.is_some() || context.client.clock().instant() >= deadline {
+            break coordinator;
+        }
+        sleep(ELECTION_CHECK_INTERVAL).await;
     };
     let broker = |node| context.brokers(listener).into_iter().find(|broker| broker.node == node);
     let none = || Refusal::new(KafkaCode::COORDINATOR_NOT_AVAILABLE, "there is no coordinator at the moment");
