@@ -125,5 +125,6 @@ async fn refuses_to_run(scene: &mut Scene, node: u64, old: &Path) {
     }
     let log = scene.cluster.log(node);
     let log = log.get(before..).unwrap_or_default();
-    assert!(log.contains("start a newer version"), "its log: {log}");
+    // It meets the format of the data directory first, unless the node stopped before it had raised that.
+    assert!(log.contains("format has format version 2") || log.contains("start a newer version"), "its log: {log}");
 }

@@ -38,7 +38,7 @@ use crate::background::Background;
 use crate::disk::{DirEntry, Disk, DiskLock, DiskSpace};
 use crate::error::{FileError, FileStep, REPLACE_THE_NODE};
 use crate::files::{if_exists, list};
-use crate::flush::{Flusher, SyncFilesystem};
+use crate::flush::{Flusher, JournalOptions, SyncFilesystem};
 use crate::identity::{Identity, SetIdentityError};
 use crate::locks::lock;
 use crate::log::LogWatch;
@@ -73,6 +73,8 @@ pub const FIRST_PASSWORD: &str = "first-password";
 const DELETED: &str = ".deleted";
 
 const INCOMPLETE: &str = "it lacks acknowledged entries, whose copy in the journal was damaged";
+/// The version of `format` that earlier releases open too.
+const FORMAT_WITHOUT_JOURNAL: u16 = 1;
 /// Contents of `format`, for a person who opens the file.
 const FORMAT_TEXT: &[u8] = b"This is a Highwater data directory. Its format is the version in this file's header.\n";
 
@@ -198,7 +200,13 @@ impl DataDir {
         }
         if is_new {
             let format = path.join(FORMAT);
-            sealed_file::write(&*data_dir.disk, &format, FileKind::Format, FORMAT_TEXT)?;
+            sealed_file::write_version(
+                &*data_dir.disk,
+                &format,
+                FileKind::Format,
+                FORMAT_WITHOUT_JOURNAL,
+                FORMAT_TEXT,
+            )?;
         }
         data_dir.flusher.reserve.refill();
         if options.starts_flusher {
@@ -279,6 +287,23 @@ impl DataDir {
     #[must_use]
     pub fn flusher(&self) -> &Arc<Flusher> {
         &self.flusher
+    }
+
+    /// Lets flush rounds use a journal. Earlier releases would ignore it, so the directory first gets a format that they
+    /// refuse. Blocks.
+    ///
+    /// # Errors
+    /// When the format cannot be written. Both versions are valid, so only a failed sync poisons the directory.
+    pub fn enable_journal(&self, options: JournalOptions) -> Result<(), FileError> {
+        let written = sealed_file::write(&*self.disk, &self.path.join(FORMAT), FileKind::Format, FORMAT_TEXT);
+        if let Err(error) = &written
+            && error.is_failed_sync()
+        {
+            self.flusher.poison().set(error);
+        }
+        written?;
+        self.flusher.enable_journal(options, &self.background);
+        Ok(())
     }
 
     /// Returns the file with the replicas' terms and votes.

@@ -5,12 +5,18 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use rustix::io::Errno;
 use thiserror::Error;
 
 /// Advice for a lost or damaged file. Ends an error message.
 pub const REPLACE_THE_NODE: &str = "do not replace it with an older copy, which lacks later votes and \
      acknowledgements: replace this node with a new one (operations.md, \"A node lost its data\"). In a cluster of one \
      node, restore the last backup of the whole data directory; everything written after that backup is lost";
+
+/// Returns whether a file was not opened because too many are open.
+pub(crate) fn lacks_descriptors(error: &io::Error) -> bool {
+    matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE))
+}
 
 /// An operation on a file, for error messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -152,9 +158,9 @@ impl FileError {
         matches!(self, Self::Damaged { .. })
     }
 
-    /// Returns true if a sync has failed, which is final.
-    pub(crate) const fn is_failed_sync(&self) -> bool {
-        matches!(self, Self::Io { step, .. } if step.is_sync())
+    /// Returns true if a sync has failed, which is final. That of a folder may also fail before it begins.
+    pub(crate) fn is_failed_sync(&self) -> bool {
+        matches!(self, Self::Io { step, source, .. } if step.is_sync() && !lacks_descriptors(source))
     }
 
     /// Creates the error for a damaged `file`.

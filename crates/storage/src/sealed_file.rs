@@ -66,8 +66,8 @@ impl FileKind {
     #[must_use]
     pub const fn version(self) -> u16 {
         match self {
-            Self::Format | Self::Identity | Self::Checkpoint | Self::Mark | Self::Starts | Self::Journal => 1,
-            Self::Manifest => 2,
+            Self::Identity | Self::Checkpoint | Self::Mark | Self::Starts | Self::Journal => 1,
+            Self::Format | Self::Manifest => 2,
         }
     }
 }

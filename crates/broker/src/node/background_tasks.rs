@@ -52,8 +52,7 @@ impl Node {
         failures.spawn_vital(tasks, "conditions", conditions.watch(tasks.requested()));
         let Metadata { replica, log, .. } = &*self.metadata;
         let options = JournalOptions::new(clock.unique_id().as_u64_pair().1);
-        let journal =
-            journal::run(Arc::clone(&self.data), (replica.clone(), images.clone()), options, maintenance_pause);
+        let journal = journal::run(Arc::clone(&self.data), images.clone(), options, maintenance_pause);
         failures.spawn_vital(tasks, "journal", tasks.token().clone().run_until_cancelled_owned(journal).map(drop));
         let (replica, log, stop) = (replica.clone(), log.clone(), tasks.requested());
         let metadata = maintain_metadata(replica, log, clock.clone(), failures.clone(), maintenance_pause, stop);

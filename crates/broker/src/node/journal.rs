@@ -1,7 +1,6 @@
 //! Switches on the journal of the data directory, and maintains it.
 //!
-//! An earlier release would ignore the journal, and lose what it holds. So it waits for the feature level from which on
-//! such a release refuses the directory.
+//! Earlier releases refuse a directory with a journal, so it waits for the feature level that rules out a downgrade.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,26 +10,29 @@ use highwater_storage::{DataDir, JournalOptions};
 use highwater_types::FeatureLevel;
 use tokio::sync::watch;
 
-use crate::raft::Replica;
 use crate::runtime::blocking;
 
 /// Runs as long as the node does.
 pub(super) async fn run(
     data: Arc<DataDir>,
-    (metadata, mut images): (Replica, watch::Receiver<Arc<MetadataImage>>),
+    mut images: watch::Receiver<Arc<MetadataImage>>,
     options: JournalOptions,
     pause: Duration,
 ) {
-    // The level has to be in the checkpoint, which an earlier release reads before it opens any partition.
     while images.wait_for(|image| image.feature_level() >= FeatureLevel::EIGHT).await.is_err()
-        || metadata.maintain().await.is_err()
+        || !enable(&data, options).await
     {
         tokio::time::sleep(pause).await;
     }
-    data.flusher().enable_journal(options, data.background());
     loop {
         tokio::time::sleep(pause).await;
         let flusher = Arc::clone(data.flusher());
         let _poison_ends_the_node = blocking(move || flusher.maintain_journal()).await;
     }
+}
+
+/// Returns whether it succeeded. The node reports a disk that is full or has failed.
+async fn enable(data: &Arc<DataDir>, options: JournalOptions) -> bool {
+    let data = Arc::clone(data);
+    matches!(blocking(move || data.enable_journal(options)).await, Ok(Ok(())))
 }

@@ -207,8 +207,8 @@ fn a_missing_damaged_or_newer_file_is_refused_by_name() {
         (|disk, path| disk.flip_bit(path, 20, 1).unwrap(), "is damaged"),
         (|disk, path| disk.cut(path, 25).unwrap(), "bytes and has 25"),
         (
-            |disk, path| edit_file(disk, path, |bytes| claim_version(bytes, 2, 16)),
-            "has format version 2, this build reads up to 1",
+            |disk, path| edit_file(disk, path, |bytes| claim_version(bytes, 3, 16)),
+            "has format version 3, this build reads up to ",
         ),
     ];
     // The tests of the vote file cover its newer version.
@@ -218,6 +218,11 @@ fn a_missing_damaged_or_newer_file_is_refused_by_name() {
             change(&disk, &dir().join(part));
             refused(&disk, &[&format!("/data/highwater/{part} "), words]);
         }
+    }
+    for (part, newest) in [(FORMAT, "reads up to 2"), (IDENTITY, "reads up to 1")] {
+        let disk = used(1);
+        changes[3].0(&disk, &dir().join(part));
+        refused(&disk, &[newest]);
     }
 }
 

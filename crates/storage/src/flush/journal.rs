@@ -141,9 +141,8 @@ impl State {
 }
 
 impl Flusher {
-    /// Lets rounds use the journal from now on. Earlier releases would ignore it, so none of them may run on this
-    /// directory again. A second call has no effect.
-    pub fn enable_journal(&self, options: JournalOptions, background: &Arc<Background>) {
+    /// Lets rounds use the journal from now on. A second call has no effect.
+    pub(crate) fn enable_journal(&self, options: JournalOptions, background: &Arc<Background>) {
         let background = (Arc::downgrade(background), Arc::downgrade(&self.shared));
         let state = State { options, background, current: None, other: Other::None, generations: 0, maintenances: 0 };
         lock(&self.shared.journal.state).get_or_insert(state);

@@ -14,10 +14,9 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
-use rustix::io::Errno;
-
 use super::{DirtyFile, Shared};
 use crate::disk::{DiskFile, FileView};
+use crate::error::lacks_descriptors;
 use crate::locks::lock;
 use crate::poison::Poisoned;
 
@@ -94,10 +93,9 @@ impl OpenFiles {
 
     fn reopen(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         self.make_room();
-        let is_exhausted = |error: &io::Error| matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE));
         loop {
             match self.flusher.disk.open(path) {
-                Err(error) if is_exhausted(&error) && self.close_some() => {}
+                Err(error) if lacks_descriptors(&error) && self.close_some() => {}
                 opened => return opened,
             }
         }

@@ -10,6 +10,7 @@ use super::file::FIRST_BLOCK;
 use super::{FILE_AGE_MAX, JOURNAL, JournalOptions};
 use crate::disk::Disk;
 use crate::disk::sim::{CrashMode, SimDisk};
+use crate::sealed_file::{self, FileKind};
 use crate::testing::{NOW, data_dir, edit_file, entry, read_file};
 use crate::{DataDir, DataDirOptions, EntryKind, Log, LogKey, LogOptions};
 
@@ -55,7 +56,7 @@ impl Node {
     fn new(file_bytes_max: u64) -> Self {
         let disk = SimDisk::new(1);
         let data = open(&disk).unwrap();
-        data.flusher().enable_journal(JournalOptions { nonce: 77, file_bytes_max }, data.background());
+        data.enable_journal(JournalOptions { nonce: 77, file_bytes_max }).unwrap();
         let logs = (0..LOGS).map(|nth| data.open_log(key(nth), LogOptions::default()).unwrap().0).collect();
         let node = Self { disk, data, logs };
         node.round(&[1; 6]);
@@ -186,6 +187,16 @@ fn damage_that_could_concern_any_log_refuses_the_start() {
         let error = open(&damaged(CrashMode::LosePending, &positions)).unwrap_err().to_string();
         assert!(error.starts_with("/data/journal.1 is damaged"), "{error}");
     }
+}
+
+#[test]
+fn only_a_directory_with_a_journal_is_closed_to_earlier_releases() {
+    let disk = SimDisk::new(1);
+    let data = open(&disk).unwrap();
+    let version = || sealed_file::read(&disk, Path::new("/data/format"), FileKind::Format).unwrap().unwrap().version;
+    assert_eq!(version(), 1);
+    data.enable_journal(JournalOptions::new(1)).unwrap();
+    assert_eq!(version(), 2);
 }
 
 /// A later release has to replay what this one has left.

@@ -61,9 +61,7 @@ impl Machine {
             .transpose()?;
         if has_journal {
             // A file holds two blocks.
-            data_dir
-                .flusher()
-                .enable_journal(JournalOptions { nonce: seed, file_bytes_max: 16 << 10 }, data_dir.background());
+            data_dir.enable_journal(JournalOptions { nonce: seed, file_bytes_max: 16 << 10 })?;
         }
         Ok(Self { data_dir, log, report, companion: companion.map(|(log, _)| log) })
     }
