@@ -33,7 +33,6 @@ use tokio::sync::oneshot;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use super::power_loss::VotersLoss;
-use super::proposal_guard::ProposalGuard;
 use super::sync_timer::SyncTimer;
 use super::term_ends::TermEnds;
 use super::types::{Appended, Command, LogId, RaftEntry, TypeConfig, Vote, entry_id, log_id};
@@ -146,10 +145,11 @@ impl LogStore {
 
     /// Appends entries with one write, and returns the offset of their first record.
     pub(super) fn write(&self, entries: &[NewEntry], on_durable: OnDurable) -> io::Result<Offset> {
-        let appended = self.log.append(entries, self.clock.now(), Some(on_durable)).map_err(io::Error::other)?;
+        let now = self.clock.now();
+        let appended = self.log.append(entries, now, Some(on_durable)).map_err(io::Error::other)?;
         self.unapplied.appended(entries, appended.base_offset);
         if let Some(delay) = appended.sync_within {
-            self.sync_timer.start(delay);
+            self.sync_timer.start(delay, now);
         }
         Ok(appended.base_offset)
     }
@@ -277,7 +277,7 @@ pub(super) fn to_log_entry(entry: RaftEntry) -> (NewEntry, Option<oneshot::Sende
     match entry.payload {
         EntryPayload::Blank => (new(EntryKind::Blank, Bytes::new()), None),
         EntryPayload::Membership(m) => (new(EntryKind::Membership, codec::encode_membership(&m)), None),
-        EntryPayload::Normal(Command::Proposed(p)) if p.guard.as_ref().is_some_and(ProposalGuard::is_closed) => {
+        EntryPayload::Normal(Command::Proposed(p)) if p.follows_a_refusal() => {
             (new(EntryKind::Blank, Bytes::new()), None)
         }
         EntryPayload::Normal(Command::Proposed(p)) => (new(p.kind, p.payload), p.on_append),

@@ -81,11 +81,6 @@ impl Submitted {
         (Self { entry: Proposed { kind, payload, on_append, guard }, term, responder }, ProposeTicket(Ok(answer)))
     }
 
-    /// Returns whether the validation of the proposal still holds for a leader of this term.
-    pub(super) fn holds_in(&self, term: Term) -> bool {
-        self.term.is_none_or(|own| own == term) && !self.entry.guard.as_ref().is_some_and(ProposalGuard::is_closed)
-    }
-
     pub(super) fn refuse(self, leader: Option<NodeId>) {
         let forward = leader.map_or_else(ForwardToLeader::empty, |leader| ForwardToLeader::new(leader.get(), ()));
         self.responder.on_complete(Err(ClientWriteError::ForwardToLeader(forward)));

@@ -116,6 +116,12 @@ impl Replica {
         self.0.leadership.clone()
     }
 
+    /// Returns the leadership at this moment.
+    #[must_use]
+    pub fn current_leadership(&self) -> Leadership {
+        *self.0.leadership.borrow()
+    }
+
     /// Returns a watch of the high watermark: the first offset that is not committed and applied here.
     #[must_use]
     pub fn committed(&self) -> watch::Receiver<Offset> {

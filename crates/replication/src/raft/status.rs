@@ -117,7 +117,7 @@ impl Replica {
         let view = self.raft_group().view.get();
         ReplicaStatus {
             group: self.group().to_owned(),
-            leadership: *self.leadership().borrow(),
+            leadership: self.current_leadership(),
             members: Members::of(&view.members),
             members_are_committed: view.members_are_committed,
             last_index: view.last,

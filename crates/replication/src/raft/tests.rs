@@ -12,6 +12,7 @@ mod replica;
 mod restored;
 mod rig;
 mod snapshot;
+mod steady;
 mod suite;
 mod supervision;
 mod traps;

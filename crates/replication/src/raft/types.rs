@@ -72,6 +72,13 @@ pub(crate) struct Proposed {
     pub(crate) guard: Option<ProposalGuard>,
 }
 
+impl Proposed {
+    /// Returns whether its guard has closed, so that it must not be stored.
+    pub(super) fn follows_a_refusal(&self) -> bool {
+        self.guard.as_ref().is_some_and(ProposalGuard::is_closed)
+    }
+}
+
 /// The position of an entry in the leader's log. The entry may still be lost with the leadership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Appended {

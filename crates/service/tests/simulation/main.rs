@@ -217,6 +217,23 @@ mod planted_bugs_are_caught {
     }
 
     #[test]
+    fn a_journal_that_is_emptied_before_its_segments_are_synced() {
+        let plan = Plan { faults: &[Kind::PowerLoss], ..ONE };
+        caught(
+            Bug::Storage(InStorage::JournalEmptiedBeforeSync),
+            plan,
+            &["readers_are_not_sent_away", "acked_is_kept", "one_value_an_offset"],
+        );
+    }
+
+    #[test]
+    fn a_steady_leader_that_commits_without_a_majority() {
+        let plan = Plan { faults: &[Kind::Isolate], has_groups: false, ..THREE };
+        // A replica stops when its leader lacks what it has applied.
+        caught(Bug::Broker(InBroker::MinorityCommits), plan, &["nodes_go_on", "acked_is_kept", "one_value_an_offset"]);
+    }
+
+    #[test]
     fn a_window_too_small_for_what_is_in_flight() {
         let invariants = ["producers_are_not_forgotten", "no_duplicates"];
         caught(Bug::Broker(InBroker::SmallWindow), WITHOUT_GROUPS, &invariants);

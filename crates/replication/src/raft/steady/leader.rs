@@ -149,8 +149,11 @@ impl Leader {
 impl Role for Leader {
     fn take(&mut self, input: Input, driver: &mut Driver) -> Option<Input> {
         match input {
-            Input::Propose(proposal) if proposal.holds_in(self.at.last.term) => self.proposals.push(proposal),
-            Input::Propose(proposal) => proposal.refuse(Some(NodeId::new(self.at.vote.leader_id.voted_for))),
+            Input::Propose(proposal) if proposal.term.is_some_and(|term| term != self.at.last.term) => {
+                proposal.refuse(Some(NodeId::new(self.at.vote.leader_id.voted_for)));
+            }
+            Input::Propose(proposal) if proposal.entry.follows_a_refusal() => proposal.refuse(None),
+            Input::Propose(proposal) => self.proposals.push(proposal),
             Input::Released(Ok(last)) => self.released = self.released.max(last),
             Input::Read(reply) => {
                 self.at.reads += 1;

@@ -1,0 +1,129 @@
+//! The steady state of replicas, and the changes between it and openraft's core.
+
+use std::time::Duration;
+
+use futures_util::{StreamExt, stream};
+use highwater_storage::EntryKind;
+use tokio::time::{sleep, timeout};
+
+use super::cluster::{Cluster, Member, TIMEOUT, write};
+use super::replica::Seen;
+use super::rig::{Rig, batch, hand_over};
+use crate::raft::{Proposal, ProposeError, ProposeTicket, ReadBarrierError, Replica};
+
+async fn until(condition: impl Fn() -> bool) {
+    let waiting = async {
+        while !condition() {
+            sleep(Duration::from_millis(5)).await;
+        }
+    };
+    timeout(TIMEOUT, waiting).await.expect("the condition holds in time");
+}
+
+/// Waits until no member runs a core, and returns the leader.
+async fn settled(cluster: &Cluster) -> &Member {
+    until(|| cluster.members.iter().all(|member| member.replica.is_steady())).await;
+    cluster.leader(&[]).await
+}
+
+async fn submit(replica: &Replica) -> ProposeTicket {
+    replica
+        .submit(Proposal {
+            kind: EntryKind::Data,
+            payload: batch(1, 10, None),
+            term: None,
+            on_append: None,
+            guard: None,
+        })
+        .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn cores_come_and_go_under_load_without_a_refusal_or_an_election() {
+    let cluster = Cluster::start().await;
+    let leader = settled(&cluster).await;
+    let term = leader.replica.current_leadership().term;
+    let resuming = async {
+        for member in cluster.members.iter().chain([leader]) {
+            let core = member.replica.core().await.unwrap();
+            assert!(!member.replica.is_steady());
+            assert!(leader.replica.status().peers.iter().all(|peer| peer.matched.is_some()), "progress is remembered");
+            drop(core);
+            settled(&cluster).await;
+        }
+    };
+    let tickets = stream::repeat(()).take_until(resuming).then(|()| submit(&leader.replica));
+    let offsets: Vec<u64> = tickets.buffered(8).map(|ack| ack.unwrap().base_offset.get()).collect().await;
+    assert!(offsets.iter().copied().eq(0..offsets.len() as u64));
+    cluster.until_committed(offsets.len() as u64, cluster.nodes()).await;
+    assert!(cluster.members.iter().all(|member| member.seen.entries() == leader.seen.entries()));
+    assert_eq!(leader.replica.current_leadership().term, term);
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_that_is_down_needs_no_core_and_catches_up() {
+    let mut cluster = Cluster::start().await;
+    let leader = settled(&cluster).await.node;
+    let down = cluster.nodes().into_iter().find(|node| *node != leader).unwrap();
+    let rig = cluster.stop(down, true).await;
+    let end = write(cluster.member(leader), 400).await;
+    assert!(cluster.member(leader).replica.is_steady());
+    cluster.restart(rig, down).await;
+    cluster.until_committed(end, [down]).await;
+    assert_eq!(cluster.member(down).seen.entries(), settled(&cluster).await.seen.entries());
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_that_is_cut_off_confirms_nothing_and_gives_up_its_entry() {
+    let cluster = Cluster::start().await;
+    let old = settled(&cluster).await;
+    write(old, 1).await;
+    for other in cluster.members.iter().filter(|member| member.node != old.node) {
+        cluster.network.cut(&old.address, &other.address);
+    }
+    let appended = submit(&old.replica).await;
+    assert_eq!(old.replica.read_barrier().await, Err(ReadBarrierError::NoQuorum));
+    assert_eq!(submit(&old.replica).await.await, Err(ProposeError::NotLeader { leader: None }), "its lease is over");
+    let end = write(cluster.leader(&[old.node]).await, 2).await;
+    cluster.network.heal_all();
+    assert_eq!(timeout(TIMEOUT, appended).await.unwrap(), Err(ProposeError::OutcomeUnknown));
+    cluster.until_committed(end, cluster.nodes()).await;
+    assert_eq!(old.seen.entries(), settled(&cluster).await.seen.entries());
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_steady_follower_takes_over() {
+    let cluster = Cluster::start().await;
+    let old = settled(&cluster).await;
+    write(old, 100).await;
+    let to = cluster.members.iter().find(|member| member.node != old.node).unwrap();
+    hand_over(&old.replica, to.node).await;
+    assert_eq!(settled(&cluster).await.node, to.node);
+    assert_eq!(write(to, 1).await, 202);
+    cluster.shutdown().await;
+}
+
+#[cfg(debug_assertions)]
+#[tokio::test]
+async fn a_core_is_not_resumed_on_entries_that_wait_for_their_sync() {
+    use crate::planted::{Bug, plant};
+    for bug in [Some(Bug::ResumedBeforeSync), None] {
+        plant(bug);
+        let rig = Rig::new();
+        let (replica, _log) = rig.replica(Seen::default()).await.unwrap();
+        until(|| replica.is_steady()).await;
+        rig.data.flusher().stop();
+        let mut ticket = submit(&replica).await;
+        // The timeout passes as soon as no task has anything left to do.
+        tokio::time::pause();
+        let early = timeout(TIMEOUT, async { (replica.core().await.is_ok(), (&mut ticket).await) }).await;
+        tokio::time::resume();
+        assert_eq!(early.is_ok(), bug.is_some(), "{early:?}");
+        rig.data.flusher().start_thread().unwrap();
+        assert!(bug.is_some() || ticket.await.is_ok());
+        replica.shutdown().await;
+    }
+}
