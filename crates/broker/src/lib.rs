@@ -12,6 +12,7 @@ pub mod controller;
 pub mod coordinator;
 mod decisions;
 pub mod node;
+mod pace;
 pub mod partition;
 pub mod queues;
 pub mod router;

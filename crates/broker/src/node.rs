@@ -36,7 +36,6 @@ mod membership;
 mod metadata;
 mod network;
 mod options;
-mod pace;
 mod partition_lifecycle;
 mod partitions;
 mod peer_requests;

@@ -242,6 +242,11 @@ impl Router {
         self.partitions.borrow().get(&id).and_then(Open::partition).cloned()
     }
 
+    /// Returns the number of partitions that run on this node.
+    pub(crate) fn open_count(&self) -> usize {
+        self.partitions.borrow().len()
+    }
+
     /// Returns all partitions with records that run on this node, sorted by id.
     #[must_use]
     pub fn open_partitions(&self) -> Vec<(TopicPartition, PartitionHandle)> {

@@ -140,7 +140,7 @@ impl World {
                 self.log_start = (self.log_start + by).min(self.leader.log_end);
                 self.send(Command::Trim { start: offset(self.log_start) });
             }
-            Op::Configure(number) => self.send(Command::Configure { config: config(self.order, number) }),
+            Op::Configure(number) => self.send(Command::Configure { config: Box::new(config(self.order, number)) }),
             Op::Wait(ms) => self.wait(ms),
             Op::Wall(ms) => {
                 self.leader.wall_ms += ms;
@@ -384,7 +384,7 @@ impl World {
     fn finish(&mut self) {
         self.commit_all();
         let all = QueueConfig { dead_max: 100_000, breaker: None, ..config(self.order, 0) };
-        self.send(Command::Configure { config: all });
+        self.send(Command::Configure { config: Box::new(all) });
         self.send(Command::Resume);
         self.commit_all();
         for round in 0.. {

@@ -23,9 +23,9 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use self::spell::{Spell, Turn};
-use super::pace::Pace;
 use crate::clock::Clock;
 use crate::disk_gate::DiskGate;
+use crate::pace::Pace;
 use crate::peer::Peers;
 use crate::raft::Replica;
 use crate::router::OpenPartitions;
@@ -227,7 +227,7 @@ impl Conditions {
     /// Returns whether a replica leads a majority, or its leader is alive. Without a majority, no other leader is elected
     /// when the last one is gone, and the replica still names that one.
     fn has_majority(&self, replica: &Replica) -> bool {
-        let led = *replica.leadership().borrow();
+        let led = replica.current_leadership();
         match led.other_leader() {
             Some(leader) => self.signs.peers.heard(leader).is_some_and(|ago| ago < LEADER_SILENCE),
             None => led.is_leader && replica.is_in_touch(),

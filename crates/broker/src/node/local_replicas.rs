@@ -10,8 +10,8 @@ use highwater_storage::log_key::LOG_KEY_BYTES;
 use highwater_types::{LogIndex, NodeId};
 use tokio::sync::watch;
 
-use super::pace::Pace;
 use crate::controller::METADATA_LOG;
+use crate::pace::Pace;
 use crate::partition::log_key;
 use crate::raft::{Members, PeerProgress, Replica, ReplicaStatus};
 use crate::router::{Open, OpenPartitions};
@@ -56,7 +56,7 @@ impl LocalReplicas {
     /// Returns the number of partitions that this node holds, and the number of those that it leads.
     pub(crate) fn counts(&self) -> (u32, u32) {
         let partitions = self.partitions.borrow();
-        let leads = partitions.values().filter(|open| open.replica().leadership().borrow().is_leader).count();
+        let leads = partitions.values().filter(|open| open.replica().current_leadership().is_leader).count();
         let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
         (count(partitions.len()), count(leads))
     }

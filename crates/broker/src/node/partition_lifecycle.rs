@@ -102,6 +102,8 @@ pub(super) struct PartitionLifecycle<G> {
     pub(super) partition: G,
     pub(super) log: Log,
     pub(super) place: Place,
+    /// Set while maintenance is skipped, because it would only delay the opening of other partitions.
+    pub(super) is_postponed: watch::Receiver<bool>,
     pub(super) topic: TopicId,
     pub(super) name: GroupName,
     pub(super) images: watch::Receiver<Arc<MetadataImage>>,
@@ -126,7 +128,7 @@ pub(super) struct FallbackBootstrap {
 impl<G: OpenGroup> PartitionLifecycle<G> {
     /// Maintains the partition until `closing`, then finishes accepted work and closes it.
     pub(super) async fn run(self, closing: impl Future<Output = ()>) {
-        let Self { partition, log, place, topic, name, images, failures, pause, fallback, reopen } = self;
+        let Self { partition, log, place, is_postponed, topic, name, images, failures, pause, fallback, reopen } = self;
         tokio::pin!(closing);
         {
             let mut ticks = ticks(pause);
@@ -136,10 +138,14 @@ impl<G: OpenGroup> PartitionLifecycle<G> {
             loop {
                 let maintenance = async {
                     until_due(&mut ticks, &mut woken).await;
+                    if *is_postponed.borrow() {
+                        return Ok(());
+                    }
                     let settings = images.borrow().topic_by_id(topic).map(|topic| topic.settings.clone());
                     let state = log.state();
                     let is_idle = place.is_among_many() && log.is_at_rest() && partition.may_become_idle();
-                    partition.maintain(settings.clone()).await?;
+                    // On the heap, like the shutdown, so that an idle partition does not hold its memory.
+                    Box::pin(partition.maintain(settings.clone())).await?;
                     woken = is_idle.then(|| place.become_idle(Maintained { log: log.clone(), state, topic, settings }));
                     Ok::<(), ReplicaError>(())
                 };
@@ -162,7 +168,7 @@ impl<G: OpenGroup> PartitionLifecycle<G> {
         }
         drop((place, log));
         failures.upkeep.forget(&name);
-        partition.shutdown().await;
+        Box::pin(partition.shutdown()).await;
     }
 }
 

@@ -55,7 +55,7 @@ const COLD_READS_MAX: usize = 32;
 /// The pause before a failed step is repeated.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 
-/// The time without a change after which the memory of closed partitions is returned to the system.
+/// The time without a change after which the memory of closed partitions and of stopped Raft cores is returned to the system.
 const SETTLED_AFTER: Duration = Duration::from_secs(5);
 
 /// The time without a leader after which another replica than the first bootstraps a Raft group without members.
@@ -105,6 +105,8 @@ pub(super) struct Partitions {
     idle: Arc<IdlePartitions>,
     /// Set once the image is known to include everything that this node had ever received.
     is_current: watch::Sender<bool>,
+    /// Set while the only node of a cluster opens its partitions, and so acknowledges nothing.
+    is_starting_alone: watch::Sender<bool>,
     /// The partitions that have given up their logs, and are to be opened with new ones.
     to_reopen: watch::Sender<Vec<TopicPartition>>,
 }
@@ -118,6 +120,7 @@ impl Partitions {
             cold_reads,
             idle: Arc::default(),
             is_current: watch::Sender::new(false),
+            is_starting_alone: watch::Sender::new(false),
             to_reopen: watch::Sender::default(),
         }
     }
@@ -153,14 +156,17 @@ impl Partitions {
     /// Opens the partitions of the image at the start of the node. A damaged or missing log stops the start.
     pub(super) async fn start(&self) -> Result<(), StartError> {
         let image = Arc::clone(&self.spec.images.borrow());
-        self.reconcile(&image).await.map_or(Ok(()), Err)
+        self.is_starting_alone.send_replace(*self.is_current.borrow());
+        let failed = self.reconcile(&image).await;
+        self.is_starting_alone.send_replace(false);
+        failed.map_or(Ok(()), Err)
     }
 
     /// Follows the image until `stop`.
     pub(super) async fn follow(self: Arc<Self>, stop: impl Future<Output = ()>) {
         tokio::pin!(stop);
         let (mut images, mut is_current) = (self.spec.images.clone(), self.is_current.subscribe());
-        let (mut has_closed_some, mut to_reopen) = (false, self.to_reopen.subscribe());
+        let (mut has_freed_memory, mut to_reopen) = (self.running().len() > CONCURRENT_MAX, self.to_reopen.subscribe());
         loop {
             stream::iter(self.to_reopen.send_replace(Vec::new()))
                 .for_each_concurrent(CONCURRENT_MAX, |id| self.close(id))
@@ -171,15 +177,15 @@ impl Partitions {
             let failed = self.reconcile(&image).await;
             let is_failed = failed.is_some();
             self.spec.failures.upkeep.note("opening partitions", failed.map_or(Ok(()), Err));
-            has_closed_some |= self.running().len() < before;
+            has_freed_memory |= !(before..=before + CONCURRENT_MAX).contains(&self.running().len());
             tokio::select! {
                 () = &mut stop => return,
                 changed = images.changed() => if changed.is_err() { return },
                 _confirmed = is_current.changed() => {},
                 _asked = to_reopen.wait_for(|ids| !ids.is_empty()).map(drop) => {},
                 () = tokio::time::sleep(RETRY_PAUSE), if is_failed => {},
-                () = tokio::time::sleep(SETTLED_AFTER), if has_closed_some && !is_simulated() => {
-                    has_closed_some = false;
+                () = tokio::time::sleep(SETTLED_AFTER), if has_freed_memory && !is_simulated() => {
+                    has_freed_memory = false;
                     let _stopping = blocking(give_back_free_memory).await;
                 },
             }
@@ -396,6 +402,7 @@ impl Partitions {
             partition,
             log,
             place: self.idle.place(),
+            is_postponed: self.is_starting_alone.subscribe(),
             topic: id.topic,
             name: name.clone(),
             images: self.spec.images.clone(),

@@ -32,11 +32,11 @@ use highwater_metadata::{Assignment, Command, Leading, Member, MetadataImage, No
 use highwater_types::{NodeId, TopicPartition};
 use tokio::sync::watch;
 
-use super::pace::Pace;
 use crate::clock::Clock;
 use crate::controller::ControllerHandle;
 use crate::controller::health::node_list;
 use crate::disk_gate::DiskGate;
+use crate::pace::Pace;
 use crate::peer::Peers;
 use crate::planted::{Bug, is_planted};
 use crate::raft::{MembershipError, Replica, ReplicaStatus, TransferError};

@@ -53,12 +53,12 @@ const TICK_WAIT_MAX: Duration = Duration::from_secs(1);
 /// The image of a partition's queue groups.
 pub(crate) type SharedQueues = SharedImage<QueuesImage>;
 
-/// A request to the queues of a partition.
+/// A request to the queues of a partition. Large parts are boxed, because an empty channel holds the memory of 32.
 pub(crate) enum Request {
     /// A request about one queue group.
     Group(GroupId, GroupRequest),
     /// Creates a queue group.
-    Create { group: GroupId, config: QueueConfig, from_end: bool, reply: ReplySender<bool, QueueError> },
+    Create { group: GroupId, config: Box<QueueConfig>, from_end: bool, reply: ReplySender<bool, QueueError> },
     /// Reports that the log's start has moved.
     Trimmed,
     /// Announces a planned change of leader. No further request is taken until it is over.
@@ -150,13 +150,19 @@ impl Decider for QueueGroups {
 
     fn begin(&mut self) -> (State, Vec<Request>) {
         self.activity.forget_loads();
-        (State { first_log_end: self.reader.last_stable(), ..State::default() }, vec![Request::Trimmed])
+        // Any request reserves disk space for decisions, which an idle partition should not hold.
+        let is_behind = self.image.lock().behind(self.reader.log_start()).next().is_some();
+        (
+            State { first_log_end: self.reader.last_stable(), ..State::default() },
+            is_behind.then_some(Request::Trimmed).into_iter().collect(),
+        )
     }
 
     fn decide(&mut self, state: &mut State, batch: &mut Batch<Self>, request: Request) {
         match request {
             Request::Group(group, request) => self.decide_for(state, batch, group, request),
             Request::Create { group, config, from_end, reply } => {
+                let config = *config;
                 let high_watermark = *self.committed.borrow();
                 let start = if from_end { self.reader.start_at_end(high_watermark) } else { self.reader.log_start() };
                 match self.create(group, config, start) {

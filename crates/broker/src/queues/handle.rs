@@ -109,7 +109,7 @@ impl QueueHandle {
     /// [`QueueError`].
     pub async fn create(&self, group: &GroupId, config: QueueConfig, from_end: bool) -> Result<bool, QueueError> {
         let (reply, made) = oneshot::channel();
-        let request = Request::Create { group: group.clone(), config, from_end, reply };
+        let request = Request::Create { group: group.clone(), config: Box::new(config), from_end, reply };
         self.requests.send(request).await.map_err(|_| QueueError::Stopped)?;
         made.await.unwrap_or(Err(QueueError::OutcomeUnknown))
     }

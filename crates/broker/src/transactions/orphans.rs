@@ -11,13 +11,20 @@ use highwater_groups::transaction::{Answer, Command, Transaction};
 use highwater_types::{ErrorCode, TopicPartition};
 
 use super::{Call, Transactions};
+use crate::pace::Pace;
+
+/// This many visits of partitions cost as much as one of the other periodic checks, which are also more frequent.
+const VISITS_PER_CHECK: usize = 8;
 
 impl Transactions {
     /// Asks, after each pause, about the transactions that were open before it too.
     pub(crate) async fn abort_orphans(self, pause: Duration) {
-        let mut before = BTreeSet::new();
+        let (mut before, mut pace) = (BTreeSet::new(), Pace::default());
         loop {
             tokio::time::sleep(pause).await;
+            if !pace.is_due(self.router.open_count() / VISITS_PER_CHECK, !before.is_empty()) {
+                continue;
+            }
             let open = self.open_here();
             for (at, transaction) in open.intersection(&before).cloned() {
                 if self.is_over(&transaction).await {

@@ -85,7 +85,7 @@ pub enum Command {
     /// Changes the settings.
     Configure {
         /// The new settings.
-        config: QueueConfig,
+        config: Box<QueueConfig>,
     },
     /// Copies the records of unfinished messages into the image before retention deletes them. Messages that are done, or
     /// do not fit into [`RETAINED_BYTES_MAX`](super::limits::RETAINED_BYTES_MAX), are skipped.

@@ -142,7 +142,7 @@ impl LeaseTable {
             Command::DropDead { ranges } => self.drop_dead(&mut step, ticket, &ranges),
             Command::Pause { reason } => operate::pause(&mut step, ticket, reason),
             Command::Resume => operate::change(&mut step, ticket, Change::Paused { pause: None }),
-            Command::Configure { config } => operate::configure(&mut step, ticket, config),
+            Command::Configure { config } => operate::configure(&mut step, ticket, *config),
             Command::Retain { records } => operate::retain(&mut step, ticket, records),
             Command::Trim { start } => operate::trim(&mut step, ticket, start),
             Command::Delete => operate::change(&mut step, ticket, Change::Deleted),

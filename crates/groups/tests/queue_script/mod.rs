@@ -195,7 +195,7 @@ impl Script {
             "purge" => Command::Purge { end: Offset::MAX, holes: words.plain.iter().map(|text| range(text)).collect() },
             "hand-over" => Command::HandOver,
             "resume" => Command::Resume,
-            "configure" => Command::Configure { config: config(words) },
+            "configure" => Command::Configure { config: Box::new(config(words)) },
             "keep" => {
                 let record = |at: &&str| (Offset::new(at.parse().unwrap()).unwrap(), Bytes::from_static(b"its record"));
                 Command::Retain { records: words.plain.iter().map(record).collect() }

@@ -19,6 +19,9 @@ pub(super) const INTERVAL: Duration = Duration::from_secs(5);
 pub(super) const POINTS: usize = 120;
 /// The points of one minute.
 pub(super) const MINUTE: usize = 12;
+/// A sample visits every partition. For each this many, one more interval passes between two samples.
+const PARTITIONS_PER_INTERVAL: u32 = 2_000;
+const INTERVALS_MAX: u32 = 6;
 /// With the longest names, these take about 11 MiB.
 const RINGS_MAX: usize = 10_000;
 
@@ -51,7 +54,7 @@ struct Ring {
 
 impl Ring {
     #[allow(clippy::cast_possible_truncation, reason = "a chart needs few digits")]
-    fn push(&mut self, measure: &Measure, count: Option<u64>, now: Instant) {
+    fn push(&mut self, measure: &Measure, count: Option<u64>, now: Instant, intervals: u32) {
         let point = match measure {
             Measure::Backlog(_) | Measure::Lag(_) => count.map(|count| count as f64),
             // A count that has fallen belongs to a new topic or group with the same name.
@@ -59,8 +62,10 @@ impl Ring {
                 .zip(self.last)
                 .and_then(|(count, (last, at))| Some(count.checked_sub(last)? as f64 / (now - at).as_secs_f64())),
         };
-        self.points[0] = point.map_or(f32::NAN, |point| point as f32);
-        self.points.rotate_left(1);
+        for _ in 0..intervals {
+            self.points[0] = point.map_or(f32::NAN, |point| point as f32);
+            self.points.rotate_left(1);
+        }
         self.last = count.map(|count| (count, now)).or(self.last);
     }
 
@@ -97,17 +102,17 @@ impl History {
     fn add(&self, summary: &Summary, now: Instant) {
         let is_partial = |(topic, _): &Series| summary.topics.get(topic).is_some_and(|counts| counts.leaderless > 0);
         let mut counts: HashMap<_, _> = counts(summary).filter(|(series, _)| !is_partial(series)).collect();
-        let mut rings = self.lock();
+        let (mut rings, intervals) = (self.lock(), intervals(summary));
         rings.retain(|series, ring| {
             let count = counts.remove(series);
-            ring.push(&series.1, count, now);
+            ring.push(&series.1, count, now, intervals);
             // A consumer group is also missing while its coordinator has no leader.
             count.is_some() || is_partial(series) || (matches!(series.1, Measure::Lag(_)) && ring.is_recent())
         });
         let room = RINGS_MAX.saturating_sub(rings.len());
         for (series, count) in counts.into_iter().take(room) {
             let mut ring = Box::new(Ring { points: [f32::NAN; POINTS], last: None });
-            ring.push(&series.1, Some(count), now);
+            ring.push(&series.1, Some(count), now, 1);
             rings.insert(series, ring);
         }
     }
@@ -129,13 +134,21 @@ impl History {
     }
 }
 
+/// Returns the number of intervals that one sample stands for.
+fn intervals(summary: &Summary) -> u32 {
+    let partitions: u32 = summary.topics.values().map(|topic| topic.partitions).sum();
+    partitions.div_ceil(PARTITIONS_PER_INTERVAL).clamp(1, INTERVALS_MAX)
+}
+
 /// Fills the rings until the future is dropped.
 pub(crate) async fn sample(context: Arc<Context>, node: Client) {
     loop {
+        let mut pause = INTERVAL;
         if let Ok(summary) = node.summary(true).await {
             context.history.add(&summary, node.clock().instant());
+            pause *= intervals(&summary);
         }
-        tokio::time::sleep(INTERVAL).await;
+        tokio::time::sleep(pause).await;
     }
 }
 
@@ -162,6 +175,18 @@ mod tests {
         }
         let sum = history.sum(["t0", "t1"].map(|name| (TopicName::new(name).unwrap(), Measure::Published)));
         assert_eq!(format!("{:?}", &sum[POINTS - 6..]), "[NaN, 20.0, NaN, 40.0, NaN, 2.0]");
+    }
+
+    #[test]
+    fn a_rare_sample_of_many_partitions_fills_its_whole_time() {
+        let (history, start) = (History::default(), Clock::system().instant());
+        for (round, written) in [(0, 0), (3, 150)] {
+            let mut summary = summary(1, written, 0);
+            summary.topics.values_mut().for_each(|topic| topic.partitions = 5_000);
+            history.add(&summary, start + INTERVAL * round);
+        }
+        let sum = history.sum([(TopicName::new("t0").unwrap(), Measure::Published)]);
+        assert_eq!(format!("{:?}", &sum[POINTS - 4..]), "[NaN, 10.0, 10.0, 10.0]");
     }
 
     #[test]

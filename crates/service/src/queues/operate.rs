@@ -176,7 +176,7 @@ async fn set_in(led: &LedPartition, request: &v1::SetQueueRequest) -> Result<v1:
     let config = settings::changed(now.unwrap_or_default(), &request.settings.unwrap_or_default())?;
     let is_new = now.is_none() && queues.create(&group, config, request.from_end).await?;
     if !is_new && !request.if_missing {
-        match queues.ask(&group, Command::Configure { config }).await? {
+        match queues.ask(&group, Command::Configure { config: Box::new(config) }).await? {
             Answer::Configure(result) => result?,
             other => return Err(mismatched(&other)),
         }

@@ -19,8 +19,8 @@ pub struct LogOptions {
     pub segment_age_ms_max: u64,
     /// Minimum number of bytes between two points of the sparse index. Default 16 KiB.
     pub index_interval_bytes: u32,
-    /// Disk space that a new segment allocates at first, in bytes. Small, so that an idle log is cheap. Default 256
-    /// KiB.
+    /// Disk space that a new segment allocates at first, in bytes. Small, so that an idle log is cheap: a start after
+    /// a crash reads all of it. Default 32 KiB.
     pub allocate_bytes_min: u64,
     /// Maximum disk space that is allocated in one step, in bytes; steps double until they reach it. Default 32 MiB.
     pub allocate_bytes_max: u64,
@@ -45,7 +45,7 @@ impl Default for LogOptions {
             segment_bytes_max: 256 * MIB,
             segment_age_ms_max: 7 * 24 * 60 * 60 * 1000,
             index_interval_bytes: 16 * 1024,
-            allocate_bytes_min: 256 * KIB,
+            allocate_bytes_min: 32 * KIB,
             allocate_bytes_max: 32 * MIB,
             zero_after_rounds: 16,
             deferred_sync: None,

@@ -71,7 +71,7 @@ pub(super) fn find_steps(
         steps.push(Step { partition: METADATA, replica, generation: 0, action });
     }
     for (partition, replica) in groups {
-        let led = *replica.leadership().borrow();
+        let led = replica.current_leadership();
         let assignment = image.assignment(partition).filter(|_| led.is_leader && led.serves_writes);
         let Some(assignment) = assignment else { continue };
         let status = replica.status();

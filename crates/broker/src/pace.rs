@@ -3,17 +3,17 @@
 //! Why: a visit takes microseconds, but thousands of them every second keep an idle node busy.
 
 /// The number of partitions that a check visits per interval, on average.
-const VISITS_MAX: usize = 500;
+const VISITS_MAX: usize = 250;
 
 /// Lets a check skip intervals in proportion to the number of partitions. Up to [`VISITS_MAX`] it skips none.
 #[derive(Debug, Default)]
-pub(super) struct Pace {
+pub(crate) struct Pace {
     skipped: usize,
 }
 
 impl Pace {
     /// Returns whether the check is due in this interval. Called once per interval.
-    pub(super) const fn is_due(&mut self, partitions: usize, is_urgent: bool) -> bool {
+    pub(crate) const fn is_due(&mut self, partitions: usize, is_urgent: bool) -> bool {
         let is_due = is_urgent || (self.skipped + 1) * VISITS_MAX >= partitions;
         self.skipped = if is_due { 0 } else { self.skipped + 1 };
         is_due
@@ -30,7 +30,7 @@ mod tests {
             let mut pace = Pace::default();
             (0..100).filter(|_| pace.is_due(partitions, is_urgent)).count()
         };
-        assert_eq!([0, 500, 501, 10_000].map(|partitions| checks(partitions, false)), [100, 100, 50, 5]);
+        assert_eq!([0, 250, 251, 5_000].map(|partitions| checks(partitions, false)), [100, 100, 50, 5]);
         assert_eq!(checks(10_000, true), 100);
     }
 }
