@@ -111,7 +111,7 @@ compose-test:
 kubernetes-test:
     cargo test --locked --workspace --test system -- --include-ignored --nocapture deploy::pods deploy::the_chart_encrypts
 
-# measure beside Kafka, NATS and RabbitMQ for up to twelve minutes, and write docs/performance.md; see bench/README.md
+# measure beside Kafka, NATS and RabbitMQ for up to 40 minutes, and write docs/performance.md; see bench/README.md
 performance *OPTIONS:
     bench/performance {{ OPTIONS }}
 

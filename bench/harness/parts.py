@@ -13,6 +13,7 @@ from .install import Installed
 from .loads import Generator, highwater_bench, highwater_command
 from .results import Figures, Results
 from .rounds import Measure, interleave
+from .scale import Scale
 from .server import Server
 
 Start = Callable[[Server], None]
@@ -33,6 +34,8 @@ class Parts:
     jvm_warm_up_seconds: float
     """The length of each of the loads that warm up Kafka."""
     results: Results
+    idle_partitions: int = plan.IDLE_PARTITIONS
+    idle_seconds: float = 20
 
     def start(self, deadline: float) -> None:
         """Measure the time from starting a server to its first acknowledgement, and its memory after that."""
@@ -65,6 +68,24 @@ class Parts:
             self._measure_logs(servers, plan.THREE_NODES, deadline - reserved)
             self._measure_logs(servers, plan.THREE_NODES_MANY_PARTITIONS, deadline)
 
+    def scale(self, deadline: float) -> None:
+        """Measure what thousands of idle partitions cost."""
+        with contextlib.closing(Server(self.data)) as without, contextlib.closing(Server(self.data)) as with_idle:
+            servers = {plan.WITHOUT_IDLE: without, plan.WITH_IDLE: with_idle}
+            scale = Scale(self.binary, self.generator, servers, self.idle_partitions, self.idle_seconds)
+            try:
+                for server in servers.values():
+                    systems.highwater(server, self.binary)
+                scale.prepare()
+            except RunError as error:
+                self.results.series(plan.SCALE_PRODUCE, plan.WITH_IDLE).failures.append(str(error))
+                log(f"{plan.WITH_IDLE}: FAILED: {error}")
+                return
+            for name, figures in scale.idle().items():
+                self.results.series(plan.SCALE_IDLE, name).rounds.append(figures)
+            interleave(scale.loads(), self.results, self.rounds, deadline)
+            interleave(scale.restarts(), self.results, self.rounds, deadline)
+
     def _measure_logs(self, servers: Mapping[str, Server | RunError], loads: plan.LogLoads, deadline: float) -> None:
         cases: dict[str, dict[str, Measure]] = {load: {} for load in loads}
         for load, (verb, options, names) in loads.items():
@@ -72,6 +93,10 @@ class Parts:
                 server, setting = plan.LOG_SYSTEMS[name]
                 if server in servers:
                     cases[load][name] = self._load(servers[server], verb, f"{options} {setting}")
+                    if "-keep" in options:
+                        # This creates the topic. Kafka may take seconds until so many new partitions accept a producer.
+                        with contextlib.suppress(RunError):
+                            cases[load][name]()
         interleave(cases, self.results, self.rounds, deadline)
 
     def _warm_up(self, kafka: Server | RunError | None, loads: list[tuple[str, str]]) -> None:

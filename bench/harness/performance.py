@@ -14,8 +14,9 @@ from .results import Results, read_results
 
 # Each part in the order in which they run, with the share of the time limit by which it has to end.
 PARTS = {
-    "start": (Parts.start, 0.10),
-    "queues": (Parts.queues, 0.21),
+    "start": (Parts.start, 0.06),
+    "queues": (Parts.queues, 0.16),
+    "scale": (Parts.scale, 0.30),
     "three-nodes": (Parts.three_nodes, 0.56),
     "one-node": (Parts.one_node, 0.98),
 }
@@ -23,11 +24,11 @@ PARTS = {
 
 def parse_arguments() -> argparse.Namespace:
     """Parse the command line."""
-    parser = options.new_parser("performance", __doc__, rounds=3)
+    parser = options.new_parser("performance", __doc__, rounds=5)
     add = parser.add_argument
     add("--binary", type=options.executable, help="Highwater's binary (default: that of `cargo build --release`)")
-    add("--seconds", type=options.positive, default=2, help="measured time of each run (default: %(default)s)")
-    add("--minutes", type=options.positive, default=12, help="time limit, which drops rounds (default: %(default)s)")
+    add("--seconds", type=options.positive, default=3, help="measured time of each run (default: %(default)s)")
+    add("--minutes", type=options.positive, default=40, help="time limit, which drops rounds (default: %(default)s)")
     add("--only", choices=PARTS, help="measure one part, and print its tables instead of writing the pages")
     instead = parser.add_mutually_exclusive_group().add_argument
     instead("--install", action="store_true", help="install the load generator and the other servers, and exit")
@@ -50,9 +51,9 @@ def prepare(arguments: argparse.Namespace) -> Parts:
     binary = arguments.binary or build_release()
     results = Results(skipped=skipped)
     if arguments.smoke:
-        return Parts(binary, peers, Generator(program, 0.5, 1, 2000), data, 1, 3, results)
-    generator = Generator(program, warm_up_seconds=1, seconds=arguments.seconds, count=150_000 * arguments.seconds)
-    return Parts(binary, peers, generator, data, arguments.rounds, jvm_warm_up_seconds=9, results=results)
+        return Parts(binary, peers, Generator(program, 0.5, 1, 2000), data, 1, 3, results, 110, 1)
+    generator = Generator(program, warm_up_seconds=1, seconds=arguments.seconds, count=100_000 * arguments.seconds)
+    return Parts(binary, peers, generator, data, arguments.rounds, jvm_warm_up_seconds=15, results=results)
 
 
 def describe(parts: Parts) -> dict[str, str]:

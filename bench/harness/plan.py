@@ -56,3 +56,10 @@ QUEUE = "queue"
 QUEUE_WORKERS = 8
 QUEUE_IN_FLIGHT = 1000
 START = "start"
+
+WITHOUT_IDLE = "no other partitions"
+WITH_IDLE = "9,900 idle partitions"
+IDLE_PARTITIONS = 9900
+SCALE_PRODUCE = "scale-produce"
+SCALE_IDLE = "scale-idle"
+SCALE_RESTART = "scale-restart"

@@ -40,6 +40,7 @@ class Server:
         """The client address of each node, by protocol: kafka, grpc, nats or amqp."""
         self._output = self.directory / "output.log"
         self._processes: list[subprocess.Popen[bytes]] = []
+        self._commands: list[tuple[Command, Mapping[str, str] | None]] = []
 
     def spawn(self, command: Command, env: Mapping[str, str] | None = None) -> None:
         """Start a process in a process group of its own, so that `close` also ends its children."""
@@ -57,6 +58,14 @@ class Server:
             except OSError as error:
                 raise RunError(f"{command[0]} could not be started: {error}") from None
         self._processes.append(process)
+        self._commands.append((command, env))
+
+    def kill_and_restart(self) -> None:
+        """End the processes with SIGKILL, and start them again on their data."""
+        self._kill()
+        commands, self._commands = self._commands, []
+        for command, env in commands:
+            self.spawn(command, env)
 
     def wait_for(self, *addresses: str) -> None:
         """Wait until each address accepts connections."""
@@ -92,14 +101,26 @@ class Server:
                 pages += int(_stat(pid)[21])
         return pages * os.sysconf("SC_PAGE_SIZE") / 2**20
 
+    def anonymous_mib(self) -> float:
+        """Return the resident memory of all processes without mapped files."""
+        statuses = (Path(f"/proc/{pid}/status").read_text() for pid in self.pids())
+        return sum(int(status.partition("RssAnon:")[2].split()[0]) for status in statuses) / 2**10
+
+    def cpu_seconds(self) -> float:
+        """Return the user and system time of all processes so far."""
+        return sum(int(ticks) for pid in self.pids() for ticks in _stat(pid)[11:13]) / os.sysconf("SC_CLK_TCK")
+
     def close(self) -> None:
         """Kill the processes, whose data nobody needs, and delete the directory."""
+        self._kill()
+        shutil.rmtree(self.directory, ignore_errors=True)
+
+    def _kill(self) -> None:
         for process in self._processes:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(process.pid, signal.SIGKILL)
             process.wait()
         self._processes.clear()
-        shutil.rmtree(self.directory, ignore_errors=True)
 
 
 def _accepts(address: str) -> bool:

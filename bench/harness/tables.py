@@ -35,6 +35,16 @@ COST: list[Row] = [
     ("consume, 16 partitions", "consume", CPU),
     ("the latency load", "latency", CPU),
 ]
+MEMORY: list[Row] = [
+    ("produce, 100 partitions", "produce-100", "anonymous_mib"),
+    ("produce, 1,000 partitions", "produce-1000", "anonymous_mib"),
+]
+SCALE: list[Row] = [
+    ("produce, 100 partitions, records/s", plan.SCALE_PRODUCE, RATE),
+    ("seconds until ready after `kill -9`", plan.SCALE_RESTART, "ready_s"),
+    ("idle, % of a core", plan.SCALE_IDLE, "cpu_percent"),
+    ("idle, anonymous MiB", plan.SCALE_IDLE, "anonymous_mib"),
+]
 QUEUES: list[Row] = [("publish", plan.QUEUE, "published_per_s"), ("receive and acknowledge", plan.QUEUE, RATE)]
 START: list[Row] = [
     ("seconds to the first message", plan.START, "first_message_s"),
@@ -61,7 +71,9 @@ def page_blocks(results: Results) -> dict[str, str]:
         "latency": _table(results, "ms", LATENCY, three),
         "three-nodes": _table(results, "records/s", REPLICATED, [HIGHWATER, KAFKA, RATIO]),
         "queues": _table(results, "messages/s", QUEUES, [HIGHWATER, NATS, NATS_SYNCED, RABBITMQ]),
-        "cpu": _table(results, "CPU seconds per GiB", COST, [HIGHWATER, KAFKA, RATIO]),
+        "cpu": _table(results, "CPU seconds per GiB", COST, three),
+        "memory": _table(results, "peak anonymous MiB", MEMORY, [HIGHWATER, KAFKA]),
+        "scale": _table(results, "one node", SCALE, [plan.WITHOUT_IDLE, plan.WITH_IDLE]),
         "start": _table(results, "one node", START, [HIGHWATER, KAFKA, NATS, RABBITMQ]),
     }
 

@@ -22,6 +22,7 @@ var (
 	partitions = flag.Int("partitions", 1, "partitions of the topic")
 	replicas   = flag.Int("replicas", 1, "replicas of each partition")
 	keep       = flag.Bool("keep", false, "keep the topic, and use the one that a run with the same partitions and setting has kept")
+	keptName   = flag.String("topic", "kept", "with -keep, the beginning of the topic's name")
 	setting    = flag.String("setting", "", "one setting of the topic, as NAME=VALUE")
 	clients    = flag.Int("clients", 1, "producers or workers, each with its own connections")
 	inFlight   = flag.Int("in-flight", 20000, "unacknowledged records for each client")

@@ -2,6 +2,7 @@ package main
 
 import (
 	"crypto/rand"
+	"iter"
 	"log"
 	"os"
 	"slices"
@@ -37,12 +38,31 @@ func (l *latencies) milliseconds(quantile float64) float64 {
 func serverCPUSeconds() float64 {
 	const ticksPerSecond = 100 // USER_HZ, the unit of /proc/PID/stat
 	ticks := 0
-	for pid := range strings.FieldsFuncSeq(*pids, func(r rune) bool { return r == ',' }) {
+	for pid := range serverPIDs() {
 		_, afterName, _ := strings.Cut(string(must(os.ReadFile("/proc/"+pid+"/stat"))), ") ")
 		fields := strings.Fields(afterName)
 		ticks += must(strconv.Atoi(fields[11])) + must(strconv.Atoi(fields[12]))
 	}
 	return float64(ticks) / ticksPerSecond
+}
+
+// peakAnonymousMiB waits until a time, and returns the most memory without mapped files that the processes had meanwhile.
+func peakAnonymousMiB(until time.Time) float64 {
+	peak := 0
+	for time.Now().Before(until) {
+		kibibytes := 0
+		for pid := range serverPIDs() {
+			_, afterName, _ := strings.Cut(string(must(os.ReadFile("/proc/"+pid+"/status"))), "RssAnon:")
+			kibibytes += must(strconv.Atoi(strings.Fields(afterName)[0]))
+		}
+		peak = max(peak, kibibytes)
+		time.Sleep(min(100*time.Millisecond, time.Until(until)))
+	}
+	return float64(peak) / 1024
+}
+
+func serverPIDs() iter.Seq[string] {
+	return strings.FieldsFuncSeq(*pids, func(r rune) bool { return r == ',' })
 }
 
 // throughput returns the figures of records that took this much time, and this much CPU time of the servers.

@@ -30,8 +30,9 @@ func produce(ctx context.Context) figures {
 
 	time.Sleep(time.Until(from))
 	started, before, cpuBefore := time.Now(), acknowledged.Load(), serverCPUSeconds()
-	time.Sleep(time.Until(until))
+	peak := peakAnonymousMiB(until)
 	result := throughput(acknowledged.Load()-before, time.Since(started), serverCPUSeconds()-cpuBefore)
+	result["anonymous_mib"] = peak
 
 	producers.Wait()
 	if *rate > 0 {

@@ -41,7 +41,7 @@ func newClient(options ...kgo.Opt) *kgo.Client {
 func newTopic(ctx context.Context) topic {
 	created := topic{name: uniqueName(), admin: kadm.NewClient(newClient())}
 	if *keep {
-		created.name = fmt.Sprintf("kept-%d-%x", *partitions, *setting)
+		created.name = fmt.Sprintf("%s-%d-%x", *keptName, *partitions, *setting)
 	}
 	settings := map[string]*string{}
 	if name, value, found := strings.Cut(*setting, "="); found {
@@ -91,6 +91,8 @@ func (t topic) finish(ctx context.Context, sent int64) {
 func firstRecord(ctx context.Context) figures {
 	created := newTopic(ctx)
 	result := acknowledgedNow()
-	must(created.admin.DeleteTopic(ctx, created.name))
+	if !*keep {
+		must(created.admin.DeleteTopic(ctx, created.name))
+	}
 	return result
 }

@@ -12,7 +12,7 @@ from harness.pages import PAGE, README, write_pages
 from harness.results import Results, Series, read_results
 
 FIGURES = ("records_per_s", "server_cpu_s_per_gib", "p50_ms", "p99_ms", "published_per_s")
-FIGURES += ("first_message_s", "resident_mib")
+FIGURES += ("first_message_s", "resident_mib", "anonymous_mib", "ready_s", "cpu_percent")
 LOG_LOADS = plan.ONE_NODE | plan.MANY_PARTITIONS | plan.THREE_NODES | plan.THREE_NODES_MANY_PARTITIONS
 
 
@@ -26,6 +26,7 @@ def full_results():
     planned = {load: systems for load, (_, _, systems) in LOG_LOADS.items()}
     planned[plan.QUEUE] = (plan.HIGHWATER, plan.NATS, plan.NATS_SYNCED, plan.RABBITMQ)
     planned[plan.START] = (plan.HIGHWATER, plan.KAFKA, plan.NATS, plan.RABBITMQ)
+    planned |= {load: (plan.WITHOUT_IDLE, plan.WITH_IDLE) for _, load, _ in tables.SCALE}
     results.loads = {load: {system: series(90, 100, 110) for system in systems} for load, systems in planned.items()}
     return results
 
