@@ -177,7 +177,7 @@ async fn no_more_connections_are_held_than_there_are_places() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_port_is_named_when_it_is_taken_and_free_after_the_stop() {
     // Another test could get a port that the system has chosen, as soon as it is free.
-    let taken = format!("127.0.0.1:{}", highwater_tests::cluster::ports::free());
+    let taken = format!("127.0.0.1:{}", ports::free());
     let fixture = Fixture::empty(&[("http.listen", &taken)]).await;
     let data = tempfile::tempdir().unwrap();
     let error = Server::start(config(&data, &[("http.listen", &taken)])).await.unwrap_err();
