@@ -179,7 +179,24 @@ mod planted_bugs_are_caught {
         caught_in(run, bug, plan, invariants);
     }
 
-    fn caught_in(run: impl Fn(u64, Plan) -> Report, bug: Bug, plan: Plan, invariants: &[&str]) {
+    /// Checks that a bug loses acknowledged records. The seed decides which client notices first, so the same seed has
+    /// to pass without the bug.
+    fn caught_as_a_loss(bug: InStorage, plan: Plan) {
+        let symptoms = [
+            "acked_is_kept",
+            "one_value_an_offset",
+            "no_duplicates",
+            "no_stale_end",
+            "producers_are_not_forgotten",
+            "readers_are_not_sent_away",
+        ];
+        let seed = caught_in(run, Bug::Storage(bug), plan, &symptoms);
+        let clean = run(seed, plan);
+        assert!(clean.violations.is_empty(), "seed {seed}, without the bug: {:#?}", clean.violations);
+    }
+
+    /// Returns the seed that caught the bug.
+    fn caught_in(run: impl Fn(u64, Plan) -> Report, bug: Bug, plan: Plan, invariants: &[&str]) -> u64 {
         let caught = (1..=50).find_map(|seed| {
             let report = run(seed, Plan { bug: Some(bug), ..plan });
             report.violations.into_iter().next().map(|violation| (seed, violation))
@@ -187,6 +204,7 @@ mod planted_bugs_are_caught {
         let Some((seed, violation)) = caught else { panic!("{bug:?} was planted, but 50 seeds did not catch it") };
         eprintln!("{bug:?} is caught by seed {seed}: {violation:?}");
         assert!(invariants.contains(&violation.invariant), "caught for another reason: {violation:?}");
+        seed
     }
 
     #[test]
@@ -212,18 +230,13 @@ mod planted_bugs_are_caught {
 
     #[test]
     fn an_ack_before_the_flush() {
-        let invariants = ["acked_is_kept", "one_value_an_offset", "no_duplicates", "no_stale_end"];
-        caught(Bug::Storage(InStorage::AckBeforeSync), WITHOUT_GROUPS, &invariants);
+        caught_as_a_loss(InStorage::AckBeforeSync, WITHOUT_GROUPS);
     }
 
     #[test]
     fn a_journal_that_is_emptied_before_its_segments_are_synced() {
         let plan = Plan { faults: &[Kind::PowerLoss], ..ONE };
-        caught(
-            Bug::Storage(InStorage::JournalEmptiedBeforeSync),
-            plan,
-            &["readers_are_not_sent_away", "acked_is_kept", "one_value_an_offset"],
-        );
+        caught_as_a_loss(InStorage::JournalEmptiedBeforeSync, plan);
     }
 
     #[test]
