@@ -15,24 +15,25 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("net", &["types"]),
     ("oidc", &["types"]),
     ("storage", &["types"]),
-    ("metadata", &["types"]),
+    ("routing", &["types"]),
+    ("metadata", &["types", "routing"]),
     ("groups", &["types"]),
     ("proto", &[]),
     ("client", &["types", "proto"]),
     ("runtime", &["types"]),
     ("replication", &["types", "runtime", "net", "storage", "proto"]),
     ("broker", &["types", "runtime", "net", "storage", "metadata", "groups", "proto", "replication"]),
-    ("service", &["types", "runtime", "net", "oidc", "storage", "metadata", "groups", "proto", "broker"]),
+    ("service", &["types", "runtime", "net", "oidc", "storage", "routing", "metadata", "groups", "proto", "broker"]),
     ("server", &["types", "runtime", "net", "storage", "metadata", "broker", "service"]),
     ("cli", &["types", "notation", "runtime", "storage", "broker", "service", "server", "client"]),
 ];
 
 /// The crates that a synchronous crate must not depend on.
 const ASYNC_CRATES: &[&str] = &["tokio", "tokio-util", "tokio-stream", "futures-util", "tonic", "openraft"];
-const SYNC: &[&str] = &["types", "storage", "metadata", "groups"];
+const SYNC: &[&str] = &["types", "storage", "routing", "metadata", "groups"];
 
 /// What a front may depend on. A crate that `ARROWS` does not list is a front, and only `server` may use it.
-const OF_FRONTS: &[&str] = &["types", "notation", "runtime", "net", "proto", "service"];
+const OF_FRONTS: &[&str] = &["types", "notation", "runtime", "net", "routing", "proto", "service"];
 
 /// The only file that may contain `unsafe`.
 const UNSAFE_FILE: &str = "crates/storage/src/disk/map.rs";

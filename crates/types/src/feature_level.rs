@@ -11,6 +11,7 @@
 //! | 6 | topics that are synced after their acknowledgements |
 //! | 7 | links through other nodes, generations of replicas, joined entries of compacted logs |
 //! | 8 | the journal of a data directory |
+//! | 9 | exchanges, bindings and named queues; batches above 8 MiB |
 //!
 //! The level of a cluster is the highest one that all of its nodes support. It never decreases, because data of that
 //! level may already be stored. Code that writes or sends something new must check the level first, and use the old
@@ -44,6 +45,9 @@ impl FeatureLevel {
     /// Level with the journal of a data directory.
     pub const EIGHT: Self = Self::new(8);
 
+    /// Level with exchanges, bindings and named queues, and with batches above 8 MiB.
+    pub const NINE: Self = Self::new(9);
+
     /// Highest level that this version supports.
-    pub const NEWEST: Self = Self::EIGHT;
+    pub const NEWEST: Self = Self::NINE;
 }

@@ -1,0 +1,1 @@
+//! The front for AMQP 0-9-1, the protocol of RabbitMQ's clients.

@@ -1,0 +1,8 @@
+//! Exchanges, bindings and named queues: their definitions, their messages, and where a message goes.
+//!
+//! Never: reads a clock, touches a disk, or awaits.
+
+pub mod message;
+pub mod refusal;
+pub mod table;
+pub mod topology;

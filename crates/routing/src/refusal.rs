@@ -1,0 +1,1 @@
+//! The reasons for which an operation on exchanges and queues is refused.

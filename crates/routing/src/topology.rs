@@ -1,0 +1,1 @@
+//! The virtual hosts of a cluster, with their exchanges, queues and bindings.
