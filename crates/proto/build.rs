@@ -16,8 +16,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     let root = ROOTS.into_iter().find(|root| Path::new(root).join("highwater").is_dir());
     let root = root.ok_or("there is no folder with the .proto files")?;
     println!("cargo:rerun-if-changed={root}");
-    let public =
-        ["common", "produce", "read", "admin", "group", "queue"].map(|name| format!("highwater/v1/{name}.proto"));
+    let public = ["common", "produce", "read", "admin", "group", "queue", "routing"]
+        .map(|name| format!("highwater/v1/{name}.proto"));
     let descriptors = protox::compile(public, [root])?;
     let out = env::var("OUT_DIR")?;
     // Server reflection returns these descriptors. The internal API between nodes is not part of them.

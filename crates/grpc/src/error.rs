@@ -30,6 +30,7 @@ fn grpc_code(code: ErrorCode) -> Code {
         ErrorCode::UnknownTopic
         | ErrorCode::UnknownPartition
         | ErrorCode::UnknownTransactionalId
+        | ErrorCode::UnknownResource
         | ErrorCode::UnknownGroup => Code::NotFound,
         ErrorCode::TopicExists | ErrorCode::DuplicateSequence => Code::AlreadyExists,
         ErrorCode::OffsetOutOfRange => Code::OutOfRange,

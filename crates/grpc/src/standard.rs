@@ -16,13 +16,14 @@ use tonic_reflection::server::Builder as Reflection;
 use crate::CONTROL_MESSAGE_BYTES_MAX;
 
 /// The service names for health checks; "" is the node as a whole.
-const SERVICES: [&str; 6] = [
+const SERVICES: [&str; 7] = [
     "",
     "highwater.v1.ProduceService",
     "highwater.v1.ReadService",
     "highwater.v1.GroupService",
     "highwater.v1.QueueService",
     "highwater.v1.AdminService",
+    "highwater.v1.RoutingService",
 ];
 
 type Answer = BoxFuture<'static, Result<http::Response<Body>, Infallible>>;

@@ -73,7 +73,7 @@ impl<Q, A> Method<Q, A> {
 #[must_use]
 pub fn is_read_only(path: &str) -> bool {
     let name = path.rsplit('/').next().unwrap_or_default();
-    ["Describe", "List", "Locate", "Lookup", "Peek", "Read"].iter().any(|verb| name.starts_with(verb))
+    ["Describe", "Export", "List", "Locate", "Lookup", "Peek", "Read"].iter().any(|verb| name.starts_with(verb))
         || ["ClusterHealth", "InitProducer", "NodeUsage", "Receive"].contains(&name)
 }
 

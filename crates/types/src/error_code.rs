@@ -143,6 +143,8 @@ codes! {
     TransactionEnding = 43, "TRANSACTION_ENDING", true;
     /// The producer has no open transaction that the request fits.
     TransactionNotOpen = 44, "TRANSACTION_NOT_OPEN", false;
+    /// There is no such virtual host, exchange, named queue or binding.
+    UnknownResource = 45, "UNKNOWN_RESOURCE", false;
 }
 
 impl fmt::Display for ErrorCode {
