@@ -67,9 +67,11 @@ impl Setting {
         let Definition { unit, default, level, .. } = self.definition();
         // Before, these settings had only their defaults.
         let is_default = self.read(text).is_none_or(|value| value == *default);
+        let is_large = || self.read(text).and_then(|value| value.limit()) > Some(limits::BATCH_BYTES_COMPATIBLE as u64);
         match unit {
             Unit::Policy | Unit::OneOf(_) if !is_default => FeatureLevel::FIVE,
             Unit::Records if !is_default => FeatureLevel::SIX,
+            Unit::Bytes if self == Self::MaxMessageBytes && is_large() => FeatureLevel::NINE,
             _ => *level,
         }
     }
@@ -348,7 +350,9 @@ mod tests {
         assert!(Setting::SegmentMs.parse("-1").is_err());
         let kind = Setting::MessageTimestampType.parse("logappendtime").unwrap_err().to_string();
         assert!(kind.contains("CreateTime or LogAppendTime"), "{kind}");
-        assert!(Setting::MaxMessageBytes.parse("9MiB").is_err());
+        assert!(Setting::MaxMessageBytes.parse("18MiB").is_err());
+        assert_eq!(Setting::MaxMessageBytes.level_of("8MiB"), FeatureLevel::ZERO);
+        assert_eq!(Setting::MaxMessageBytes.level_of("8388609"), FeatureLevel::NINE);
         let policy = Setting::CleanupPolicy.parse("shred").unwrap_err().to_string();
         assert!(policy.contains("'shred'") && policy.contains("compact,delete"), "{policy}");
     }

@@ -40,7 +40,8 @@ fn the_worked_example_reads_as_its_comments_say() {
 #[test]
 fn the_page_names_the_limits_as_they_are() {
     assert_eq!(limits::BATCH_BYTES_DEFAULT, (1 << 20) + 12);
-    assert_eq!(limits::BATCH_BYTES_MAX, 8 << 20);
+    assert_eq!(limits::BATCH_BYTES_MAX, 17 << 20);
+    assert_eq!((limits::RECORD_BYTES_COMPATIBLE, limits::RECORD_BYTES_MAX), (16_646_144, 18_743_296));
     assert_eq!(limits::BATCH_DECOMPRESSED_BYTES_MAX, 64 << 20);
     assert_eq!(limits::BATCH_RECORDS_MAX, 1_000_000);
     assert_eq!(limits::RECORD_HEADERS_MAX, 1_024);

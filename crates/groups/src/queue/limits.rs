@@ -70,7 +70,7 @@ pub const TENANT_LANES: u16 = 1_024;
 
 // One decision must fit into one log entry, even when every outcome is a failure with a reason of maximum length. An
 // attempt holds a worker id, a reason and a few numbers.
-const ENTRY_BYTES_MAX: usize = highwater_types::limits::BATCH_BYTES_MAX;
+const ENTRY_BYTES_MAX: usize = highwater_types::limits::BATCH_BYTES_COMPATIBLE;
 const ATTEMPT_BYTES_MAX: usize =
     WORKER_ID_BYTES_MAX + REASON_BYTES_MAX + 64 + crate::stream::limits::GROUP_ID_BYTES_MAX;
 // Every decision also handles the events that are due.

@@ -82,7 +82,7 @@ pub const TICK_BYTES_MAX: usize = 512 * 1024;
 pub const SWEEP_PAUSE_MS: u64 = 50;
 
 // The records of one decision must fit into one log entry.
-const ENTRY_BYTES_MAX: usize = highwater_types::limits::BATCH_BYTES_MAX;
+const ENTRY_BYTES_MAX: usize = highwater_types::limits::BATCH_BYTES_COMPATIBLE;
 const _: () = assert!(
     TICK_BYTES_MAX + GROUP_MEMBERS_BYTES_MAX + GROUP_ASSIGNMENTS_BYTES_MAX + GROUP_PARTITIONS_MAX * 8 < ENTRY_BYTES_MAX
 );

@@ -33,7 +33,8 @@ const GIB: u64 = 1 << 30;
 const MEMORY_BYTES_AUTO_MAX: u64 = 4 * GIB;
 /// With less memory, not every share could hold a message of the largest size.
 const MEMORY_BYTES_MIN: u64 = 64 * MIB;
-const PRODUCE_BYTES_MIN: u64 = 2 * limits::MESSAGE_BYTES_MAX as u64;
+const PRODUCE_BYTES_MIN: u64 = 32 * MIB;
+const _: () = assert!(limits::MESSAGE_BYTES_MAX as u64 + MIB <= PRODUCE_BYTES_MIN);
 const PRODUCE_BYTES_MAX: u64 = 4 * GIB - 1;
 /// The memory that a replica needs, as measured: see docs/adr/023.
 const REPLICA_BYTES: u64 = MIB;

@@ -189,7 +189,7 @@ fn fitting(header: &BatchHeader, record: Record) -> Result<Record, BatchError> {
         bytes if bytes <= RECORD_BYTES_MAX => Ok(record),
         bytes => {
             let index = u32::try_from(record.offset.records_since(header.base_offset)).unwrap_or(u32::MAX);
-            Err(BatchError::Record { index, problem: RecordProblem::TooLarge { bytes } })
+            Err(BatchError::Record { index, problem: RecordProblem::TooLarge { bytes, bytes_max: RECORD_BYTES_MAX } })
         }
     }
 }

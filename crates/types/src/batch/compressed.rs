@@ -10,7 +10,6 @@ use super::cursor::Cursor;
 use super::error::{BatchError, RecordProblem};
 use super::header::{BatchHeader, HEADER_BYTES};
 use super::valid::check_record;
-use crate::limits;
 
 /// Number of bytes that are decompressed per step.
 const PIECE_BYTES: usize = 64 * 1024;
@@ -18,12 +17,17 @@ const PIECE_BYTES: usize = 64 * 1024;
 const LENGTH_BYTES_MAX: usize = 5;
 
 /// Checks the records of a compressed batch, which may decompress to `bytes_max` bytes.
-pub(super) fn check_compressed(header: &BatchHeader, batch: &[u8], bytes_max: usize) -> Result<(), BatchError> {
+pub(super) fn check_compressed(
+    header: &BatchHeader,
+    batch: &[u8],
+    bytes_max: usize,
+    record_bytes_max: usize,
+) -> Result<(), BatchError> {
     let compressed = batch.get(HEADER_BYTES..).unwrap_or_default();
     let mut window = Window::new(header.compression, compressed, bytes_max)?;
     for index in 0..header.record_count {
         let told = |problem| BatchError::Record { index, problem };
-        window.hold_record(told)?;
+        window.hold_record(record_bytes_max, told)?;
         let mut cursor = Cursor::new(window.held());
         check_record(header, index, &mut cursor).map_err(told)?;
         let unread = cursor.remaining();
@@ -62,13 +66,13 @@ impl<'a> Window<'a> {
 
     /// Loads the next record into the window, or all remaining data if the record claims to be longer.
     #[inline]
-    fn hold_record(&mut self, told: impl Fn(RecordProblem) -> BatchError) -> Result<(), BatchError> {
+    fn hold_record(&mut self, bytes_max: usize, told: impl Fn(RecordProblem) -> BatchError) -> Result<(), BatchError> {
         self.hold(LENGTH_BYTES_MAX)?;
         let mut cursor = Cursor::new(self.held());
         // `check_record` reports an invalid length.
         let Ok(length) = cursor.varint().map(|length| usize::try_from(length).unwrap_or(0)) else { return Ok(()) };
-        if length > limits::RECORD_BYTES_MAX {
-            return Err(told(RecordProblem::TooLarge { bytes: length }));
+        if length > bytes_max {
+            return Err(told(RecordProblem::TooLarge { bytes: length, bytes_max }));
         }
         self.hold(self.end - self.start - cursor.remaining() + length)
     }

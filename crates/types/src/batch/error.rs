@@ -186,10 +186,12 @@ pub enum RecordProblem {
         length: i32,
     },
     /// The record does not fit into a message to a reader.
-    #[error("its {bytes} bytes exceed the limit of {} bytes", limits::RECORD_BYTES_MAX)]
+    #[error("its {bytes} bytes exceed the limit of {bytes_max} bytes")]
     TooLarge {
         /// Size of the record in bytes.
         bytes: usize,
+        /// Maximum size in bytes.
+        bytes_max: usize,
     },
     /// Other data follows the last header.
     #[error("its length leaves {bytes} bytes after its last header")]

@@ -28,7 +28,10 @@ pub struct ValidBatch {
 ///
 /// For callers that decide when to spend the time for decompressing. Others use [`ValidBatch::check`].
 #[derive(Clone, Debug)]
-pub struct PackedBatch(ValidBatch);
+pub struct PackedBatch {
+    batch: ValidBatch,
+    record_bytes_max: usize,
+}
 
 impl PackedBatch {
     /// Runs the first part of [`ValidBatch::check`], without the records.
@@ -40,13 +43,17 @@ impl PackedBatch {
         check_checksum(&bytes)?;
         let header = BatchHeader::read(&bytes)?;
         check_client_rules(&header)?;
-        Ok(Self(ValidBatch { header, bytes }))
+        let record_bytes_max = match bytes_max <= limits::BATCH_BYTES_COMPATIBLE {
+            true => limits::RECORD_BYTES_COMPATIBLE,
+            false => limits::RECORD_BYTES_MAX,
+        };
+        Ok(Self { batch: ValidBatch { header, bytes }, record_bytes_max })
     }
 
     /// Returns the header.
     #[must_use]
     pub const fn header(&self) -> &BatchHeader {
-        &self.0.header
+        &self.batch.header
     }
 
     /// Checks the records if they have at most `bytes_max` bytes when decompressed; returns `None` if they have more.
@@ -60,7 +67,7 @@ impl PackedBatch {
             Err(BatchError::DecompressedTooLarge { .. }) if bytes_max < limits::BATCH_DECOMPRESSED_BYTES_MAX => {
                 Ok(None)
             }
-            checked => checked.map(|()| Some(self.0.clone())),
+            checked => checked.map(|()| Some(self.batch.clone())),
         }
     }
 
@@ -70,14 +77,14 @@ impl PackedBatch {
     /// The first check that fails.
     pub fn open(self) -> Result<ValidBatch, BatchError> {
         self.check_records(limits::BATCH_DECOMPRESSED_BYTES_MAX)?;
-        Ok(self.0)
+        Ok(self.batch)
     }
 
     fn check_records(&self, decompressed_bytes_max: usize) -> Result<(), BatchError> {
-        let ValidBatch { header, bytes } = &self.0;
+        let ValidBatch { header, bytes } = &self.batch;
         match header.compression {
             Compression::None => check_records(header, bytes.get(HEADER_BYTES..).unwrap_or_default()),
-            _ => check_compressed(header, bytes, decompressed_bytes_max),
+            _ => check_compressed(header, bytes, decompressed_bytes_max, self.record_bytes_max),
         }
     }
 }

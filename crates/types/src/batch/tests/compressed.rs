@@ -72,6 +72,14 @@ fn what_no_reader_takes_is_refused() {
 }
 
 #[test]
+fn only_a_topic_for_large_batches_takes_a_record_that_older_clients_cannot_read() {
+    let batch = packed(Compression::Lz4, 1, &record(0, 16 << 20, 0));
+    let open = |bytes_max| PackedBatch::check(batch.clone(), bytes_max).unwrap().open();
+    assert_eq!(open(limits::BATCH_BYTES_COMPATIBLE).unwrap_err().code(), ErrorCode::BatchTooLarge);
+    assert!(open(limits::BATCH_BYTES_COMPATIBLE + 1).is_ok());
+}
+
+#[test]
 fn what_is_not_as_the_header_says_is_refused() {
     let two = [record(0, 5, 0), record(1, 5, 0)].concat();
     for compression in CODECS {
