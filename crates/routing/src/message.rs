@@ -1,1 +1,56 @@
 //! A message, as it is published to an exchange and delivered from a queue.
+
+mod death;
+mod properties;
+mod record;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use highwater_types::wire::{self, DecodeError, Fields, Raw};
+
+pub use death::DeathReason;
+pub use properties::Properties;
+
+/// The maximum size of a message's body in bytes, which is RabbitMQ's default.
+pub const BODY_BYTES_MAX: usize = 16 << 20;
+
+/// A message.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Message {
+    /// The exchange to which the message was published. The name of the default exchange is empty.
+    pub exchange: Arc<str>,
+    /// The routing key with which it was published.
+    pub routing_key: Arc<str>,
+    /// The properties, including the headers.
+    pub properties: Properties,
+    /// The body.
+    pub body: Bytes,
+}
+
+impl Message {
+    /// Returns roughly how many bytes the message takes in memory.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        size_of::<Self>() + self.exchange.len() + self.routing_key.len() + self.properties.heap_size() + self.body.len()
+    }
+}
+
+impl wire::Value for Message {
+    fn encode(&self, out: &mut Vec<u8>) {
+        wire::put_bytes(1, out, |out| out.extend_from_slice(self.exchange.as_bytes()));
+        wire::put_bytes(2, out, |out| out.extend_from_slice(self.routing_key.as_bytes()));
+        wire::put_bytes(3, out, |out| self.properties.put_stored(out));
+        wire::put(4, &self.body, out);
+    }
+
+    fn decode(raw: Raw<'_>) -> Result<Self, DecodeError> {
+        let fields = Fields::of(raw)?;
+        Ok(Self {
+            exchange: fields.last(1).text()?.into(),
+            routing_key: fields.last(2).text()?.into(),
+            properties: Properties::from_stored(fields.last(3).bytes()?).map_err(wire::malformed)?,
+            body: Bytes::decode(fields.last(4))?,
+        })
+    }
+}

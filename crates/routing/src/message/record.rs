@@ -1,0 +1,147 @@
+//! The mapping between messages and the records of a topic.
+//!
+//! The value of the record is the body. Three headers hold everything else exactly. The other headers repeat parts of it
+//! as text for the clients of other protocols, and are not read back.
+
+use std::borrow::Cow;
+
+use bytes::Bytes;
+use highwater_types::batch::Record;
+use highwater_types::limits::RECORD_HEADERS_MAX;
+use highwater_types::queue::headers::{DELAY, DELIVER_AT, MESSAGE_ID, PRIORITY, TENANT, TTL};
+
+use super::{Message, Properties};
+use crate::table::{NAME_BYTES_MAX, Table, Value};
+
+const EXCHANGE: &str = "amqp.exchange";
+const ROUTING_KEY: &str = "amqp.routing-key";
+const PROPERTIES: &str = "amqp.properties";
+/// The prefix for a header of a message whose name has a meaning in a record.
+const ESCAPE: &str = "amqp.header.";
+
+const CONTENT_TYPE: &str = "content-type";
+const CORRELATION_ID: &str = "correlation-id";
+const REPLY_TO: &str = "reply-to";
+
+/// The header of a message that holds the key of its record.
+const KEY: &str = "x-record-key";
+/// The header of a message that counts the headers of its record that AMQP cannot carry.
+const OMITTED: &str = "x-omitted-headers";
+
+/// Leaves room for the headers that a queue adds.
+const HEADERS_MAX: usize = RECORD_HEADERS_MAX - 8;
+/// The most bytes of headers that are copied in either direction. The properties of a message have to fit into one frame,
+/// which most clients limit to 128 KiB.
+const COPIED_BYTES_MAX: usize = 120 << 10;
+/// The bytes for the type and the two lengths of a header.
+const HEADER_OVERHEAD_BYTES: usize = 6;
+const PERSISTENT: u8 = 2;
+
+impl Message {
+    /// Appends the headers of the record that stores this message.
+    pub fn record_headers(&self, out: &mut Vec<(Cow<'static, str>, Bytes)>) {
+        let (properties, end) = (&self.properties, out.len() + HEADERS_MAX);
+        // The three values share one buffer.
+        let mut exact = Vec::with_capacity(self.exchange.len() + self.routing_key.len() + properties.heap_size() + 32);
+        exact.extend_from_slice(self.exchange.as_bytes());
+        exact.extend_from_slice(self.routing_key.as_bytes());
+        properties.put_stored(&mut exact);
+        let mut exact = Bytes::from(exact);
+        out.push((EXCHANGE.into(), exact.split_to(self.exchange.len())));
+        out.push((ROUTING_KEY.into(), exact.split_to(self.routing_key.len())));
+        out.push((PROPERTIES.into(), exact));
+
+        let shown = [
+            (CONTENT_TYPE, &properties.content_type),
+            (MESSAGE_ID, &properties.message_id),
+            (CORRELATION_ID, &properties.correlation_id),
+            (REPLY_TO, &properties.reply_to),
+        ];
+        out.extend(shown.into_iter().filter_map(|(name, value)| Some((name.into(), value.clone()?))));
+
+        let mut room = COPIED_BYTES_MAX;
+        for (name, value) in properties.headers.iter().flat_map(Table::iter).take(end - out.len()) {
+            let name = if is_reserved(name) { format!("{ESCAPE}{name}") } else { name.to_owned() };
+            let text = match value {
+                Value::Text(bytes) | Value::Bytes(bytes) => bytes.clone(),
+                other => other.to_string().into(),
+            };
+            if take_room(&mut room, name.len() + text.len()) {
+                out.push((name.into(), text));
+            }
+        }
+    }
+
+    /// Returns the message that a record of `queue` stores.
+    ///
+    /// A record of another protocol becomes a persistent message that was sent to the queue through the default exchange.
+    #[must_use]
+    pub fn from_record(record: &Record, queue: &str) -> Self {
+        let body = || record.value.clone().unwrap_or_default();
+        let name = |name| std::str::from_utf8(short_header(record, name)?).ok();
+        let exact = || {
+            Some(Self {
+                properties: Properties::from_stored(header(record, PROPERTIES)?).ok()?,
+                exchange: name(EXCHANGE)?.into(),
+                routing_key: name(ROUTING_KEY)?.into(),
+                body: body(),
+            })
+        };
+        exact().unwrap_or_else(|| Self {
+            routing_key: queue.into(),
+            properties: foreign_properties(record),
+            body: body(),
+            ..Self::default()
+        })
+    }
+}
+
+/// Letter case is ignored, because other protocols change it when they copy a message.
+fn is_reserved(name: &str) -> bool {
+    let starts_with = |prefix: &str| name.get(..prefix.len()).is_some_and(|start| start.eq_ignore_ascii_case(prefix));
+    [DELAY, DELIVER_AT, TTL, PRIORITY, TENANT].iter().any(|reserved| name.eq_ignore_ascii_case(reserved))
+        || starts_with("highwater-")
+        || starts_with("amqp.")
+}
+
+fn take_room(room: &mut usize, header_bytes: usize) -> bool {
+    room.checked_sub(header_bytes + HEADER_OVERHEAD_BYTES).inspect(|left| *room = *left).is_some()
+}
+
+fn header<'a>(record: &'a Record, name: &str) -> Option<&'a Bytes> {
+    record.headers.iter().find(|header| header.name.as_str().eq_ignore_ascii_case(name))?.value.as_ref()
+}
+
+fn short_header<'a>(record: &'a Record, name: &str) -> Option<&'a Bytes> {
+    header(record, name).filter(|value| value.len() <= NAME_BYTES_MAX)
+}
+
+fn foreign_properties(record: &Record) -> Properties {
+    let key = record.key.as_ref().map(|key| (KEY, Some(key)));
+    let all = key.into_iter().chain(record.headers.iter().map(|header| (header.name.as_str(), header.value.as_ref())));
+    let (mut room, mut omitted, mut headers) = (COPIED_BYTES_MAX, 0, Vec::new());
+    for (name, value) in all {
+        if name.len() > NAME_BYTES_MAX || !take_room(&mut room, name.len() + value.map_or(0, Bytes::len)) {
+            omitted += 1;
+            continue;
+        }
+        let value = match value {
+            None => Value::Void,
+            Some(text) if std::str::from_utf8(text).is_ok() => Value::Text(text.clone()),
+            Some(bytes) => Value::Bytes(bytes.clone()),
+        };
+        headers.push((name.to_owned(), value));
+    }
+    if omitted > 0 {
+        headers.push((OMITTED.to_owned(), Value::I32(omitted)));
+    }
+    Properties {
+        content_type: short_header(record, CONTENT_TYPE).cloned(),
+        message_id: short_header(record, MESSAGE_ID).cloned(),
+        correlation_id: short_header(record, CORRELATION_ID).cloned(),
+        reply_to: short_header(record, REPLY_TO).cloned(),
+        headers: (!headers.is_empty()).then(|| headers.into_iter().collect()),
+        delivery_mode: Some(PERSISTENT),
+        ..Properties::default()
+    }
+}
