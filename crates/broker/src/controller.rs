@@ -13,9 +13,11 @@
 //!          └───────────────── Arc<MetadataImage>, published after each entry ◄──────────────┘
 //! ```
 //!
-//! Invariant: only one command is in progress, so the image that it is decided on includes every earlier command. Each
-//! command therefore costs an fsync; commands are rare, and producer IDs come in blocks.
+//! Invariant: only one entry is in progress, so the image that a command is decided on includes every earlier command.
+//! Each entry costs an fsync. Declarations that wait together share one, producer IDs come in blocks, and other commands
+//! are rare.
 
+mod barrier;
 mod error;
 mod failure_detector;
 mod forward;
@@ -61,6 +63,8 @@ const COMMANDS_WAITING_MAX: usize = 256;
 pub struct ControllerHandle {
     commands: mpsc::Sender<Request>,
     image: watch::Receiver<Arc<MetadataImage>>,
+    every_image: watch::Receiver<Arc<MetadataImage>>,
+    applied: Arc<barrier::Applied>,
     producer_ids: Arc<ProducerIds>,
     replica: Replica,
     policy: Policy,
@@ -76,6 +80,7 @@ impl ControllerHandle {
         replica: Replica,
         log: Log,
         image: watch::Receiver<Arc<MetadataImage>>,
+        every_image: watch::Receiver<Arc<MetadataImage>>,
         policy: Policy,
         clock: Clock,
         shutdown: &Shutdown,
@@ -93,7 +98,18 @@ impl ControllerHandle {
         };
         shutdown.spawn(task.run(requests, shutdown.requested()));
         let (producer_ids, peers) = (Arc::default(), Arc::default());
-        Self { commands, image, producer_ids, replica, policy, heartbeats, clock, peers }
+        Self {
+            commands,
+            image,
+            every_image,
+            applied: Arc::default(),
+            producer_ids,
+            replica,
+            policy,
+            heartbeats,
+            clock,
+            peers,
+        }
     }
 
     /// Sets the connections to other nodes. Until then, a command can only be decided on this node. A second call has
@@ -113,7 +129,14 @@ impl ControllerHandle {
         reconciler::run(&self, stop).await;
     }
 
-    /// Returns a watch of the image as this node has it.
+    /// Returns a watch of the image that every change wakes, which may be thousands in a second.
+    #[must_use]
+    pub fn every_image(&self) -> watch::Receiver<Arc<MetadataImage>> {
+        self.every_image.clone()
+    }
+
+    /// Returns a watch of the image as this node has it. Its value is always current, but a change of only exchanges, named
+    /// queues and bindings does not wake it.
     #[must_use]
     pub fn image(&self) -> watch::Receiver<Arc<MetadataImage>> {
         self.image.clone()

@@ -75,6 +75,13 @@ impl MetadataImage {
         }
     }
 
+    /// Returns whether a rule denies something that needs no rule to be allowed.
+    #[must_use]
+    pub fn denies(&self, user: &str, from: Option<IpAddr>, access: &Access<'_>) -> bool {
+        let mut denials = self.rules_for(user, from).filter(|rule| rule.is_denied && rule.resource == access.resource);
+        denials.any(|rule| denies(rule.operation, access.operation) && concerns(rule, access))
+    }
+
     fn has_permission(&self, user: &str, from: Option<IpAddr>, access: &Access<'_>) -> bool {
         let mut is_allowed = false;
         for rule in self.rules_for(user, from).filter(|rule| rule.resource == access.resource) {

@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use highwater_routing::refusal::Refusal;
+use highwater_routing::topology::{Queue, Request};
 use highwater_types::wire::{self, Field, Fields, Raw, Value, put};
 use highwater_types::{
     AccessRule, ClusterId, FeatureLevel, NodeId, NodeUuid, ProducerId, QuotaEntity, Timestamp, TopicId, TopicName,
@@ -191,6 +193,8 @@ pub enum Command {
         /// The number of ids.
         count: u32,
     },
+    /// Changes virtual hosts, exchanges, named queues or bindings.
+    Topology(Request),
 }
 
 oneof! {
@@ -226,6 +230,7 @@ oneof! {
         RemoveWebhook { name = 1 } = 29,
         EnsureNodeSecret { secret = 1 } = 30,
         RotateWebhookSecret { name = 1, secret = 2, overlap_ms = 3 } = 31,
+        Topology(request) = 32,
     }
 }
 
@@ -369,6 +374,15 @@ pub enum Reply {
         /// Its number.
         node: NodeId,
     },
+    /// A queue that was declared.
+    Queue {
+        /// The queue.
+        queue: Arc<Queue>,
+        /// `false` if it existed before.
+        is_new: bool,
+    },
+    /// A [`Command::Topology`] was refused, for a reason that no error code expresses.
+    Refused(Refusal),
 }
 
 impl Command {
@@ -428,15 +442,19 @@ impl Value for Reply {
             Self::Topic(topic) => put(2, topic, out),
             Self::ProducerIds { first, count } => put(3, &(*first, *count), out),
             Self::Node { node } => put(4, node, out),
+            Self::Queue { queue, is_new } => put(5, &(Arc::clone(queue), *is_new), out),
+            Self::Refused(refusal) => put(6, refusal, out),
         }
     }
 
     fn decode(raw: Raw<'_>) -> Result<Self, DecodeError> {
-        match Fields::of(raw)?.last_of(&[1, 2, 3, 4]) {
+        match Fields::of(raw)?.last_of(&[1, 2, 3, 4, 5, 6]) {
             Some((1, _)) => Ok(Self::Done),
             Some((2, topic)) => Value::decode(topic).map(Self::Topic),
             Some((3, ids)) => Value::decode(ids).map(|(first, count)| Self::ProducerIds { first, count }),
-            Some((_, node)) => Value::decode(node).map(|node| Self::Node { node }),
+            Some((4, node)) => Value::decode(node).map(|node| Self::Node { node }),
+            Some((5, queue)) => Value::decode(queue).map(|(queue, is_new)| Self::Queue { queue, is_new }),
+            Some((_, refusal)) => Value::decode(refusal).map(Self::Refused),
             None => Err(DecodeError::UnknownRecord),
         }
     }

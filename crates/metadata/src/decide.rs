@@ -11,6 +11,7 @@ mod nodes;
 mod quotas;
 mod tokens;
 mod topics;
+mod topology;
 mod users;
 mod webhooks;
 
@@ -71,6 +72,7 @@ pub fn decide(image: &MetadataImage, command: &Command, context: &Context) -> Re
         Command::CreateToken(token) => tokens::create(image, token, context),
         Command::RemoveToken { name } => tokens::remove(image, name),
         Command::AlterQuota { entity, changes } => quotas::alter(image, entity, changes, context),
+        Command::Topology(request) => topology::decide(image, request, context),
         Command::AllocateProducerIds { count } => allocate_producer_ids(image, *count),
     }
 }

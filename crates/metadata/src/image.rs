@@ -4,8 +4,8 @@
 //! [`MetadataImage::replay`], its only mutation; and (in `snapshot`) its encoding.
 //!
 //! Invariants:
-//! - A shared image never changes: its maps are behind `Arc`s and are copied on the first write; topics are copied by
-//!   reference.
+//! - A shared image never changes: its maps are behind `Arc`s and are copied on the first write; those that can be
+//!   large share all but the changed path with their copies.
 //! - `replay` is total: a record about a topic or a node that is gone changes nothing.
 //! - Removed nodes are remembered for good, so that neither their numbers nor their data directories are accepted
 //!   again.
@@ -18,10 +18,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use highwater_routing::topology::Topology;
 use highwater_types::{
     AccessRule, ClusterId, FeatureLevel, LogIndex, NodeId, NodeUuid, ProducerId, QuotaEntity, TopicId, TopicName,
     TopicPartition,
 };
+use rpds::RedBlackTreeMapSync;
 
 use crate::assignment::Assignment;
 use crate::node::{Member, NodeRegistration};
@@ -39,8 +41,8 @@ pub struct MetadataImage {
     revision: Option<LogIndex>,
     members: Arc<BTreeMap<NodeId, Member>>,
     removed: Arc<BTreeMap<NodeId, NodeUuid>>,
-    topics: Arc<BTreeMap<TopicName, Arc<Topic>>>,
-    names: Arc<BTreeMap<TopicId, TopicName>>,
+    topics: RedBlackTreeMapSync<TopicName, Arc<Topic>>,
+    names: RedBlackTreeMapSync<TopicId, TopicName>,
     producer_id_next: ProducerId,
     is_balancing: bool,
     feature_level: FeatureLevel,
@@ -52,6 +54,7 @@ pub struct MetadataImage {
     tokens: Arc<BTreeMap<Bytes, Token>>,
     webhooks: Arc<BTreeMap<String, Webhook>>,
     quotas: Arc<BTreeMap<QuotaEntity, Limits>>,
+    topology: Topology,
 }
 
 impl MetadataImage {
@@ -183,6 +186,12 @@ impl MetadataImage {
         &self.quotas
     }
 
+    /// Returns the virtual hosts with their exchanges, queues and bindings.
+    #[must_use]
+    pub const fn topology(&self) -> &Topology {
+        &self.topology
+    }
+
     /// Returns the assignment of a partition.
     #[must_use]
     pub fn assignment(&self, partition: TopicPartition) -> Option<&Assignment> {
@@ -287,6 +296,7 @@ impl MetadataImage {
                 Arc::make_mut(&mut self.tokens).insert(token.digest.clone(), token.clone());
             }
             MetadataRecord::TokenRemoved { digest } => drop(Arc::make_mut(&mut self.tokens).remove(digest)),
+            MetadataRecord::Topology(change) => self.topology.apply(change),
             MetadataRecord::QuotaSet(Quota { entity, limits }) => {
                 let quotas = Arc::make_mut(&mut self.quotas);
                 match limits.is_empty() {
@@ -313,22 +323,24 @@ impl MetadataImage {
 
     fn insert(&mut self, topic: Arc<Topic>) {
         // A name belongs to one topic, so an earlier one with this name is removed.
-        if let Some(earlier) = self.topics.get(&topic.name).map(|topic| topic.id) {
+        if let Some(earlier) = self.topics.get(&topic.name).map(|topic| topic.id).filter(|id| *id != topic.id) {
             self.remove(earlier);
         }
-        Arc::make_mut(&mut self.names).insert(topic.id, topic.name.clone());
-        Arc::make_mut(&mut self.topics).insert(topic.name.clone(), topic);
+        self.names.insert_mut(topic.id, topic.name.clone());
+        self.topics.insert_mut(topic.name.clone(), topic);
     }
 
     fn remove(&mut self, topic: TopicId) {
-        if let Some(name) = Arc::make_mut(&mut self.names).remove(&topic) {
-            Arc::make_mut(&mut self.topics).remove(&name);
+        if let Some(name) = self.names.get(&topic).cloned() {
+            self.names.remove_mut(&topic);
+            self.topics.remove_mut(&name);
+            self.topology.remove_topic(topic, &name);
         }
     }
 
     fn change(&mut self, topic: TopicId, change: impl FnOnce(&mut Topic)) {
         let Some(name) = self.names.get(&topic) else { return };
-        if let Some(topic) = Arc::make_mut(&mut self.topics).get_mut(name) {
+        if let Some(topic) = self.topics.get_mut(name) {
             change(Arc::make_mut(topic));
         }
     }

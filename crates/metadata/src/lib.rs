@@ -1,5 +1,5 @@
 //! The metadata of a Highwater cluster: its nodes, its topics with their settings and replicas, its producer ids, its
-//! webhooks, and its users with their permissions and quotas.
+//! webhooks, its exchanges and named queues, and its users with their permissions and quotas.
 //!
 //! Owns: the persisted records ([`record`]), the image that the replayed records build ([`image`]), the decisions that
 //! produce records ([`decide()`]), placement, planning ([`plan`]), and the table of topic settings.
@@ -21,6 +21,7 @@ pub mod nearest;
 pub mod node;
 pub mod placement;
 pub mod plan;
+pub mod queue_names;
 pub mod quota;
 mod racks;
 pub mod record;

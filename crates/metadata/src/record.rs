@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use bytes::Bytes;
+use highwater_routing::topology::Change;
 use highwater_types::{
     AccessRule, ClusterId, FeatureLevel, NodeId, PartitionId, ProducerId, TopicId, TopicPartition, oneof, wire,
 };
@@ -38,7 +39,7 @@ pub enum MetadataRecord {
     NodeRegistered(NodeRegistration),
     /// A topic is created.
     TopicCreated(Topic),
-    /// A topic is deleted with all its records.
+    /// A topic is deleted with all its records, its named queue, and the bindings to both.
     TopicDeleted {
         /// The topic.
         topic: TopicId,
@@ -144,6 +145,17 @@ pub enum MetadataRecord {
         /// Its name.
         name: String,
     },
+    /// A virtual host, an exchange, a named queue or a binding is created or deleted.
+    Topology(Change),
+}
+
+impl MetadataRecord {
+    /// Returns whether the record is about an exchange, a named queue or a binding. Clients may cause thousands of these in a
+    /// second, and they concern neither nodes, nor topics, nor logins.
+    #[must_use]
+    pub const fn is_declaration(&self) -> bool {
+        matches!(self, Self::Topology(change) if !matches!(change, Change::VhostCreated(_) | Change::VhostDeleted(_)))
+    }
 }
 
 oneof! {
@@ -173,6 +185,7 @@ oneof! {
         QuotaSet(quota) = 23,
         WebhookSet(webhook) = 24,
         WebhookRemoved { name = 1 } = 25,
+        Topology(change) = 26,
     }
 }
 
@@ -278,6 +291,7 @@ impl fmt::Display for MetadataRecord {
             Self::TokenRemoved { .. } => write!(f, "token-removed"),
             Self::WebhookSet(Webhook { name, topic, .. }) => write!(f, "webhook-set name={name} topic={topic}"),
             Self::WebhookRemoved { name } => write!(f, "webhook-removed name={name}"),
+            Self::Topology(change) => change.fmt(f),
             Self::QuotaSet(Quota { entity, limits }) => {
                 write!(f, "quota-set {entity}")?;
                 limits.iter().try_for_each(|(kind, limit)| write!(f, " {kind}={limit}"))

@@ -17,7 +17,11 @@ const PREFIX_OF_FIRST_RELEASE: &str = "__";
 /// Returns whether a topic with this name is internal to the server.
 #[must_use]
 pub fn is_internal(name: &TopicName) -> bool {
-    name.as_str() == GROUPS_TOPIC || name.as_str().starts_with(RESERVED_PREFIX)
+    is_internal_name(name.as_str())
+}
+
+pub(crate) fn is_internal_name(name: &str) -> bool {
+    name == GROUPS_TOPIC || name.starts_with(RESERVED_PREFIX)
 }
 
 /// Returns the feature level from which every node knows that a topic with this name belongs to clients.

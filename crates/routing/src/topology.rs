@@ -1,1 +1,172 @@
 //! The virtual hosts of a cluster, with their exchanges, queues and bindings.
+//!
+//! ```text
+//!   Request ──► Topology::decide ──► Change ──► Topology::apply        Topology::route
+//! ```
+//!
+//! Invariants:
+//! - Clones share their maps, and a change copies only the path to what it changes.
+//! - The source and the destination of every binding exist.
+//! - The virtual host `/` always exists, and every virtual host has the built-in exchanges.
+
+mod arguments;
+mod binding;
+mod change;
+mod equivalence;
+mod exchange;
+pub mod limits;
+mod queue;
+mod request;
+mod route;
+mod trie;
+mod vhost;
+
+use std::sync::Arc;
+
+use highwater_types::{NodeId, TopicId};
+use rpds::RedBlackTreeMapSync as Map;
+
+pub use self::arguments::{Overflow, QueueKind, QueueOptions, TopicOptions};
+pub use self::binding::{Binding, Destination};
+pub use self::change::Change;
+pub use self::exchange::{DeclareExchange, Exchange, ExchangeKind};
+pub use self::queue::{ConnectionId, DeclareQueue, Home, Queue, QueueId};
+pub use self::request::Request;
+pub use self::route::{Routed, Target, routing_keys};
+use self::vhost::Vhost;
+use crate::refusal::{Refusal, RefusalKind};
+
+/// The virtual host that every cluster has.
+pub const DEFAULT_VHOST: &str = "/";
+
+/// The queue group that holds the state of a durable queue in its topic.
+pub const QUEUE_GROUP: &str = "amqp";
+
+/// The prefix of the names that only the server gives.
+pub const RESERVED_PREFIX: &str = "amq.";
+
+/// All virtual hosts. Cheap to clone.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Topology {
+    vhosts: Map<String, Vhost>,
+    queues: Map<QueueId, Arc<Queue>>,
+    by_topic: Map<TopicId, Arc<Queue>>,
+    in_memory: Map<(NodeId, Option<ConnectionId>, QueueId), Arc<Queue>>,
+}
+
+impl Default for Topology {
+    fn default() -> Self {
+        Self {
+            vhosts: Map::from_iter([(DEFAULT_VHOST.to_owned(), Vhost::new())]),
+            queues: Map::default(),
+            by_topic: Map::default(),
+            in_memory: Map::default(),
+        }
+    }
+}
+
+impl Topology {
+    /// Returns whether a virtual host exists.
+    #[must_use]
+    pub fn has_vhost(&self, vhost: &str) -> bool {
+        self.vhosts.contains_key(vhost)
+    }
+
+    /// Returns the names of the virtual hosts, sorted.
+    pub fn vhosts(&self) -> impl Iterator<Item = &str> {
+        self.vhosts.keys().map(String::as_str)
+    }
+
+    /// Returns the queue with a name.
+    #[must_use]
+    pub fn queue(&self, vhost: &str, name: &str) -> Option<&Arc<Queue>> {
+        self.vhosts.get(vhost)?.queue(name)
+    }
+
+    /// Returns the queue with an id.
+    #[must_use]
+    pub fn queue_by_id(&self, id: QueueId) -> Option<&Arc<Queue>> {
+        self.queues.get(&id)
+    }
+
+    /// Returns the queue whose messages are those of a topic.
+    #[must_use]
+    pub fn queue_of_topic(&self, topic: TopicId) -> Option<&Arc<Queue>> {
+        self.by_topic.get(&topic)
+    }
+
+    /// Returns all queues, sorted by virtual host and name.
+    pub fn queues(&self) -> impl Iterator<Item = &Arc<Queue>> {
+        self.vhosts.values().flat_map(Vhost::queues)
+    }
+
+    /// Returns the queues of a virtual host, sorted by name.
+    pub fn queues_in(&self, vhost: &str) -> impl Iterator<Item = &Arc<Queue>> + use<'_> {
+        self.vhosts.get(vhost).into_iter().flat_map(Vhost::queues)
+    }
+
+    /// Returns the queues in the memory of a node, including those of its earlier starts.
+    pub fn memory_queues(&self, node: NodeId) -> impl Iterator<Item = &Arc<Queue>> {
+        let rest = self.in_memory.range((node, None, QueueId::default())..);
+        rest.take_while(move |((at, ..), _)| *at == node).map(|(_, queue)| queue)
+    }
+
+    /// Returns the exclusive queues of a connection.
+    pub fn exclusive_queues(&self, owner: ConnectionId) -> impl Iterator<Item = &Arc<Queue>> {
+        let rest = self.in_memory.range((owner.node, Some(owner), QueueId::default())..);
+        rest.map(|(_, queue)| queue).take_while(move |queue| queue.owner == Some(owner))
+    }
+
+    /// Returns the exchange with a name. That of the default exchange is empty.
+    #[must_use]
+    pub fn exchange(&self, vhost: &str, name: &str) -> Option<&Exchange> {
+        Some(&self.vhosts.get(vhost)?.source(name)?.exchange)
+    }
+
+    /// Returns the exchanges of a virtual host, including the built-in ones, sorted by name.
+    pub fn exchanges(&self, vhost: &str) -> impl Iterator<Item = &Exchange> + use<'_> {
+        self.vhosts.get(vhost).into_iter().flat_map(Vhost::sources).map(|source| &*source.exchange)
+    }
+
+    /// Returns the bindings of a virtual host, sorted by source. The default exchange has none.
+    pub fn bindings(&self, vhost: &str) -> impl Iterator<Item = &Binding> + use<'_> {
+        let sources = self.vhosts.get(vhost).into_iter().flat_map(Vhost::sources);
+        sources.flat_map(|source| &source.bindings).map(|binding| &**binding)
+    }
+}
+
+/// Returns the refusal for a queue that does not exist.
+#[must_use]
+pub fn no_queue(vhost: &str, name: &str) -> Refusal {
+    Refusal::new(RefusalKind::NotFound, format!("no {}", named("queue", vhost, name)))
+}
+
+/// Returns the refusal for an exchange that does not exist.
+#[must_use]
+pub fn no_exchange(vhost: &str, name: &str) -> Refusal {
+    Refusal::new(RefusalKind::NotFound, format!("no {}", named("exchange", vhost, name)))
+}
+
+/// Returns the refusal for a virtual host that does not exist.
+#[must_use]
+pub fn no_vhost(vhost: &str) -> Refusal {
+    Refusal::new(RefusalKind::NotAllowed, format!("vhost {vhost} not found"))
+}
+
+/// Returns a queue or an exchange as the texts of refusals name it.
+#[must_use]
+pub fn named(kind: &str, vhost: &str, name: &str) -> String {
+    format!("{kind} '{name}' in vhost '{vhost}'")
+}
+
+fn failed(text: impl Into<String>) -> Refusal {
+    Refusal::new(RefusalKind::PreconditionFailed, text)
+}
+
+fn check_unreserved(kind: &str, name: &str) -> Result<(), Refusal> {
+    if name.starts_with(RESERVED_PREFIX) {
+        let text = format!("{kind} name '{name}' contains reserved prefix '{RESERVED_PREFIX}*'");
+        return Err(Refusal::new(RefusalKind::AccessRefused, text));
+    }
+    Ok(())
+}

@@ -18,6 +18,7 @@ mod streams;
 #[cfg(test)]
 mod tests;
 mod topics;
+mod topology;
 mod transactions;
 mod webhooks;
 

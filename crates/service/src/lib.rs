@@ -52,6 +52,7 @@ mod session;
 pub mod summary;
 mod timestamps;
 pub mod topics;
+pub mod topology;
 mod traces;
 pub mod transactions;
 pub mod webhooks;

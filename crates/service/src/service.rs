@@ -99,6 +99,7 @@ pub(crate) struct Shared {
     pub(crate) own_producers: transactions::OwnProducers,
     pub(crate) singles: produce::Singles,
     pub(crate) forwarded_streams: produce::ForwardedStreams,
+    pub(crate) queue_owners: crate::topology::Owners,
 }
 
 impl Shared {
@@ -110,6 +111,7 @@ impl Shared {
             controller_leadership: node.controller_leadership(),
             cluster_description: node.cluster_description(),
             traces: Traces::of_process(options.clock.clone()),
+            queue_owners: crate::topology::Owners::new(&options.clock),
             clock: options.clock,
             intake: intake::Intake::new(options.cores),
             shutdown,

@@ -105,7 +105,11 @@ impl ControllerHandle {
         match self.ask(leader, kind).await? {
             Some(Answer::CommandSubmitted(CommandSubmitted { reply, revision })) => {
                 // The command is done in any case; this node only does not see it yet.
-                let _late = tokio::time::timeout(IMAGE_TIMEOUT, self.wait_for_image(revision)).await;
+                let seen = tokio::time::timeout(IMAGE_TIMEOUT, self.wait_for_image(revision)).await;
+                if seen != Ok(true) && matches!(command, Command::Topology(_)) {
+                    // Its client would publish by the old bindings. The repetition waits again.
+                    return Err(ControllerError::OutcomeUnknown);
+                }
                 Reply::from_bytes(&reply).map_err(|_| ControllerError::WrongReply)
             }
             Some(Answer::Error(error)) => Err(from_error(error)),
@@ -114,8 +118,8 @@ impl ControllerHandle {
     }
 
     /// Waits until this node has the image of that revision. Returns `false` when it stops before.
-    async fn wait_for_image(&self, revision: u64) -> bool {
-        self.image().wait_for(|image| revision_of(image) >= revision).await.is_ok()
+    pub(super) async fn wait_for_image(&self, revision: u64) -> bool {
+        self.every_image().wait_for(|image| revision_of(image) >= revision).await.is_ok()
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use highwater_metadata::{MetadataImage, record};
+use highwater_metadata::{MetadataImage, MetadataRecord, record};
 use highwater_storage::Entry;
 use tokio::sync::watch;
 
@@ -15,6 +15,7 @@ use crate::raft::{ApplyError, GroupState, RestoreError};
 pub(crate) struct MetadataState {
     image: MetadataImage,
     published: watch::Sender<Arc<MetadataImage>>,
+    every: watch::Sender<Arc<MetadataImage>>,
     level: ClusterLevel,
 }
 
@@ -22,12 +23,23 @@ impl MetadataState {
     /// Creates an empty image, and the watch that publishes each later one. `level` is updated before each publication.
     pub(crate) fn new(level: ClusterLevel) -> (Self, watch::Receiver<Arc<MetadataImage>>) {
         let (published, image) = watch::channel(Arc::default());
-        (Self { image: MetadataImage::default(), published, level }, image)
+        (Self { image: MetadataImage::default(), published, every: watch::Sender::default(), level }, image)
     }
 
-    fn publish(&self) {
+    /// Returns a watch that declarations wake, too.
+    pub(crate) fn every_image(&self) -> watch::Receiver<Arc<MetadataImage>> {
+        self.every.subscribe()
+    }
+
+    /// Declarations replace the image without waking its many watchers, some of which visit every partition.
+    fn publish(&self, wakes_all: bool) {
         self.level.set(self.image.feature_level());
-        self.published.send_replace(Arc::new(self.image.clone()));
+        let image = Arc::new(self.image.clone());
+        self.published.send_if_modified(|published| {
+            *published = Arc::clone(&image);
+            wakes_all
+        });
+        self.every.send_replace(image);
     }
 }
 
@@ -36,7 +48,7 @@ impl GroupState for MetadataState {
         let records =
             record::decode(&entry.payload).map_err(|error| ApplyError { id: entry.id, reason: error.to_string() })?;
         if self.image.replay_entry(entry.id.index, &records) {
-            self.publish();
+            self.publish(!records.iter().all(MetadataRecord::is_declaration));
         }
         Ok(())
     }
@@ -50,7 +62,7 @@ impl GroupState for MetadataState {
             [] => MetadataImage::default(),
             bytes => MetadataImage::from_bytes(bytes).map_err(|error| RestoreError { reason: error.to_string() })?,
         };
-        self.publish();
+        self.publish(true);
         Ok(())
     }
 }

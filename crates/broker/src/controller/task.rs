@@ -1,14 +1,14 @@
 //! The one task that decides: takes a command, decides it on the newest image, proposes, and answers after the apply.
 //!
 //! It shares the request queue with the other replicated decisions (see `decisions`), but is no `DecisionTask`:
-//! commands are rare and change each other's preconditions, so each one is decided on an image that includes the one
+//! commands change each other's preconditions, so each one is decided on an image that includes the one
 //! before. In return its caller learns for certain that a refused proposal changed nothing, and may repeat the command.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_metadata::{Command, CommandError, Context, MetadataImage, Policy, Reply, decide, record};
+use highwater_metadata::{Command, CommandError, Context, Decision, MetadataImage, Policy, Reply, decide, record};
 use highwater_storage::{EntryKind, Log, framed_bytes};
 use highwater_types::{Term, TopicId};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -26,11 +26,28 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time that a command waits for the outcome of an earlier one that timed out.
 const SETTLE_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// The number of commands or records from which an entry takes no further command.
+const SHARED_MAX: usize = 128;
+
 /// A command, and the channel for its answer.
 #[derive(Debug)]
 pub(super) struct Request {
     pub(super) command: Command,
     pub(super) reply: oneshot::Sender<Result<Reply, ControllerError>>,
+}
+
+impl Request {
+    const fn shares_entry(&self) -> bool {
+        matches!(self.command, Command::Topology(_))
+    }
+
+    fn answer(self, answer: Result<Reply, ControllerError>) {
+        if let Err(error) = &answer {
+            tracing::debug!(command = ?self.command, %error, "a command failed");
+        }
+        // The caller may have stopped waiting; the change remains.
+        let _gone = self.reply.send(answer);
+    }
 }
 
 impl Refusable for Request {
@@ -58,33 +75,50 @@ impl Task {
         let mut requests = GatedRequests::new(commands, self.replica.leadership());
         // A leader that has not yet applied what earlier leaders committed gets no command, because it would decide on
         // an old image.
-        while let Some((Request { command, reply }, leadership)) = requests.next(stop.as_mut()).await {
-            let answer = self.execute(&command, leadership.term).await;
-            if let Err(error) = &answer {
-                tracing::debug!(?command, %error, "a command failed");
+        while let Some((request, leadership)) = requests.next(stop.as_mut()).await {
+            match self.settle().await {
+                Ok(()) => self.execute(request, &mut requests, leadership.term).await,
+                Err(error) => request.answer(Err(error)),
             }
-            // The caller may have stopped waiting; the change remains.
-            let _gone = reply.send(answer);
         }
         requests.close().await;
     }
 
-    async fn execute(&mut self, command: &Command, term: Term) -> Result<Reply, ControllerError> {
+    /// Executes a command, together with the declarations that wait behind a declaration.
+    async fn execute(&mut self, first: Request, requests: &mut GatedRequests<Request>, term: Term) {
+        let mut image = MetadataImage::clone(&self.image.borrow());
+        let (mut next, mut records, mut decided) = (Some(first), Vec::new(), Vec::new());
+        while let Some(request) = next {
+            let start = records.len();
+            let reply = self.decide(&image, &request.command).map(|decision| {
+                records.extend(decision.records);
+                decision.reply
+            });
+            let has_room = request.shares_entry() && records.len().max(decided.len()) < SHARED_MAX;
+            decided.push((request, reply));
+            next = requests.next_if(|waiting| has_room && waiting.shares_entry());
+            if next.is_some() {
+                records.iter().skip(start).for_each(|record| image.replay(record));
+            }
+        }
+        let committed = if records.is_empty() { Ok(()) } else { self.commit(record::encode(&records), term).await };
+        for record in records.iter().filter(|_| committed.is_ok()) {
+            match record.is_declaration() {
+                true => tracing::debug!(%record, "metadata changed"),
+                false => tracing::info!(%record, "metadata changed"),
+            }
+        }
+        // Even a refusal may depend on the records before it.
+        decided.into_iter().for_each(|(request, reply)| request.answer(committed.clone().and(reply)));
+    }
+
+    fn decide(&self, image: &MetadataImage, command: &Command) -> Result<Decision, ControllerError> {
         if let Command::RemoveNode { node } = command
             && self.replica.status().members.all_voters().contains(node)
         {
             return Err(CommandError::NodeVotes { node: *node }.into());
         }
-        self.settle().await?;
-        let image = Arc::clone(&self.image.borrow());
-        let decision = decide(&image, command, &self.context())?;
-        if !decision.records.is_empty() {
-            self.commit(record::encode(&decision.records), term).await?;
-            for record in &decision.records {
-                tracing::info!(%record, "metadata changed");
-            }
-        }
-        Ok(decision.reply)
+        Ok(decide(image, command, &self.context())?)
     }
 
     /// Waits for the outcome of an entry that timed out. Until then, the next image is unknown.

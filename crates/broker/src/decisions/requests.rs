@@ -66,7 +66,7 @@ pub(crate) trait Refusable {
 pub(crate) struct GatedRequests<R> {
     pub(super) queue: mpsc::Receiver<R>,
     pub(super) leadership: watch::Receiver<Leadership>,
-    /// A request that arrived at the moment when this node began to lead.
+    /// A request that arrived at the moment when this node began to lead, or that was not wanted yet.
     early: Option<R>,
 }
 
@@ -89,6 +89,12 @@ impl<R: Refusable> GatedRequests<R> {
                 request = self.queue.recv() => return Some((request?, leadership)),
             }
         }
+    }
+
+    /// Returns the next request if it has arrived already and is wanted. Otherwise it stays the next one.
+    pub(crate) fn next_if(&mut self, is_wanted: impl FnOnce(&R) -> bool) -> Option<R> {
+        self.early = self.early().or_else(|| self.queue.try_recv().ok());
+        self.early.take_if(|request| is_wanted(request))
     }
 
     /// Returns the request that has to be taken first in a term, if any.

@@ -82,6 +82,7 @@ impl Metadata {
             return Err(StartError::LogMissing { of: GroupName::Metadata, folder: data.log_path(METADATA_LOG) });
         }
         let (state, image) = MetadataState::new(peers.cluster_level().clone());
+        let every_image = state.every_image();
         let options = LogOptions { segment_bytes_max: SEGMENT_BYTES, ..LogOptions::default() };
         let log = open_log(data, METADATA_LOG, options, GroupName::Metadata, has_peers).await?;
         let replica = Replica::open(ReplicaSpec {
@@ -96,8 +97,15 @@ impl Metadata {
         });
         let replica = replica.await.map_err(group_failed)?;
         let task = Shutdown::new();
-        let controller =
-            ControllerHandle::start(replica.clone(), log.clone(), image.clone(), policy, clock.clone(), &task);
+        let controller = ControllerHandle::start(
+            replica.clone(),
+            log.clone(),
+            image.clone(),
+            every_image,
+            policy,
+            clock.clone(),
+            &task,
+        );
         controller.connect(peers.clone());
         let (folder, clock, peers) = (data.log_path(METADATA_LOG), clock.clone(), peers.clone());
         Ok(Self { replica, log, image, controller, task, folder, clock, peers })

@@ -104,6 +104,7 @@ impl PeerRequestHandler {
             Some(Ask::Found(found)) => self.accept_place(found).await,
             Some(Ask::Join(join)) => self.add_node(join).await,
             Some(Ask::ConfirmRevision(_)) => self.confirm_revision().await,
+            Some(Ask::AwaitRevision(asked)) => Ok(self.running(STARTING)?.controller.answer_await(asked).await),
             Some(Ask::DescribeReplicas(request)) => {
                 Ok(Answer::ReplicasDescribed(self.running(STARTING)?.cluster_description.answer(&request)))
             }

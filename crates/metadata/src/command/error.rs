@@ -280,6 +280,14 @@ pub enum CommandError {
     /// The cluster has its maximum number of tokens.
     #[error("the cluster has reached the limit of {TOKENS_MAX} tokens; delete unused ones")]
     TooManyTokens,
+    /// The topic of an ordinary named queue cannot get a second partition.
+    #[error("topic '{name}' holds the AMQP queue {queue:?}, which needs exactly one partition; use another topic")]
+    TopicOfQueue {
+        /// The topic.
+        name: TopicName,
+        /// The name of the queue.
+        queue: String,
+    },
     /// A webhook is invalid.
     #[error("the webhook {name:?} is invalid: {reason}")]
     InvalidWebhook {

@@ -2,6 +2,7 @@
 
 use highwater_types::{NodeId, limits};
 
+use super::topology::lost_with;
 use super::{done, unchanged};
 use crate::command::{CommandError, Decision, JoinNode, Reply};
 use crate::image::MetadataImage;
@@ -86,7 +87,7 @@ pub(super) fn replace(image: &MetadataImage, node: NodeId, by: NodeId) -> Result
 
 pub(super) fn set_fenced(image: &MetadataImage, node: NodeId, is_fenced: bool) -> Result<Decision, CommandError> {
     match (member(image, node)?.is_fenced, is_fenced) {
-        (false, true) => done(vec![MetadataRecord::NodeFenced { node }]),
+        (false, true) => done(lost_with(image, node).chain([MetadataRecord::NodeFenced { node }]).collect()),
         (true, false) => done(vec![MetadataRecord::NodeUnfenced { node }]),
         _ => unchanged(),
     }
@@ -107,7 +108,7 @@ pub(super) fn remove(image: &MetadataImage, node: NodeId) -> Result<Decision, Co
     if state != NodeState::Decommissioning {
         return Err(CommandError::NodeNotDecommissioned { node, state });
     }
-    done(vec![MetadataRecord::NodeRemoved { node }])
+    done(lost_with(image, node).chain([MetadataRecord::NodeRemoved { node }]).collect())
 }
 
 /// Refuses to remove a node without which a topic could not have all its replicas.

@@ -51,8 +51,13 @@ pub(super) fn create(
 }
 
 pub(super) fn delete(image: &MetadataImage, name: &TopicName) -> Result<Decision, CommandError> {
-    let topic = existing(image, name)?.id;
-    done(super::webhooks::removed_with(image, name).chain([MetadataRecord::TopicDeleted { topic }]).collect())
+    done(deletion(image, existing(image, name)?))
+}
+
+pub(super) fn deletion(image: &MetadataImage, topic: &Topic) -> Vec<MetadataRecord> {
+    super::webhooks::removed_with(image, &topic.name)
+        .chain([MetadataRecord::TopicDeleted { topic: topic.id }])
+        .collect()
 }
 
 pub(super) fn alter(image: &MetadataImage, command: &AlterTopic, context: &Context) -> Result<Decision, CommandError> {
@@ -106,12 +111,15 @@ fn more_partitions(
     match asked.checked_sub(now) {
         None => Err(CommandError::FewerPartitions { name: topic.name.clone(), now, asked }),
         Some(0) => Ok(Vec::new()),
-        Some(more) => Ok(place(image, Some(topic), context).place(more, topic.replicas)?),
+        Some(more) => {
+            super::topology::check_may_grow(image, topic)?;
+            Ok(place(image, Some(topic), context).place(more, topic.replicas)?)
+        }
     }
 }
 
 /// Returns the nodes that may get replicas.
-fn places(image: &MetadataImage) -> impl Iterator<Item = Place> {
+pub(super) fn places(image: &MetadataImage) -> impl Iterator<Item = Place> {
     image.members().filter_map(Place::of)
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use highwater_routing::topology::Change;
 use highwater_types::{
     AccessRule, ClusterId, FeatureLevel, LogIndex, NodeId, NodeUuid, ProducerId, QuotaEntity, message, wire,
 };
@@ -34,13 +35,14 @@ struct Snapshot {
     tokens: Vec<Token>,
     quotas: Vec<Quota>,
     webhooks: Vec<Webhook>,
+    topology: Vec<Change>,
 }
 
 message! {
     Snapshot {
         cluster = 1, revision = 2, producer_id_next = 3, nodes = 4, topics = 5, statuses = 6, removed = 7,
         is_balancing = 8, feature_level = 9, users = 10, node_secret = 11, rules = 12, tokens = 13, quotas = 14,
-        webhooks = 15,
+        webhooks = 15, topology = 16,
     }
 }
 
@@ -73,6 +75,7 @@ impl MetadataImage {
             tokens: self.tokens().cloned().collect(),
             quotas: self.quotas().iter().map(quota).collect(),
             webhooks: self.webhooks().cloned().collect(),
+            topology: self.topology.to_changes(),
         };
         wire::encode(record::format_at(self.feature_level), &snapshot)
     }
@@ -111,6 +114,7 @@ impl MetadataImage {
         for topic in snapshot.topics {
             image.insert(topic);
         }
+        snapshot.topology.iter().for_each(|change| image.topology.apply(change));
         Ok(image)
     }
 }

@@ -34,7 +34,7 @@ const GROUP: &str = "secret-group";
 const USER: &str = "stranger";
 
 /// The operations that need no permission. They return only what the client may see, or nothing about the cluster's data.
-const FOR_EVERYBODY: [&str; 14] = [
+const FOR_EVERYBODY: [&str; 15] = [
     "allowed_operations",
     "cluster_view",
     "describe_cluster",
@@ -49,6 +49,7 @@ const FOR_EVERYBODY: [&str; 14] = [
     "summary",
     "summary_with_delays",
     "topic_views",
+    "virtual_hosts",
 ];
 /// The methods of [`Client`] that are about the request itself.
 const NO_OPERATIONS: [&str; 6] = ["address", "clock", "has_lost_login", "is_turned_away", "throttle_time", "user"];
@@ -114,7 +115,11 @@ const GROUPS: [Row; 19] = rows! { id;
     list_coordinated_transactions() sync;
 };
 
-const TOPICS: [Row; 13] = rows! { id;
+const TOPICS: [Row; 17] = rows! { id;
+    virtual_host("secret-vhost") sync;
+    virtual_hosts() sync;
+    create_virtual_host("another");
+    delete_virtual_host("secret-vhost");
     topic_view(TOPIC) sync;
     topic_view_by_id(id) sync;
     topic_views() sync;
@@ -196,7 +201,7 @@ async fn a_user_without_rules_is_refused_by_every_operation_that_needs_one() {
 
     for (name, call) in all() {
         let result = call(session.request(RequestHead::default()).await.unwrap(), id).await;
-        let is_refused = result.contains("PermissionDenied");
+        let is_refused = result.contains("PermissionDenied") || result.contains("refused for user");
         assert_eq!(is_refused, !FOR_EVERYBODY.contains(&name), "{name} returned {result}");
         // The view of the cluster wraps the metadata, and offers only its nodes.
         let shows_data = result.contains("secret") || result.contains(&format!("{id:?}"));
@@ -241,6 +246,7 @@ async fn fill(node: &Client) -> TopicId {
         node.create_user(user).await.unwrap();
     }
     node.create_topic(new_topic(TOPIC)).await.unwrap();
+    node.create_virtual_host("secret-vhost").await.unwrap();
     node.prepare_job(TOPIC, GROUP).await.unwrap();
     let offsets = vec![v1::OffsetCommit { topic: TOPIC.to_owned(), ..Default::default() }];
     let commit = v1::CommitOffsetsRequest { group: GROUP.to_owned(), offsets };

@@ -159,10 +159,11 @@ needs! {
 }
 
 /// Returns whether an action that is allowed by this permission changes something other than records. Seeking a group
-/// does, although it needs only the permission to read, as in Kafka.
+/// does, although it needs only the permission to read, as in Kafka. So does binding an exchange, as in RabbitMQ.
 pub(crate) fn is_change(action: &str, access: &Access<'_>) -> bool {
     let is_seek = access.resource == highwater_types::ResourceKind::Group && action.ends_with("seek_group");
-    is_seek || matches!(access.operation, Alter | AlterConfigs | Create | Delete)
+    let is_binding = access.operation == Read && matches!(action, "bind" | "unbind");
+    is_seek || is_binding || matches!(access.operation, Alter | AlterConfigs | Create | Delete)
 }
 
 /// Returns what it takes to do something to a group's offsets in some topics.

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::pin::Pin;
 use std::task::Context;
+use std::time::Duration;
 
 use highwater_storage::{Entry, EntryKind, NewEntry, OnDurable};
 use highwater_types::{EntryId, LogIndex, NodeId};
@@ -36,6 +37,8 @@ pub(super) struct Leader {
     /// or heartbeat is early enough, because clients read them at the leader.
     urgent: EntryId,
     announce_at: Option<Instant>,
+    /// How long that waits for an append that tells them anyway.
+    linger: Duration,
     alarm: Option<Pin<Box<Sleep>>>,
 }
 
@@ -58,6 +61,7 @@ impl Leader {
             urgent: last,
             // The core may have stopped before it reported its last commit.
             announce_at: Some(driver.timer.now()),
+            linger: COMMIT_LINGER,
             alarm: None,
         }
     }
@@ -105,6 +109,8 @@ impl Leader {
         let (id, kind, payload) = (self.at.last, proposal.entry.kind, std::mem::take(&mut proposal.entry.payload));
         if kind != EntryKind::Data {
             self.urgent = id;
+            // The client of a declaration waits until every node has applied it.
+            self.linger = if kind == EntryKind::Metadata { Duration::ZERO } else { COMMIT_LINGER };
         }
         NewEntry { id, kind, payload, expected_base_offset: None }
     }
@@ -113,7 +119,7 @@ impl Leader {
         let acknowledged = self.of_majority(self.released, |pipeline| pipeline.peer.matched);
         if let Some(acknowledged) = acknowledged.filter(|acknowledged| *acknowledged > self.at.committed) {
             if self.at.committed < self.urgent && !self.pipelines.is_empty() {
-                self.announce_at.get_or_insert(now + COMMIT_LINGER);
+                self.announce_at.get_or_insert(now + self.linger);
             }
             self.at.committed = acknowledged;
         }

@@ -1,0 +1,104 @@
+//! Waits until the other nodes have applied the metadata of this one, so that a client can rely on a change at any node.
+//!
+//! A node that does not answer is awaited until it is fenced. By then it is down, or isolated and refuses its clients, and in
+//! both cases it gets the current metadata before it serves again.
+//!
+//! Bounded: a node that sends heartbeats but applies nothing delays changes once, and then only briefly until it has caught up.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use futures_util::future::{BoxFuture, join_all};
+use highwater_proto::internal::v1::control_request::Kind as Ask;
+use highwater_proto::internal::v1::control_response::Kind as Answer;
+use highwater_proto::internal::v1::{AwaitRevision, RevisionApplied};
+use highwater_types::{FeatureLevel, NodeId};
+use tokio::time::{sleep, timeout};
+
+use super::ControllerHandle;
+use super::failure_detector::FRESH;
+use super::forward::revision_of;
+
+/// The longest wait for a node. It covers the election of a controller, and the silence after which that fences the node.
+const WAIT_MAX: Duration = Duration::from_secs(10);
+/// The pause between two attempts, and the longest wait for a node that has exceeded [`WAIT_MAX`] before.
+const PAUSE: Duration = Duration::from_millis(50);
+/// The time after which a node answers with an earlier revision.
+const ANSWER_AFTER: Duration = Duration::from_secs(1);
+
+/// What the other nodes are known to have applied.
+#[derive(Debug, Default)]
+pub(super) struct Applied(Mutex<BTreeMap<NodeId, Progress>>);
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Progress {
+    revision: u64,
+    is_stuck: bool,
+}
+
+impl Applied {
+    fn with<T>(&self, node: NodeId, action: impl FnOnce(&mut Progress) -> T) -> T {
+        action(self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(node).or_default())
+    }
+}
+
+impl ControllerHandle {
+    /// Waits until every node that serves clients has the image that this node has now. Sends nothing if that is known.
+    pub fn until_applied_everywhere(&self) -> BoxFuture<'_, ()> {
+        let (image, own) = (self.image.borrow(), self.peers.get().and_then(|peers| peers.me().node));
+        let is_asked = |node: &NodeId| Some(*node) != own && image.feature_level() >= FeatureLevel::NINE;
+        let others = image.nodes().map(|node| node.node).filter(is_asked);
+        let all = join_all(others.map(|node| self.until_applied_at(node, revision_of(&image))));
+        Box::pin(async move { drop(all.await) })
+    }
+
+    async fn until_applied_at(&self, node: NodeId, revision: u64) {
+        let known = self.applied.with(node, |known| *known);
+        if known.revision >= revision {
+            return;
+        }
+        let out_of_service = async {
+            while self.may_serve(node) {
+                sleep(PAUSE).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = out_of_service => {}
+            () = self.ask_until_applied(node, revision) => {}
+            () = sleep(if known.is_stuck { PAUSE } else { WAIT_MAX }) => {
+                if !self.applied.with(node, |known| std::mem::replace(&mut known.is_stuck, true)) {
+                    tracing::warn!(%node, "a node does not apply new metadata and may use old bindings; check its disk");
+                }
+            }
+        }
+    }
+
+    /// A node that has returned serves clients a moment before the controller unfences it.
+    fn may_serve(&self, node: NodeId) -> bool {
+        let peers = self.peers.get().filter(|peers| peers.is_connected(node));
+        let is_heard = peers.and_then(|peers| peers.heard(node)).is_some_and(|ago| ago < FRESH);
+        self.image.borrow().member(node).is_some_and(|member| !member.is_fenced || is_heard)
+    }
+
+    async fn ask_until_applied(&self, node: NodeId, revision: u64) {
+        loop {
+            match self.ask(node, Ask::AwaitRevision(AwaitRevision { revision })).await {
+                Ok(Some(Answer::RevisionApplied(applied))) if applied.revision >= revision => {
+                    let progress = Progress { revision: applied.revision, is_stuck: false };
+                    return self.applied.with(node, |known| *known = progress);
+                }
+                // The node is starting or has stopped.
+                Ok(Some(Answer::Error(_))) => return,
+                _ => sleep(PAUSE).await,
+            }
+        }
+    }
+
+    /// Answers another node when this one has applied a revision.
+    pub(crate) async fn answer_await(&self, asked: AwaitRevision) -> Answer {
+        let _late = timeout(ANSWER_AFTER, self.wait_for_image(asked.revision)).await;
+        Answer::RevisionApplied(RevisionApplied { revision: revision_of(&self.image.borrow()) })
+    }
+}

@@ -1,0 +1,163 @@
+//! Decisions about exchanges, named queues and bindings, as far as they concern topics and nodes.
+//!
+//! Invariants:
+//! - A durable queue and its own topic are created in one entry, and deleted in one entry. An adopted topic is neither changed
+//!   nor deleted.
+//! - A topic has at most one queue, and has one partition unless that queue is a stream.
+//! - No queue is in the memory of a node that is fenced or removed.
+
+use std::sync::Arc;
+
+use highwater_routing::refusal::{Refusal, RefusalKind};
+use highwater_routing::topology::{
+    Binding, Change, Destination, Home, QUEUE_GROUP, Queue, QueueId, QueueKind, Request, TopicOptions,
+};
+use highwater_types::{FeatureLevel, NodeId, TopicName, limits};
+
+use super::topics;
+use crate::{
+    CommandError, Context, CreateTopic, Decision, MetadataImage, MetadataRecord, PlacementError, Reply, Setting, Topic,
+    queue_names,
+};
+
+/// The size of a queue's segments. Acked messages free their space a segment at a time.
+const SEGMENT_BYTES: u64 = 16 << 20;
+
+pub(super) fn decide(image: &MetadataImage, request: &Request, context: &Context) -> Result<Decision, CommandError> {
+    context.require(image, FeatureLevel::NINE, "a virtual host, exchange or named queue")?;
+    let refused = |refusal| Decision { records: Vec::new(), reply: Reply::Refused(refusal) };
+    Ok(carry_out(image, request, context).unwrap_or_else(refused))
+}
+
+fn carry_out(image: &MetadataImage, request: &Request, context: &Context) -> Result<Decision, Refusal> {
+    let topology = image.topology();
+    let changes = topology.decide(request)?;
+    if let Request::DeclareQueue { queue, may_adopt } = request {
+        return match topology.queue(&queue.vhost, &queue.name).cloned() {
+            Some(queue) => Ok(Decision { records: Vec::new(), reply: Reply::Queue { queue, is_new: false } }),
+            None => create_queue(image, queue, *may_adopt, context),
+        };
+    }
+    let (mut records, without_topic) = (Vec::new(), |queue: &Arc<Queue>| delete_own_topic(image, queue));
+    for change in changes {
+        match &change {
+            Change::QueueDeleted(id) => records.extend(topology.queue_by_id(*id).into_iter().flat_map(without_topic)),
+            Change::VhostDeleted(name) => records.extend(topology.queues_in(name).flat_map(without_topic)),
+            Change::Bound { binding: Binding { destination: Destination::Topic(name), .. }, .. } => {
+                check_topic(image, name)?
+            }
+            _ => {}
+        }
+        records.push(MetadataRecord::Topology(change));
+    }
+    Ok(Decision { records, reply: Reply::Done })
+}
+
+fn create_queue(image: &MetadataImage, asked: &Queue, may_adopt: bool, context: &Context) -> Result<Decision, Refusal> {
+    // The id of the request would be used twice if the request were repeated after the queue's deletion.
+    let mut queue = Queue { id: QueueId::from_bytes(context.topic_id.to_bytes()), ..asked.clone() };
+    let mut records = Vec::new();
+    if let Home::Memory { node, .. } = queue.home {
+        if image.member(node).is_none_or(|member| member.is_fenced) {
+            let reason = format!("the cluster gets no heartbeats from node {node}; use another node");
+            return Err(not_declared(RefusalKind::Unavailable, &queue, reason));
+        }
+    } else {
+        let name = TopicName::new(&queue_names::of_queue(&queue.vhost, &queue.name));
+        let name = name.map_err(|error| not_declared(RefusalKind::Internal, &queue, error))?;
+        let existing = image.topic(&name);
+        match existing {
+            Some(topic) => check_adoption(image, &queue, topic, may_adopt)?,
+            None => records = create_topic(image, &queue, name, context)?,
+        }
+        queue.home = Home::Topic(existing.map_or(context.topic_id, |topic| topic.id));
+    }
+    let queue = Arc::new(queue);
+    records.push(MetadataRecord::Topology(Change::QueueDeclared(Arc::clone(&queue))));
+    Ok(Decision { records, reply: Reply::Queue { queue, is_new: true } })
+}
+
+fn check_adoption(image: &MetadataImage, queue: &Queue, topic: &Topic, may_adopt: bool) -> Result<(), Refusal> {
+    let (name, partitions) = (&topic.name, topic.partition_count());
+    if !may_adopt {
+        let reason = format!("topic '{name}' exists, and the user has no permission to make it a queue");
+        return Err(not_declared(RefusalKind::AccessRefused, queue, reason));
+    }
+    let reason = if image.topology().queue_of_topic(topic.id).is_some() {
+        format!("topic '{name}' belongs to another queue; choose another name")
+    } else if queue.options.kind != QueueKind::Stream && partitions > 1 {
+        format!(
+            "topic '{name}' has {partitions} partitions, and a queue needs one; use x-queue-type=stream or another name"
+        )
+    } else if queue.topic_options()? != TopicOptions::default() {
+        format!(
+            "topic '{name}' exists and keeps its settings; remove the arguments about retention, segments and replicas"
+        )
+    } else {
+        return Ok(());
+    };
+    Err(not_declared(RefusalKind::PreconditionFailed, queue, reason))
+}
+
+fn create_topic(
+    image: &MetadataImage,
+    queue: &Queue,
+    name: TopicName,
+    context: &Context,
+) -> Result<Vec<MetadataRecord>, Refusal> {
+    let (options, is_stream) = (queue.topic_options()?, queue.options.kind == QueueKind::Stream);
+    let text = |number: Option<u64>| number.map(|number| number.to_string());
+    let settings = [
+        (Setting::MaxMessageBytes, Some(limits::BATCH_BYTES_MAX.to_string())),
+        (Setting::RetentionBytes, text(options.retention_bytes)),
+        (Setting::RetentionMs, text(options.retention_ms).or_else(|| Some("unlimited".to_owned()))),
+        (Setting::RetentionQueues, (!is_stream).then(|| format!("ack:{QUEUE_GROUP}"))),
+        (Setting::SegmentBytes, text(if is_stream { options.segment_bytes } else { Some(SEGMENT_BYTES) })),
+    ];
+    let settings = settings.into_iter().filter_map(|(setting, value)| Some((setting.to_string(), value?))).collect();
+    let replicas = options.replicas.unwrap_or(0).min(topics::places(image).count() as u64);
+    let replicas = u32::try_from(replicas).unwrap_or(u32::MAX);
+    let created = match replicas {
+        asked if asked > limits::REPLICAS_MAX => Err(CommandError::InvalidReplicas { asked }),
+        _ => topics::create(
+            image,
+            &CreateTopic { name, partitions: 1, replicas, settings, is_validate_only: false },
+            context,
+        ),
+    };
+    created.map(|decision| decision.records).map_err(|error| match error {
+        CommandError::Placement(PlacementError::TooFewAlive { .. }) => {
+            not_declared(RefusalKind::Unavailable, queue, error)
+        }
+        _ => not_declared(RefusalKind::PreconditionFailed, queue, error),
+    })
+}
+
+fn not_declared(kind: RefusalKind, queue: &Queue, reason: impl std::fmt::Display) -> Refusal {
+    Refusal::new(kind, format!("cannot declare {queue}: {reason}"))
+}
+
+fn delete_own_topic(image: &MetadataImage, queue: &Queue) -> Vec<MetadataRecord> {
+    let topic = queue.topic().filter(|_| !queue.is_adopted()).and_then(|topic| image.topic_by_id(topic));
+    topic.map(|topic| topics::deletion(image, topic)).unwrap_or_default()
+}
+
+fn check_topic(image: &MetadataImage, name: &str) -> Result<(), Refusal> {
+    match TopicName::new(name).ok().and_then(|name| image.topic(&name)) {
+        Some(topic) if !topic.is_internal() => Ok(()),
+        _ => Err(Refusal::new(RefusalKind::NotFound, format!("no topic '{name}'"))),
+    }
+}
+
+/// Returns the records that delete the queues in a node's memory, so that their clients can declare them at another node.
+pub(super) fn lost_with(image: &MetadataImage, node: NodeId) -> impl Iterator<Item = MetadataRecord> {
+    image.topology().memory_queues(node).map(|queue| MetadataRecord::Topology(Change::QueueDeleted(queue.id)))
+}
+
+/// Refuses further partitions for the topic of a queue that would not deliver their records.
+pub(super) fn check_may_grow(image: &MetadataImage, topic: &Topic) -> Result<(), CommandError> {
+    match image.topology().queue_of_topic(topic.id).filter(|queue| queue.options.kind != QueueKind::Stream) {
+        Some(queue) => Err(CommandError::TopicOfQueue { name: topic.name.clone(), queue: queue.name.clone() }),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,58 @@
+//! The names that queues, exchanges and virtual hosts have among topics. A durable queue's topic has this name, and the rules
+//! about permissions use all of them.
+//!
+//! Invariants:
+//! - These names are stored, so the mapping never changes.
+//! - A name keeps its beginning, so a rule about a prefix covers it.
+//! - The names of other virtual hosts than `/` begin with `amq.`, which no client can give to a queue of `/`.
+
+use highwater_routing::topology::{DEFAULT_VHOST, RESERVED_PREFIX};
+use highwater_types::limits::TOPIC_NAME_BYTES_MAX;
+
+use crate::topic::is_internal_name;
+
+/// The most bytes that the name of a virtual host takes in that of a topic.
+const VHOST_BYTES_MAX: usize = 64;
+
+/// Returns the prefix of all names of a virtual host. That of `/` is empty.
+#[must_use]
+pub fn of_vhost(vhost: &str) -> String {
+    match vhost {
+        DEFAULT_VHOST => String::new(),
+        // With a dot in it, the prefix of one virtual host could cover another one.
+        _ => format!("{RESERVED_PREFIX}{}.", fitted(vhost, "_-", VHOST_BYTES_MAX)),
+    }
+}
+
+/// Returns the name of a queue's topic.
+#[must_use]
+pub fn of_queue(vhost: &str, queue: &str) -> String {
+    let joined = |prefix: &str| [prefix, &fitted(queue, "._-", TOPIC_NAME_BYTES_MAX - prefix.len())].concat();
+    match joined(&of_vhost(vhost)) {
+        // No virtual host has an empty name, so this prefix is free.
+        name if is_internal_name(&name) || matches!(name.as_str(), "." | "..") => joined(&of_vhost("")),
+        name => name,
+    }
+}
+
+/// Returns the name of an exchange in rules. No topic has such a name.
+#[must_use]
+pub fn of_exchange(vhost: &str, exchange: &str) -> String {
+    of_queue(vhost, exchange) + ":exchange"
+}
+
+/// Returns a name of letters, digits and `signs`. One that has to be changed or cut ends with a hash of the original.
+fn fitted(name: &str, signs: &str, bytes_max: usize) -> String {
+    let is_allowed = |character: char| character.is_ascii_alphanumeric() || signs.contains(character);
+    if name.len() <= bytes_max && name.chars().all(is_allowed) {
+        return name.to_owned();
+    }
+    let suffix = format!("-{:016x}", fnv_1a(name));
+    let readable = name.chars().map(|character| if is_allowed(character) { character } else { '_' });
+    readable.take(bytes_max - suffix.len()).chain(suffix.chars()).collect()
+}
+
+/// Need not resist a collision on purpose: a topic belongs to one queue, and a second one is refused.
+fn fnv_1a(text: &str) -> u64 {
+    text.bytes().fold(0xCBF2_9CE4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01B3))
+}

@@ -1,0 +1,166 @@
+//! The changes of a topology, which are also its stored form.
+//!
+//! Invariant: applying a change twice in a row has the same effect as applying it once.
+
+use std::fmt;
+use std::sync::Arc;
+
+use highwater_types::{TopicId, TopicName, oneof};
+
+use super::vhost::Vhost;
+use super::{Binding, DEFAULT_VHOST, Destination, Exchange, Home, Queue, QueueId, Topology};
+
+/// A decided change. A deletion includes the bindings of what is deleted, and the auto-delete exchanges that lose their last
+/// binding.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Change {
+    /// The virtual host with this name exists.
+    VhostCreated(String),
+    /// The virtual host with this name is deleted with everything in it.
+    VhostDeleted(String),
+    /// An exchange exists.
+    ExchangeDeclared {
+        /// Its virtual host.
+        vhost: String,
+        /// The exchange.
+        exchange: Exchange,
+    },
+    /// An exchange is deleted.
+    ExchangeDeleted {
+        /// Its virtual host.
+        vhost: String,
+        /// Its name.
+        name: String,
+    },
+    /// A queue exists.
+    QueueDeclared(Arc<Queue>),
+    /// A queue is deleted.
+    QueueDeleted(QueueId),
+    /// A binding exists.
+    Bound {
+        /// Its virtual host.
+        vhost: String,
+        /// The binding.
+        binding: Binding,
+    },
+    /// A binding is deleted.
+    Unbound {
+        /// Its virtual host.
+        vhost: String,
+        /// The binding.
+        binding: Binding,
+    },
+}
+
+oneof! {
+    Change {
+        VhostCreated(name) = 1,
+        VhostDeleted(name) = 2,
+        ExchangeDeclared { vhost = 1, exchange = 2 } = 3,
+        ExchangeDeleted { vhost = 1, name = 2 } = 4,
+        QueueDeclared(queue) = 5,
+        QueueDeleted(id) = 6,
+        Bound { vhost = 1, binding = 2 } = 7,
+        Unbound { vhost = 1, binding = 2 } = 8,
+    }
+}
+
+impl fmt::Display for Change {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::VhostCreated(name) => write!(f, "vhost-created name={name:?}"),
+            Self::VhostDeleted(name) => write!(f, "vhost-deleted name={name:?}"),
+            Self::ExchangeDeclared { vhost, exchange } => {
+                write!(f, "exchange-declared vhost={vhost:?} name={:?} type={}", exchange.name, exchange.type_name())
+            }
+            Self::ExchangeDeleted { vhost, name } => write!(f, "exchange-deleted vhost={vhost:?} name={name:?}"),
+            Self::QueueDeclared(queue) => {
+                write!(f, "queue-declared queue={} vhost={:?} name={:?}", queue.id, queue.vhost, queue.name)?;
+                match queue.home {
+                    Home::Topic(topic) => write!(f, " topic={topic}"),
+                    Home::Memory { node, .. } => write!(f, " node={node}"),
+                }
+            }
+            Self::QueueDeleted(id) => write!(f, "queue-deleted queue={id}"),
+            Self::Bound { vhost, binding } => write!(f, "bound vhost={vhost:?} {binding}"),
+            Self::Unbound { vhost, binding } => write!(f, "unbound vhost={vhost:?} {binding}"),
+        }
+    }
+}
+
+impl Topology {
+    /// Applies a change. One about a virtual host that is gone changes nothing.
+    pub fn apply(&mut self, change: &Change) {
+        match change {
+            Change::VhostCreated(name) if self.has_vhost(name) => {}
+            Change::VhostCreated(name) => self.vhosts.insert_mut(name.clone(), Vhost::new()),
+            Change::VhostDeleted(name) => {
+                let before = self.clone();
+                self.vhosts.remove_mut(name);
+                before.queues_in(name).for_each(|queue| self.remove_queue(queue.id));
+            }
+            Change::ExchangeDeclared { vhost, exchange } => self.within(vhost, |it| it.add_exchange(exchange.clone())),
+            Change::ExchangeDeleted { vhost, name } => {
+                self.within(vhost, |it| it.remove(Destination::Exchange(name.clone())));
+            }
+            Change::QueueDeclared(queue) => self.add_queue(queue),
+            Change::QueueDeleted(id) => self.remove_queue(*id),
+            Change::Bound { vhost, binding } => self.within(vhost, |it| it.bind(binding)),
+            Change::Unbound { vhost, binding } => self.within(vhost, |it| it.unbind(binding)),
+        }
+    }
+
+    /// Removes the queue of a deleted topic, and the bindings to that topic.
+    pub fn remove_topic(&mut self, id: TopicId, name: &TopicName) {
+        if let Some(queue) = self.queue_of_topic(id) {
+            self.remove_queue(queue.id);
+        }
+        let topic = Destination::Topic(name.to_string());
+        for (vhost, _) in self.vhosts.clone().iter().filter(|(_, vhost)| vhost.is_bound(&topic)) {
+            self.within(vhost, |it| it.remove(topic.clone()));
+        }
+    }
+
+    /// Returns the changes that lead from the default topology to this one. Equal topologies return equal lists.
+    #[must_use]
+    pub fn to_changes(&self) -> Vec<Change> {
+        let mut changes = Vec::new();
+        for name in self.vhosts() {
+            let vhost = || name.to_owned();
+            changes.extend((name != DEFAULT_VHOST).then(|| Change::VhostCreated(vhost())));
+            let declared = self.exchanges(name).filter(|exchange| !exchange.is_built_in()).cloned();
+            changes.extend(declared.map(|exchange| Change::ExchangeDeclared { vhost: vhost(), exchange }));
+            changes.extend(self.queues_in(name).cloned().map(Change::QueueDeclared));
+            changes.extend(self.bindings(name).cloned().map(|binding| Change::Bound { vhost: vhost(), binding }));
+        }
+        changes
+    }
+
+    fn within(&mut self, vhost: &str, change: impl FnOnce(&mut Vhost)) {
+        if let Some(vhost) = self.vhosts.get_mut(vhost) {
+            change(vhost);
+        }
+    }
+
+    fn add_queue(&mut self, queue: &Arc<Queue>) {
+        if !self.has_vhost(&queue.vhost) || self.queue(&queue.vhost, &queue.name).is_some() {
+            return;
+        }
+        self.within(&queue.vhost, |it| it.add_queue(queue));
+        self.queues.insert_mut(queue.id, Arc::clone(queue));
+        match queue.home {
+            Home::Topic(topic) => self.by_topic.insert_mut(topic, Arc::clone(queue)),
+            Home::Memory { node, .. } => self.in_memory.insert_mut((node, queue.owner, queue.id), Arc::clone(queue)),
+        }
+    }
+
+    fn remove_queue(&mut self, id: QueueId) {
+        let Some(queue) = self.queue_by_id(id).cloned() else { return };
+        self.within(&queue.vhost, |it| it.remove(Destination::Queue(queue.name.clone())));
+        self.queues.remove_mut(&id);
+        match queue.home {
+            Home::Topic(topic) => self.by_topic.remove_mut(&topic),
+            Home::Memory { node, .. } => self.in_memory.remove_mut(&(node, queue.owner, id)),
+        };
+    }
+}

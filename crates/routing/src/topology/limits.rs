@@ -1,0 +1,57 @@
+//! The limits on definitions. Every node keeps all of them in memory, and each snapshot of the metadata contains them.
+
+use highwater_types::wire;
+
+use super::failed;
+use crate::refusal::Refusal;
+use crate::table::Table;
+
+/// The most virtual hosts of a cluster.
+pub const VHOSTS_MAX: usize = 1_000;
+/// The most exchanges of a cluster.
+pub const EXCHANGES_MAX: usize = 100_000;
+/// The most queues of a cluster.
+pub const QUEUES_MAX: usize = 100_000;
+/// The most bindings of a cluster.
+pub const BINDINGS_MAX: usize = 250_000;
+/// The size of all encoded definitions from which no further one is accepted.
+pub const DEFINITIONS_BYTES_MAX: usize = 32 << 20;
+/// The longest name or binding key, in bytes. AMQP cannot carry a longer one.
+pub const NAME_BYTES_MAX: usize = 255;
+/// The largest size of the encoded arguments of one definition.
+pub const ARGUMENTS_BYTES_MAX: usize = 16 << 10;
+/// The most routing keys in each of the headers `CC` and `BCC`.
+pub const EXTRA_KEYS_MAX: usize = 1_000;
+/// The highest `x-max-priority`.
+pub const PRIORITY_MAX: u8 = 31;
+/// The highest `x-delivery-limit`.
+pub const DELIVERY_LIMIT_MAX: u32 = 999;
+
+pub(super) fn encoded_bytes(value: &impl wire::Value) -> usize {
+    let mut out = Vec::new();
+    value.encode(&mut out);
+    out.len()
+}
+
+pub(super) fn check_name(what: &str, name: &str) -> Result<(), Refusal> {
+    check_size(what, name.len(), NAME_BYTES_MAX)
+}
+
+pub(super) fn check_arguments(arguments: &Table) -> Result<(), Refusal> {
+    if !arguments.is_encodable() {
+        return Err(failed("the arguments are nested too deeply, or have a name of more than 255 bytes"));
+    }
+    check_size("table of arguments", encoded_bytes(arguments), ARGUMENTS_BYTES_MAX)
+}
+
+fn check_size(what: &str, bytes: usize, max: usize) -> Result<(), Refusal> {
+    if bytes > max { Err(failed(format!("the {what} has {bytes} bytes, and the limit is {max}"))) } else { Ok(()) }
+}
+
+pub(super) fn check_room(what: &str, used: usize, max: usize) -> Result<(), Refusal> {
+    if used >= max {
+        let text = format!("the cluster has reached the limit of {max} {what}; delete unused ones");
+        return Err(failed(text));
+    }
+    Ok(())
+}

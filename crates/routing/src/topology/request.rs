@@ -1,0 +1,174 @@
+//! The requests to change a topology, and the decision what each of them changes.
+//!
+//! Never: knows which topics and nodes exist; the metadata adds what follows from them.
+
+use std::sync::Arc;
+
+use highwater_types::oneof;
+
+use super::limits::{self, check_room};
+use super::vhost::Vhost;
+use super::{Binding, Change, Destination, Exchange, ExchangeKind, Queue, QueueId, Topology};
+use super::{DEFAULT_VHOST, RESERVED_PREFIX, check_unreserved, failed, named, no_exchange, no_queue, no_vhost};
+use crate::refusal::{Refusal, RefusalKind};
+
+/// A request to change a topology. Creating what exists and deleting what does not both succeed without a change.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Request {
+    /// Creates the virtual host with this name.
+    CreateVhost(String),
+    /// Deletes the virtual host with this name.
+    DeleteVhost(String),
+    /// Creates an exchange, or checks that the existing one is equivalent.
+    DeclareExchange {
+        /// Its virtual host.
+        vhost: String,
+        /// The exchange.
+        exchange: Exchange,
+    },
+    /// Deletes an exchange.
+    DeleteExchange {
+        /// Its virtual host.
+        vhost: String,
+        /// Its name.
+        name: String,
+        /// `true` refuses an exchange that is the source of a binding.
+        if_unused: bool,
+    },
+    /// Creates a queue, or checks that the existing one is equivalent.
+    DeclareQueue {
+        /// The queue. The controller replaces its id and that of its topic.
+        queue: Arc<Queue>,
+        /// Whether the client may make an existing topic the home of the queue.
+        may_adopt: bool,
+    },
+    /// Deletes queues.
+    DeleteQueues {
+        /// The queues.
+        ids: Vec<QueueId>,
+    },
+    /// Creates or deletes a binding.
+    SetBinding {
+        /// Its virtual host.
+        vhost: String,
+        /// The binding.
+        binding: Binding,
+        /// `true` creates it.
+        is_bound: bool,
+    },
+}
+
+oneof! {
+    Request {
+        CreateVhost(name) = 1,
+        DeleteVhost(name) = 2,
+        DeclareExchange { vhost = 1, exchange = 2 } = 3,
+        DeleteExchange { vhost = 1, name = 2, if_unused = 3 } = 4,
+        DeclareQueue { queue = 1, may_adopt = 2 } = 5,
+        DeleteQueues { ids = 1 } = 6,
+        SetBinding { vhost = 1, binding = 2, is_bound = 3 } = 7,
+    }
+}
+
+type Decided = Result<Option<Change>, Refusal>;
+
+impl Topology {
+    /// Returns the changes that carry out a request.
+    ///
+    /// # Errors
+    /// When the request is invalid, contradicts what exists, or exceeds a limit.
+    pub fn decide(&self, request: &Request) -> Result<Vec<Change>, Refusal> {
+        let change = match request {
+            Request::CreateVhost(name) => self.create_vhost(name)?,
+            Request::DeleteVhost(name) if name == DEFAULT_VHOST => {
+                return Err(failed("the vhost '/' cannot be deleted; delete its queues and exchanges instead"));
+            }
+            Request::DeleteVhost(name) => self.has_vhost(name).then(|| Change::VhostDeleted(name.clone())),
+            Request::DeclareExchange { vhost, exchange } => self.declare_exchange(vhost, exchange)?,
+            Request::DeleteExchange { vhost, name, if_unused } => self.delete_exchange(vhost, name, *if_unused)?,
+            Request::DeclareQueue { queue, .. } => self.declare_queue(queue)?,
+            Request::DeleteQueues { ids } => {
+                let existing = ids.iter().filter(|id| self.queues.contains_key(id));
+                return Ok(existing.copied().map(Change::QueueDeleted).collect());
+            }
+            Request::SetBinding { vhost, binding, is_bound: true } => self.bind(vhost, binding)?,
+            Request::SetBinding { vhost, binding, is_bound: false } => {
+                let binding = binding.normalized()?;
+                self.vhost(vhost)?.has_binding(&binding).then(|| Change::Unbound { vhost: vhost.clone(), binding })
+            }
+        };
+        Ok(change.into_iter().collect())
+    }
+
+    pub(super) fn vhost(&self, name: &str) -> Result<&Vhost, Refusal> {
+        self.vhosts.get(name).ok_or_else(|| no_vhost(name))
+    }
+
+    fn create_vhost(&self, name: &str) -> Decided {
+        if self.has_vhost(name) {
+            return Ok(None);
+        }
+        if name.is_empty() {
+            return Err(failed("the name of a vhost cannot be empty"));
+        }
+        limits::check_name("name of the vhost", name)?;
+        check_room("vhosts", self.vhosts.size(), limits::VHOSTS_MAX)?;
+        self.if_room(Change::VhostCreated(name.to_owned()))
+    }
+
+    fn declare_exchange(&self, vhost: &str, exchange: &Exchange) -> Decided {
+        Exchange::check_not_default(&exchange.name)?;
+        if let Some(current) = self.vhost(vhost)?.source(&exchange.name) {
+            return current.exchange.check_equivalent(vhost, exchange).map(|()| None);
+        }
+        check_unreserved("exchange", &exchange.name)?;
+        check_room("exchanges", self.vhosts.values().map(Vhost::exchange_count).sum(), limits::EXCHANGES_MAX)?;
+        self.if_room(Change::ExchangeDeclared { vhost: vhost.to_owned(), exchange: exchange.clone() })
+    }
+
+    fn delete_exchange(&self, vhost: &str, name: &str, if_unused: bool) -> Decided {
+        Exchange::check_not_default(name)?;
+        let exchange = named("exchange", vhost, name);
+        if name.starts_with(RESERVED_PREFIX) {
+            return Err(Refusal::new(RefusalKind::AccessRefused, format!("deletion of system {exchange} not allowed")));
+        }
+        match self.vhost(vhost)?.source(name) {
+            None => Ok(None),
+            Some(source) if if_unused && !source.bindings.is_empty() => Err(failed(format!("{exchange} in use"))),
+            Some(_) => Ok(Some(Change::ExchangeDeleted { vhost: vhost.to_owned(), name: name.to_owned() })),
+        }
+    }
+
+    fn declare_queue(&self, queue: &Arc<Queue>) -> Decided {
+        if let Some(current) = self.vhost(&queue.vhost)?.queue(&queue.name) {
+            return current.check_equivalent(queue).map(|()| None);
+        }
+        check_room("queues", self.queues.size(), limits::QUEUES_MAX)?;
+        self.if_room(Change::QueueDeclared(Arc::clone(queue)))
+    }
+
+    fn bind(&self, vhost: &str, received: &Binding) -> Decided {
+        let (contents, binding) = (self.vhost(vhost)?, received.normalized()?);
+        let source = contents.source(&binding.source).ok_or_else(|| no_exchange(vhost, &binding.source))?;
+        match &binding.destination {
+            Destination::Queue(name) if contents.queue(name).is_none() => return Err(no_queue(vhost, name)),
+            Destination::Exchange(name) if contents.source(name).is_none() => return Err(no_exchange(vhost, name)),
+            _ if contents.has_binding(&binding) => return Ok(None),
+            _ => {}
+        }
+        if source.exchange.kind == ExchangeKind::Headers {
+            received.check_match()?;
+        }
+        check_room("bindings", self.vhosts.values().map(Vhost::binding_count).sum(), limits::BINDINGS_MAX)?;
+        self.if_room(Change::Bound { vhost: vhost.to_owned(), binding })
+    }
+
+    fn if_room(&self, change: Change) -> Decided {
+        // The stored form of exchanges and bindings repeats the name of their virtual host.
+        let stored =
+            |(name, it): (&String, &Vhost)| it.bytes() + name.len() * (it.exchange_count() + it.binding_count());
+        let used = self.vhosts.iter().map(stored).sum();
+        check_room("bytes of exchanges, queues and bindings", used, limits::DEFINITIONS_BYTES_MAX)?;
+        Ok(Some(change))
+    }
+}

@@ -1,0 +1,140 @@
+//! Routing: the queues and topics that get a message.
+//!
+//! Invariant: a message passes each exchange at most once and reaches each target once, whatever cycles the bindings have.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use highwater_types::TopicName;
+
+use super::equivalence::type_name;
+use super::limits::{self, EXTRA_KEYS_MAX};
+use super::trie::Trie;
+use super::vhost::{Source, Vhost};
+use super::{Destination, ExchangeKind, Queue, Topology, failed, no_exchange};
+use crate::refusal::Refusal;
+use crate::table::{Table, Value};
+
+/// Something that gets a copy of a message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Target {
+    /// A queue.
+    Queue(Arc<Queue>),
+    /// A topic that is bound to an exchange.
+    Topic(TopicName),
+}
+
+impl Target {
+    fn order(&self) -> (bool, &str) {
+        match self {
+            Self::Queue(queue) => (false, &queue.name),
+            Self::Topic(name) => (true, name.as_str()),
+        }
+    }
+}
+
+/// The result of routing a message.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Routed {
+    /// The queues and then the topics, each once and sorted by name.
+    pub targets: Vec<Target>,
+    /// Whether the message has passed an exchange of the type `x-delayed-message`.
+    pub is_delayed: bool,
+}
+
+/// Returns the routing key of a message, and the further ones in its headers `CC` and `BCC`.
+///
+/// # Errors
+/// When one of these headers is not a list, or exceeds a limit.
+pub fn routing_keys<'a>(
+    key: &'a str,
+    headers: Option<&'a Table>,
+) -> Result<impl Iterator<Item = &'a str> + Clone, Refusal> {
+    let listed = |name: &str| match headers.and_then(|headers| headers.get(name)) {
+        None => Ok(&[][..]),
+        Some(Value::Array(keys)) if keys.len() <= EXTRA_KEYS_MAX => Ok(&keys[..]),
+        Some(Value::Array(_)) => Err(failed(format!("invalid message: {name} has more than {EXTRA_KEYS_MAX} keys"))),
+        Some(other) => {
+            Err(failed(format!("invalid message: {{unacceptable_type_in_header,\"{name}\",{}}}", type_name(other))))
+        }
+    };
+    let keys = std::iter::once(key).chain(listed("CC")?.iter().chain(listed("BCC")?).filter_map(Value::as_str));
+    keys.clone().try_for_each(|key| limits::check_name("routing key", key))?;
+    Ok(keys)
+}
+
+impl Topology {
+    /// Returns where a message goes that is published to an exchange.
+    ///
+    /// # Errors
+    /// When the exchange does not exist, or as [`routing_keys`].
+    pub fn route(&self, vhost: &str, exchange: &str, key: &str, headers: Option<&Table>) -> Result<Routed, Refusal> {
+        let contents = self.vhost(vhost)?;
+        let first = contents.source(exchange).ok_or_else(|| no_exchange(vhost, exchange))?;
+        let keys = routing_keys(key, headers)?;
+        let mut walk = Walk {
+            vhost: contents,
+            first: exchange,
+            seen: BTreeSet::new(),
+            waiting: Vec::new(),
+            routed: Routed::default(),
+        };
+        walk.pass(first, keys.clone(), headers);
+        while let Some(source) = walk.waiting.pop() {
+            walk.pass(source, keys.clone(), headers);
+        }
+        let mut routed = walk.routed;
+        routed.targets.sort_unstable_by(|one, other| one.order().cmp(&other.order()));
+        routed.targets.dedup_by(|one, other| one.order() == other.order());
+        Ok(routed)
+    }
+}
+
+/// The way of one message through the exchanges.
+struct Walk<'a> {
+    vhost: &'a Vhost,
+    /// Not in `seen`, so that a message which passes one exchange allocates no set.
+    first: &'a str,
+    seen: BTreeSet<&'a str>,
+    waiting: Vec<&'a Source>,
+    routed: Routed,
+}
+
+impl<'a> Walk<'a> {
+    fn pass(&mut self, source: &'a Source, keys: impl Iterator<Item = &'a str>, headers: Option<&Table>) {
+        let Source { exchange, trie, .. } = source;
+        if exchange.name.is_empty() {
+            return keys.for_each(|name| self.reach_queue(name));
+        }
+        self.routed.is_delayed |= exchange.is_delayed;
+        let mut nodes = match exchange.kind {
+            ExchangeKind::Direct => keys.filter_map(|key| trie.exact(key)).collect(),
+            ExchangeKind::Topic => keys.flat_map(|key| trie.matching(key)).collect(),
+            ExchangeKind::Fanout | ExchangeKind::Headers => vec![trie],
+        };
+        Trie::dedup(&mut nodes);
+        let bindings = nodes.into_iter().flat_map(Trie::bindings);
+        let mut alternate = exchange.alternate();
+        for binding in bindings.filter(|binding| exchange.kind != ExchangeKind::Headers || binding.matches(headers)) {
+            alternate = None;
+            match &binding.destination {
+                Destination::Queue(name) => self.reach_queue(name),
+                Destination::Exchange(name) => self.reach_exchange(name),
+                Destination::Topic(name) => self.routed.targets.extend(TopicName::new(name).map(Target::Topic)),
+            }
+        }
+        if let Some(name) = alternate {
+            self.reach_exchange(name);
+        }
+    }
+
+    fn reach_queue(&mut self, name: &str) {
+        self.routed.targets.extend(self.vhost.queue(name).cloned().map(Target::Queue));
+    }
+
+    fn reach_exchange(&mut self, name: &'a str) {
+        if name != self.first && self.seen.insert(name) {
+            self.waiting.extend(self.vhost.source(name));
+        }
+    }
+}

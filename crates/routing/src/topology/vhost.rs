@@ -1,0 +1,157 @@
+//! The contents of one virtual host, and what else goes when one of them is deleted.
+
+use std::sync::Arc;
+
+use super::limits::encoded_bytes;
+use super::trie::{self, Bindings, Trie};
+use super::{Binding, Destination, Exchange, Map, Queue};
+
+/// What each node of the trie adds to the size of a binding. A word takes far more memory than its encoding.
+const WORD_BYTES: usize = 24;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Vhost {
+    sources: Map<String, Source>,
+    queues: Map<String, Arc<Queue>>,
+    /// The same bindings as in `sources`. No set is empty.
+    by_destination: Map<Destination, Bindings>,
+    binding_count: usize,
+    bytes: usize,
+}
+
+/// An exchange with the bindings of which it is the source.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Source {
+    pub(super) exchange: Arc<Exchange>,
+    pub(super) bindings: Bindings,
+    pub(super) trie: Trie,
+}
+
+impl Vhost {
+    pub(super) fn new() -> Self {
+        let mut vhost = Self::default();
+        Exchange::built_in().for_each(|exchange| vhost.add_exchange(exchange));
+        vhost
+    }
+
+    pub(super) fn source(&self, name: &str) -> Option<&Source> {
+        self.sources.get(name)
+    }
+
+    pub(super) fn sources(&self) -> impl Iterator<Item = &Source> {
+        self.sources.values()
+    }
+
+    pub(super) fn queue(&self, name: &str) -> Option<&Arc<Queue>> {
+        self.queues.get(name)
+    }
+
+    pub(super) fn queues(&self) -> impl Iterator<Item = &Arc<Queue>> {
+        self.queues.values()
+    }
+
+    pub(super) fn exchange_count(&self) -> usize {
+        self.sources.size()
+    }
+
+    pub(super) const fn binding_count(&self) -> usize {
+        self.binding_count
+    }
+
+    /// Returns the size of its definitions.
+    pub(super) const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(super) fn has_binding(&self, binding: &Binding) -> bool {
+        self.source(&binding.source).is_some_and(|source| source.bindings.contains(binding))
+    }
+
+    pub(super) fn is_bound(&self, destination: &Destination) -> bool {
+        self.by_destination.contains_key(destination)
+    }
+
+    pub(super) fn add_exchange(&mut self, exchange: Exchange) {
+        if !self.sources.contains_key(&exchange.name) {
+            self.bytes += encoded_bytes(&exchange);
+            self.sources
+                .insert_mut(exchange.name.clone(), Source { exchange: Arc::new(exchange), ..Source::default() });
+        }
+    }
+
+    /// Adds a queue whose name is free.
+    pub(super) fn add_queue(&mut self, queue: &Arc<Queue>) {
+        self.bytes += encoded_bytes(queue);
+        self.queues.insert_mut(queue.name.clone(), Arc::clone(queue));
+    }
+
+    pub(super) fn bind(&mut self, binding: &Binding) {
+        if !self.has_binding(binding) {
+            let binding = Arc::new(binding.clone());
+            if let Some(bytes) = self.change_sets(&binding, &|set| set.insert_mut(Arc::clone(&binding))) {
+                self.bytes += bytes;
+                self.binding_count += 1;
+            }
+        }
+    }
+
+    pub(super) fn unbind(&mut self, binding: &Binding) {
+        if let Some(unused) = self.take_binding(binding) {
+            self.remove(unused);
+        }
+    }
+
+    /// Removes a queue, an exchange or a topic with its bindings, and the auto-delete exchanges that this leaves unused.
+    pub(super) fn remove(&mut self, destination: Destination) {
+        // A chain of auto-delete exchanges can be too long for recursion.
+        let mut gone = vec![destination];
+        while let Some(destination) = gone.pop() {
+            let incoming = self.by_destination.get(&destination).cloned().unwrap_or_default();
+            gone.extend(incoming.iter().filter_map(|binding| self.take_binding(binding)));
+            match &destination {
+                Destination::Queue(name) => {
+                    self.bytes -= self.queue(name).map_or(0, encoded_bytes);
+                    self.queues.remove_mut(name);
+                }
+                Destination::Exchange(name) => self.take_exchange(name),
+                Destination::Topic(_) => {}
+            }
+        }
+    }
+
+    fn take_exchange(&mut self, name: &str) {
+        let Some(Source { exchange, bindings, .. }) = self.source(name).cloned() else { return };
+        for binding in &bindings {
+            self.take_binding(binding);
+        }
+        self.bytes -= encoded_bytes(&exchange);
+        self.sources.remove_mut(name);
+    }
+
+    /// Removes a binding. Returns its source if that has to be deleted now.
+    fn take_binding(&mut self, binding: &Binding) -> Option<Destination> {
+        if !self.has_binding(binding) {
+            return None;
+        }
+        self.bytes -= self.change_sets(binding, &|set| _ = set.remove_mut(binding))?;
+        self.binding_count -= 1;
+        let Source { exchange, bindings, .. } = self.source(&binding.source)?;
+        (exchange.is_auto_delete && bindings.is_empty()).then(|| Destination::Exchange(exchange.name.clone()))
+    }
+
+    /// Changes each set that a binding belongs in, if its source exists. Returns the size of the binding.
+    fn change_sets(&mut self, binding: &Binding, change: &dyn Fn(&mut Bindings)) -> Option<usize> {
+        let source = self.sources.get_mut(&binding.source)?;
+        let path = trie::path(source.exchange.kind, &binding.key);
+        change(&mut source.bindings);
+        source.trie.change(&path, change);
+        let mut incoming = self.by_destination.get(&binding.destination).cloned().unwrap_or_default();
+        change(&mut incoming);
+        if incoming.is_empty() {
+            self.by_destination.remove_mut(&binding.destination);
+        } else {
+            self.by_destination.insert_mut(binding.destination.clone(), incoming);
+        }
+        Some(encoded_bytes(binding) + path.len() * WORD_BYTES)
+    }
+}

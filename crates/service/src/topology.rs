@@ -1,0 +1,176 @@
+//! Exchanges, named queues and bindings, as the client of one virtual host declares and sees them.
+//!
+//! Owns: their permissions (`access`), the way of a change through the controller (`changes`), and the end of queues whose
+//! connection or node is gone (`owners`).
+//!
+//! Never: stores or delivers a message.
+
+mod access;
+mod changes;
+mod owners;
+
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use highwater_broker::controller::ControllerError;
+use highwater_metadata::Reply;
+use highwater_routing::refusal::{Refusal, RefusalKind};
+use highwater_routing::table::Table;
+use highwater_routing::topology::{
+    Binding, ConnectionId, Destination, Exchange, Queue, QueueId, Request, Routed, Target, no_exchange, no_queue,
+};
+pub use highwater_routing::topology::{DeclareExchange, DeclareQueue};
+use highwater_types::{Operation, PartitionId, TopicName, TopicPartition};
+
+pub(crate) use self::owners::Owners;
+use crate::ApiError;
+use crate::service::Service;
+
+/// The result of an operation on exchanges and named queues.
+pub type Result<T> = std::result::Result<T, Refusal>;
+
+/// A virtual host, as one client uses it. Each operation checks the permission, and the audit records each change. Cheap to
+/// clone.
+#[derive(Clone, Debug)]
+pub struct VirtualHost {
+    pub(crate) service: Service,
+    pub(crate) name: Arc<str>,
+    /// `None` for a client that only manages, and so cannot own an exclusive queue.
+    pub(crate) connection: Option<ConnectionId>,
+}
+
+impl VirtualHost {
+    /// Checks neither that the virtual host exists, nor that the client may open it.
+    pub(crate) fn new(service: Service, name: &str) -> Self {
+        Self { service, name: name.into(), connection: None }
+    }
+
+    /// Returns its name.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Creates an exchange, or checks the existing one.
+    pub fn declare_exchange(&self, declare: DeclareExchange) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            if !declare.is_passive {
+                let exchange = declare.into_exchange(&self.name)?;
+                return self.change(Request::DeclareExchange { vhost: self.name.to_string(), exchange }).await;
+            }
+            Exchange::check_not_default(&declare.name)?;
+            self.check("declare_exchange", self.of_exchange(Operation::Describe, &declare.name))?;
+            let image = self.service.router.image();
+            let found = image.topology().exchange(&self.name, &declare.name);
+            found.map(drop).ok_or_else(|| no_exchange(&self.name, &declare.name))
+        })
+    }
+
+    /// Deletes an exchange with its bindings, if it exists.
+    pub fn delete_exchange(&self, name: &str, if_unused: bool) -> BoxFuture<'_, Result<()>> {
+        self.change(Request::DeleteExchange { vhost: self.name.to_string(), name: name.to_owned(), if_unused })
+    }
+
+    /// Creates a queue, or checks the existing one. Returns the queue, and whether it is new.
+    pub fn declare_queue(&self, declare: DeclareQueue) -> BoxFuture<'_, Result<(Arc<Queue>, bool)>> {
+        Box::pin(async move {
+            self.service.drop_if_orphaned(&self.name, &declare.name).await?;
+            if declare.is_passive {
+                return Ok((self.queue_for("declare_queue", Operation::Describe, &declare.name)?, false));
+            }
+            let Reply::Queue { queue, is_new } = self.submit(self.queue_request(declare)?).await? else {
+                return Err(ApiError::from(ControllerError::WrongReply).into());
+            };
+            if let Some(topic) = queue.topic().filter(|_| is_new) {
+                self.service.until_led(vec![TopicPartition { topic, partition: PartitionId::new(0) }]).await;
+            }
+            Ok((queue, is_new))
+        })
+    }
+
+    /// Checks a declaration by itself, and returns the request that carries it out.
+    pub(crate) fn queue_request(&self, declare: DeclareQueue) -> Result<Request> {
+        if declare.is_exclusive && self.connection.is_none() {
+            let text = "an exclusive queue belongs to a connection; declare it over AMQP";
+            return Err(Refusal::new(RefusalKind::PreconditionFailed, text));
+        }
+        let id = QueueId::from_bytes(self.service.clock.unique_id().into_bytes());
+        let by = self.connection.unwrap_or_else(|| self.service.new_connection_id());
+        let queue = Arc::new(declare.into_queue(&self.name, id, by)?);
+        let may_adopt = self.of_adoption(&queue).all(|need| self.may(Some(need)));
+        Ok(Request::DeclareQueue { queue, may_adopt })
+    }
+
+    /// Deletes a queue with its messages and bindings, whether it is in use or not.
+    pub(crate) fn remove_queue(&self, queue: &Queue) -> BoxFuture<'_, Result<()>> {
+        self.change(Request::DeleteQueues { ids: vec![queue.id] })
+    }
+
+    /// Creates a binding, unless it exists.
+    pub fn bind(&self, binding: Binding) -> BoxFuture<'_, Result<()>> {
+        self.change(Request::SetBinding { vhost: self.name.to_string(), binding, is_bound: true })
+    }
+
+    /// Deletes a binding, if it exists.
+    pub fn unbind(&self, binding: Binding) -> BoxFuture<'_, Result<()>> {
+        self.change(Request::SetBinding { vhost: self.name.to_string(), binding, is_bound: false })
+    }
+
+    /// Returns a queue to which the client may do something. Only a client without a connection can describe the exclusive
+    /// queue of another one.
+    pub(crate) fn queue_for(&self, action: &'static str, operation: Operation, name: &str) -> Result<Arc<Queue>> {
+        let image = self.service.router.image();
+        let queue = image.topology().queue(&self.name, name);
+        self.check(action, self.of_known_queue(operation, name, queue))?;
+        let queue = queue.ok_or_else(|| no_queue(&self.name, name))?;
+        if self.connection.is_some() || operation != Operation::Describe {
+            queue.check_owner(self.connection)?;
+        }
+        Ok(Arc::clone(queue))
+    }
+
+    /// Returns the name of a durable queue's topic.
+    #[must_use]
+    pub fn topic_of(&self, queue: &Queue) -> Option<TopicName> {
+        Some(self.service.router.image().topic_by_id(queue.topic()?)?.name.clone())
+    }
+
+    /// Returns the exchanges that the client may see, sorted by name.
+    #[must_use]
+    pub fn exchanges(&self) -> Vec<Exchange> {
+        let is_visible = |exchange: &&Exchange| self.may(self.of_exchange(Operation::Describe, &exchange.name));
+        self.service.router.image().topology().exchanges(&self.name).filter(is_visible).cloned().collect()
+    }
+
+    /// Returns the queues that the client may see, sorted by name.
+    #[must_use]
+    pub fn queues(&self) -> Vec<Arc<Queue>> {
+        let is_visible =
+            |queue: &&Arc<Queue>| self.may(self.of_known_queue(Operation::Describe, &queue.name, Some(queue)));
+        self.service.router.image().topology().queues_in(&self.name).filter(is_visible).cloned().collect()
+    }
+
+    /// Returns the bindings of which the client may see both ends, sorted by source.
+    #[must_use]
+    pub fn bindings(&self) -> Vec<Binding> {
+        let is_visible = |binding: &&Binding| {
+            self.may(self.of_exchange(Operation::Describe, &binding.source)) && self.may_see(&binding.destination)
+        };
+        self.service.router.image().topology().bindings(&self.name).filter(is_visible).cloned().collect()
+    }
+
+    /// Returns where a message would go, as far as the client may see.
+    pub fn route(&self, exchange: &str, key: &str, headers: Option<&Table>) -> Result<Routed> {
+        self.check("route", self.of_exchange(Operation::Describe, exchange))?;
+        let mut routed = self.service.router.image().topology().route(&self.name, exchange, key, headers)?;
+        routed.targets.retain(|target| match target {
+            Target::Queue(queue) => self.may_see(&Destination::Queue(queue.name.clone())),
+            Target::Topic(name) => self.may_see(&Destination::Topic(name.to_string())),
+        });
+        Ok(routed)
+    }
+
+    fn may_see(&self, destination: &Destination) -> bool {
+        self.may(self.of_destination(Operation::Describe, destination))
+    }
+}

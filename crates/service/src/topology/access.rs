@@ -1,0 +1,202 @@
+//! The permissions for exchanges, named queues and virtual hosts. They are rules about topics, under the names of
+//! [`queue_names`].
+//!
+//! Invariant: whoever creates a way for messages may read its beginning and write to its end. That holds for a binding, a
+//! dead-letter exchange and an alternate exchange, so a publisher needs only the permission for its exchange.
+
+use std::sync::Arc;
+
+use highwater_metadata::{Access, MetadataImage, queue_names};
+use highwater_routing::refusal::{Refusal, RefusalKind};
+use highwater_routing::table::Table;
+use highwater_routing::topology::{
+    DEFAULT_VHOST, Destination, Queue, QueueKind, RESERVED_PREFIX, Request, named, routing_keys,
+};
+use highwater_types::Operation::{self, Alter, Create, Delete, Describe, Read, Write};
+use highwater_types::{ErrorCode, TopicName};
+
+use super::{Result, VirtualHost};
+
+/// A permission, with the thing that the client has named.
+pub(super) struct Need<'a> {
+    pub(super) access: Access<'static>,
+    kind: &'static str,
+    name: &'a str,
+}
+
+impl<'a> Need<'a> {
+    fn new(operation: Operation, kind: &'static str, name: &'a str, in_rules: String) -> Self {
+        Self { access: Access { name: in_rules.into(), ..Access::topic(operation, "") }, kind, name }
+    }
+}
+
+impl VirtualHost {
+    /// Checks that the client may open the virtual host.
+    pub(crate) fn check_entry(&self) -> Result<()> {
+        self.check("virtual_host", self.of_entry()).map_err(|refusal| match refusal.kind {
+            RefusalKind::AccessRefused => Refusal { kind: RefusalKind::NotAllowed, ..refusal },
+            _ => refusal,
+        })
+    }
+
+    pub(crate) fn may_enter(&self) -> bool {
+        self.may(self.of_entry())
+    }
+
+    /// Checks that the client may publish a message. The default exchange has no permission of its own; each queue that the
+    /// message names is checked instead.
+    pub(crate) fn check_publish(&self, exchange: &str, routing_key: &str, headers: Option<&Table>) -> Result<()> {
+        match exchange {
+            _ if self.service.login().name().is_none() => self.service.check("publish", &Access::topic(Write, ""))?,
+            "" => routing_keys(routing_key, headers)?
+                .try_for_each(|key| self.check("publish", self.of_queue(Write, key)))?,
+            _ => self.check("publish", self.of_exchange(Write, exchange))?,
+        }
+        if self.service.router.image().topology().exchange(&self.name, exchange).is_some_and(|found| found.is_internal)
+        {
+            let text = format!("cannot publish to internal {}", named("exchange", &self.name, exchange));
+            return Err(Refusal::new(RefusalKind::AccessRefused, text));
+        }
+        Ok(())
+    }
+
+    /// Returns the permission that it takes to do something to a queue, if it takes one.
+    pub(crate) fn queue_access(&self, operation: Operation, name: &str) -> Option<Access<'static>> {
+        self.of_queue(operation, name).map(|need| need.access)
+    }
+
+    pub(super) fn may(&self, need: Option<Need<'_>>) -> bool {
+        need.is_none_or(|need| self.service.may(&need.access))
+    }
+
+    pub(super) fn check(&self, action: &'static str, need: Option<Need<'_>>) -> Result<()> {
+        need.map_or_else(|| Ok(self.service.check_contact(action)?), |need| self.check_need(action, &need))
+    }
+
+    pub(super) fn check_need(&self, action: &'static str, Need { access, kind, name }: &Need<'_>) -> Result<()> {
+        self.service.check(action, access).map_err(|error| {
+            if error.code != ErrorCode::PermissionDenied {
+                return error.into();
+            }
+            let of = named(kind, &self.name, name);
+            let what = match access.operation {
+                _ if *kind == "vhost" => format!("access to vhost '{name}'"),
+                Read | Write => format!("{} access to {of}", access.operation),
+                _ => format!("configure access to {of}"),
+            };
+            let user = self.service.login().name().unwrap_or_default();
+            Refusal::new(RefusalKind::AccessRefused, format!("{what} refused for user '{user}': {error}"))
+        })
+    }
+
+    /// Returns what a change needs. A declaration of something that exists changes nothing, so seeing that is enough.
+    pub(super) fn needs<'a>(&self, image: &'a MetadataImage, request: &'a Request) -> Vec<Need<'a>> {
+        let topology = image.topology();
+        let to_declare = |need: &dyn Fn(Operation) -> Option<Need<'a>>| {
+            need(if self.may(need(Describe)) { Describe } else { Create })
+        };
+        let needs = match request {
+            Request::CreateVhost(name) | Request::DeleteVhost(name) => {
+                vec![Some(Need { access: Access::cluster(Alter), kind: "vhost", name })]
+            }
+            Request::DeclareExchange { exchange, .. } => {
+                let need = |operation| self.of_exchange(operation, &exchange.name);
+                match exchange.alternate() {
+                    _ if topology.exchange(&self.name, &exchange.name).is_some() => vec![to_declare(&need)],
+                    Some(alternate) => vec![need(Create), need(Read), self.of_forwarding(alternate, None)],
+                    None => vec![need(Create)],
+                }
+            }
+            Request::DeleteExchange { name, .. } => vec![self.of_exchange(Delete, name)],
+            Request::DeclareQueue { queue, .. } if topology.queue(&self.name, &queue.name).is_some() => {
+                vec![to_declare(&|operation| self.of_queue(operation, &queue.name))]
+            }
+            Request::DeclareQueue { queue, .. } => return self.of_new_queue(image, queue),
+            Request::DeleteQueues { ids } => {
+                let queues = ids.iter().filter_map(|id| topology.queue_by_id(*id));
+                queues.map(|queue| self.of_known_queue(Delete, &queue.name, Some(queue))).collect()
+            }
+            Request::SetBinding { binding, .. } => {
+                vec![self.of_destination(Write, &binding.destination), self.of_exchange(Read, &binding.source)]
+            }
+        };
+        needs.into_iter().flatten().collect()
+    }
+
+    fn of_new_queue<'a>(&self, image: &MetadataImage, queue: &'a Arc<Queue>) -> Vec<Need<'a>> {
+        let need = |operation| self.of_known_queue(operation, &queue.name, Some(queue));
+        let mut needs = Vec::from_iter(need(Create));
+        if let Some(exchange) = &queue.options.dead_letter_exchange {
+            needs.extend(need(Read));
+            needs.extend(self.of_forwarding(exchange, queue.options.dead_letter_routing_key.as_deref()));
+        }
+        // The controller refuses the adoption of a topic that this node does not know yet, but cannot name the rule.
+        let topic = TopicName::new(&queue_names::of_queue(&self.name, &queue.name));
+        if queue.is_durable && topic.is_ok_and(|name| image.topic(&name).is_some()) {
+            needs.extend(self.of_adoption(queue));
+        }
+        needs
+    }
+
+    /// Returns what it takes to make a queue of an existing topic. An ordinary queue keeps that topic from growing, and
+    /// its acks and limits may release records for deletion.
+    pub(super) fn of_adoption<'a>(&self, queue: &'a Queue) -> impl Iterator<Item = Need<'a>> {
+        let operations = [Read].into_iter().chain((queue.options.kind != QueueKind::Stream).then_some(Alter));
+        operations.map(|operation| self.of_name(operation, &queue.name))
+    }
+
+    /// Returns what it takes to have messages passed on to an exchange, with this routing key or with any.
+    fn of_forwarding<'a>(&self, exchange: &'a str, key: Option<&'a str>) -> Option<Need<'a>> {
+        match (exchange, key) {
+            ("", Some(queue)) => self.of_queue(Write, queue),
+            ("", None) => {
+                let mut need = Need::new(Write, "exchange", "amq.default", queue_names::of_vhost(&self.name));
+                need.access.is_prefix = true;
+                Some(need)
+            }
+            _ => self.of_exchange(Write, exchange),
+        }
+    }
+
+    fn of_entry(&self) -> Option<Need<'_>> {
+        (*self.name != *DEFAULT_VHOST)
+            .then(|| Need::new(Describe, "vhost", &self.name, queue_names::of_vhost(&self.name)))
+    }
+
+    pub(super) fn of_destination<'a>(&self, operation: Operation, destination: &'a Destination) -> Option<Need<'a>> {
+        match destination {
+            Destination::Queue(name) => self.of_queue(operation, name),
+            Destination::Exchange(name) => self.of_exchange(operation, name),
+            Destination::Topic(name) => Some(Need::new(operation, "topic", name, name.clone())),
+        }
+    }
+
+    /// Everybody may see the default exchange, and nobody can change or bind it.
+    pub(super) fn of_exchange<'a>(&self, operation: Operation, name: &'a str) -> Option<Need<'a>> {
+        (!name.is_empty()).then(|| Need::new(operation, "exchange", name, queue_names::of_exchange(&self.name, name)))
+    }
+
+    fn of_queue<'a>(&self, operation: Operation, name: &'a str) -> Option<Need<'a>> {
+        self.of_known_queue(operation, name, self.service.router.image().topology().queue(&self.name, name))
+    }
+
+    /// An exclusive queue with a generated name needs no rule, unless one denies it: its connection may do everything, and
+    /// whoever was told its name may reply to it, even after it is gone. Such a queue never has a topic.
+    pub(super) fn of_known_queue<'a>(
+        &self,
+        operation: Operation,
+        name: &'a str,
+        queue: Option<&Arc<Queue>>,
+    ) -> Option<Need<'a>> {
+        let (need, service) = (self.of_name(operation, name), &self.service);
+        let is_open =
+            |queue: &Arc<Queue>| queue.owner.is_some() && (operation == Write || queue.owner == self.connection);
+        let is_denied = |user| service.router.image().denies(user, service.address(), &need.access);
+        let is_free = name.starts_with(RESERVED_PREFIX) && queue.is_none_or(is_open);
+        (!is_free || service.login().name().is_some_and(is_denied)).then_some(need)
+    }
+
+    fn of_name<'a>(&self, operation: Operation, queue: &'a str) -> Need<'a> {
+        Need::new(operation, "queue", queue, queue_names::of_queue(&self.name, queue))
+    }
+}

@@ -1,0 +1,128 @@
+//! The way of a change: its checks on this node, the controller, the wait for the other nodes, and the audit.
+//!
+//! Invariant: an answered change is in the metadata of every node that serves clients. So this node can answer by itself
+//! whatever changes nothing, such as the declarations with which most programs begin each connection.
+
+use std::pin::pin;
+
+use futures_util::future::BoxFuture;
+use highwater_metadata::{Access, Command, Context, MetadataImage, Reply, decide};
+use highwater_routing::refusal::{Refusal, RefusalKind};
+use highwater_routing::topology::{Binding, Destination, Request};
+use highwater_types::{ErrorCode, TopicId};
+
+use super::{Result, VirtualHost};
+use crate::ApiError;
+use crate::service::Service;
+
+impl VirtualHost {
+    /// Checks and carries out a request about this virtual host.
+    pub(crate) fn change(&self, request: Request) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { self.submit(request).await.map(drop) })
+    }
+
+    /// Does the same, and returns the queue of a declaration.
+    pub(crate) async fn submit(&self, request: Request) -> Result<Reply> {
+        let image = self.service.router.image();
+        let allowed = self.authorize(&image, &request)?;
+        let decided = image.topology().decide(&request);
+        if decided.as_ref().is_ok_and(Vec::is_empty) {
+            // The client that made the same change may still wait for the other nodes.
+            self.service.controller.until_applied_everywhere().await;
+            let Request::DeclareQueue { queue, .. } = &request else { return Ok(Reply::Done) };
+            let queue = image.topology().queue(&queue.vhost, &queue.name).cloned();
+            return Ok(queue.map_or(Reply::Done, |queue| Reply::Queue { queue, is_new: false }));
+        }
+        let grant = self.service.grant(action_of(&request), &allowed, &|| about(&request));
+        let answer = match decided {
+            Ok(_) => self.service.commit_topology(request).await,
+            Err(refusal) => Ok(Reply::Refused(refusal)),
+        };
+        if let Ok(Reply::Refused(refusal)) = answer {
+            let _recorded = grant.end::<()>(Err(ApiError::invalid(&refusal.text)));
+            return Err(refusal);
+        }
+        Ok(grant.end(answer)?)
+    }
+
+    /// Checks a request as [`Self::submit`] and the controller would, and carries it out only in a copy of the metadata.
+    pub(crate) fn rehearse(&self, image: &mut MetadataImage, request: Request) -> Result<()> {
+        self.authorize(image, &request)?;
+        let (clock, policy) = (&self.service.clock, self.service.controller.policy());
+        let topic_id = TopicId::new(clock.unique_id());
+        let context = Context { now: clock.now(), topic_id, seed: 0, policy, levels: Default::default() };
+        let decided = decide(image, &Command::Topology(request), &context);
+        let decision = decided.map_err(|error| ApiError::new(error.code(), error.to_string()))?;
+        decision.records.iter().for_each(|record| image.replay(record));
+        if let Reply::Refused(refusal) = decision.reply { Err(refusal) } else { Ok(()) }
+    }
+
+    /// Checks the permissions of a request, and returns them.
+    fn authorize(&self, image: &MetadataImage, request: &Request) -> Result<Vec<Access<'static>>> {
+        let (action, needs) = (action_of(request), self.needs(image, request));
+        self.service.check_contact(action)?;
+        needs.iter().try_for_each(|need| self.check_need(action, need))?;
+        if let Request::SetBinding { binding: Binding { destination: Destination::Queue(name), .. }, .. } = request
+            && let Some(queue) = image.topology().queue(&self.name, name)
+        {
+            queue.check_owner(self.connection)?;
+        }
+        Ok(needs.into_iter().map(|need| need.access).collect())
+    }
+}
+
+impl Service {
+    /// Has the controller decide a request, and waits until all nodes have its result.
+    pub(super) fn commit_topology(&self, request: Request) -> BoxFuture<'_, crate::Result<Reply>> {
+        Box::pin(async move {
+            let action = action_of(&request);
+            let work = async {
+                if let Request::DeclareQueue { queue, .. } = &request {
+                    self.prepare_home(queue).await;
+                }
+                let reply = self.controller.submit(Command::Topology(request)).await?;
+                self.controller.until_applied_everywhere().await;
+                Ok(reply)
+            };
+            self.unless_isolated(action, pin!(work)).await
+        })
+    }
+}
+
+/// Returns the name of a request in the audit.
+const fn action_of(request: &Request) -> &'static str {
+    match request {
+        Request::CreateVhost(_) => "create_virtual_host",
+        Request::DeleteVhost(_) => "delete_virtual_host",
+        Request::DeclareExchange { .. } => "declare_exchange",
+        Request::DeleteExchange { .. } => "delete_exchange",
+        Request::DeclareQueue { .. } => "declare_queue",
+        Request::DeleteQueues { .. } => "remove_queue",
+        Request::SetBinding { is_bound: true, .. } => "bind",
+        Request::SetBinding { is_bound: false, .. } => "unbind",
+    }
+}
+
+/// Returns what a request changes, if that is more than its resource.
+fn about(request: &Request) -> String {
+    match request {
+        Request::CreateVhost(name) | Request::DeleteVhost(name) => format!("vhost:{name}"),
+        Request::SetBinding { binding, .. } => binding.to_string(),
+        _ => String::new(),
+    }
+}
+
+impl From<ApiError> for Refusal {
+    fn from(error: ApiError) -> Self {
+        let kind = match error.code {
+            ErrorCode::PermissionDenied | ErrorCode::Unauthenticated => RefusalKind::AccessRefused,
+            ErrorCode::UnknownTopic | ErrorCode::UnknownPartition | ErrorCode::UnknownGroup => RefusalKind::NotFound,
+            ErrorCode::Unsupported => RefusalKind::NotImplemented,
+            ErrorCode::DiskFull | ErrorCode::Overloaded => RefusalKind::ResourceLimit,
+            ErrorCode::Internal => RefusalKind::Internal,
+            code if code.is_retryable() => RefusalKind::Unavailable,
+            _ => RefusalKind::PreconditionFailed,
+        };
+        Self::new(kind, error.message)
+    }
+}
