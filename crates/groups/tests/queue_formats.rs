@@ -57,6 +57,7 @@ fn config() -> QueueConfig {
         entries_max: 10_000,
         dead_max: 100,
         on_expiry: OnExpiry::Drop,
+        ttl_ms: None,
         breaker: Some(BreakerConfig {
             failures_percent: 80,
             outcomes_min: 20,

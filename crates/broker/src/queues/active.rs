@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use highwater_groups::queue::outbox::Position;
 use highwater_groups::queue::{
-    Answer, Command, Context, Decision, GroupId, LeaseTable, Outbox, Queue, Reply, WorkerId,
+    Answer, Change, Command, Context, Decision, GroupId, LeaseTable, Outbox, Queue, QueueRecord, Reply, WorkerId,
 };
 use highwater_types::{Offset, OffsetRange};
 use tokio::sync::oneshot;
@@ -33,6 +33,7 @@ pub(super) struct ActiveGroup {
     outbox: Outbox,
     replies: PendingReplies<Answer, QueueError>,
     workers: VecDeque<WaitingWorker>,
+    pub(super) death_observer: Option<oneshot::Sender<()>>,
     inspections: Vec<PendingInspection>,
     /// True while a part of the log is being read for this queue group.
     is_scanning: bool,
@@ -68,6 +69,7 @@ impl ActiveGroup {
             outbox: Outbox::default(),
             replies: PendingReplies::new(),
             workers: VecDeque::new(),
+            death_observer: None,
             inspections: Vec::new(),
             is_scanning: false,
             scans_after: None,
@@ -105,6 +107,14 @@ impl ActiveGroup {
     pub(super) fn release(&mut self, position: Position) {
         let replies = self.outbox.committed(position);
         self.send(replies);
+    }
+
+    /// Notifies the observer if the committed records have a death in this queue group.
+    pub(super) fn report_deaths(&mut self, records: &[QueueRecord]) {
+        let is_death = |record: &QueueRecord| matches!(record.change, Change::Died { .. }) && record.group == self.name;
+        if let Some(observer) = self.death_observer.take_if(|_| records.iter().any(is_death)) {
+            let _gone = observer.send(());
+        }
     }
 
     fn send(&mut self, replies: Vec<Reply>) {

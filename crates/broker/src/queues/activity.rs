@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use highwater_groups::queue::lease_table::Load;
 use highwater_groups::queue::{GroupId, WorkerId};
+use highwater_types::Offset;
 use tokio::time::Instant;
 
 use crate::clock::Clock;
@@ -25,6 +26,7 @@ const POLLERS_MAX: usize = 10_000;
 #[derive(Clone, Debug)]
 pub struct Activity {
     groups: SharedImage<BTreeMap<GroupId, Group>>,
+    term_start: SharedImage<Option<(Offset, Instant)>>,
     clock: Clock,
 }
 
@@ -94,7 +96,7 @@ impl Group {
 
 impl Activity {
     pub(crate) fn new(clock: Clock) -> Self {
-        Self { groups: SharedImage::default(), clock }
+        Self { groups: SharedImage::default(), term_start: SharedImage::default(), clock }
     }
 
     /// Notes that a worker has opened a stream.
@@ -142,9 +144,17 @@ impl Activity {
         }
     }
 
-    /// Forgets the lease tables of an earlier term.
-    pub(super) fn forget_loads(&self) {
+    /// Returns the end of the log and the time at which this node began to decide. Earlier messages may have been leased
+    /// without a trace.
+    #[must_use]
+    pub fn term_start(&self) -> Option<(Offset, Instant)> {
+        *self.term_start.lock()
+    }
+
+    /// Notes the start of a term, and forgets the lease tables of the earlier one.
+    pub(super) fn begin_term(&self, log_end: Offset) {
         let now = self.clock.instant();
+        *self.term_start.lock() = Some((log_end, now));
         self.groups.lock().retain(|_, group| {
             group.load = None;
             group.forget_silent_pollers(now);
@@ -178,7 +188,7 @@ mod tests {
         assert_eq!(activity.workers(&group).all, 0);
         activity.set_load(&group, Load { holders: 1, leased: 1, delayed: 0 });
         assert_eq!(activity.workers(&group).all, 1);
-        activity.forget_loads();
+        activity.begin_term(Offset::ZERO);
         assert!(activity.groups.lock().is_empty());
     }
 

@@ -25,7 +25,7 @@ use super::active::{ActiveGroup, Inspection};
 use super::activity::Activity;
 use super::error::QueueError;
 use super::handover::HandoverRequest;
-use super::headers::QueueName;
+use super::headers::ScannedGroup;
 use super::retained::scan_retained;
 use super::scan::{Purpose, Scanned, scan};
 use crate::clock::Clock;
@@ -75,6 +75,8 @@ pub(crate) enum GroupRequest {
     Inspect(Inspection),
     /// Registers a worker that waits for messages.
     Wait(WorkerId, oneshot::Sender<()>),
+    /// Registers the one observer of the next death of a message.
+    WatchDeaths(oneshot::Sender<()>),
     /// Reports a part of the log that was read for the queue group.
     Scanned(Purpose, Scanned),
 }
@@ -102,7 +104,7 @@ impl GroupRequest {
             Self::Command(_, Some(reply)) => drop(reply.send(Err(error))),
             Self::Inspect(inspection) => inspection(Err(error)),
             // A waiting worker wakes up, sends a command and gets the reason in the answer.
-            Self::Command(_, None) | Self::Wait(..) | Self::Scanned(..) => {}
+            Self::Command(_, None) | Self::Wait(..) | Self::WatchDeaths(_) | Self::Scanned(..) => {}
         }
     }
 }
@@ -149,7 +151,7 @@ impl Decider for QueueGroups {
     const LIMITS: Limits = Limits { entry_bytes: 256 << 10, in_flight_bytes: 8 << 20, headroom_bytes: 256 << 10 };
 
     fn begin(&mut self) -> (State, Vec<Request>) {
-        self.activity.forget_loads();
+        self.activity.begin_term(self.reader.last_stable());
         // Any request reserves disk space for decisions, which an idle partition should not hold.
         let is_behind = self.image.lock().behind(self.reader.log_start()).next().is_some();
         (
@@ -226,6 +228,7 @@ impl Decider for QueueGroups {
                 self.report_trimmed(&name, queue, group);
             }
             group.release(position);
+            group.report_deaths(&batch.records);
         }
         for record in batch.records.iter().filter(|record| matches!(record.change, Change::Deleted)) {
             self.activity.deleted(&record.group);
@@ -278,8 +281,8 @@ impl Decider for QueueGroups {
             group.wake(queue, &context);
             let reads = [group.next_scan(queue, &context, now), group.next_to_index(queue, &context, now)];
             for (purpose, wanted) in reads.into_iter().flatten() {
-                let (name, log_start) =
-                    (QueueName { topic: Arc::clone(&self.topic), group: name.clone() }, self.reader.log_start());
+                let (ttl_ms, log_start) = (queue.config().ttl_ms, self.reader.log_start());
+                let name = ScannedGroup { topic: Arc::clone(&self.topic), group: name.clone(), ttl_ms };
                 let retained = (wanted.start < log_start).then(|| scan_retained(queue, &name, wanted, log_start));
                 state.scans.push(Box::pin(scan(self.reader.clone(), name, (purpose, wanted), retained)));
             }
@@ -330,6 +333,7 @@ impl QueueGroups {
             GroupRequest::Inspect(inspection) => {
                 group.inspect_later(inspection, context.log_end, now + INSPECTION_TIMEOUT);
             }
+            GroupRequest::WatchDeaths(observer) => group.death_observer = Some(observer),
             GroupRequest::Wait(worker, wake) => group.wait(worker, wake),
             GroupRequest::Scanned(purpose, scanned) => {
                 group.scanned(queue, (purpose, scanned), &context, now, batch);

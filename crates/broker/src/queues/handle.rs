@@ -51,7 +51,19 @@ impl QueueHandle {
     /// # Errors
     /// [`QueueError`].
     pub async fn acquire(&self, group: &GroupId, worker: WorkerId, max: usize) -> Result<Acquired, QueueError> {
-        let acquired = match self.ask(group, Command::Acquire { worker: worker.clone(), max }).await? {
+        self.lease(group, worker.clone(), Command::Acquire { worker, max }).await
+    }
+
+    /// Does the same with leases that do not expire.
+    ///
+    /// # Errors
+    /// [`QueueError`].
+    pub async fn hold(&self, group: &GroupId, worker: WorkerId, max: usize) -> Result<Acquired, QueueError> {
+        self.lease(group, worker.clone(), Command::Hold { worker, max }).await
+    }
+
+    async fn lease(&self, group: &GroupId, worker: WorkerId, command: Command) -> Result<Acquired, QueueError> {
+        let acquired = match self.ask(group, command).await? {
             Answer::Acquire(acquired) => acquired,
             // The engine gives no other answer to this command.
             _ => return Err(QueueError::OutcomeUnknown),
@@ -141,6 +153,23 @@ impl QueueHandle {
         let (wake, woken) = oneshot::channel();
         self.request(group, GroupRequest::Wait(worker.clone(), wake)).await?;
         Ok(woken)
+    }
+
+    /// Resolves when the next message dies, and with an error when the group's leases end with its term or its deletion.
+    /// A queue group has one such observer.
+    ///
+    /// # Errors
+    /// When the partition is stopping.
+    pub async fn next_death(&self, group: &GroupId) -> Result<oneshot::Receiver<()>, QueueError> {
+        let (observer, death) = oneshot::channel();
+        self.request(group, GroupRequest::WatchDeaths(observer)).await?;
+        Ok(death)
+    }
+
+    /// Returns the first message that a queue group has not finished; `None` if there is no such group.
+    #[must_use]
+    pub fn start(&self, group: &GroupId) -> Option<Offset> {
+        self.image.lock().queue(group).map(Queue::start)
     }
 
     /// Notifies the task that the log's start has moved, so that queue groups drop the removed messages.

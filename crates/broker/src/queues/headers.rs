@@ -9,7 +9,7 @@ use std::time::Duration;
 use highwater_groups::queue::{GroupId, KeyHash, Message, Priority, Tenant};
 use highwater_types::Timestamp;
 use highwater_types::batch::Record;
-use highwater_types::queue::headers::{DELAY, DELIVER_AT, MESSAGE_ID, PRIORITY, QUEUE, TENANT, TTL};
+use highwater_types::queue::headers::{DELAY, DELIVER_AT, MESSAGE_ID, PRIORITY, PRIORITY_LEVEL, QUEUE, TENANT, TTL};
 
 /// Extracts what a queue needs to know about a record.
 fn message_of(record: &Record) -> Message {
@@ -32,23 +32,28 @@ fn message_of(record: &Record) -> Message {
 
 /// Returns the priority of a record: the last one that can be read.
 pub(super) fn priority_of(record: &Record) -> Priority {
-    let mut levels = texts(record, PRIORITY).filter_map(|text| text.trim().parse().ok());
-    levels.next_back().map_or(Priority::DEFAULT, Priority::new)
+    let last = |name| texts(record, name).filter_map(|text| text.trim().parse().ok()).next_back();
+    last(PRIORITY_LEVEL).map(Priority::of_level).or_else(|| last(PRIORITY).map(Priority::new)).unwrap_or_default()
 }
 
-/// The names of a queue group and its topic.
+/// What a scan needs to know about its queue group.
 #[derive(Clone, Debug)]
-pub(super) struct QueueName {
+pub(super) struct ScannedGroup {
     pub(super) topic: Arc<str>,
     pub(super) group: GroupId,
+    /// The time to live of messages without one, in milliseconds.
+    pub(super) ttl_ms: Option<u64>,
 }
 
-impl QueueName {
+impl ScannedGroup {
     /// Returns a record as a message of this queue group; `None` if it is a job for another one of the topic.
     pub(super) fn message_of(&self, record: &Record) -> Option<Message> {
         let group =
             texts(record, QUEUE).filter_map(|text| text.strip_prefix(&*self.topic)?.strip_prefix('/')).next_back();
-        group.is_none_or(|group| group == self.group.as_str()).then(|| message_of(record))
+        let mut message = group.is_none_or(|group| group == self.group.as_str()).then(|| message_of(record))?;
+        let due = message.deliver_at.unwrap_or(record.timestamp);
+        message.expires_at = message.expires_at.or_else(|| self.ttl_ms.map(|ttl_ms| due.plus_ms(ttl_ms)));
+        Some(message)
     }
 }
 

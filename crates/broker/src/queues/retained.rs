@@ -11,7 +11,7 @@ use highwater_types::{FeatureLevel, LeaderEpoch, Offset, OffsetRange};
 
 use super::error::QueueError;
 use super::handle::QueueHandle;
-use super::headers::QueueName;
+use super::headers::ScannedGroup;
 use super::scan::unreadable;
 use crate::partition::{Reader, RecordsError};
 
@@ -45,7 +45,7 @@ pub fn from_bytes(bytes: &Bytes) -> Result<Option<Record>, BatchError> {
 }
 
 /// Scans the part of a range that is before the log's start, from the retained copies.
-pub(super) fn scan_retained(queue: &Queue, name: &QueueName, wanted: OffsetRange, log_start: Offset) -> Scan {
+pub(super) fn scan_retained(queue: &Queue, name: &ScannedGroup, wanted: OffsetRange, log_start: Offset) -> Scan {
     let range = OffsetRange::new(wanted.start, wanted.end.min(log_start));
     let mut scan = Scan { range, ..Scan::default() };
     for (offset, bytes) in queue.retained_in(range) {

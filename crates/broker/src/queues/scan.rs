@@ -10,7 +10,7 @@ use highwater_groups::queue::{GroupId, Priority, PriorityIndex, Reason, Scan, Un
 use highwater_types::batch::{BatchError, BatchHeader, each_record};
 use highwater_types::{Offset, OffsetRange};
 
-use super::headers::QueueName;
+use super::headers::ScannedGroup;
 use super::priorities::index;
 use crate::partition::{ReadError, ReadFrom, Reader, RecordsError, decode_batches};
 
@@ -43,7 +43,7 @@ pub(crate) enum Scanned {
 /// Reads the start of a range for a queue group, as much of it as one read returns, unless `retained` has it already.
 pub(super) async fn scan(
     reader: Reader,
-    name: QueueName,
+    name: ScannedGroup,
     (purpose, wanted): (Purpose, OffsetRange),
     retained: Option<Scan>,
 ) -> (GroupId, Purpose, Scanned) {
@@ -69,7 +69,7 @@ pub(super) async fn scan(
 
 async fn read(
     reader: &Reader,
-    name: QueueName,
+    name: ScannedGroup,
     purpose: Purpose,
     wanted: OffsetRange,
 ) -> Result<Scanned, RecordsError> {
@@ -94,7 +94,7 @@ async fn read(
     Ok(decode_batches(batches, decode).await.map_err(|_| RecordsError::BrokenOff)??)
 }
 
-fn taken(batches: Vec<Bytes>, range: OffsetRange, name: &QueueName) -> Result<Scan, BatchError> {
+fn taken(batches: Vec<Bytes>, range: OffsetRange, name: &ScannedGroup) -> Result<Scan, BatchError> {
     let mut scan = Scan { range, ..Scan::default() };
     for bytes in batches {
         for (offset, record) in each_record(bytes)?.filter(|(offset, _)| range.contains(*offset)) {
@@ -128,7 +128,7 @@ mod tests {
         let mut bytes = builder.finish().unwrap().to_vec();
         bytes[HEADER_BYTES] ^= 0xff;
         let range = OffsetRange::new(Offset::new(1).unwrap(), Offset::new(3).unwrap());
-        let name = QueueName { topic: "t".into(), group: GroupId::new("g").unwrap() };
+        let name = ScannedGroup { topic: "t".into(), group: GroupId::new("g").unwrap(), ttl_ms: None };
         let scan = taken(vec![bytes.into()], range, &name).unwrap();
         let offsets: Vec<u64> = scan.unreadable.iter().map(|unreadable| unreadable.offset.get()).collect();
         assert_eq!((scan.range, scan.messages.len(), offsets), (range, 0, vec![1, 2]));

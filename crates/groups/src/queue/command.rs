@@ -37,6 +37,22 @@ pub enum Command {
         /// The most messages to lease.
         max: usize,
     },
+    /// Asks for messages with leases that do not expire. These are not handed over to the next leader.
+    Hold {
+        /// The worker, which runs on this node.
+        worker: WorkerId,
+        /// The most messages to lease.
+        max: usize,
+    },
+    /// Asks for messages that were held under an earlier leader, as far as they are deliverable.
+    HoldAgain {
+        /// The worker, which runs on this node.
+        worker: WorkerId,
+        /// The messages.
+        offsets: Vec<Offset>,
+    },
+    /// Requeues all messages whose leases do not expire.
+    EndHolds,
     /// Reports the outcomes of leased messages.
     Settle {
         /// The worker that reports.
@@ -114,8 +130,12 @@ pub enum Outcome {
     /// The message goes back without counting as a failed attempt. A message that is released repeatedly backs off, see
     /// [`Backoff::after_releases_ms`](super::Backoff::after_releases_ms).
     Release,
+    /// The message goes back to its place at once, however often, without counting as a failed attempt.
+    Requeue,
     /// The message never reached the worker. It goes back at once and counts neither as an attempt nor as a release.
     Unsent,
+    /// The message is done, and counts as cancelled.
+    Cancel,
     /// Compaction has removed the record since it was scanned. The message is done, but not acked.
     Vanished,
     /// The attempt failed and counts.
@@ -152,6 +172,8 @@ pub struct Lease {
     pub token: AckToken,
     /// The number of this attempt within the current budget, from 1.
     pub attempt: u32,
+    /// `true` if a worker has released or requeued the message under this leader since its last failed attempt.
+    pub was_released: bool,
     /// The time at which the lease expires.
     pub deadline: Moment,
 }
@@ -224,7 +246,7 @@ pub struct Moved {
 /// An answer to a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// To [`Command::Acquire`].
+    /// To [`Command::Acquire`], [`Command::Hold`] and [`Command::HoldAgain`].
     Acquire(Acquired),
     /// To [`Command::Settle`], in the order of the outcomes.
     Settle(Result<Vec<Result<Settled, SettleError>>, TooLarge>),

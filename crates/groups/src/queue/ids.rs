@@ -5,7 +5,7 @@
 use std::num::NonZeroU64;
 use std::sync::Arc;
 
-use highwater_types::queue::PRIORITY_MAX;
+use highwater_types::queue::{PRIORITY_LEVEL_MAX, PRIORITY_MAX};
 use highwater_types::wire::{DecodeError, Raw, Value, malformed};
 use highwater_types::{Offset, number, text};
 
@@ -48,14 +48,14 @@ impl Value for Reason {
     }
 }
 
-/// The priority of a message, from 0 to 9; the highest is delivered first. The default is [`Priority::DEFAULT`].
+/// The priority of a message; the highest is delivered first. The default is [`Priority::DEFAULT`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Priority(u8);
 
 impl Priority {
     /// The priority of messages that set none.
     pub const DEFAULT: Self = Self(4);
-    /// The highest priority.
+    /// The highest value of the header `priority`.
     pub const MAX: Self = Self(PRIORITY_MAX);
 
     /// Returns a priority. A value above the highest becomes the highest.
@@ -64,12 +64,18 @@ impl Priority {
         if value > Self::MAX.0 { Self::MAX } else { Self(value) }
     }
 
-    /// Returns all priorities, the highest first.
-    pub(super) fn descending() -> impl Iterator<Item = Self> {
-        (0..=PRIORITY_MAX).rev().map(Self)
+    /// Does the same on the wider scale of named queues.
+    #[must_use]
+    pub fn of_level(value: u8) -> Self {
+        Self(value.min(PRIORITY_LEVEL_MAX))
     }
 
-    /// Returns the number, 0 to 9.
+    /// Returns all priorities, the highest first.
+    pub(super) fn descending() -> impl Iterator<Item = Self> {
+        (0..=PRIORITY_LEVEL_MAX).rev().map(Self)
+    }
+
+    /// Returns the number.
     #[must_use]
     pub const fn get(self) -> u8 {
         self.0

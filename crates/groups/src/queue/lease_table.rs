@@ -21,6 +21,7 @@ mod breaker;
 mod commit;
 mod deadlines;
 mod handover;
+mod holds;
 mod index;
 mod inspect;
 mod keys;
@@ -130,9 +131,13 @@ impl LeaseTable {
         self.advance(&mut step);
         match command {
             Command::Acquire { worker, max } => {
-                let acquired = self.acquire(&mut step, &worker, max);
+                let deadline = context.now.plus_ms(queue.config().lease_ms);
+                let acquired = self.acquire(&mut step, &worker, max, deadline);
                 step.answer_now(ticket, Answer::Acquire(acquired));
             }
+            Command::Hold { worker, max } => self.hold(&mut step, ticket, &worker, max),
+            Command::HoldAgain { worker, offsets } => self.hold_again(&mut step, ticket, &worker, offsets),
+            Command::EndHolds => self.end_holds(&mut step, ticket),
             Command::Settle { worker, outcomes } => self.settle(&mut step, ticket, &worker, outcomes),
             Command::Reschedule { offset, deliver_at } => self.reschedule(&mut step, ticket, offset, deliver_at),
             Command::Cancel { offset } => self.cancel(&mut step, ticket, offset),

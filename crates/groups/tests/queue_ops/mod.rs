@@ -98,6 +98,7 @@ pub(crate) fn ops() -> impl Strategy<Value = Vec<Op>> {
 pub(crate) fn config(order: Order, number: usize) -> QueueConfig {
     QueueConfig {
         lease_ms: 1_000,
+        ttl_ms: None,
         attempts_max: 3,
         backoff: Backoff::Exponential { first_ms: 50, cap_ms: 400 },
         order,

@@ -170,6 +170,8 @@ impl Script {
         let outcome = match verb {
             "ack" => Some(Outcome::Ack),
             "release" => Some(Outcome::Release),
+            "requeue" => Some(Outcome::Requeue),
+            "discard" => Some(Outcome::Cancel),
             "unsent" => Some(Outcome::Unsent),
             "fail" => Some(Outcome::Fail { reason: reason.clone(), retry_after_ms: words.number("after") }),
             "lost" => Some(Outcome::Lost { reason: reason.clone() }),
@@ -184,6 +186,12 @@ impl Script {
         let ranges = || words.plain.iter().map(|text| range(text)).collect();
         match verb {
             "acquire" => Command::Acquire { worker: words.worker(), max: words.plain[1].parse().unwrap() },
+            "acquire-held" => Command::Hold { worker: words.worker(), max: words.plain[1].parse().unwrap() },
+            "hold-again" => Command::HoldAgain {
+                worker: words.worker(),
+                offsets: words.plain[1..].iter().map(|text| range(text).start).collect(),
+            },
+            "end-holds" => Command::EndHolds,
             "reschedule" => Command::Reschedule {
                 offset: words.offset(),
                 deliver_at: Timestamp::from_ms(words.number("at").unwrap()),
@@ -208,7 +216,7 @@ impl Script {
 
     fn decide(&mut self, command: Command) -> String {
         let mut text = String::new();
-        if let Command::Acquire { .. } = command {
+        if let Command::Acquire { .. } | Command::Hold { .. } | Command::HoldAgain { .. } = command {
             // The caller reads the parts of the log that the queue wants before an acquisition.
             loop {
                 let is_unreadable = |message: &Message| self.unreadable.contains(&message.offset);

@@ -12,7 +12,7 @@ macro_rules! derive_conversions {
     ($($key:ident, $field:ident: $kind:ident, $option:literal, $description:literal $(, $number:expr)?;)*) => {
         /// Applies the settings in a request; absent ones stay unchanged.
         pub(super) fn changed(config: QueueConfig, settings: &v1::QueueSettings) -> Result<QueueConfig> {
-            let changed = QueueConfig { $($key: Setting::changed(config.$key, settings.$key)?,)* };
+            let changed = QueueConfig { $($key: Setting::changed(config.$key, settings.$key)?,)* ..config };
             changed.check()?;
             Ok(changed)
         }

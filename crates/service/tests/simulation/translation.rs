@@ -24,8 +24,10 @@ pub fn leased(acquired: &Acquired) -> Answer {
 
 pub fn outcomes(outcomes: &[(AckToken, Outcome)]) -> Vec<(Token, queue::Outcome)> {
     let translate = |outcome: &Outcome| match outcome {
-        Outcome::Ack | Outcome::AckWithResult(_) | Outcome::AckIn(_) | Outcome::Vanished => queue::Outcome::Ack,
-        Outcome::Release | Outcome::Unsent => queue::Outcome::Release,
+        Outcome::Ack | Outcome::AckWithResult(_) | Outcome::AckIn(_) | Outcome::Vanished | Outcome::Cancel => {
+            queue::Outcome::Ack
+        }
+        Outcome::Release | Outcome::Requeue | Outcome::Unsent => queue::Outcome::Release,
         Outcome::Fail { .. } | Outcome::Lost { .. } => queue::Outcome::Fail,
         Outcome::Reject { .. } => queue::Outcome::Reject,
         Outcome::Extend { lease_ms } => queue::Outcome::Extend(*lease_ms),

@@ -4,8 +4,10 @@ use highwater_types::{Offset, OffsetRange};
 
 use super::LeaseTable;
 use super::breaker::Permit;
+use super::holds::NEVER;
 use super::slots::{Slot, State};
 use super::step::{Step, View};
+use crate::queue::Moment;
 use crate::queue::command::{Acquired, Context, Lease, Stall};
 use crate::queue::ids::{AckToken, Serial, WorkerId};
 use crate::queue::image::Queue;
@@ -30,7 +32,7 @@ impl LeaseTable {
 
     /// Leases messages. This needs no record: it depends on committed state only, because messages with a record in
     /// flight are locked.
-    pub(super) fn acquire(&mut self, step: &mut Step<'_>, worker: &WorkerId, max: usize) -> Acquired {
+    pub(super) fn acquire(&mut self, step: &mut Step<'_>, worker: &WorkerId, max: usize, deadline: Moment) -> Acquired {
         let view = step.view;
         let max = max.min(limits::ACQUIRE_MAX);
         let (room, stall) = match self.room(view, worker) {
@@ -58,7 +60,7 @@ impl LeaseTable {
             got if got == room => Some(stall),
             _ => Some(self.stall_reason(view)),
         };
-        let leases = self.lease(view, worker, &offsets);
+        let leases = self.lease(view, worker, &offsets, deadline);
         Acquired { leases, stall }
     }
 
@@ -101,24 +103,34 @@ impl LeaseTable {
         Some(slot.offset)
     }
 
-    fn lease(&mut self, view: View<'_>, worker: &WorkerId, offsets: &[Offset]) -> Vec<Lease> {
+    pub(super) fn lease(
+        &mut self,
+        view: View<'_>,
+        worker: &WorkerId,
+        offsets: &[Offset],
+        deadline: Moment,
+    ) -> Vec<Lease> {
         if offsets.is_empty() {
             return Vec::new();
         }
         let index = self.workers.add(worker, offsets.len());
-        let (since, deadline) = (view.now(), view.now().plus_ms(view.config().lease_ms));
+        let since = view.now();
         let lease = |offset: &Offset| {
             let offset = *offset;
             self.serial = Serial::new(self.serial.get() + 1);
             let serial = self.serial;
             self.handed.nonces.remove(&offset);
-            if let Some(at) = self.slots.get(offset).and_then(Slot::expires_at) {
+            let slot = self.slots.get(offset);
+            let was_released = slot.is_some_and(Slot::was_released);
+            if let Some(at) = slot.and_then(Slot::expires_at) {
                 self.expiries.remove(&(at, offset));
             }
             self.slots.set(offset, State::Leased { serial, worker: index, since, deadline });
-            self.deadlines.insert((deadline, offset));
+            if deadline != NEVER {
+                self.deadlines.insert((deadline, offset));
+            }
             let attempt = self.attempts.count(view.queue, offset).saturating_add(1);
-            Lease { offset, token: AckToken { offset, nonce: self.nonce, serial }, attempt, deadline }
+            Lease { offset, token: AckToken { offset, nonce: self.nonce, serial }, attempt, was_released, deadline }
         };
         offsets.iter().map(lease).collect()
     }

@@ -65,7 +65,8 @@ impl LeaseTable {
         for priority in Priority::descending() {
             ready += self.ready.count(priority);
             // Messages that are done out of order take room in the window. Each priority leaves some to higher ones.
-            let room = view.config().entries_max.saturating_mul(usize::from(priority.get()) + 11) / 20;
+            let room =
+                view.config().entries_max.saturating_mul(usize::from(priority.min(Priority::MAX).get()) + 11) / 20;
             if ready.saturating_mul(2) > view.config().look_ahead || self.weight(view) >= room {
                 return None;
             }

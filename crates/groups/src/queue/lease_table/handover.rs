@@ -55,6 +55,9 @@ impl LeaseTable {
 
     fn lease_of(&self, slot: &Slot, now: Moment) -> Option<(&WorkerId, HandedLease)> {
         let State::Leased { serial, worker, since, deadline } = slot.state else { return None };
+        if deadline == super::holds::NEVER {
+            return None;
+        }
         let lease = HandedLease {
             token: AckToken { offset: slot.offset, nonce: self.nonce_of(slot.offset), serial },
             held_ms: now.get().saturating_sub(since.get()),
@@ -88,7 +91,7 @@ impl LeaseTable {
         let AckToken { offset, nonce, serial } = lease.token;
         let slot = Slot::new(&Message {
             key: lease.key.map(KeyHash::new),
-            priority: Priority::new(u8::try_from(lease.priority).unwrap_or(u8::MAX)),
+            priority: Priority::of_level(u8::try_from(lease.priority).unwrap_or(u8::MAX)),
             tenant: Tenant::new(lease.lane),
             expires_at: lease.expires_at,
             ..Message::plain(offset)

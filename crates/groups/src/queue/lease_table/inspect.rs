@@ -1,5 +1,6 @@
 //! Inspection: the state of a message, the messages ahead, and statistics. It changes nothing and needs no record.
 
+use highwater_types::queue::settings::LEASE_MS_MAX;
 use highwater_types::{Holes, Offset, OffsetRange, Timestamp};
 
 use super::LeaseTable;
@@ -44,7 +45,7 @@ pub enum MessageState {
         worker: WorkerId,
         /// The time since the worker got it, in milliseconds.
         held_ms: u64,
-        /// The rest of the lease, in milliseconds.
+        /// The rest of the lease, in milliseconds; for a hold, the length of the longest lease.
         left_ms: u64,
     },
     /// A record about it is in flight.
@@ -137,7 +138,7 @@ impl LeaseTable {
             State::Leased { worker, since: from, deadline, .. } => MessageState::Leased {
                 worker: self.workers.name(worker).cloned().unwrap_or_else(WorkerId::unknown),
                 held_ms: since(from.get(), context.now.get()),
-                left_ms: since(context.now.get(), deadline.get()),
+                left_ms: since(context.now.get(), deadline.get()).min(LEASE_MS_MAX),
             },
             State::Settling { .. } => MessageState::Settling,
         }

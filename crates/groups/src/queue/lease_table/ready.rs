@@ -43,11 +43,14 @@ impl Tenants {
 
 #[derive(Debug, Default)]
 pub(super) struct ReadyMessages {
-    by_priority: [Tenants; 10],
+    /// Grows up to the highest priority that was seen.
+    by_priority: Vec<Tenants>,
 }
 
 impl ReadyMessages {
     pub(super) fn insert(&mut self, slot: &Slot) {
+        let levels = self.by_priority.len().max(usize::from(slot.priority.get()) + 1);
+        self.by_priority.resize_with(levels, Tenants::default);
         if let Some(tenants) = self.by_priority.get_mut(usize::from(slot.priority.get())) {
             tenants.count += usize::from(tenants.lanes.entry(slot.lane).or_default().insert(slot.offset));
         }

@@ -82,10 +82,12 @@ impl LeaseTable {
                 let backoff_ms = step.view.config().backoff.after_releases_ms(releases);
                 Ok(self.release(step, token.offset, backoff_ms))
             }
+            Outcome::Requeue => Ok(self.requeue(step, token.offset)),
             Outcome::Unsent => Ok(self.release(step, token.offset, 0)),
-            Outcome::Vanished => {
+            Outcome::Vanished | Outcome::Cancel => {
+                let cause = if outcome == Outcome::Cancel { DropCause::Cancelled } else { DropCause::Absent };
                 self.lock(&lease, false, Moment::default());
-                step.record(Change::Dropped { cause: DropCause::Absent, ranges: from_sorted([token.offset]) });
+                step.record(Change::Dropped { cause, ranges: from_sorted([token.offset]) });
                 Ok(Settled::AlreadyDone)
             }
             Outcome::Fail { reason, retry_after_ms } => {

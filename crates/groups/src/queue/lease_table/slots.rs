@@ -85,6 +85,10 @@ impl Slot {
         }
     }
 
+    pub(super) fn was_released(&self) -> bool {
+        self.releases > 0
+    }
+
     pub(super) fn expires_at(&self) -> Option<Timestamp> {
         (self.expires_at != Self::NEVER).then_some(self.expires_at)
     }
