@@ -23,7 +23,7 @@ type Call = for<'a> fn(&'a Client, Bytes) -> Result<BoxFuture<'a, Result<Encoded
 /// Answers a call within its time limit.
 pub(crate) async fn answer(grpc: Arc<Grpc>, guest: Guest, request: http::Request<Body>) -> http::Response<Body> {
     let limit = deadline::timeout_of(request.headers());
-    let answer: BoxFuture<'_, _> = match request.uri().path().starts_with("/highwater.v1.") {
+    let answer: BoxFuture<'_, _> = match request.uri().path().starts_with("/highwater.") {
         true => Box::pin(async { call(&grpc, &guest, request).await.unwrap_or_else(wire::failed) }),
         false => Box::pin(grpc.standard.answer(request)),
     };

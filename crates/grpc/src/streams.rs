@@ -3,6 +3,7 @@
 use std::fmt::Debug;
 
 use futures_util::future::BoxFuture;
+use highwater_proto::internal::LINK_QUEUES;
 use highwater_service::{Answer, ApiError, Client, Requests, Result};
 use prost::Message;
 use tokio::sync::mpsc;
@@ -39,6 +40,10 @@ pub(crate) fn stream_of(path: &str) -> Option<Stream> {
         "/highwater.v1.QueueService/Work" => |grpc, client, body| {
             let requests = requests(body, grpc.control_messages.clone(), "worker");
             grpc.stream(encode_work, |answers| client.work(requests, answers))
+        },
+        _ if path == LINK_QUEUES.path() => |grpc, client, body| {
+            let requests = requests(body, grpc.control_messages.clone(), "link");
+            grpc.stream(wire::encode, |answers| client.link_queues(requests, answers))
         },
         _ => return None,
     })

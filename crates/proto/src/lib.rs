@@ -20,6 +20,11 @@ pub mod v1 {
 
 /// The API between nodes, except for the messages of Raft, which the broker encodes by hand.
 pub mod internal {
+    use prost::bytes::Bytes;
+
+    /// The stream, on the port for clients, that carries the links of a node's channels to named queues on another node.
+    pub const LINK_QUEUES: crate::Method<Bytes, Bytes> = crate::Method::new("/highwater.internal.v1.NamedQueues/Link");
+
     /// Version 1 of the internal API.
     pub mod v1 {
         #![allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]

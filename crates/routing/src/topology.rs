@@ -26,7 +26,7 @@ use std::sync::Arc;
 use highwater_types::{NodeId, TopicId};
 use rpds::RedBlackTreeMapSync as Map;
 
-pub use self::arguments::{Overflow, QueueKind, QueueOptions, TopicOptions};
+pub use self::arguments::{Overflow, QueueKind, QueueOptions, TopicOptions, age_ms};
 pub use self::binding::{Binding, Destination};
 pub use self::change::Change;
 pub use self::exchange::{DeclareExchange, Exchange, ExchangeKind};

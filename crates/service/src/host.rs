@@ -75,6 +75,7 @@ impl Host {
             shared.shutdown.spawn(service.clone().keep_audit(trail));
         }
         shared.shutdown.spawn(service.clone().sweep_queues());
+        shared.shutdown.spawn(service.clone().supervise_hosts());
         let (router, metadata, readers) = (node.router().clone(), node.controller_leadership(), reader_memory.budget());
         self.add_metrics(Arc::new(QueueSource::new(router.clone())));
         self.add_metrics(Arc::new(NodeSource::new(node.identity(), router, metadata, produce_budget, readers.clone())));

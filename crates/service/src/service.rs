@@ -100,6 +100,7 @@ pub(crate) struct Shared {
     pub(crate) singles: produce::Singles,
     pub(crate) forwarded_streams: produce::ForwardedStreams,
     pub(crate) queue_owners: crate::topology::Owners,
+    pub(crate) messaging: crate::messaging::Messaging,
 }
 
 impl Shared {
@@ -112,6 +113,7 @@ impl Shared {
             cluster_description: node.cluster_description(),
             traces: Traces::of_process(options.clock.clone()),
             queue_owners: crate::topology::Owners::new(&options.clock),
+            messaging: crate::messaging::Messaging::default(),
             clock: options.clock,
             intake: intake::Intake::new(options.cores),
             shutdown,

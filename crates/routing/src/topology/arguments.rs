@@ -278,7 +278,8 @@ impl<'a> Arguments<'a> {
 }
 
 /// Reads an age such as `7D`.
-fn age_ms(text: &str) -> Option<u64> {
+#[must_use]
+pub fn age_ms(text: &str) -> Option<u64> {
     let units = [('Y', 365 * DAY_MS), ('M', 30 * DAY_MS), ('D', DAY_MS), ('h', 3_600_000), ('m', 60_000), ('s', 1_000)];
     let (count, unit_ms) = units.into_iter().find_map(|(unit, ms)| Some((text.strip_suffix(unit)?, ms)))?;
     count.parse::<u64>().ok()?.checked_mul(unit_ms).filter(|ms| *ms > 0)

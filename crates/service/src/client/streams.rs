@@ -1,9 +1,11 @@
 //! The operations that stream: they take the client's requests, and send typed answers into a channel that the front reads
 //! as fast as the connection takes them. A stream ends when a permission that one of its requests needed is withdrawn.
 
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::{StreamExt, TryStreamExt};
 use highwater_proto::v1;
+use highwater_types::ErrorCode;
 use prost::Message;
 use tokio::sync::mpsc::Sender;
 
@@ -69,6 +71,21 @@ impl Client {
         let unknown = "unknown worker request; upgrade all nodes to the client's version";
         let requests = self.checked("work", requests, |request| request.kind, unknown);
         let served = self.0.clone().work(requests, self.charged(answers));
+        self.stream(Box::pin(served))
+    }
+
+    /// Serves the channels of another node, which has checked their clients. No user may do this.
+    pub fn link_queues(
+        self,
+        requests: Requests<Bytes>,
+        answers: Sender<Answer<Bytes>>,
+    ) -> BoxFuture<'static, Result<()>> {
+        if self.user().is_some() {
+            return Box::pin(async {
+                Err(ApiError::new(ErrorCode::PermissionDenied, "this call is only for the nodes of the cluster"))
+            });
+        }
+        let served = self.0.clone().serve_links(requests, answers);
         self.stream(Box::pin(served))
     }
 

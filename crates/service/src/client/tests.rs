@@ -167,7 +167,8 @@ const CLUSTER: [Row; 29] = rows! { id;
     webhook_policy("hook") sync;
 };
 
-const STREAMS: [Row; 4] = [
+const STREAMS: [Row; 5] = [
+    ("link_queues", |client, _| streamed(client, Client::link_queues, Bytes::new())),
     ("produce_stream", |client, _| streamed(client, Client::produce_stream, produce_call())),
     ("read_stream", |client, _| {
         let open = v1::read_stream_request::Kind::Open(v1::ReadOpen { topic: TOPIC.into(), ..Default::default() });

@@ -1,0 +1,198 @@
+//! A channel: the unit in which a client publishes and consumes in order.
+//!
+//! Invariant: a call about a queue sees everything that the channel has published to it or settled before.
+
+mod confirms;
+mod consume;
+mod deliveries;
+mod publish;
+mod replies;
+mod streams;
+mod transaction;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::convert::Infallible;
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker, ready};
+
+use futures_util::future::BoxFuture;
+use highwater_routing::message::Message;
+use highwater_routing::refusal::{Refusal, RefusalKind};
+use highwater_routing::topology::{DeclareQueue, Queue};
+
+use self::confirms::Confirms;
+pub use self::consume::Consume;
+use self::consume::Consumer;
+use self::deliveries::Deliveries;
+pub use self::deliveries::{Delivery, Settlement};
+pub use self::publish::Publish;
+pub(super) use self::publish::{delay_ms, expiration_ms};
+pub(super) use self::replies::REPLY_TO;
+use self::streams::StreamConsumer;
+use self::transaction::Transaction;
+use super::links::{Links, Report};
+use super::protocol::{Call, ConsumerId, NO_CONSUMER};
+use super::{Connection, QueueStatus, Result};
+use crate::service::Service;
+
+/// Something that a channel has to tell its client.
+#[derive(Debug)]
+pub enum Event {
+    /// A message for a consumer.
+    Deliver {
+        /// The tag of the consumer.
+        consumer: Arc<str>,
+        /// The message.
+        delivery: Delivery,
+    },
+    /// The outcome of a publication.
+    Confirm {
+        /// Its number, from 1 since confirms were selected.
+        sequence: u64,
+        /// True if the outcome also applies to all earlier ones that had none.
+        is_multiple: bool,
+        /// True if every queue that it was routed to has it.
+        is_stored: bool,
+    },
+    /// A mandatory message without a route. It precedes its confirm.
+    Return(Arc<Message>),
+    /// The consumer with this tag has ended, because its queue is gone.
+    Cancelled(Arc<str>),
+    /// The channel cannot go on.
+    Failed(Refusal),
+}
+
+/// A channel. After an error it has to be closed. Dropping it requeues its unacked messages.
+#[derive(Debug)]
+pub struct Channel {
+    connection: Connection,
+    service: Service,
+    number: u16,
+    links: Links,
+    events: VecDeque<Event>,
+    confirms: Confirms,
+    transaction: Option<Transaction>,
+    consumers: BTreeMap<ConsumerId, Consumer>,
+    last_consumer: ConsumerId,
+    streams: VecDeque<StreamConsumer>,
+    deliveries: Deliveries,
+}
+
+impl Channel {
+    pub(super) fn new(connection: Connection, number: u16, client: String) -> Self {
+        let service = connection.virtual_host().service.clone();
+        let links = Links::new(service.clone(), client);
+        let (events, confirms, transaction, consumers, streams, deliveries) = Default::default();
+        Self {
+            connection,
+            service,
+            number,
+            links,
+            events,
+            confirms,
+            transaction,
+            consumers,
+            last_consumer: NO_CONSUMER,
+            streams,
+            deliveries,
+        }
+    }
+
+    /// Declares a queue, and returns it with its counts.
+    pub fn declare_queue(&mut self, request: DeclareQueue) -> BoxFuture<'_, Result<(Arc<Queue>, QueueStatus)>> {
+        if replies::is_reply_queue(&request.name) {
+            return Box::pin(self.declare_replies(request.name));
+        }
+        Box::pin(self.connection.virtual_host().declare(&mut self.links, request))
+    }
+
+    /// Removes the messages that wait in a queue, and returns their number.
+    pub fn purge_queue<'a>(&'a mut self, name: &'a str) -> BoxFuture<'a, Result<u64>> {
+        Box::pin(self.connection.virtual_host().purge(&mut self.links, name))
+    }
+
+    /// Deletes a queue if it exists, and returns the number of messages that waited in it.
+    pub fn delete_queue<'a>(
+        &'a mut self,
+        name: &'a str,
+        if_unused: bool,
+        if_empty: bool,
+    ) -> BoxFuture<'a, Result<u64>> {
+        Box::pin(self.connection.virtual_host().delete(&mut self.links, name, if_unused, if_empty))
+    }
+
+    /// Waits for the next event. Cancel-safe.
+    pub async fn next_event(&mut self) -> Event {
+        poll_fn(|context| {
+            loop {
+                if let Some(event) = self.event(context) {
+                    return Poll::Ready(event);
+                }
+                ready!(self.links.poll_progress(context));
+            }
+        })
+        .await
+    }
+
+    /// Returns the next event if there is one.
+    pub fn try_event(&mut self) -> Option<Event> {
+        self.event(&mut Context::from_waker(Waker::noop()))
+    }
+
+    /// Releases permits and follows leaders while the client takes no events. Cancel-safe.
+    pub async fn keep_up(&mut self) -> Infallible {
+        loop {
+            self.take_reports();
+            poll_fn(|context| self.links.poll_progress(context)).await;
+        }
+    }
+
+    /// Closes the channel once its publications and acks are stored, and its unacked messages are requeued.
+    #[must_use]
+    pub fn close(mut self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            self.links.until_stored().await;
+            for id in self.consumers.keys().copied().collect::<Vec<_>>() {
+                self.unsubscribe(id).await;
+            }
+            // Without a host these messages come again, and nobody is left to tell.
+            let _unavailable = self.links.until_settled().await;
+            for address in self.links.consuming() {
+                let _unavailable = self.links.call(address, Call::Leave {}).await;
+            }
+        })
+    }
+
+    fn event(&mut self, context: &mut Context<'_>) -> Option<Event> {
+        self.take_reports();
+        self.events.pop_front().or_else(|| self.next_delivery(context))
+    }
+
+    fn take_reports(&mut self) {
+        while let Some(report) = self.links.next_report() {
+            match report {
+                Report::Stored(sequences, outcome) => self.confirms.note(&sequences, &outcome),
+                Report::Delivered(address, item) => self.arrive(address, item),
+                Report::Cancelled(id) => {
+                    let ended = self.remove_consumer(id);
+                    self.events.extend(ended.map(Event::Cancelled));
+                }
+            }
+        }
+        self.confirms.report(&mut self.events);
+    }
+}
+
+impl Drop for Channel {
+    fn drop(&mut self) {
+        self.connection.with_info(|info| {
+            info.channels -= 1;
+            info.consumers.retain(|consumer| consumer.channel != self.number);
+        });
+    }
+}
+
+fn precondition(text: impl Into<String>) -> Refusal {
+    Refusal::new(RefusalKind::PreconditionFailed, text)
+}

@@ -1,0 +1,138 @@
+//! Starts and ends the consumers of a channel.
+
+use std::sync::Arc;
+
+use base64::Engine;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use futures_util::future::BoxFuture;
+use highwater_routing::refusal::{Refusal, RefusalKind};
+use highwater_routing::table::{Table, Value};
+use highwater_routing::topology::{Queue, QueueKind, no_queue};
+use highwater_types::Operation;
+
+use super::streams::{STREAM_OFFSET, StreamConsumer};
+use super::{Channel, REPLY_TO, precondition};
+use crate::messaging::protocol::{Address, Call, ConsumerId, Subscription};
+use crate::messaging::{ConsumerInfo, Result};
+
+/// The request of [`Channel::consume`].
+#[derive(Clone, Debug, Default)]
+pub struct Consume {
+    /// The queue.
+    pub queue: String,
+    /// The name of the consumer; empty to have one generated.
+    pub tag: String,
+    /// False if a message counts as acked when it is sent.
+    pub needs_ack: bool,
+    /// True if the queue may have no other consumer.
+    pub is_exclusive: bool,
+    /// `x-priority`, and `x-stream-offset` for a stream.
+    pub arguments: Table,
+}
+
+#[derive(Debug)]
+pub(super) struct Consumer {
+    pub(super) tag: Arc<str>,
+    pub(super) needs_ack: bool,
+    /// `None` for a stream.
+    pub(super) address: Option<Address>,
+}
+
+impl Channel {
+    /// Starts a consumer, and returns its tag.
+    pub fn consume(&mut self, request: Consume) -> BoxFuture<'_, Result<Arc<str>>> {
+        Box::pin(async move {
+            let tag = self.new_tag(&request.tag)?;
+            let Consume { needs_ack, is_exclusive, .. } = request;
+            let (channel, queue, prefetch) = (self.number, request.queue.clone(), self.deliveries.prefetch);
+            // Listed before the check, so that no withdrawal of the permission falls between the two.
+            self.connection.add_consumer(ConsumerInfo {
+                channel,
+                tag: Arc::clone(&tag),
+                queue,
+                prefetch,
+                needs_ack,
+                is_exclusive,
+            })?;
+            self.last_consumer += 1;
+            let address = self.subscribe(self.last_consumer, &request).await?;
+            self.consumers.insert(self.last_consumer, Consumer { tag: Arc::clone(&tag), needs_ack, address });
+            Ok(tag)
+        })
+    }
+
+    /// Ends a consumer, if there is one with this tag. The channel keeps its unacked messages.
+    pub fn cancel<'a>(&'a mut self, tag: &'a str) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            if let Some(id) = self.find(tag) {
+                self.unsubscribe(id).await;
+            }
+        })
+    }
+
+    fn find(&self, tag: &str) -> Option<ConsumerId> {
+        self.consumers.iter().find(|(_, consumer)| *consumer.tag == *tag).map(|(id, _)| *id)
+    }
+
+    fn new_tag(&self, given: &str) -> Result<Arc<str>> {
+        match given {
+            "" => Ok(format!("amq.ctag-{}", BASE64_URL_SAFE_NO_PAD.encode(self.service.clock.unique_id())).into()),
+            _ if self.find(given).is_none() => Ok(given.into()),
+            _ => Err(Refusal::new(RefusalKind::NotAllowed, format!("attempt to reuse consumer tag '{given}'"))),
+        }
+    }
+
+    async fn subscribe(&mut self, consumer: ConsumerId, request: &Consume) -> Result<Option<Address>> {
+        let (queue, address) = if request.queue == REPLY_TO {
+            self.open_replies(request)?
+        } else {
+            let queue = self.connection.virtual_host().queue_for("consume", Operation::Read, &request.queue)?;
+            (Arc::clone(&queue), Address::Queue { id: queue.id })
+        };
+        if queue.options.kind == QueueKind::Stream {
+            self.links.until_stored().await;
+            let stream =
+                StreamConsumer::start(&self.service, &queue, consumer, request, self.deliveries.prefetch).await?;
+            self.streams.push_back(stream);
+            return Ok(None);
+        }
+        let Consume { needs_ack, is_exclusive, .. } = *request;
+        let (priority, since) = (priority_of(&queue, &request.arguments)?, self.service.clock.now().as_ms());
+        let call = Call::Subscribe(Subscription { consumer, needs_ack, is_exclusive, priority, since });
+        match self.links.call(address, call).await?.ok_or_else(|| no_queue(&queue.vhost, &queue.name))?.is_refused {
+            true => Err(Refusal::new(RefusalKind::AccessRefused, format!("{queue} in exclusive use"))),
+            false => Ok(Some(address)),
+        }
+    }
+
+    pub(super) async fn unsubscribe(&mut self, consumer: ConsumerId) {
+        if let Some(address) = self.consumers.get(&consumer).and_then(|found| found.address) {
+            // The link forgets the subscription also if it has no host.
+            let _unavailable = self.links.call(address, Call::Cancel { consumer }).await;
+        }
+        self.remove_consumer(consumer);
+        self.take_reports();
+    }
+
+    /// Forgets a consumer that gets nothing more, and returns its tag.
+    pub(super) fn remove_consumer(&mut self, id: ConsumerId) -> Option<Arc<str>> {
+        let tag = self.consumers.remove(&id)?.tag;
+        self.streams.retain(|stream| stream.id != id);
+        self.return_unsent();
+        self.connection.with_info(|info| info.consumers.retain(|one| one.channel != self.number || one.tag != tag));
+        Some(tag)
+    }
+}
+
+/// Checks the arguments of a consumer on a queue that is not a stream, and returns its priority.
+fn priority_of(queue: &Queue, arguments: &Table) -> Result<i64> {
+    if arguments.get(STREAM_OFFSET).is_some() {
+        return Err(invalid_argument(queue, STREAM_OFFSET, "it needs a queue with x-queue-type=stream"));
+    }
+    let priority = arguments.get("x-priority").map_or(Some(0), Value::as_i64);
+    priority.ok_or_else(|| invalid_argument(queue, "x-priority", "it must be an integer"))
+}
+
+pub(super) fn invalid_argument(queue: &Queue, name: &str, rule: &str) -> Refusal {
+    precondition(format!("invalid arg '{name}' for {queue}: {rule}"))
+}

@@ -1,0 +1,206 @@
+//! Passes messages on to the client within its prefetch and its quota, numbers them, and settles them by these numbers.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use futures_util::future::BoxFuture;
+use highwater_routing::message::Message;
+use highwater_types::{Offset, Operation, QuotaKind};
+use tokio::time::{Sleep, sleep};
+
+use super::{Channel, Event, precondition};
+use crate::messaging::Result;
+use crate::messaging::operate::{call, check_not_stream};
+use crate::messaging::protocol::{Address, Call, ConsumerId, Item, Verdict};
+
+/// A message for the client.
+#[derive(Clone, Debug)]
+pub struct Delivery {
+    /// Its number in the channel, from 1.
+    pub tag: u64,
+    /// True if it may have been delivered before.
+    pub is_redelivered: bool,
+    /// The message.
+    pub message: Arc<Message>,
+}
+
+/// What a client decides about a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Settlement {
+    /// It is done.
+    Ack,
+    /// It goes back to its place in the queue.
+    Requeue,
+    /// It is dead.
+    Reject,
+}
+
+/// Where an unacked message is from.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Origin {
+    Queue(Address, Offset),
+    Stream(ConsumerId),
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Deliveries {
+    /// The most unacked messages of each consumer; 0 means no limit.
+    pub(super) prefetch: u16,
+    /// The same for the whole channel.
+    shared_prefetch: u16,
+    last_tag: u64,
+    pub(super) unacked: BTreeMap<u64, Origin>,
+    /// Messages that have arrived for consumers that ack.
+    counted: VecDeque<(Address, Item)>,
+    /// Those for the others, to which no prefetch applies.
+    uncounted: VecDeque<(Address, Item)>,
+    quota_pause: Option<Pin<Box<Sleep>>>,
+}
+
+impl Channel {
+    /// Limits the unacked messages of each consumer, or of the whole channel. It applies to running consumers too.
+    pub fn set_prefetch(&mut self, count: u16, is_global: bool) {
+        let Deliveries { prefetch, shared_prefetch, .. } = &mut self.deliveries;
+        *(if is_global { &mut *shared_prefetch } else { &mut *prefetch }) = count;
+        let lowest = [*prefetch, *shared_prefetch].into_iter().filter(|limit| *limit > 0).min();
+        self.links.set_prefetch(lowest.unwrap_or(0).into());
+        self.connection.with_info(|info| {
+            info.consumers.iter_mut().filter(|one| one.channel == self.number).for_each(|one| one.prefetch = *prefetch);
+        });
+    }
+
+    /// Fetches one message, with the number of those that still wait.
+    pub fn get<'a>(&'a mut self, queue: &'a str, needs_ack: bool) -> BoxFuture<'a, Result<Option<(Delivery, u64)>>> {
+        Box::pin(async move {
+            if let Some(pause) = self.deliveries.quota_pause.take() {
+                pause.await;
+            }
+            let queue = self.connection.virtual_host().queue_for("get", Operation::Read, queue)?;
+            check_not_stream(&queue, "basic.get")?;
+            let (answer, address) =
+                (call(&mut self.links, &queue, Call::Get {}).await?, Address::Queue { id: queue.id });
+            Ok(answer.item.map(|item| (self.pass_on(address, item, needs_ack), answer.status.ready)))
+        })
+    }
+
+    /// Settles a message, or with `is_multiple` all up to it; the tag 0 then stands for all.
+    pub fn settle(&mut self, tag: u64, is_multiple: bool, settlement: Settlement) -> Result<()> {
+        let unacked = &mut self.deliveries.unacked;
+        let tags = match (tag, is_multiple) {
+            (0, true) => 0..=u64::MAX,
+            _ if !unacked.contains_key(&tag) => return Err(precondition(format!("unknown delivery tag {tag}"))),
+            (_, true) => 0..=tag,
+            (_, false) => tag..=tag,
+        };
+        let settled = unacked.extract_if(tags, |_, _| true).collect();
+        match &mut self.transaction {
+            Some(transaction) => transaction.settle(settled, settlement),
+            None => self.apply(settled, settlement),
+        }
+        Ok(())
+    }
+
+    /// Requeues all unacked messages.
+    pub fn recover(&mut self) {
+        let unacked = std::mem::take(&mut self.deliveries.unacked);
+        self.apply(unacked.into_iter().collect(), Settlement::Requeue);
+    }
+
+    pub(super) fn apply(&mut self, settled: Vec<(u64, Origin)>, settlement: Settlement) {
+        let verdict = match settlement {
+            Settlement::Ack => Verdict::Ack,
+            Settlement::Requeue => Verdict::Requeue,
+            Settlement::Reject => Verdict::Reject,
+        };
+        let mut by_host = BTreeMap::<Address, Vec<Offset>>::new();
+        for (_, origin) in settled {
+            match origin {
+                Origin::Queue(address, offset) => by_host.entry(address).or_default().push(offset),
+                Origin::Stream(id) => {
+                    self.streams.iter_mut().filter(|one| one.id == id).for_each(|one| one.unacked -= 1)
+                }
+            }
+        }
+        by_host.into_iter().for_each(|(address, offsets)| self.links.settle(address, verdict, offsets));
+    }
+
+    pub(super) fn arrive(&mut self, address: Address, item: Item) {
+        match self.consumers.get(&item.consumer).map(|consumer| consumer.needs_ack) {
+            Some(true) => self.deliveries.counted.push_back((address, item)),
+            Some(false) => self.deliveries.uncounted.push_back((address, item)),
+            None => {
+                self.links.taken(address, item.bytes);
+                self.links.settle(address, Verdict::Unsent, vec![item.offset]);
+            }
+        }
+    }
+
+    /// Gives back the messages that have arrived for a consumer that has ended.
+    pub(super) fn return_unsent(&mut self) {
+        let (counted, uncounted) =
+            (std::mem::take(&mut self.deliveries.counted), std::mem::take(&mut self.deliveries.uncounted));
+        counted.into_iter().chain(uncounted).for_each(|(address, item)| self.arrive(address, item));
+    }
+
+    pub(super) fn next_delivery(&mut self, context: &mut Context<'_>) -> Option<Event> {
+        let Deliveries { quota_pause, shared_prefetch, unacked, last_tag, .. } = &mut self.deliveries;
+        quota_pause.take_if(|pause| pause.as_mut().poll(context).is_ready());
+        if quota_pause.is_some() {
+            return None;
+        }
+        let (has_room, first) = (*shared_prefetch == 0 || unacked.len() < usize::from(*shared_prefetch), *last_tag);
+        // The three sources take turns.
+        (first..first + 3).find_map(|turn| {
+            let (address, item) = match turn % 3 {
+                0 => self.deliveries.uncounted.pop_front()?,
+                1 if has_room => self.deliveries.counted.pop_front()?,
+                2 if has_room => return self.next_of_streams(context),
+                _ => return None,
+            };
+            let (consumer, needs_ack) =
+                self.consumers.get(&item.consumer).map(|one| (Arc::clone(&one.tag), one.needs_ack))?;
+            Some(Event::Deliver { consumer, delivery: self.pass_on(address, item, needs_ack) })
+        })
+    }
+
+    fn next_of_streams(&mut self, context: &mut Context<'_>) -> Option<Event> {
+        for _ in 0..self.streams.len() {
+            self.streams.rotate_left(1);
+            let stream = self.streams.front_mut()?;
+            let (id, Poll::Ready(next)) = (stream.id, stream.poll_next(context, self.deliveries.prefetch)) else {
+                continue;
+            };
+            return match next {
+                Some(Ok(message)) => {
+                    let (consumer, tag) = (Arc::clone(&self.consumers.get(&id)?.tag), self.next_tag(message.size()));
+                    self.deliveries.unacked.insert(tag, Origin::Stream(id));
+                    Some(Event::Deliver { consumer, delivery: Delivery { tag, is_redelivered: false, message } })
+                }
+                Some(Err(refusal)) => Some(Event::Failed(refusal)),
+                None => self.remove_consumer(id).map(Event::Cancelled),
+            };
+        }
+        None
+    }
+
+    fn pass_on(&mut self, address: Address, item: Item, needs_ack: bool) -> Delivery {
+        let tag = self.next_tag(item.bytes);
+        self.links.taken(address, item.bytes);
+        match needs_ack {
+            true => drop(self.deliveries.unacked.insert(tag, Origin::Queue(address, item.offset))),
+            false => self.links.settle(address, Verdict::Ack, vec![item.offset]),
+        }
+        Delivery { tag, is_redelivered: item.is_redelivered, message: item.message }
+    }
+
+    /// Charges a message to the client's quota, and returns its tag.
+    fn next_tag(&mut self, bytes: usize) -> u64 {
+        if !self.service.charge(QuotaKind::ConsumerByteRate, &|| bytes).is_zero() {
+            self.deliveries.quota_pause = Some(Box::pin(sleep(self.service.consumer_debt())));
+        }
+        self.deliveries.last_tag += 1;
+        self.deliveries.last_tag
+    }
+}

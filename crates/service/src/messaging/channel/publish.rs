@@ -1,0 +1,119 @@
+//! Checks and routes what a channel publishes.
+
+use std::sync::Arc;
+
+use highwater_routing::message::Message;
+use highwater_routing::topology::Routed;
+use highwater_runtime::admission::BytePermit;
+use highwater_types::QuotaKind;
+
+use super::{Channel, Event, precondition, replies};
+use crate::messaging::Result;
+use crate::messaging::protocol::{Address, Publication};
+
+/// The longest time to live of a message, as in RabbitMQ: ten years.
+const EXPIRATION_MS_MAX: u64 = 315_360_000_000;
+
+/// The request of [`Channel::publish`].
+#[derive(Debug)]
+pub struct Publish {
+    /// The message. Its bytes may be kept for long, so they must not be slices of a larger buffer.
+    pub message: Message,
+    /// True if the client wants the message back when it has no route.
+    pub is_mandatory: bool,
+    /// Held until the message is stored.
+    pub permits: Vec<BytePermit>,
+}
+
+/// A message that is checked and routed.
+#[derive(Debug)]
+pub(super) struct Outgoing {
+    pub(super) publish: Publish,
+    addresses: Vec<Address>,
+    delay_ms: u64,
+}
+
+impl Channel {
+    /// Has the outcome of each later publication reported.
+    pub fn select_confirms(&mut self) -> Result<()> {
+        if self.transaction.is_some() {
+            return Err(precondition("cannot switch from tx to confirm mode"));
+        }
+        self.confirms.select();
+        Ok(())
+    }
+
+    /// Sends a message to its queues. Waits only for the client's quota.
+    pub async fn publish(&mut self, publish: Publish) -> Result<()> {
+        let outgoing = self.route(publish)?;
+        self.service.pay(QuotaKind::ProducerByteRate, || outgoing.publish.message.size()).await;
+        match &mut self.transaction {
+            Some(transaction) => transaction.add(outgoing, &self.service.messaging.memory)?,
+            None => self.send(outgoing),
+        }
+        Ok(())
+    }
+
+    fn route(&self, mut publish: Publish) -> Result<Outgoing> {
+        let (vhost, message) = (self.connection.virtual_host(), &mut publish.message);
+        expiration_ms(message)?;
+        self.check_user_id(message)?;
+        self.set_reply_address(message)?;
+        if message.exchange.is_empty()
+            && let Some(address) = replies::address_of(&message.routing_key)
+        {
+            return Ok(Outgoing { publish, addresses: vec![address], delay_ms: 0 });
+        }
+        let (image, headers) = (self.service.router.image(), message.properties.headers.as_ref());
+        vhost.check_publish(&message.exchange, &message.routing_key, headers)?;
+        let routed = image.topology().route(&vhost.name, &message.exchange, &message.routing_key, headers)?;
+        if let Some(headers) = &mut message.properties.headers {
+            headers.remove("BCC");
+        }
+        let mut addresses: Vec<Address> =
+            routed.targets.iter().filter_map(|target| Address::of(&image, target, message)).collect();
+        // A topic may be bound both by itself and as a stream.
+        addresses.sort_unstable();
+        addresses.dedup();
+        Ok(Outgoing { addresses, delay_ms: delay_ms(&routed, message), publish })
+    }
+
+    fn check_user_id(&self, message: &Message) -> Result<()> {
+        match (&message.properties.user_id, self.service.login().name()) {
+            (Some(claimed), Some(user)) if claimed != user => {
+                let claimed = String::from_utf8_lossy(claimed);
+                Err(precondition(format!("user_id property set to '{claimed}' but authenticated user was '{user}'")))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn send(&mut self, Outgoing { publish, addresses, delay_ms }: Outgoing) {
+        let (sequence, message) = (self.confirms.add(addresses.len(), publish.permits), Arc::new(publish.message));
+        if addresses.is_empty() && publish.is_mandatory {
+            return self.events.push_back(Event::Return(message));
+        }
+        for address in addresses {
+            self.links.publish(
+                address,
+                Publication { sequence, message: Arc::clone(&message), delay_ms, is_dead_letter: false },
+            );
+        }
+    }
+}
+
+/// Returns the time to live that a message names.
+pub(in crate::messaging) fn expiration_ms(message: &Message) -> Result<Option<u64>> {
+    let Some(text) = message.properties.expiration.as_deref().map(String::from_utf8_lossy) else { return Ok(None) };
+    text.parse().ok().filter(|ms| *ms <= EXPIRATION_MS_MAX).map(Some).ok_or_else(|| {
+        precondition(format!("invalid expiration '{text}': it must be between 0 and {EXPIRATION_MS_MAX} milliseconds"))
+    })
+}
+
+/// Returns how long a message that has passed a delayed exchange waits in its queues.
+pub(in crate::messaging) fn delay_ms(routed: &Routed, message: &Message) -> u64 {
+    let header =
+        message.properties.headers.as_ref().filter(|_| routed.is_delayed).and_then(|headers| headers.get("x-delay"));
+    let ms = header.and_then(|value| value.to_string().trim_matches('"').split('.').next()?.parse().ok());
+    ms.unwrap_or(0)
+}

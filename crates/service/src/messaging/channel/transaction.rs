@@ -1,0 +1,80 @@
+//! Transactions of a channel: publications and settlements wait for a commit.
+//!
+//! A commit is not atomic. It stores the publications before the acks, so a failure in between repeats work and loses none.
+
+use futures_util::future::BoxFuture;
+use highwater_routing::refusal::{Refusal, RefusalKind};
+use highwater_runtime::admission::ByteBudget;
+
+use super::deliveries::Origin;
+use super::publish::Outgoing;
+use super::{Channel, Settlement, precondition};
+use crate::messaging::{MEMORY_SHARE_BYTES, NODE_MEMORY_BYTES, Result};
+
+#[derive(Debug, Default)]
+pub(super) struct Transaction {
+    publications: Vec<Outgoing>,
+    bytes: usize,
+    settlements: Vec<(Vec<(u64, Origin)>, Settlement)>,
+}
+
+impl Transaction {
+    pub(super) fn add(&mut self, mut outgoing: Outgoing, memory: &ByteBudget) -> Result<()> {
+        let bytes = outgoing.publish.message.size();
+        self.bytes += bytes;
+        let permit = memory.try_acquire(bytes).filter(|_| self.bytes <= MEMORY_SHARE_BYTES).ok_or_else(|| {
+            let (own, all) = (MEMORY_SHARE_BYTES >> 20, NODE_MEMORY_BYTES >> 20);
+            let text = format!("a transaction may have {own} MiB in memory, and a node {all} MiB; commit more often");
+            Refusal::new(RefusalKind::ResourceLimit, text)
+        })?;
+        outgoing.publish.permits.push(permit);
+        self.publications.push(outgoing);
+        Ok(())
+    }
+
+    pub(super) fn settle(&mut self, settled: Vec<(u64, Origin)>, settlement: Settlement) {
+        if !settled.is_empty() {
+            self.settlements.push((settled, settlement));
+        }
+    }
+}
+
+impl Channel {
+    /// Makes the channel transactional for the rest of its life.
+    pub fn select_transactions(&mut self) -> Result<()> {
+        if self.confirms.is_selected() {
+            return Err(precondition("cannot switch from confirm to tx mode"));
+        }
+        self.transaction.get_or_insert_default();
+        Ok(())
+    }
+
+    /// Carries out the transaction, and waits until it is stored.
+    pub fn commit(&mut self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let Transaction { publications, settlements, .. } = self.end_transaction()?;
+            self.confirms.has_refusal = false;
+            publications.into_iter().for_each(|outgoing| self.send(outgoing));
+            self.links.until_stored().await;
+            self.take_reports();
+            if self.confirms.has_refusal {
+                return Err(precondition(
+                    "partial tx completion: a queue has not stored a message, and nothing was acked",
+                ));
+            }
+            settlements.into_iter().for_each(|(settled, settlement)| self.apply(settled, settlement));
+            self.links.until_settled().await
+        })
+    }
+
+    /// Drops the publications of the transaction. Its messages are unacked again, and stay with the channel.
+    pub fn rollback(&mut self) -> Result<()> {
+        let settlements = self.end_transaction()?.settlements;
+        self.deliveries.unacked.extend(settlements.into_iter().flat_map(|(settled, _)| settled));
+        Ok(())
+    }
+
+    fn end_transaction(&mut self) -> Result<Transaction> {
+        self.transaction.as_mut().map(std::mem::take).ok_or_else(|| precondition("channel is not transactional"))
+    }
+}

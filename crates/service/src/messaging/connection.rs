@@ -1,0 +1,207 @@
+//! A client's connection to a virtual host, and the list of a node's connections with their consumers.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
+
+use futures_util::future::BoxFuture;
+use highwater_routing::refusal::{Refusal, RefusalKind};
+use highwater_routing::topology::ConnectionId;
+use highwater_types::{Operation, Timestamp};
+use tokio::sync::Notify;
+
+use super::{Channel, Result, locked};
+use crate::ApiError;
+use crate::service::Service;
+use crate::topology::VirtualHost;
+
+/// The most consumers of a connection.
+const CONSUMERS_MAX: usize = 20_000;
+
+/// What is known about the client of a connection.
+#[derive(Clone, Debug, Default)]
+pub struct Peer {
+    /// Its address.
+    pub address: Option<SocketAddr>,
+    /// The name that it gives the connection; may be empty.
+    pub name: String,
+    /// Its library; may be empty.
+    pub product: String,
+    /// True if it uses TLS.
+    pub is_encrypted: bool,
+}
+
+/// An open connection.
+#[derive(Clone, Debug)]
+pub struct ConnectionInfo {
+    /// Its id.
+    pub id: ConnectionId,
+    /// Its client.
+    pub peer: Peer,
+    /// The user, if the cluster has users.
+    pub user: Option<String>,
+    /// The virtual host.
+    pub vhost: Arc<str>,
+    /// The time at which it was opened.
+    pub since: Timestamp,
+    /// The number of its channels.
+    pub channels: usize,
+    /// Its consumers.
+    pub consumers: Vec<ConsumerInfo>,
+}
+
+/// A running consumer.
+#[derive(Clone, Debug)]
+pub struct ConsumerInfo {
+    /// The number of its channel.
+    pub channel: u16,
+    /// Its name within the channel.
+    pub tag: Arc<str>,
+    /// The queue.
+    pub queue: String,
+    /// The most unacked messages; 0 means no limit.
+    pub prefetch: u16,
+    /// False if a message counts as acked when it is sent.
+    pub needs_ack: bool,
+    /// True if the queue may have no other consumer.
+    pub is_exclusive: bool,
+}
+
+/// The connections of this node.
+#[derive(Debug, Default)]
+pub(super) struct Connections {
+    open: Mutex<BTreeMap<ConnectionId, ConnectionInfo>>,
+    last_closed: Notify,
+}
+
+/// A connection. Cheap to clone; its exclusive queues are deleted with the last clone.
+#[derive(Clone, Debug)]
+pub struct Connection(Arc<Open>);
+
+#[derive(Debug)]
+struct Open {
+    id: ConnectionId,
+    vhost: VirtualHost,
+    /// Names the client in the history of dead letters.
+    client: String,
+}
+
+impl VirtualHost {
+    /// Opens a connection, which can own exclusive queues.
+    #[must_use]
+    pub fn connect(mut self, peer: Peer) -> Connection {
+        let id = *self.connection.insert(self.service.new_connection_id());
+        let address = peer.address.map_or_else(|| "a local client".to_owned(), |address| address.to_string());
+        let client = if peer.name.is_empty() { address } else { format!("{address} ({:.100})", peer.name) };
+        let (user, since) = (self.service.login().name().map(str::to_owned), self.service.clock.now());
+        let info =
+            ConnectionInfo { id, peer, user, vhost: Arc::clone(&self.name), since, channels: 0, consumers: Vec::new() };
+        locked(&self.service.messaging.connections.open).insert(id, info);
+        Connection(Arc::new(Open { id, vhost: self, client }))
+    }
+}
+
+impl Connection {
+    /// Returns the virtual host, as this connection uses it.
+    #[must_use]
+    pub fn virtual_host(&self) -> &VirtualHost {
+        &self.0.vhost
+    }
+
+    /// Opens a channel.
+    #[must_use]
+    pub fn open_channel(&self, number: u16) -> Channel {
+        self.with_info(|info| info.channels += 1);
+        Channel::new(self.clone(), number, self.0.client.clone())
+    }
+
+    /// Resolves when the connection has to be closed: its virtual host, its login or the permission of one of its consumers
+    /// is gone, or the node is cut off from its cluster.
+    #[must_use]
+    pub fn ended(&self) -> BoxFuture<'static, Refusal> {
+        let (vhost, id) = (self.0.vhost.clone(), self.0.id);
+        Box::pin(async move {
+            let error = tokio::select! {
+                error = vhost.service.until_withdrawn() => error,
+                error = vhost.service.until_isolated() => error,
+                refusal = until_refused(&vhost, id) => return refusal,
+            };
+            Refusal::new(RefusalKind::Unavailable, error.message)
+        })
+    }
+
+    /// Deletes the exclusive queues of the connection.
+    #[must_use]
+    pub fn close(self) -> BoxFuture<'static, ()> {
+        Box::pin(async move { self.0.vhost.service.drop_queues_of(self.0.id).await })
+    }
+
+    pub(super) fn add_consumer(&self, consumer: ConsumerInfo) -> Result<()> {
+        let added =
+            self.with_info(|info| (info.consumers.len() < CONSUMERS_MAX).then(|| info.consumers.push(consumer)));
+        added.flatten().ok_or_else(|| {
+            let text = format!(
+                "reached maximum ({CONSUMERS_MAX}) of consumers per connection; cancel those that are not used"
+            );
+            Refusal::new(RefusalKind::NotAllowed, text)
+        })
+    }
+
+    pub(super) fn with_info<T>(&self, change: impl FnOnce(&mut ConnectionInfo) -> T) -> Option<T> {
+        locked(&self.0.vhost.service.messaging.connections.open).get_mut(&self.0.id).map(change)
+    }
+}
+
+/// Resolves when the virtual host is deleted, or the client may no longer read the queue of one of its consumers.
+async fn until_refused(vhost: &VirtualHost, id: ConnectionId) -> Refusal {
+    let service = &vhost.service;
+    let mut images = service.controller.image();
+    while service.router.image().topology().has_vhost(&vhost.name) {
+        let consumers = locked(&service.messaging.connections.open)
+            .get(&id)
+            .filter(|info| info.user.is_some())
+            .map(|info| info.consumers.clone());
+        for consumer in consumers.iter().flatten().filter(|consumer| consumer.queue != super::channel::REPLY_TO) {
+            let exists = service.router.image().topology().queue(&vhost.name, &consumer.queue).is_some();
+            if exists
+                && let Err(refusal) = vhost.queue_for("consume", Operation::Read, &consumer.queue)
+                && refusal.kind == RefusalKind::AccessRefused
+            {
+                return refusal;
+            }
+        }
+        if images.changed().await.is_err() {
+            return ApiError::shutting_down().into();
+        }
+    }
+    Refusal::new(RefusalKind::Unavailable, format!("vhost '{}' is deleted", vhost.name))
+}
+
+impl Drop for Open {
+    fn drop(&mut self) {
+        let (service, id) = (self.vhost.service.clone(), self.id);
+        self.vhost.service.shutdown.spawn(async move { service.drop_queues_of(id).await });
+        let connections = &self.vhost.service.messaging.connections;
+        let mut open = locked(&connections.open);
+        open.remove(&id);
+        if open.is_empty() && self.vhost.service.shutdown.is_requested() {
+            connections.last_closed.notify_waiters();
+        }
+    }
+}
+
+impl Service {
+    /// Returns the connections of this node, regardless of permissions.
+    pub(crate) fn local_connections(&self) -> Vec<ConnectionInfo> {
+        locked(&self.messaging.connections.open).values().cloned().collect()
+    }
+
+    /// Resolves when the node stops and its last connection is closed. Until then, closing channels need hosts and relays.
+    pub(super) async fn until_drained(&self) {
+        self.shutdown.requested().await;
+        let closed = self.messaging.connections.last_closed.notified();
+        if !locked(&self.messaging.connections.open).is_empty() {
+            closed.await;
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! The hosts of this node. A host starts with its first link, or when its queue needs one without any client, and ends when
+//! it has nothing to do, so that an idle queue costs no task.
+
+mod appender;
+mod attached;
+mod consumers;
+mod dead_letters;
+mod length;
+mod partition;
+mod queue;
+mod rates;
+mod store;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use highwater_groups::queue::GroupId;
+use highwater_metadata::MetadataImage;
+use highwater_routing::topology::{Home, Queue, QueueKind};
+use highwater_types::{ErrorCode, PartitionId, TopicPartition};
+use tokio::time::{sleep, timeout};
+
+use self::attached::Attached;
+use self::queue::QueueHost;
+use super::mailbox::Mailbox;
+use super::protocol::{Address, Inbound, turn_away};
+use super::{QUEUE_GROUP, locked};
+use crate::service::Service;
+use crate::{ApiError, Result};
+
+/// The interval at which queues are checked for work that no channel has announced, such as records of other protocols.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The least time between two searches for deleted queues.
+const CHANGE_PAUSE: Duration = Duration::from_millis(20);
+
+/// The mailboxes of the running hosts.
+#[derive(Debug, Default)]
+pub(super) struct Hosts(Mutex<BTreeMap<Address, Mailbox<Inbound>>>);
+
+impl Service {
+    /// Passes the attachment of a link to its host on this node. Returns the mailbox for its further requests.
+    pub(super) fn attach_here(&self, address: Address, attachment: Inbound) -> Mailbox<Inbound> {
+        self.start_host(address, None, Some(attachment))
+    }
+
+    /// Starts a host unless it runs. `replies` is the definition of a queue that is not in the metadata.
+    pub(super) fn start_host(
+        &self,
+        address: Address,
+        replies: Option<Arc<Queue>>,
+        first: Option<Inbound>,
+    ) -> Mailbox<Inbound> {
+        let mut hosts = locked(&self.messaging.hosts.0);
+        let mailbox = hosts.entry(address).or_insert_with(|| {
+            let mailbox = Mailbox::default();
+            self.shutdown.spawn(self.as_node().run_host(address, replies, mailbox.clone()));
+            mailbox
+        });
+        // Under the lock, so that a host that is ending finds it.
+        first.into_iter().for_each(|first| mailbox.push(first));
+        mailbox.clone()
+    }
+
+    async fn run_host(self, address: Address, replies: Option<Arc<Queue>>, mailbox: Mailbox<Inbound>) {
+        let mut links = Attached::new(mailbox.clone());
+        let ended = tokio::select! {
+            biased;
+            ended = self.host(address, replies, &mut links) => ended,
+            () = self.until_drained() => Err(ApiError::shutting_down()),
+        };
+        let reason = ended.map_or_else(|error| error.message, |()| "it was closed on its node".to_owned());
+        locked(&self.messaging.hosts.0).remove(&address);
+        links.detach_all(&reason);
+        turn_away(&mailbox, &reason);
+    }
+
+    async fn host(&self, address: Address, replies: Option<Arc<Queue>>, links: &mut Attached) -> Result<()> {
+        let queue = match address {
+            Address::Partition { id } => return Box::pin(partition::serve(self, id, links)).await,
+            Address::Queue { id } => self.router.image().topology().queue_by_id(id).cloned(),
+            Address::Replies { .. } => replies,
+        };
+        Box::pin(QueueHost::open(self, queue.ok_or_else(not_here)?, links)).await?.run().await
+    }
+
+    /// Starts the hosts that have work without a client, and stops those of deleted queues, until the node stops.
+    pub(crate) async fn supervise_hosts(self) {
+        let Ok(group) = GroupId::new(QUEUE_GROUP) else { return };
+        let supervise = async {
+            let (mut check_at, mut images) = (self.clock.instant(), self.controller.every_image());
+            loop {
+                let image = self.stop_deleted_hosts();
+                if self.clock.instant() >= check_at {
+                    for queue in image.topology().queues().filter(|queue| self.needs_host(queue, &group)) {
+                        self.start_host(Address::Queue { id: queue.id }, None, None);
+                    }
+                    check_at = self.clock.instant() + CHECK_INTERVAL;
+                }
+                let _unchanged = timeout(CHECK_INTERVAL, images.changed()).await;
+                sleep(CHANGE_PAUSE).await;
+            }
+        };
+        let _stopped: Option<()> = self.shutdown.token().run_until_cancelled(supervise).await;
+    }
+
+    /// Returns the metadata that it has used.
+    fn stop_deleted_hosts(&self) -> Arc<MetadataImage> {
+        // The lock comes first, so that no host is newer than the image.
+        let (hosts, image) = (locked(&self.messaging.hosts.0), self.router.image());
+        for (address, mailbox) in hosts.iter() {
+            if matches!(address, Address::Queue { id } if image.topology().queue_by_id(*id).is_none()) {
+                mailbox.push(Inbound::Stop);
+            }
+        }
+        image
+    }
+
+    /// Returns whether a queue of this node has to be looked after even if no channel uses it.
+    fn needs_host(&self, queue: &Queue, group: &GroupId) -> bool {
+        let options = &queue.options;
+        let topic = match queue.home {
+            Home::Memory { node, .. } => return node == self.router.node() && options.expires_ms.is_some(),
+            Home::Topic(_) if options.kind == QueueKind::Stream => return false,
+            Home::Topic(topic) => topic,
+        };
+        let handle = self.router.open_partition(TopicPartition { topic, partition: PartitionId::new(0) });
+        let Some(handle) = handle.filter(|handle| handle.leadership().serves_writes) else { return false };
+        let has_rules = options.dead_letter_exchange.is_some() || length::is_limited(options);
+        let has_work = |start| has_rules && start < handle.last_stable();
+        options.expires_ms.is_some() || handle.queues().start(group).is_none_or(has_work)
+    }
+}
+
+fn not_here() -> ApiError {
+    ApiError::new(ErrorCode::LeaderUnavailable, "its node does not serve it at the moment")
+}

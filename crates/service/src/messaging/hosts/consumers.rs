@@ -1,0 +1,205 @@
+//! The consumers of a queue, the messages that each link has, and whose turn it is. No I/O.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BinaryHeap};
+
+use highwater_groups::queue::AckToken;
+use highwater_types::Offset;
+
+use crate::messaging::protocol::{ConsumerId, LinkId, Subscription, WINDOW_BYTES};
+
+pub(super) type Key = (LinkId, ConsumerId);
+
+#[derive(Default)]
+struct Holder {
+    client: String,
+    prefetch: usize,
+    window_used: usize,
+    held: BTreeMap<Offset, (AckToken, ConsumerId)>,
+}
+
+struct Consumer {
+    subscription: Subscription,
+    unsettled: usize,
+    /// The tick of its subscription.
+    joined: u64,
+    /// The tick of its last delivery.
+    served: u64,
+}
+
+#[derive(Default)]
+pub(super) struct Consumers {
+    is_single_active: bool,
+    holders: BTreeMap<LinkId, Holder>,
+    consumers: BTreeMap<Key, Consumer>,
+    /// The consumers of the current round: the highest priority first, and then the one that has waited longest.
+    turns: BinaryHeap<(i64, Reverse<u64>, Key)>,
+    tick: u64,
+    /// The size of the last message, by which the room in a window is estimated.
+    last_bytes: usize,
+}
+
+impl Consumers {
+    pub(super) fn new(is_single_active: bool) -> Self {
+        Self { is_single_active, ..Self::default() }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.consumers.len()
+    }
+
+    pub(super) fn attach(&mut self, link: LinkId, client: String, prefetch: usize) {
+        self.holders.insert(link, Holder { client, prefetch, ..Holder::default() });
+    }
+
+    pub(super) fn client(&self, link: LinkId) -> &str {
+        self.holders.get(&link).map_or("", |holder| &holder.client)
+    }
+
+    /// Forgets a link with its consumers, and returns the messages that it had.
+    pub(super) fn detach(&mut self, link: LinkId) -> Vec<AckToken> {
+        self.consumers.extract_if((link, 0)..=(link, ConsumerId::MAX), |_, _| true).for_each(drop);
+        self.holders
+            .remove(&link)
+            .into_iter()
+            .flat_map(|holder| holder.held.into_values())
+            .map(|(token, _)| token)
+            .collect()
+    }
+
+    pub(super) fn set_prefetch(&mut self, link: LinkId, count: usize) {
+        self.holders.entry(link).and_modify(|holder| holder.prefetch = count);
+    }
+
+    pub(super) fn taken(&mut self, link: LinkId, bytes: usize) {
+        self.holders.entry(link).and_modify(|holder| holder.window_used = holder.window_used.saturating_sub(bytes));
+    }
+
+    /// Adds a consumer, unless it or an existing one is exclusive.
+    pub(super) fn subscribe(&mut self, link: LinkId, subscription: Subscription) -> bool {
+        let conflicts = |other: &Consumer| subscription.is_exclusive || other.subscription.is_exclusive;
+        if self.consumers.values().next().is_some_and(conflicts) {
+            return false;
+        }
+        self.tick += 1;
+        let consumer = Consumer { subscription, unsettled: 0, joined: self.tick, served: self.tick };
+        self.consumers.insert((link, subscription.consumer), consumer);
+        true
+    }
+
+    /// Removes a consumer. Its link keeps its messages.
+    pub(super) fn cancel(&mut self, key: Key) {
+        self.consumers.remove(&key);
+    }
+
+    /// Notes that a link has a message, which takes `bytes` of its window.
+    pub(super) fn hold(&mut self, key: Key, token: AckToken, bytes: usize) {
+        self.consumers.entry(key).and_modify(|consumer| consumer.unsettled += 1);
+        if let Some(holder) = self.holders.get_mut(&key.0) {
+            holder.held.insert(token.offset, (token, key.1));
+            holder.window_used += bytes;
+        }
+        self.last_bytes = bytes;
+    }
+
+    /// Takes a message from a link, if it has it.
+    pub(super) fn release(&mut self, link: LinkId, offset: Offset) -> Option<AckToken> {
+        let (token, consumer) = self.holders.get_mut(&link)?.held.remove(&offset)?;
+        self.consumers.entry((link, consumer)).and_modify(|found| found.unsettled = found.unsettled.saturating_sub(1));
+        Some(token)
+    }
+
+    /// Begins a round of deliveries, and returns about how many messages the consumers can take.
+    pub(super) fn begin_round(&mut self) -> usize {
+        let seniority = |(_, consumer): &(&Key, &Consumer)| (consumer.subscription.since, consumer.joined);
+        let only = self.is_single_active.then(|| self.consumers.iter().min_by_key(seniority)).flatten();
+        self.turns.clear();
+        let mut total = 0;
+        for (key, consumer) in self.consumers.iter().filter(|(key, _)| only.is_none_or(|(only, _)| only == *key)) {
+            let room = self.room(*key);
+            total += room;
+            self.turns.extend((room > 0).then_some((consumer.subscription.priority, Reverse(consumer.served), *key)));
+        }
+        total
+    }
+
+    /// Returns the consumer that gets the next message of the round.
+    pub(super) fn next_turn(&mut self) -> Option<Key> {
+        loop {
+            let (priority, _, key) = self.turns.pop()?;
+            if self.room(key) > 0 {
+                self.tick += 1;
+                self.consumers.get_mut(&key)?.served = self.tick;
+                self.turns.push((priority, Reverse(self.tick), key));
+                return Some(key);
+            }
+        }
+    }
+
+    fn room(&self, key: Key) -> usize {
+        const SMALLEST_BYTES: usize = 256;
+        let (Some(holder), Some(consumer)) = (self.holders.get(&key.0), self.consumers.get(&key)) else { return 0 };
+        let in_window = WINDOW_BYTES.saturating_sub(holder.window_used).div_ceil(self.last_bytes.max(SMALLEST_BYTES));
+        match holder.prefetch {
+            1.. if consumer.subscription.needs_ack => holder.prefetch.saturating_sub(consumer.unsettled).min(in_window),
+            _ => in_window,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Subscribes one consumer on each of the links 0, 1, …, given its prefetch, priority and time.
+    fn consumers(is_single_active: bool, links: &[(usize, i64, i64)]) -> Consumers {
+        let mut consumers = Consumers::new(is_single_active);
+        for (link, &(prefetch, priority, since)) in (0..).zip(links) {
+            consumers.attach(link, String::new(), prefetch);
+            assert!(
+                consumers.subscribe(
+                    link,
+                    Subscription { consumer: 1, needs_ack: true, is_exclusive: false, priority, since }
+                )
+            );
+        }
+        consumers
+    }
+
+    fn deliver(consumers: &mut Consumers, offsets: std::ops::Range<u64>, bytes: usize) -> Vec<LinkId> {
+        consumers.begin_round();
+        let one = |offset| {
+            let key = consumers.next_turn()?;
+            let token =
+                AckToken { offset: Offset::new(offset)?, nonce: Default::default(), serial: Default::default() };
+            consumers.hold(key, token, bytes);
+            Some(key.0)
+        };
+        offsets.map_while(one).collect()
+    }
+
+    #[test]
+    fn a_higher_priority_is_served_until_it_is_full_and_equals_take_turns_across_rounds() {
+        let mut consumers = consumers(false, &[(0, 0, 0), (2, 5, 0), (0, 0, 0)]);
+        assert_eq!(deliver(&mut consumers, 0..5, 10), [1, 1, 0, 2, 0]);
+        assert_eq!(consumers.release(0, Offset::ZERO), None);
+        assert!(consumers.release(1, Offset::ZERO).is_some());
+        assert_eq!(deliver(&mut consumers, 5..8, 10), [1, 2, 0]);
+    }
+
+    #[test]
+    fn a_client_that_does_not_read_gets_one_window() {
+        let mut consumers = consumers(false, &[(0, 0, 0)]);
+        assert_eq!(deliver(&mut consumers, 0..9, WINDOW_BYTES / 2).len(), 2);
+        consumers.taken(0, WINDOW_BYTES / 2);
+        assert_eq!(deliver(&mut consumers, 2..9, 100 * WINDOW_BYTES).len(), 1);
+    }
+
+    #[test]
+    fn the_oldest_subscription_is_the_single_active_one_in_whichever_order_links_attach() {
+        let mut consumers = consumers(true, &[(0, 0, 20), (2, 0, 10)]);
+        assert_eq!(deliver(&mut consumers, 0..4, 10), [1, 1]);
+        assert_eq!(consumers.detach(1).len(), 2);
+        assert_eq!(deliver(&mut consumers, 0..2, 10), [0, 0]);
+    }
+}

@@ -1,0 +1,97 @@
+//! The length of a queue, for its limits: the number of waiting messages, and the bytes of their bodies.
+
+use std::collections::BTreeMap;
+
+use highwater_routing::topology::QueueOptions;
+use highwater_types::Offset;
+
+use super::store::Store;
+use crate::Result;
+
+pub(super) const fn is_limited(options: &QueueOptions) -> bool {
+    options.max_length.is_some() || options.max_length_bytes.is_some()
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Length {
+    pub(super) messages: u64,
+    pub(super) bytes: u64,
+}
+
+impl Length {
+    pub(super) fn exceeds(self, options: &QueueOptions) -> bool {
+        options.max_length.is_some_and(|max| self.messages > max)
+            || options.max_length_bytes.is_some_and(|max| self.bytes > max)
+    }
+}
+
+/// The sizes of the unfinished messages, which only a queue with a limit in bytes keeps.
+#[derive(Default)]
+pub(super) struct Sizes {
+    is_used: bool,
+    waiting: BTreeMap<Offset, u64>,
+    /// A message may be delivered before its size is read, which is 0 until then.
+    held: BTreeMap<Offset, u64>,
+    waiting_bytes: u64,
+    read_to: Offset,
+}
+
+impl Sizes {
+    pub(super) fn new(options: &QueueOptions) -> Self {
+        Self { is_used: options.max_length_bytes.is_some(), ..Self::default() }
+    }
+
+    /// Notes that a message no longer waits, and returns its size.
+    pub(super) fn remove(&mut self, offset: Offset) -> u64 {
+        let bytes = self.waiting.remove(&offset).unwrap_or(0);
+        self.waiting_bytes -= bytes;
+        bytes
+    }
+
+    pub(super) fn hold(&mut self, offset: Offset) {
+        if self.is_used {
+            let bytes = self.remove(offset);
+            self.held.insert(offset, bytes);
+        }
+    }
+
+    pub(super) fn release(&mut self, offset: Offset, is_requeued: bool) {
+        if let Some(bytes) = self.held.remove(&offset).filter(|_| is_requeued) {
+            self.insert(offset, bytes);
+        }
+    }
+
+    fn insert(&mut self, offset: Offset, bytes: u64) {
+        self.waiting_bytes = self.waiting_bytes + bytes - self.waiting.insert(offset, bytes).unwrap_or(0);
+    }
+
+    /// Returns the length of the queue.
+    pub(super) async fn measure(&mut self, store: &mut Store) -> Result<Length> {
+        let messages = store.status().await?.ready;
+        if self.is_used {
+            self.read_new(store).await?;
+            // Expiry, purges and other protocols finish messages without the host, mostly the oldest.
+            while let Some(offset) = self.waiting.keys().next().copied().filter(|offset| !store.is_open(*offset)) {
+                self.remove(offset);
+            }
+        }
+        Ok(Length { messages, bytes: if messages == 0 { 0 } else { self.waiting_bytes } })
+    }
+
+    async fn read_new(&mut self, store: &mut Store) -> Result<()> {
+        let (start, end) = store.inspect(|_, queue, context| (queue.first_open(), context.log_end)).await?;
+        for offset in (start.max(self.read_to).get()..end.get()).filter_map(Offset::new) {
+            tokio::task::coop::consume_budget().await;
+            if store.is_open(offset)
+                && let Some(message) = store.message(offset).await?
+            {
+                match self.held.get_mut(&offset) {
+                    Some(bytes) => *bytes = message.body.len() as u64,
+                    None => self.insert(offset, message.body.len() as u64),
+                }
+            }
+        }
+        self.read_to = end;
+        Ok(())
+    }
+}

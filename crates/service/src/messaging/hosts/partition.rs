@@ -1,0 +1,48 @@
+//! The host of a partition that only takes messages: one of a stream, or of a topic that is bound to an exchange.
+
+use std::future::poll_fn;
+use std::task::Poll;
+
+use highwater_routing::topology::QueueOptions;
+use highwater_types::TopicPartition;
+
+use super::appender::{Appender, Incoming};
+use super::attached::Attached;
+use super::not_here;
+use crate::Result;
+use crate::messaging::protocol::{Answer, Notice, QueueStatus, Request};
+use crate::service::Service;
+
+pub(super) async fn serve(service: &Service, id: TopicPartition, links: &mut Attached) -> Result<()> {
+    let (mut appender, options) = (Appender::open(service, id, true)?, QueueOptions::default());
+    let handle = appender.replica.handle.clone();
+    let mut leaderships = handle.leaderships();
+    loop {
+        let requested = poll_fn(|context| match appender.poll_confirm(context, links) {
+            Poll::Ready(Err(error)) => Poll::Ready(Err(error)),
+            _ => links.mailbox.poll_filled(context).map(Ok),
+        });
+        tokio::select! {
+            biased;
+            requested = requested => requested?,
+            _ = leaderships.wait_for(|led| !led.is_leader) => break,
+        }
+        let mut incoming = Vec::new();
+        for (link, request) in links.take_requests() {
+            match request {
+                Request::Publish(publication) => incoming.push(Incoming::new(link, publication, &options)),
+                Request::Call(_) => {
+                    let (ready, published) = (handle.record_count(), handle.written_count());
+                    let status = QueueStatus { ready, published, ..QueueStatus::default() };
+                    links.send(link, Notice::Answer(Answer { status, ..Answer::default() }));
+                }
+                _ => {}
+            }
+        }
+        appender.append(&incoming, links).await?;
+        if links.is_empty() {
+            return Ok(());
+        }
+    }
+    poll_fn(|context| appender.poll_confirm(context, links)).await.and(Err(not_here()))
+}

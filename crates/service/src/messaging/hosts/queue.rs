@@ -1,0 +1,195 @@
+//! The host of a queue. It works in rounds: it takes all requests that have arrived, stores the publications and
+//! settlements together, delivers, and then answers the calls.
+
+mod deliver;
+mod lifetime;
+mod limits;
+mod settle;
+
+use std::future::poll_fn;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use highwater_groups::queue::Command;
+use highwater_routing::topology::Queue;
+use highwater_types::Offset;
+use tokio::time::{Instant, Sleep, sleep, timeout};
+
+use self::lifetime::Lifetime;
+use self::settle::Settlements;
+use super::appender::Incoming;
+use super::attached::Attached;
+use super::consumers::Consumers;
+use super::dead_letters::DeadLetters;
+use super::length::Sizes;
+use super::rates::Rate;
+use super::store::Store;
+use crate::Result;
+use crate::messaging::protocol::{Answer, Call, LinkId, Notice, QueueStatus, Request};
+use crate::service::Service;
+
+/// How long a host that has failed waits for the outcomes of its batches, which links would otherwise store twice.
+const END_TIMEOUT: Duration = Duration::from_millis(250);
+
+pub(super) struct QueueHost<'a> {
+    service: &'a Service,
+    queue: Arc<Queue>,
+    links: &'a mut Attached,
+    store: Store,
+    consumers: Consumers,
+    settlements: Settlements,
+    dead_letters: DeadLetters,
+    sizes: Sizes,
+    lifetime: Lifetime,
+    calls: Vec<(LinkId, Call)>,
+    /// Messages below this offset may have been delivered by an earlier leader.
+    inherited_end: Offset,
+    /// Nothing is delivered before this time.
+    claims_until: Option<Instant>,
+    published: Rate,
+    delivered: Rate,
+    /// The start of the round.
+    now: Instant,
+}
+
+impl<'a> QueueHost<'a> {
+    pub(super) async fn open(service: &'a Service, queue: Arc<Queue>, links: &'a mut Attached) -> Result<Box<Self>> {
+        let store = Store::open(service, &queue).await?;
+        let ((inherited_end, claims_until), now) = (store.inherited(), service.clock.instant());
+        Ok(Box::new(Self {
+            service,
+            links,
+            store,
+            consumers: Consumers::new(queue.options.is_single_active),
+            settlements: Settlements::default(),
+            dead_letters: DeadLetters::new(service.clone(), Arc::clone(&queue)),
+            sizes: Sizes::new(&queue.options),
+            lifetime: Lifetime::new(now),
+            calls: Vec::new(),
+            inherited_end,
+            claims_until,
+            published: Rate::new(now),
+            delivered: Rate::new(now),
+            now,
+            queue,
+        }))
+    }
+
+    pub(super) async fn run(&mut self) -> Result<()> {
+        let ended = self.serve().await;
+        if ended.is_err() {
+            let _undecided = timeout(END_TIMEOUT, self.store.until_confirmed(self.links)).await;
+            let _not_led = self.store.send(Command::EndHolds).await;
+        }
+        ended
+    }
+
+    async fn serve(&mut self) -> Result<()> {
+        let mut timer = pin!(sleep(Duration::ZERO));
+        loop {
+            self.now = self.service.clock.instant();
+            self.claims_until.take_if(|until| *until <= self.now);
+            let incoming = self.take_requests().await?;
+            self.flush_settlements(!incoming.is_empty() || !self.calls.is_empty()).await?;
+            self.store_publications(incoming).await?;
+            self.deliver().await?;
+            self.drop_excess().await?;
+            if self.links.is_stopped || self.is_over().await {
+                return Ok(());
+            }
+            if !self.calls.is_empty() {
+                Box::pin(self.answer_calls()).await?;
+            }
+            self.store.watch().await?;
+            self.dead_letters.advance(&mut self.store).await?;
+            let due = [self.claims_until, self.settlements.due, self.next_check()].into_iter().flatten().min();
+            let has_more = self.room() > 0;
+            poll_fn(|context| self.poll_work(context, timer.as_mut(), due, has_more)).await?;
+            tokio::task::coop::consume_budget().await;
+        }
+    }
+
+    /// Is ready when there is work for another round.
+    fn poll_work(
+        &mut self,
+        context: &mut Context<'_>,
+        mut timer: Pin<&mut Sleep>,
+        due: Option<Instant>,
+        has_more: bool,
+    ) -> Poll<Result<()>> {
+        self.settlements.confirm(context, self.links)?;
+        let has_news =
+            self.store.poll_news(context, self.links)?.is_ready() | self.dead_letters.poll_step(context)?.is_ready();
+        if has_more || has_news || self.links.mailbox.poll_filled(context).is_ready() {
+            return Poll::Ready(Ok(()));
+        }
+        let Some(due) = due else { return Poll::Pending };
+        if timer.deadline() != due {
+            timer.as_mut().reset(due);
+        }
+        timer.poll(context).map(Ok)
+    }
+
+    /// Takes the requests, and returns the publications among them.
+    async fn take_requests(&mut self) -> Result<Vec<Incoming>> {
+        let mut incoming = Vec::new();
+        for (link, request) in self.links.take_requests() {
+            match request {
+                Request::Attach(attach) => Box::pin(self.restore(link, attach)).await?,
+                Request::Publish(publication) => incoming.push(Incoming::new(link, publication, &self.queue.options)),
+                Request::Settle { verdict, offsets } => self.settle(link, verdict, offsets),
+                Request::Flush {} => self.settlements.due = Some(self.now),
+                Request::Prefetch { count } => self.consumers.set_prefetch(link, count),
+                Request::Taken { bytes } => self.consumers.taken(link, bytes),
+                Request::Call(call) => self.begin_call(link, call),
+                Request::Detach {} => {
+                    self.calls.retain(|(caller, _)| *caller != link);
+                    self.leave(link);
+                }
+            }
+        }
+        self.store.show_consumers(self.consumers.len());
+        Ok(incoming)
+    }
+
+    /// Does the part of a call that has to precede the deliveries of this round.
+    fn begin_call(&mut self, link: LinkId, call: Call) {
+        match call {
+            Call::Subscribe(subscription) => {
+                let is_refused = !self.consumers.subscribe(link, subscription);
+                return self.links.send(link, Notice::Answer(Answer { is_refused, ..Answer::default() }));
+            }
+            Call::Cancel { consumer } => self.consumers.cancel((link, consumer)),
+            Call::Leave {} => self.leave(link),
+            Call::Get {} | Call::Status { is_use: true } => self.lifetime.used_at = self.now,
+            Call::Status { is_use: false } | Call::Purge {} => {}
+        }
+        self.calls.push((link, call));
+    }
+
+    async fn answer_calls(&mut self) -> Result<()> {
+        let waits = |call: &Call| self.claims_until.is_some() && matches!(call, Call::Get {} | Call::Purge {});
+        for (link, call) in self.calls.extract_if(.., |(_, call)| !waits(call)).collect::<Vec<_>>() {
+            let mut answer = Answer::default();
+            match call {
+                Call::Get {} => answer = self.get(link).await?,
+                Call::Status { .. } => answer.status = self.status().await?,
+                Call::Purge {} => answer.status.ready = self.store.purge().await?,
+                Call::Subscribe(_) | Call::Cancel { .. } | Call::Leave {} => {}
+            }
+            self.links.send(link, Notice::Answer(answer));
+        }
+        Ok(())
+    }
+
+    async fn status(&mut self) -> Result<QueueStatus> {
+        Ok(QueueStatus {
+            consumers: u32::try_from(self.consumers.len()).unwrap_or(u32::MAX),
+            publish_rate: self.published.per_second(self.now),
+            deliver_rate: self.delivered.per_second(self.now),
+            ..self.store.status().await?
+        })
+    }
+}

@@ -1,0 +1,90 @@
+//! Gives messages to consumers, to clients that fetch one, and back to the links that had them under an earlier leader.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use highwater_groups::queue::{Lease, Outcome};
+use highwater_routing::table::Value;
+use highwater_routing::topology::QueueKind;
+use highwater_types::Offset;
+
+use super::QueueHost;
+use crate::Result;
+use crate::messaging::hosts::consumers::Key;
+use crate::messaging::protocol::{Answer, Attach, ConsumerId, Item, LinkId, NO_CONSUMER, Notice};
+
+/// The most messages that are leased at once, so that publications do not wait long.
+pub(super) const ROUND_MAX: usize = 1_024;
+
+impl QueueHost<'_> {
+    /// Returns how many messages are worth asking the store for.
+    pub(super) fn room(&mut self) -> usize {
+        if self.store.news.may_have_ready && self.claims_until.is_none() { self.consumers.begin_round() } else { 0 }
+    }
+
+    pub(super) async fn deliver(&mut self) -> Result<()> {
+        let room = self.room().min(ROUND_MAX);
+        if room == 0 {
+            return Ok(());
+        }
+        let mut unsent = Vec::new();
+        for lease in self.store.hold(room).await?.leases {
+            let Some(key) = self.consumers.next_turn() else {
+                unsent.push((lease.token, Outcome::Unsent));
+                continue;
+            };
+            if let Some(item) = self.item(key, &lease).await? {
+                self.links.send(key.0, Notice::Delivered(item));
+            }
+        }
+        self.return_to_queue(unsent).await
+    }
+
+    pub(super) async fn get(&mut self, link: LinkId) -> Result<Answer> {
+        loop {
+            let mut status = self.store.status().await?;
+            let Some(lease) = self.store.hold(1).await?.leases.pop() else { return Ok(Answer::default()) };
+            status.ready = status.ready.saturating_sub(1);
+            if let item @ Some(_) = self.item((link, NO_CONSUMER), &lease).await? {
+                return Ok(Answer { status, item, is_refused: false });
+            }
+        }
+    }
+
+    /// Reads a leased message, and notes that a consumer has it.
+    async fn item(&mut self, key: Key, lease: &Lease) -> Result<Option<Item>> {
+        let offset = lease.offset;
+        let Some(mut message) = self.store.message(offset).await? else {
+            self.settlements.add(lease.token, Outcome::Vanished, self.now);
+            return Ok(None);
+        };
+        if lease.attempt > 1 && self.queue.options.kind == QueueKind::Quorum {
+            let headers = Arc::make_mut(&mut message).properties.headers.get_or_insert_default();
+            headers.insert("x-delivery-count", Value::I64((lease.attempt - 1).into()));
+        }
+        let bytes = message.size();
+        self.consumers.hold(key, lease.token, bytes);
+        self.sizes.hold(offset);
+        self.delivered.add(1, self.now);
+        let is_redelivered = lease.was_released || lease.attempt > 1 || offset < self.inherited_end;
+        Ok(Some(Item { consumer: key.1, offset, is_redelivered, message, bytes }))
+    }
+
+    /// Gives a new link what it had at the host before this one, as far as nobody else has it by now.
+    pub(super) async fn restore(&mut self, link: LinkId, attach: Attach) -> Result<()> {
+        self.consumers.attach(link, attach.client, attach.prefetch);
+        for subscription in attach.subscriptions {
+            if !self.consumers.subscribe(link, subscription) {
+                self.links.send(link, Notice::Cancelled { consumer: subscription.consumer });
+            }
+        }
+        let held: BTreeMap<Offset, ConsumerId> = attach.held.into_iter().collect();
+        for offsets in held.keys().copied().collect::<Vec<_>>().chunks(ROUND_MAX) {
+            for lease in self.store.hold_again(offsets.to_vec()).await?.leases {
+                self.consumers.hold((link, held.get(&lease.offset).copied().unwrap_or(NO_CONSUMER)), lease.token, 0);
+                self.sizes.hold(lease.offset);
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,62 @@
+//! The end of a host: with its queue, which has lost its last consumer or was not used for too long, or for lack of work.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::QueueHost;
+use crate::messaging::hosts::{CHECK_INTERVAL, rates};
+
+pub(super) struct Lifetime {
+    pub(super) used_at: Instant,
+    /// The start of the time without links.
+    alone_since: Option<Instant>,
+    has_consumers: bool,
+    had_consumers: bool,
+    /// The earliest time for a deletion, after one has failed.
+    deletes_from: Instant,
+}
+
+impl Lifetime {
+    pub(super) const fn new(now: Instant) -> Self {
+        Self { used_at: now, alone_since: None, has_consumers: false, had_consumers: false, deletes_from: now }
+    }
+}
+
+impl QueueHost<'_> {
+    /// Deletes the queue if its time has come. Returns whether the host has to end.
+    pub(super) async fn is_over(&mut self) -> bool {
+        let (lifetime, now) = (&mut self.lifetime, self.now);
+        if std::mem::replace(&mut lifetime.has_consumers, self.consumers.len() > 0) {
+            (lifetime.used_at, lifetime.had_consumers) = (now, true);
+        }
+        lifetime.alone_since = self.links.is_empty().then(|| lifetime.alone_since.unwrap_or(now));
+        if self.deletion().is_some_and(|at| at <= now) {
+            let is_listed = self.service.router.image().topology().queue_by_id(self.queue.id).is_some();
+            self.lifetime.deletes_from = now + CHECK_INTERVAL;
+            return !is_listed || Box::pin(self.service.drop_queue(self.queue.id)).await.is_ok();
+        }
+        if self.lifetime.alone_since.is_some_and(|since| since + rates::PERIOD <= now) {
+            self.lifetime.alone_since = Some(now);
+            let is_busy = self.store.has_only_copies() || self.dead_letters.is_busy() || self.store.news.has_deaths;
+            return !is_busy && self.deletion().is_none() && !self.service.needs_host(&self.queue, &self.store.group);
+        }
+        false
+    }
+
+    /// Returns when the host has to run even if nothing is announced.
+    pub(super) fn next_check(&self) -> Option<Instant> {
+        let idle = self.lifetime.alone_since.map(|since| since + rates::PERIOD);
+        // Other protocols add messages without the host.
+        let length = self.drops_head().then(|| self.now + CHECK_INTERVAL);
+        [self.deletion(), idle, length].into_iter().flatten().min()
+    }
+
+    /// Returns when the queue is deleted unless it is used before.
+    fn deletion(&self) -> Option<Instant> {
+        let Lifetime { used_at, has_consumers, had_consumers, deletes_from, .. } = self.lifetime;
+        let unused_ms = if self.queue.is_auto_delete && had_consumers { 0 } else { self.queue.options.expires_ms? };
+        let at = used_at.checked_add(Duration::from_millis(unused_ms)).filter(|_| !has_consumers)?;
+        Some(at.max(deletes_from).max(self.claims_until.unwrap_or(at)))
+    }
+}

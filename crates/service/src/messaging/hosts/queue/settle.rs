@@ -1,0 +1,115 @@
+//! Turns the verdicts of clients into outcomes of the engine, and confirms them when they are stored.
+
+use std::collections::VecDeque;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use highwater_groups::queue::{AckToken, Outcome, Reason};
+use highwater_types::Offset;
+use tokio::time::Instant;
+
+use super::QueueHost;
+use crate::Result;
+use crate::messaging::hosts::attached::Attached;
+use crate::messaging::hosts::store::Pending;
+use crate::messaging::protocol::{LinkId, Notice, Verdict};
+
+/// How long acks wait for a publication, whose sync they then share instead of delaying it. The consumer gets its next
+/// messages at once.
+const ACK_DELAY: Duration = Duration::from_millis(2);
+
+type Receipts = Vec<(LinkId, Vec<Offset>)>;
+
+#[derive(Default)]
+pub(super) struct Settlements {
+    finals: Vec<(AckToken, Outcome)>,
+    receipts: Receipts,
+    /// When the final outcomes have to be stored.
+    pub(super) due: Option<Instant>,
+    returns: Vec<(AckToken, Outcome)>,
+    in_flight: VecDeque<(Pending, Receipts)>,
+}
+
+impl Settlements {
+    pub(super) fn add(&mut self, token: AckToken, outcome: Outcome, due: Instant) {
+        self.finals.push((token, outcome));
+        self.due.get_or_insert(due);
+    }
+
+    /// Tells links which of their verdicts are stored.
+    pub(super) fn confirm(&mut self, context: &mut Context<'_>, links: &Attached) -> Result<()> {
+        while let Some(Poll::Ready(stored)) =
+            self.in_flight.front_mut().map(|(pending, _)| pending.as_mut().poll(context))
+        {
+            stored?;
+            for (link, offsets) in self.in_flight.pop_front().into_iter().flat_map(|(_, receipts)| receipts) {
+                links.send(link, Notice::Settled { offsets });
+            }
+        }
+        Ok(())
+    }
+}
+
+impl QueueHost<'_> {
+    pub(super) fn settle(&mut self, link: LinkId, verdict: Verdict, offsets: Vec<Offset>) {
+        let outcome = match verdict {
+            Verdict::Ack => Outcome::Ack,
+            Verdict::Reject => Outcome::Reject { reason: self.reason("rejected", link) },
+            Verdict::Requeue => self.requeued("requeued", link),
+            Verdict::Unsent => Outcome::Unsent,
+        };
+        let Settlements { finals, returns, receipts, due, .. } = &mut self.settlements;
+        let outcomes = if verdict.is_final() { finals } else { returns };
+        for token in offsets.iter().filter_map(|offset| self.consumers.release(link, *offset)) {
+            self.sizes.release(token.offset, !verdict.is_final());
+            outcomes.push((token, outcome.clone()));
+        }
+        if verdict.is_final() {
+            due.get_or_insert(self.now + ACK_DELAY);
+            match receipts.last_mut().filter(|(last, _)| *last == link) {
+                Some((_, earlier)) => earlier.extend(offsets),
+                None => receipts.push((link, offsets)),
+            }
+        }
+    }
+
+    /// Cancels the consumers of a link, and requeues its messages.
+    pub(super) fn leave(&mut self, link: LinkId) {
+        let outcome = self.requeued("left unacked", link);
+        for token in self.consumers.detach(link) {
+            self.sizes.release(token.offset, true);
+            self.settlements.returns.push((token, outcome.clone()));
+        }
+    }
+
+    /// Only a queue with a delivery limit counts a return as an attempt, which needs a record.
+    fn requeued(&self, how: &str, link: LinkId) -> Outcome {
+        match self.queue.options.delivery_limit {
+            Some(_) => Outcome::Lost { reason: self.reason(how, link) },
+            None => Outcome::Requeue,
+        }
+    }
+
+    fn reason(&self, how: &str, link: LinkId) -> Reason {
+        Reason::new(&format!("{how} by {}", self.consumers.client(link)))
+    }
+
+    /// Passes the returned messages to the engine, and the final outcomes if they are due or `is_urgent` is set.
+    pub(super) async fn flush_settlements(&mut self, is_urgent: bool) -> Result<()> {
+        if self.settlements.due.take_if(|due| is_urgent || *due <= self.now).is_some() {
+            let pending = self.store.settle(std::mem::take(&mut self.settlements.finals)).await?;
+            self.settlements.in_flight.push_back((pending, std::mem::take(&mut self.settlements.receipts)));
+        }
+        let returns = std::mem::take(&mut self.settlements.returns);
+        self.return_to_queue(returns).await
+    }
+
+    /// Waits until the messages are deliverable again, so that no later one overtakes them.
+    pub(super) async fn return_to_queue(&mut self, outcomes: Vec<(AckToken, Outcome)>) -> Result<()> {
+        if !outcomes.is_empty() {
+            self.store.settle(outcomes).await?.await?;
+            self.store.news.may_have_ready = true;
+        }
+        Ok(())
+    }
+}

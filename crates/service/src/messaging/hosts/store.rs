@@ -1,0 +1,254 @@
+//! The messages of a queue with the engine that decides about them: in a partition, or in memory.
+
+mod log;
+mod memory;
+
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::task::{self, Poll};
+
+use futures_util::future::BoxFuture;
+use highwater_broker::queues::received;
+use highwater_groups::queue::limits::REQUEST_OUTCOMES_MAX;
+use highwater_groups::queue::{
+    self as engine, AckToken, Acquired, Answer, Backoff, Command, Context, GroupId, LeaseTable, OnExpiry, Outcome,
+    QueueConfig, WorkerId,
+};
+use highwater_routing::message::Message;
+use highwater_routing::topology::{Home, Queue, QueueOptions};
+use highwater_types::{Holes, Offset};
+use tokio::time::Instant;
+
+use self::log::LogStore;
+use self::memory::MemoryStore;
+use super::appender::Incoming;
+use super::attached::Attached;
+use super::not_here;
+use crate::Result;
+use crate::messaging::{QUEUE_GROUP, QueueStatus};
+use crate::service::Service;
+
+/// Resolves when a change is stored.
+pub(super) type Pending = BoxFuture<'static, Result<()>>;
+
+/// What has happened in a store. The host clears each flag when it acts on it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct News {
+    pub(super) may_have_ready: bool,
+    pub(super) has_deaths: bool,
+}
+
+pub(super) struct Store {
+    medium: Medium,
+    pub(super) group: GroupId,
+    /// The host is one worker to the engine, so that it leases for all its consumers at once.
+    worker: WorkerId,
+    pub(super) news: News,
+}
+
+enum Medium {
+    Log(Box<LogStore>),
+    Memory(Box<MemoryStore>),
+}
+
+/// Returns the settings of a queue group with those that follow from the declaration.
+fn configured(existing: Option<QueueConfig>, options: &QueueOptions) -> QueueConfig {
+    let defaults = QueueConfig::default();
+    let base = existing.unwrap_or(QueueConfig {
+        backoff: Backoff::None,
+        breaker: None,
+        oldest_every: 0,
+        worker_in_flight_max: defaults.in_flight_max,
+        ..defaults
+    });
+    QueueConfig {
+        attempts_max: options.delivery_limit.map_or(base.attempts_max, |limit| limit + 1),
+        on_expiry: if options.dead_letter_exchange.is_some() { OnExpiry::Dead } else { OnExpiry::Drop },
+        ttl_ms: options.message_ttl_ms,
+        ..base
+    }
+}
+
+impl Store {
+    pub(super) async fn open(service: &Service, queue: &Arc<Queue>) -> Result<Self> {
+        let (group, worker) = (GroupId::new(QUEUE_GROUP)?, WorkerId::new(QUEUE_GROUP)?);
+        let medium = match queue.home {
+            Home::Topic(topic) => Medium::Log(Box::new(LogStore::open(service, queue, topic, &group).await?)),
+            Home::Memory { node, incarnation }
+                if (node, incarnation) == (service.router.node(), service.incarnation()) =>
+            {
+                Medium::Memory(Box::new(MemoryStore::new(service, queue, &group)?))
+            }
+            Home::Memory { .. } => return Err(not_here()),
+        };
+        Ok(Self { medium, group, worker, news: News { may_have_ready: true, has_deaths: true } })
+    }
+
+    /// Returns the end of the messages that an earlier leader may have delivered, and the time until which channels may
+    /// claim them.
+    pub(super) fn inherited(&self) -> (Offset, Option<Instant>) {
+        match &self.medium {
+            Medium::Log(log) => log.inherited(&self.group),
+            Medium::Memory(_) => (Offset::ZERO, None),
+        }
+    }
+
+    /// Returns whether messages would be lost with the host.
+    pub(super) fn has_only_copies(&self) -> bool {
+        matches!(&self.medium, Medium::Memory(memory) if !memory.is_empty())
+    }
+
+    /// Sets the number of workers that overviews show.
+    pub(super) fn show_consumers(&mut self, count: usize) {
+        if let Medium::Log(log) = &mut self.medium {
+            log.show_consumers(&self.group, count);
+        }
+    }
+
+    pub(super) async fn append(&mut self, messages: Vec<Incoming>, links: &Attached) -> Result<()> {
+        match &mut self.medium {
+            Medium::Log(log) => log.appender.append(&messages, links).await,
+            Medium::Memory(memory) => memory.append(messages, links),
+        }
+    }
+
+    /// Waits until everything that was appended is confirmed.
+    pub(super) async fn until_confirmed(&mut self, links: &Attached) -> Result<()> {
+        match &mut self.medium {
+            Medium::Log(log) => poll_fn(|context| log.appender.poll_confirm(context, links)).await,
+            Medium::Memory(_) => Ok(()),
+        }
+    }
+
+    /// Confirms what is stored. Is ready when there is news.
+    pub(super) fn poll_news(&mut self, context: &mut task::Context<'_>, links: &Attached) -> Poll<Result<()>> {
+        let before = self.news;
+        match &mut self.medium {
+            Medium::Log(log) => log.poll(context, links, &mut self.news)?,
+            Medium::Memory(memory) => memory.poll(context, &mut self.news)?,
+        }
+        if self.news == before { Poll::Pending } else { Poll::Ready(Ok(())) }
+    }
+
+    /// Renews the requests for news that have been answered.
+    pub(super) async fn watch(&mut self) -> Result<()> {
+        match &mut self.medium {
+            Medium::Log(log) => log.watch(&self.group, Some(&self.worker).filter(|_| !self.news.may_have_ready)).await,
+            Medium::Memory(_) => Ok(()),
+        }
+    }
+
+    pub(super) async fn ask(&mut self, command: Command) -> Result<Answer> {
+        match &mut self.medium {
+            Medium::Log(log) => Ok(log.queues().ask(&self.group, command).await?),
+            Medium::Memory(memory) => memory.decide(command),
+        }
+    }
+
+    /// Has a command decided before all later ones, without waiting for its records.
+    pub(super) async fn send(&mut self, command: Command) -> Result<Pending> {
+        let reply = match &mut self.medium {
+            Medium::Log(log) => log.queues().send(&self.group, command).await?,
+            Medium::Memory(memory) => return Ok(Box::pin(std::future::ready(memory.decide(command).map(drop)))),
+        };
+        Ok(Box::pin(async { Ok(received(reply).await.map(drop)?) }))
+    }
+
+    pub(super) async fn settle(&mut self, mut rest: Vec<(AckToken, Outcome)>) -> Result<Pending> {
+        let mut parts = Vec::new();
+        while !rest.is_empty() {
+            let outcomes = rest.drain(..rest.len().min(REQUEST_OUTCOMES_MAX)).collect();
+            parts.push(self.send(Command::Settle { worker: self.worker.clone(), outcomes }).await?);
+        }
+        Ok(Box::pin(async {
+            for part in parts {
+                part.await?;
+            }
+            Ok(())
+        }))
+    }
+
+    pub(super) async fn hold(&mut self, max: usize) -> Result<Acquired> {
+        let worker = self.worker.clone();
+        let acquired = match &mut self.medium {
+            Medium::Log(log) => log.queues().hold(&self.group, worker, max).await?,
+            Medium::Memory(memory) => acquired(memory.decide(Command::Hold { worker, max })?),
+        };
+        self.news.may_have_ready = acquired.stall.is_none();
+        Ok(acquired)
+    }
+
+    pub(super) async fn hold_again(&mut self, offsets: Vec<Offset>) -> Result<Acquired> {
+        // Only scanned messages can be held.
+        self.inspect(|_, _, _| ()).await?;
+        self.ask(Command::HoldAgain { worker: self.worker.clone(), offsets }).await.map(acquired)
+    }
+
+    /// Looks at the engine after it has scanned the stored messages, as far as it looks ahead.
+    pub(super) async fn inspect<T: Send + 'static>(
+        &mut self,
+        look: impl FnOnce(&LeaseTable, &engine::Queue, &Context) -> T + Send + 'static,
+    ) -> Result<T> {
+        match &mut self.medium {
+            Medium::Log(log) => Ok(log.queues().inspect(&self.group, look).await?),
+            Medium::Memory(memory) => memory.inspect(look),
+        }
+    }
+
+    /// Returns the counts that the engine knows.
+    pub(super) async fn status(&mut self) -> Result<QueueStatus> {
+        let holes = self.holes();
+        self.inspect(move |leases, queue, context| {
+            let stats = leases.stats(queue, context, &holes);
+            QueueStatus {
+                ready: (stats.ready + stats.blocked + stats.resting) as u64 + stats.unseen,
+                unacked: stats.leased as u64,
+                dead: stats.dead as u64,
+                published: context.log_end.get(),
+                delivered: stats.acked + stats.leased as u64,
+                acked: stats.acked,
+                ..QueueStatus::default()
+            }
+        })
+        .await
+    }
+
+    /// Cancels the messages that wait, and returns their number.
+    pub(super) async fn purge(&mut self) -> Result<u64> {
+        let (end, mut purged) = (self.inspect(|_, _, context| context.log_end).await?, 0);
+        while let Answer::Purge(step) = self.ask(Command::Purge { end, holes: self.holes() }).await? {
+            purged += step.messages as u64;
+            if !step.has_more {
+                break;
+            }
+        }
+        Ok(purged)
+    }
+
+    /// Returns a message; `None` if the offset has none any more.
+    pub(super) async fn message(&mut self, offset: Offset) -> Result<Option<Arc<Message>>> {
+        match &mut self.medium {
+            Medium::Log(log) => log.message(offset).await,
+            Medium::Memory(memory) => Ok(memory.message(offset)),
+        }
+    }
+
+    /// Returns whether a message is neither done nor dead.
+    pub(super) fn is_open(&self, offset: Offset) -> bool {
+        match &self.medium {
+            Medium::Log(log) => log.queues().is_open(&self.group, offset),
+            Medium::Memory(memory) => memory.message(offset).is_some(),
+        }
+    }
+
+    fn holes(&self) -> Holes {
+        match &self.medium {
+            Medium::Log(log) => log.appender.replica.handle.holes(),
+            Medium::Memory(_) => Holes::default(),
+        }
+    }
+}
+
+fn acquired(answer: Answer) -> Acquired {
+    if let Answer::Acquire(acquired) = answer { acquired } else { Acquired::default() }
+}

@@ -1,0 +1,251 @@
+//! The links of one channel to the hosts of its queues. They hide where a host is, and that it moves.
+//!
+//! Invariant: only this node's metadata says that a queue is gone. A node that does not know a queue may be behind.
+
+mod link;
+mod locate;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use highwater_routing::refusal::{Refusal, RefusalKind};
+use highwater_types::Offset;
+use tokio::time::{Sleep, sleep};
+
+use self::link::Link;
+use self::locate::Location;
+use super::Result;
+use super::mailbox::Mailbox;
+use super::protocol::{
+    Address, Answer, Call, ConsumerId, Inbound, Item, LinkId, Notice, Publication, Request, Sink, Stored, Verdict,
+};
+use crate::service::Service;
+
+/// The time without a host after which publications and calls fail. Consumers wait for ever.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(30);
+/// The pause between two attempts to attach grows by a millisecond each time, up to this.
+const PAUSE_MS_MAX: u32 = 50;
+/// The number of links from which those that have nothing to do are closed.
+const SWEEP_FROM: usize = 1_024;
+
+/// News for the owner of the links.
+#[derive(Debug)]
+pub(super) enum Report {
+    Stored(Vec<u64>, Stored),
+    Delivered(Address, Item),
+    Cancelled(ConsumerId),
+}
+
+#[derive(Debug)]
+pub(super) struct Links {
+    service: Service,
+    client: String,
+    prefetch: usize,
+    links: BTreeMap<Address, Link>,
+    /// The links that are attached, or are attaching.
+    addresses: BTreeMap<LinkId, Address>,
+    notices: Mailbox<(LinkId, Notice)>,
+    reports: VecDeque<Report>,
+    /// The outcome of the running call; the inner `None` if its queue is gone.
+    answer: Option<Result<Option<Answer>>>,
+    retry: Option<Pin<Box<Sleep>>>,
+    sweep_at: usize,
+    /// Why settlements were given up, until [`Links::until_settled`] reports it.
+    unsettled: Option<Refusal>,
+}
+
+impl Links {
+    pub(super) fn new(service: Service, client: String) -> Self {
+        let (links, addresses, notices, reports, answer, retry, unsettled) = Default::default();
+        Self {
+            service,
+            client,
+            prefetch: 0,
+            links,
+            addresses,
+            notices,
+            reports,
+            answer,
+            retry,
+            sweep_at: SWEEP_FROM,
+            unsettled,
+        }
+    }
+
+    pub(super) fn publish(&mut self, address: Address, publication: Publication) {
+        self.with_link(address, |link| link.publish(publication));
+    }
+
+    pub(super) fn settle(&mut self, address: Address, verdict: Verdict, offsets: Vec<Offset>) {
+        if let Some(link) = self.links.get_mut(&address) {
+            link.settle(verdict, offsets);
+        }
+    }
+
+    /// Notes that a delivered message has left the window.
+    pub(super) fn taken(&mut self, address: Address, bytes: usize) {
+        if let Some(link) = self.links.get_mut(&address) {
+            link.taken(bytes);
+        }
+    }
+
+    pub(super) fn set_prefetch(&mut self, count: usize) {
+        self.prefetch = count;
+        self.links.values().for_each(|link| link.send(Request::Prefetch { count }));
+    }
+
+    /// Calls a host once it has stored what was published to it. Returns `None` if the queue is gone.
+    pub(super) async fn call(&mut self, address: Address, call: Call) -> Result<Option<Answer>> {
+        self.until(|links| !links.links.get(&address).is_some_and(Link::is_publishing)).await;
+        let is_new = !self.links.contains_key(&address);
+        self.answer = None;
+        self.with_link(address, |link| link.call(call));
+        self.until(|links| links.answer.is_some()).await;
+        // A link keeps its host running, and a client may declare thousands of queues that it never uses.
+        if is_new && matches!(call, Call::Status { .. }) {
+            self.remove(address);
+        }
+        self.answer.take().unwrap_or(Ok(None))
+    }
+
+    /// Waits until every publication has its outcome.
+    pub(super) async fn until_stored(&mut self) {
+        self.until(|links| !links.links.values().any(Link::is_publishing)).await;
+    }
+
+    /// Waits until every ack and rejection is stored.
+    pub(super) async fn until_settled(&mut self) -> Result<()> {
+        self.links.values().filter(|link| link.is_settling()).for_each(|link| link.send(Request::Flush {}));
+        self.until(|links| !links.links.values().any(Link::is_settling)).await;
+        self.unsettled.take().map_or(Ok(()), Err)
+    }
+
+    /// Returns the hosts that have consumers or messages of this channel.
+    pub(super) fn consuming(&self) -> Vec<Address> {
+        self.links
+            .iter()
+            .filter(|(_, link)| link.is_attached() && link.is_consuming())
+            .map(|(address, _)| *address)
+            .collect()
+    }
+
+    pub(super) fn next_report(&mut self) -> Option<Report> {
+        if self.reports.is_empty() {
+            self.take_notices();
+        }
+        self.reports.pop_front()
+    }
+
+    /// Is ready when something has happened.
+    pub(super) fn poll_progress(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        if self.retry.take_if(|retry| retry.as_mut().poll(context).is_ready()).is_some() {
+            let lost = self.links.iter().filter(|(_, link)| link.id().is_none()).map(|(address, _)| *address);
+            lost.collect::<Vec<_>>().into_iter().for_each(|address| self.attach(address));
+            return Poll::Ready(());
+        }
+        ready!(self.notices.poll_filled(context));
+        self.take_notices();
+        Poll::Ready(())
+    }
+
+    async fn until(&mut self, is_done: impl Fn(&Self) -> bool) {
+        while !is_done(self) {
+            poll_fn(|context| self.poll_progress(context)).await;
+        }
+    }
+
+    fn with_link(&mut self, address: Address, change: impl FnOnce(&mut Link)) {
+        if let Some(link) = self.links.get_mut(&address) {
+            return change(link);
+        }
+        if self.links.len() >= self.sweep_at {
+            let idle = self.links.iter().filter(|(_, link)| link.is_idle()).map(|(address, _)| *address);
+            idle.collect::<Vec<_>>().into_iter().for_each(|address| self.remove(address));
+            self.sweep_at = SWEEP_FROM.max(self.links.len() * 2);
+        }
+        change(self.links.entry(address).or_default());
+        self.attach(address);
+    }
+
+    fn attach(&mut self, address: Address) {
+        let Some(link) = self.links.get_mut(&address) else { return };
+        let node = match self.service.locate_host(address, link.attempts) {
+            Location::At(node) => node,
+            Location::Unknown => return self.lost(address, "it has no leader"),
+            Location::Gone => return self.gone(address),
+        };
+        let id = self.service.messaging.new_link_id();
+        let attach = Box::new(link.attachment(address, self.client.clone(), self.prefetch));
+        let attachment = Inbound::Attach(id, attach, Sink { link: id, mailbox: self.notices.clone() });
+        let host = match node == self.service.router.node() {
+            true => self.service.attach_here(address, attachment),
+            false => self.service.attach_at(node, attachment),
+        };
+        link.attaching(id, host);
+        self.addresses.insert(id, address);
+    }
+
+    fn take_notices(&mut self) {
+        for (id, notice) in self.notices.take() {
+            let Some(address) = self.addresses.get(&id).copied() else { continue };
+            let Some(link) = self.links.get_mut(&address) else { continue };
+            link.note(&notice);
+            match notice {
+                Notice::Stored { sequences, outcome } => self.reports.push_back(Report::Stored(sequences, outcome)),
+                Notice::Delivered(item) => self.reports.push_back(Report::Delivered(address, item)),
+                Notice::Cancelled { consumer } => self.reports.push_back(Report::Cancelled(consumer)),
+                Notice::Answer(answer) => self.answer = Some(Ok(Some(answer))),
+                Notice::Detached { .. } if matches!(address, Address::Replies { .. }) => self.gone(address),
+                Notice::Detached { reason } => self.lost(address, &reason),
+                Notice::Attached {} | Notice::Settled { .. } => {}
+            }
+        }
+    }
+
+    /// Schedules another attempt for a link without a host.
+    fn lost(&mut self, address: Address, reason: &str) {
+        let (Some(link), now) = (self.links.get_mut(&address), self.service.clock.instant()) else { return };
+        if let Some(id) = link.detach() {
+            self.addresses.remove(&id);
+        }
+        if link.is_idle() {
+            return self.remove(address);
+        }
+        link.attempts = link.attempts.saturating_add(1);
+        let pause = Duration::from_millis(link.attempts.min(PAUSE_MS_MAX).into());
+        self.retry.get_or_insert_with(|| Box::pin(sleep(pause)));
+        if now >= *link.lost_since.get_or_insert(now) + SEARCH_TIMEOUT || self.service.shutdown.is_requested() {
+            let reason = format!("{} is not available: {reason}; retry later", self.service.name_of(address));
+            let refusal = Refusal::new(RefusalKind::Unavailable, reason.clone());
+            if link.is_settling() {
+                self.unsettled = Some(refusal.clone());
+            }
+            self.give_up(address, Stored::Failed { reason }, Err(refusal));
+        }
+    }
+
+    fn gone(&mut self, address: Address) {
+        self.give_up(address, Stored::Gone {}, Ok(None));
+        self.reports.extend(self.links.get(&address).into_iter().flat_map(Link::consumers).map(Report::Cancelled));
+        self.remove(address);
+    }
+
+    fn give_up(&mut self, address: Address, outcome: Stored, answer: Result<Option<Answer>>) {
+        let Some((sequences, call)) = self.links.get_mut(&address).map(Link::give_up) else { return };
+        if !sequences.is_empty() {
+            self.reports.push_back(Report::Stored(sequences, outcome));
+        }
+        if call.is_some() {
+            self.answer = Some(answer);
+        }
+    }
+
+    fn remove(&mut self, address: Address) {
+        if let Some(id) = self.links.remove(&address).and_then(|link| link.id()) {
+            self.addresses.remove(&id);
+        }
+    }
+}

@@ -1,0 +1,170 @@
+//! One link: everything that a channel has at a host, kept so that it can be repeated to the next host.
+
+use std::collections::BTreeMap;
+
+use highwater_types::Offset;
+use tokio::time::Instant;
+
+use crate::messaging::mailbox::Mailbox;
+use crate::messaging::protocol::{
+    Address, Attach, Call, ConsumerId, Inbound, LinkId, NO_CONSUMER, Notice, Publication, Request, Subscription,
+    Verdict, WINDOW_BYTES,
+};
+
+#[derive(Debug, Default)]
+pub(super) struct Link {
+    host: Option<(LinkId, Mailbox<Inbound>)>,
+    /// Publications and calls wait for this, so that they are not sent again with every failed attempt.
+    is_attached: bool,
+    pub(super) attempts: u32,
+    pub(super) lost_since: Option<Instant>,
+    publications: BTreeMap<u64, Publication>,
+    subscriptions: Vec<Subscription>,
+    held: BTreeMap<Offset, ConsumerId>,
+    /// The final verdicts that are not stored yet.
+    settling: BTreeMap<Offset, Verdict>,
+    call: Option<Call>,
+    taken_bytes: usize,
+}
+
+impl Link {
+    pub(super) fn id(&self) -> Option<LinkId> {
+        self.host.as_ref().map(|(id, _)| *id)
+    }
+
+    pub(super) const fn is_attached(&self) -> bool {
+        self.is_attached
+    }
+
+    pub(super) fn is_publishing(&self) -> bool {
+        !self.publications.is_empty()
+    }
+
+    pub(super) fn is_settling(&self) -> bool {
+        !self.settling.is_empty()
+    }
+
+    pub(super) fn is_consuming(&self) -> bool {
+        !self.subscriptions.is_empty() || !self.held.is_empty()
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        !self.is_publishing() && !self.is_settling() && !self.is_consuming() && self.call.is_none()
+    }
+
+    pub(super) fn consumers(&self) -> impl Iterator<Item = ConsumerId> {
+        self.subscriptions.iter().map(|subscription| subscription.consumer)
+    }
+
+    pub(super) fn send(&self, request: Request) {
+        if let Some((id, host)) = &self.host {
+            host.push(Inbound::Request(*id, request));
+        }
+    }
+
+    pub(super) fn publish(&mut self, publication: Publication) {
+        if self.is_attached {
+            self.send(Request::Publish(publication.clone()));
+        }
+        self.publications.insert(publication.sequence, publication);
+    }
+
+    pub(super) fn call(&mut self, call: Call) {
+        if self.is_attached {
+            self.send(Request::Call(call));
+        }
+        self.call = Some(call);
+    }
+
+    pub(super) fn settle(&mut self, verdict: Verdict, mut offsets: Vec<Offset>) {
+        offsets.retain(|offset| self.held.remove(offset).is_some());
+        if verdict.is_final() {
+            self.settling.extend(offsets.iter().map(|offset| (*offset, verdict)));
+        }
+        self.send(Request::Settle { verdict, offsets });
+    }
+
+    pub(super) fn taken(&mut self, bytes: usize) {
+        self.taken_bytes += bytes;
+        if self.taken_bytes >= WINDOW_BYTES / 4 {
+            let bytes = std::mem::take(&mut self.taken_bytes);
+            self.send(Request::Taken { bytes });
+        }
+    }
+
+    pub(super) fn attachment(&self, address: Address, client: String, prefetch: usize) -> Attach {
+        let settling = self.settling.keys().map(|offset| (*offset, NO_CONSUMER));
+        let held = self.held.iter().map(|(offset, consumer)| (*offset, *consumer)).chain(settling).collect();
+        Attach { address, client, prefetch, subscriptions: self.subscriptions.clone(), held }
+    }
+
+    /// Takes the host that has got the attachment.
+    pub(super) fn attaching(&mut self, id: LinkId, host: Mailbox<Inbound>) {
+        self.host = Some((id, host));
+        for verdict in [Verdict::Ack, Verdict::Reject] {
+            let offsets: Vec<Offset> =
+                self.settling.iter().filter(|(_, its)| **its == verdict).map(|(offset, _)| *offset).collect();
+            if !offsets.is_empty() {
+                self.send(Request::Settle { verdict, offsets });
+            }
+        }
+    }
+
+    /// Leaves the host, and returns the id that the link had there.
+    pub(super) fn detach(&mut self) -> Option<LinkId> {
+        self.send(Request::Detach {});
+        self.is_attached = false;
+        self.host.take().map(|(id, _)| id)
+    }
+
+    pub(super) fn note(&mut self, notice: &Notice) {
+        match notice {
+            Notice::Attached {} => {
+                self.is_attached = true;
+                self.publications.values().cloned().map(Request::Publish).for_each(|request| self.send(request));
+                self.call.into_iter().for_each(|call| self.send(Request::Call(call)));
+                // A host that fails at the same request again and again must not keep it from timing out.
+                if self.is_publishing() || self.is_settling() || self.call.is_some() {
+                    return;
+                }
+            }
+            Notice::Stored { sequences, .. } => sequences.iter().for_each(|one| drop(self.publications.remove(one))),
+            Notice::Delivered(item) => drop(self.held.insert(item.offset, item.consumer)),
+            Notice::Settled { offsets } => offsets.iter().for_each(|offset| _ = self.settling.remove(offset)),
+            Notice::Cancelled { consumer } => self.unsubscribe(*consumer),
+            Notice::Answer(answer) => {
+                self.held.extend(answer.item.as_ref().map(|item| (item.offset, item.consumer)));
+                self.end_call(!answer.is_refused);
+            }
+            Notice::Detached { .. } => return,
+        }
+        (self.attempts, self.lost_since) = (0, None);
+    }
+
+    /// Forgets everything that waits for an answer. Returns the sequences of the publications, and the call.
+    pub(super) fn give_up(&mut self) -> (Vec<u64>, Option<Call>) {
+        self.settling.clear();
+        self.lost_since = None;
+        (std::mem::take(&mut self.publications).into_keys().collect(), self.end_call(false))
+    }
+
+    fn end_call(&mut self, is_granted: bool) -> Option<Call> {
+        match self.call? {
+            Call::Subscribe(subscription) if is_granted => self.subscriptions.push(subscription),
+            Call::Cancel { consumer } => self.unsubscribe(consumer),
+            Call::Leave {} => (self.subscriptions, self.held) = Default::default(),
+            _ => {}
+        }
+        self.call.take()
+    }
+
+    fn unsubscribe(&mut self, consumer: ConsumerId) {
+        self.subscriptions.retain(|subscription| subscription.consumer != consumer);
+    }
+}
+
+impl Drop for Link {
+    fn drop(&mut self) {
+        self.detach();
+    }
+}

@@ -1,0 +1,109 @@
+//! The operations on a queue that need its host: counting, purging, and deleting on conditions.
+
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use highwater_routing::refusal::{Refusal, RefusalKind};
+use highwater_routing::topology::{DeclareQueue, Queue, QueueKind, no_queue};
+use highwater_types::{ErrorCode, Operation, TopicPartition};
+
+use super::links::Links;
+use super::protocol::{Address, Answer, Call};
+use super::{QueueStatus, Result};
+use crate::ApiError;
+use crate::topology::VirtualHost;
+
+impl VirtualHost {
+    /// Returns the counts of a queue.
+    #[must_use]
+    pub fn queue_status<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<QueueStatus>> {
+        Box::pin(async move {
+            let queue = self.queue_for("queue_status", Operation::Describe, name)?;
+            self.status(&mut self.new_links(), &queue, false).await
+        })
+    }
+
+    /// Removes the messages that wait in a queue, and returns their number.
+    #[must_use]
+    pub fn purge_queue<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<u64>> {
+        Box::pin(async move { self.purge(&mut self.new_links(), name).await })
+    }
+
+    /// Deletes a queue if it exists, and returns the number of messages that waited in it.
+    #[must_use]
+    pub fn delete_queue<'a>(&'a self, name: &'a str, if_unused: bool, if_empty: bool) -> BoxFuture<'a, Result<u64>> {
+        Box::pin(async move { self.delete(&mut self.new_links(), name, if_unused, if_empty).await })
+    }
+
+    fn new_links(&self) -> Links {
+        Links::new(self.service.clone(), String::new())
+    }
+
+    pub(super) async fn declare(&self, links: &mut Links, request: DeclareQueue) -> Result<(Arc<Queue>, QueueStatus)> {
+        loop {
+            let (queue, is_new) = self.declare_queue(request.clone()).await?;
+            if is_new && queue.topic().is_none() {
+                return Ok((queue, QueueStatus::default()));
+            }
+            match self.status(links, &queue, true).await {
+                // The queue was just expiring, or had lost its last consumer.
+                Err(refusal) if refusal.kind == RefusalKind::NotFound && !is_new => tokio::task::yield_now().await,
+                status => return Ok((queue, status?)),
+            }
+        }
+    }
+
+    async fn status(&self, links: &mut Links, queue: &Queue, is_use: bool) -> Result<QueueStatus> {
+        let Some(topic) = queue.topic().filter(|_| queue.options.kind == QueueKind::Stream) else {
+            return Ok(call(links, queue, Call::Status { is_use }).await?.status);
+        };
+        let (found, mut sum) = (self.service.router.image().topic_by_id(topic).cloned(), QueueStatus::default());
+        for (partition, _) in found.ok_or_else(|| no_queue(&queue.vhost, &queue.name))?.numbered_partitions() {
+            let address = Address::Partition { id: TopicPartition { topic, partition } };
+            let part = links.call(address, Call::Status { is_use }).await?.unwrap_or_default().status;
+            (sum.ready, sum.published) = (sum.ready + part.ready, sum.published + part.published);
+        }
+        Ok(sum)
+    }
+
+    pub(super) async fn purge(&self, links: &mut Links, name: &str) -> Result<u64> {
+        let queue = self.queue_for("purge_queue", Operation::Read, name)?;
+        check_not_stream(&queue, "queue.purge")?;
+        // As in RabbitMQ, who may consume may purge. The audit records it as the deletion that it is.
+        let grant =
+            self.service.grant("purge_queue", self.queue_access(Operation::Delete, name).as_slice(), &String::new);
+        let purged = call(links, &queue, Call::Purge {}).await;
+        let _recorded =
+            grant.end(purged.as_ref().map_err(|refusal| ApiError::new(ErrorCode::OutcomeUnknown, &refusal.text)));
+        Ok(purged?.status.ready)
+    }
+
+    pub(super) async fn delete(&self, links: &mut Links, name: &str, if_unused: bool, if_empty: bool) -> Result<u64> {
+        let deleted = async {
+            let queue = self.queue_for("delete_queue", Operation::Delete, name)?;
+            let status = self.status(links, &queue, false).await?;
+            let obstacles =
+                [(if_unused && status.consumers > 0, "in use"), (if_empty && status.ready > 0, "not empty")];
+            if let Some((_, obstacle)) = obstacles.into_iter().find(|(applies, _)| *applies) {
+                return Err(Refusal::new(RefusalKind::PreconditionFailed, format!("{queue} {obstacle}")));
+            }
+            self.remove_queue(&queue).await.map(|()| status.ready)
+        };
+        deleted.await.or_else(|refusal| if refusal.kind == RefusalKind::NotFound { Ok(0) } else { Err(refusal) })
+    }
+}
+
+/// Calls the host of a queue that is not a stream.
+pub(super) async fn call(links: &mut Links, queue: &Queue, call: Call) -> Result<Answer> {
+    links.call(Address::Queue { id: queue.id }, call).await?.ok_or_else(|| no_queue(&queue.vhost, &queue.name))
+}
+
+pub(super) fn check_not_stream(queue: &Queue, operation: &str) -> Result<()> {
+    match queue.options.kind {
+        QueueKind::Stream => Err(Refusal::new(
+            RefusalKind::NotImplemented,
+            format!("{operation} not supported by stream queues {queue}"),
+        )),
+        QueueKind::Classic | QueueKind::Quorum => Ok(()),
+    }
+}
