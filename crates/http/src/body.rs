@@ -21,7 +21,7 @@ use crate::problem::{Problem, Result};
 pub(crate) use self::coding::decoded;
 
 /// The largest body with messages.
-pub(crate) const MESSAGES_BYTES_MAX: usize = 8 << 20;
+pub(crate) const MESSAGES_BYTES_MAX: usize = highwater_types::limits::BATCH_BYTES_MAX;
 /// The largest other body. Its request has to fit into a call between nodes.
 const CONTROL_BYTES_MAX: usize = 240 << 10;
 /// Answers up to this size fit into the buffer of a socket, so they hold no memory for long.

@@ -19,15 +19,16 @@ use tokio::io::{AsyncReadExt, BufReader};
 use tokio::time::timeout;
 
 use super::api::Api;
-use super::oversized::{PartialRequest, read_oversized};
+use super::oversized::{PartialRequest, SHAPE_BYTES_MAX, read_oversized};
 use super::wire::Omitted;
 
 /// The maximum size of a request (Kafka's `socket.request.max.bytes`).
 pub(super) const REQUEST_BYTES_MAX: usize = 100 << 20;
 /// The maximum size of a request before the connection has logged in.
 const LOGIN_BYTES_MAX: usize = 64 << 10;
-/// The memory that a request with records may always use, however small the budget is.
-const DATA_BYTES: usize = limits::MESSAGE_BYTES_MAX;
+/// The memory that a request with records may always use, however small the budget is: enough for the largest batch
+/// with the fields before and after it.
+const DATA_BYTES: usize = limits::BATCH_BYTES_MAX + 2 * SHAPE_BYTES_MAX;
 /// A request with records may use one part in this many of a larger budget.
 const DATA_SHARE: usize = 4;
 /// The maximum size of a request without records: more than twice the size of the largest group's assignments.

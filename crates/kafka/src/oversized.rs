@@ -14,7 +14,7 @@ use super::frame::{FrameError, PAUSE_TIMEOUT};
 use super::wire::Omitted;
 
 /// The maximum size of the names and numbers around the batches.
-const SHAPE_BYTES_MAX: usize = 1 << 20;
+pub(super) const SHAPE_BYTES_MAX: usize = 1 << 20;
 const BUFFER_BYTES: usize = 64 << 10;
 
 /// A request without the batches that were too large.

@@ -14,7 +14,7 @@ from highwater._subscription import consume, read
 from highwater._worker import AsyncWorker
 from highwater.v1 import admin_pb2, produce_pb2, queue_pb2
 
-_RECORD_BYTES_MAX = 8 << 20  # no topic allows more
+_RECORD_BYTES_MAX = 17 << 20  # no topic allows more
 
 
 class AsyncClient(contextlib.AbstractAsyncContextManager["AsyncClient", None]):

@@ -23,8 +23,8 @@ from highwater.v1 import admin_pb2, group_pb2, produce_pb2, queue_pb2, read_pb2
 log = logging.getLogger("highwater")
 
 _OPTIONS = (
-    ("grpc.max_receive_message_length", 16 << 20),
-    ("grpc.max_send_message_length", 16 << 20),
+    ("grpc.max_receive_message_length", 18 << 20),
+    ("grpc.max_send_message_length", 18 << 20),
     ("grpc.enable_http_proxy", 0),
     # A node that does not answer a ping is given up: it may be cut off, and others serve meanwhile.
     ("grpc.keepalive_time_ms", 5_000),

@@ -123,11 +123,11 @@ async fn what_is_no_place_is_refused_by_name() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_message_larger_than_any_may_be_is_not_gathered() {
     let fixture = Fixture::new().await;
-    let request = produce(1, 0, vec![0; 17 << 20].into());
+    let request = produce(1, 0, vec![0; 19 << 20].into());
     let status = fixture.producer().produce(request).await.unwrap_err();
     assert_eq!(code(&status), ErrorCode::BatchTooLarge, "{status}");
     // The length alone is enough to reject the message: none of its bytes were sent.
-    for length in [u32::MAX, (16 << 20) + 1] {
+    for length in [u32::MAX, (18 << 20) + 1] {
         let (sender, response) = raw::call(&fixture.channel, "/highwater.v1.ProduceService/ProduceStream");
         sender.send([&[0][..], &length.to_be_bytes()[..]].concat().into()).await.unwrap();
         let status = raw::ended(response.await).await;

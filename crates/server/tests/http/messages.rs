@@ -60,7 +60,7 @@ async fn a_compressed_body_is_decoded_within_the_limit_or_refused() {
     http.send("POST", "/v1/queues/orders/g/receive", gzip(b"{}")).await.is(200);
     let whole = gzip(b"[1]");
     for (coding, body, status, words) in [
-        ("gzip", gzip(&[b' '; 1 << 16]).repeat(200), 413, "allows 1048588 for a message (setting max.message.bytes)"),
+        ("gzip", gzip(&[b' '; 1 << 16]).repeat(300), 413, "allows 1048588 for a message (setting max.message.bytes)"),
         ("gzip", whole[..whole.len() - 1].to_vec(), 400, "not valid gzip"),
         ("gzip", [&whole[..], b"more"].concat(), 400, "not valid gzip"),
         ("gzip", b"[1]".to_vec(), 400, "not valid gzip"),
@@ -192,7 +192,7 @@ async fn a_body_that_does_not_arrive_gives_its_memory_back() {
     let head = format!("POST {PUBLISH} HTTP/1.1\r\nHost: node\r\nConnection: close\r\n");
     for (rest, status) in [
         ("Content-Length: 9000\r\n\r\nab", 408),
-        ("Content-Length: 9000000\r\n\r\n", 413),
+        ("Content-Length: 19000000\r\n\r\n", 413),
         ("Transfer-Encoding: chunked\r\n\r\n1\r\na\r\n1\r\nb\r\n0\r\n\r\n", 201),
     ] {
         assert_eq!(super::monitoring::ask(address, &format!("{head}{rest}")).await.status, status);
