@@ -64,6 +64,7 @@ use crate::shutdown::Shutdown;
 use crate::transactions::Transactions;
 use highwater_net::Tls;
 
+pub(crate) use contact::ISOLATED_AFTER;
 pub use error::{GroupName, StartError};
 pub use formation::{ClusterOptions, FormationError};
 pub(crate) use local_replicas::LocalReplicas;

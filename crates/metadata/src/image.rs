@@ -11,6 +11,8 @@
 //!   again.
 //! - `topics` and `names` hold the same topics.
 
+mod creations;
+mod holdings;
 mod snapshot;
 
 use std::collections::btree_map::Entry;
@@ -25,6 +27,8 @@ use highwater_types::{
 };
 use rpds::RedBlackTreeMapSync;
 
+use self::creations::Creations;
+pub(crate) use self::holdings::Holdings;
 use crate::assignment::Assignment;
 use crate::node::{Member, NodeRegistration};
 use crate::quota::{Limits, Quota};
@@ -43,6 +47,8 @@ pub struct MetadataImage {
     removed: Arc<BTreeMap<NodeId, NodeUuid>>,
     topics: RedBlackTreeMapSync<TopicName, Arc<Topic>>,
     names: RedBlackTreeMapSync<TopicId, TopicName>,
+    holdings: Holdings,
+    creations: Creations,
     producer_id_next: ProducerId,
     is_balancing: bool,
     feature_level: FeatureLevel,
@@ -207,6 +213,10 @@ impl MetadataImage {
         })
     }
 
+    pub(crate) const fn holdings(&self) -> &Holdings {
+        &self.holdings
+    }
+
     /// Returns the topics, sorted by name.
     pub fn topics(&self) -> impl ExactSizeIterator<Item = &Arc<Topic>> {
         self.topics.values()
@@ -237,6 +247,7 @@ impl MetadataImage {
             return false;
         }
         records.iter().for_each(|record| self.replay(record));
+        self.creations.note(index, records);
         self.revision = Some(index);
         true
     }
@@ -326,22 +337,27 @@ impl MetadataImage {
         if let Some(earlier) = self.topics.get(&topic.name).map(|topic| topic.id).filter(|id| *id != topic.id) {
             self.remove(earlier);
         }
+        self.topics.get(&topic.name).into_iter().for_each(|replayed| self.holdings.remove(replayed));
+        self.holdings.add(&topic);
         self.names.insert_mut(topic.id, topic.name.clone());
         self.topics.insert_mut(topic.name.clone(), topic);
     }
 
     fn remove(&mut self, topic: TopicId) {
-        if let Some(name) = self.names.get(&topic).cloned() {
-            self.names.remove_mut(&topic);
-            self.topics.remove_mut(&name);
-            self.topology.remove_topic(topic, &name);
+        if let Some(topic) = self.topic_by_id(topic).cloned() {
+            self.names.remove_mut(&topic.id);
+            self.topics.remove_mut(&topic.name);
+            self.holdings.remove(&topic);
+            self.topology.remove_topic(topic.id, &topic.name);
         }
     }
 
     fn change(&mut self, topic: TopicId, change: impl FnOnce(&mut Topic)) {
         let Some(name) = self.names.get(&topic) else { return };
         if let Some(topic) = self.topics.get_mut(name) {
+            self.holdings.remove(topic);
             change(Arc::make_mut(topic));
+            self.holdings.add(topic);
         }
     }
 }

@@ -18,6 +18,7 @@ use std::collections::BTreeMap;
 use highwater_types::NodeId;
 
 use crate::assignment::Assignment;
+use crate::image::Holdings;
 use crate::node::{Member, NodeState};
 use crate::racks::rack_mates;
 
@@ -125,6 +126,15 @@ impl Placement {
     pub fn new(places: impl IntoIterator<Item = Place>, replicas_per_node_max: usize, seed: u64) -> Self {
         let load = |place: Place| (place.node, Load { place, ..Load::default() });
         Self { nodes: places.into_iter().map(load).collect(), replicas_per_node_max, seed }
+    }
+
+    /// Counts all partitions of other topics at once.
+    pub(crate) fn count_others(&mut self, holdings: &Holdings) {
+        for (node, load) in &mut self.nodes {
+            let held = holdings.of(*node);
+            load.replicas += held.replicas;
+            load.leaders += held.leaders;
+        }
     }
 
     /// Counts a partition that the nodes hold already, of the placed topic (`is_own`) or of another one.

@@ -46,7 +46,7 @@ fn assignment(nodes: &[u64]) -> Assignment {
     Assignment::new(nodes.iter().copied().map(NodeId::new).collect())
 }
 
-fn registration(number: u64) -> NodeRegistration {
+pub(super) fn registration(number: u64) -> NodeRegistration {
     let uuid = NodeUuid::new(Uuid::from_u128(0xA0 + u128::from(number)));
     NodeRegistration { address: "127.0.0.1:7400".to_owned(), ..NodeRegistration::new(NodeId::new(number), uuid) }
 }
@@ -172,7 +172,7 @@ fn format_1_is_understood() {
 
 /// Checks that a value has the bytes of the fixture `tests/fixtures/{name}.hex`, whose text is `fixture`, and that these
 /// bytes give the value.
-fn check_bytes<T: Debug + PartialEq>(
+pub(super) fn check_bytes<T: Debug + PartialEq>(
     (name, fixture): (&str, &str),
     value: T,
     encoded: &[u8],
@@ -184,7 +184,7 @@ fn check_bytes<T: Debug + PartialEq>(
 }
 
 /// Checks a fixture that holds several values.
-fn check_list<T: Debug + PartialEq>(
+pub(super) fn check_list<T: Debug + PartialEq>(
     (name, fixture): (&str, &str),
     values: &[T],
     encode: impl Fn(&T) -> Bytes,

@@ -9,4 +9,5 @@
 
 mod formats;
 mod topics_doc;
+mod topology;
 mod transcripts;

@@ -75,6 +75,7 @@ impl Controller {
             Reply::Topic(topic) => writeln!(text, "reply {}", describe(&topic)).unwrap(),
             Reply::ProducerIds { first, count } => writeln!(text, "reply producer-ids {first} x {count}").unwrap(),
             Reply::Node { node } => writeln!(text, "reply node {node}").unwrap(),
+            Reply::Queue { .. } | Reply::Refused(_) => panic!("no script declares anything"),
         }
         text
     }

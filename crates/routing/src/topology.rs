@@ -18,6 +18,8 @@ pub mod limits;
 mod queue;
 mod request;
 mod route;
+#[cfg(test)]
+mod tests;
 mod trie;
 mod vhost;
 

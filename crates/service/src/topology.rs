@@ -8,6 +8,8 @@
 mod access;
 mod changes;
 mod owners;
+#[cfg(test)]
+mod tests;
 
 use std::sync::Arc;
 

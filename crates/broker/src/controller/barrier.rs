@@ -1,7 +1,7 @@
 //! Waits until the other nodes have applied the metadata of this one, so that a client can rely on a change at any node.
 //!
-//! A node that does not answer is awaited until it is fenced. By then it is down, or isolated and refuses its clients, and in
-//! both cases it gets the current metadata before it serves again.
+//! A node that does not answer is awaited until it is fenced, and has been silent for so long that it is down or refuses its
+//! clients. In both cases it gets the current metadata before it serves again.
 //!
 //! Bounded: a node that sends heartbeats but applies nothing delays changes once, and then only briefly until it has caught up.
 
@@ -17,8 +17,8 @@ use highwater_types::{FeatureLevel, NodeId};
 use tokio::time::{sleep, timeout};
 
 use super::ControllerHandle;
-use super::failure_detector::FRESH;
 use super::forward::revision_of;
+use crate::node::ISOLATED_AFTER;
 
 /// The longest wait for a node. It covers the election of a controller, and the silence after which that fences the node.
 const WAIT_MAX: Duration = Duration::from_secs(10);
@@ -75,10 +75,9 @@ impl ControllerHandle {
         }
     }
 
-    /// A node that has returned serves clients a moment before the controller unfences it.
+    /// A node that is cut off serves clients a moment after it is fenced, and again a moment before it is unfenced.
     fn may_serve(&self, node: NodeId) -> bool {
-        let peers = self.peers.get().filter(|peers| peers.is_connected(node));
-        let is_heard = peers.and_then(|peers| peers.heard(node)).is_some_and(|ago| ago < FRESH);
+        let is_heard = self.peers.get().and_then(|peers| peers.heard(node)).is_some_and(|ago| ago < ISOLATED_AFTER);
         self.image.borrow().member(node).is_some_and(|member| !member.is_fenced || is_heard)
     }
 

@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_groups::stream::{Command, GroupsImage};
 use highwater_metadata::MetadataImage;
-use highwater_types::TopicId;
+use highwater_types::{LogIndex, TopicId};
 
 /// The topics as last seen, to find the changes that the engine has to know.
 pub(super) struct Topics {
+    revision: Option<LogIndex>,
     counts: BTreeMap<TopicId, u32>,
     /// Topics that were deleted.
     gone: BTreeSet<TopicId>,
@@ -15,12 +16,16 @@ pub(super) struct Topics {
 
 impl Topics {
     pub(super) fn of(image: &MetadataImage) -> Self {
-        Self { counts: counts(image), gone: BTreeSet::new() }
+        Self { revision: image.revision(), counts: counts(image), gone: BTreeSet::new() }
     }
 
     /// Returns the changes since the last call. Images only get newer, so a topic that is missing now is deleted for
     /// good.
     pub(super) fn follow(&mut self, image: &MetadataImage) -> Vec<Command> {
+        if let Some(created) = image.only_created_since(std::mem::replace(&mut self.revision, image.revision())) {
+            self.counts.extend(created.map(|topic| (topic.id, topic.partition_count())));
+            return Vec::new();
+        }
         let before = std::mem::replace(&mut self.counts, counts(image));
         let gone: Vec<TopicId> = before.keys().filter(|topic| !self.counts.contains_key(topic)).copied().collect();
         self.gone.extend(&gone);

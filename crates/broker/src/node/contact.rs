@@ -35,6 +35,11 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// time, so that a node that was paused has time to connect again.
 const CHECKS_MAX: u32 = 7;
 
+/// The silence after which a node that is cut off has noticed that. Three checks are added, because the two ends of a link
+/// last heard each other at different times.
+pub(crate) const ISOLATED_AFTER: Duration =
+    crate::peer::SILENCE_MAX.saturating_add(CHECK_INTERVAL.saturating_mul(CHECKS_MAX + 3));
+
 /// The check at which an isolation needs a person, ten seconds after it began. The last node of a cluster that is being
 /// stopped is isolated, too.
 const WARNING_CHECK: u32 = CHECKS_MAX + 40;

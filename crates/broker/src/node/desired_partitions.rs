@@ -66,8 +66,17 @@ pub(super) enum Bootstrap {
 
 /// Returns everything that the image places on `node`.
 pub(super) fn desired_partitions(image: &MetadataImage, node: NodeId) -> BTreeMap<TopicPartition, DesiredPartition> {
+    desired_among(image.topics(), image, node)
+}
+
+/// Does the same for some topics of the image.
+pub(super) fn desired_among<'a>(
+    topics: impl Iterator<Item = &'a Arc<Topic>>,
+    image: &MetadataImage,
+    node: NodeId,
+) -> BTreeMap<TopicPartition, DesiredPartition> {
     let mut desired = BTreeMap::new();
-    for topic in image.topics() {
+    for topic in topics {
         for (partition, assignment) in topic.numbered_partitions() {
             if assignment.holds(node) {
                 let id = TopicPartition { topic: topic.id, partition };

@@ -27,7 +27,7 @@ use highwater_types::{NodeId, TopicPartition};
 use tokio::sync::watch;
 
 use super::conditions::{Conditions, DiskProbe, Signs};
-use super::desired_partitions::{Bootstrap, DesiredPartition, desired_partitions};
+use super::desired_partitions::{Bootstrap, DesiredPartition, desired_among, desired_partitions};
 use super::error::{GroupName, StartError};
 use super::idle_partitions::IdlePartitions;
 use super::partition_lifecycle::{FallbackBootstrap, OpenGroup, PartitionLifecycle};
@@ -167,17 +167,28 @@ impl Partitions {
         tokio::pin!(stop);
         let (mut images, mut is_current) = (self.spec.images.clone(), self.is_current.subscribe());
         let (mut has_freed_memory, mut to_reopen) = (self.running().len() > CONCURRENT_MAX, self.to_reopen.subscribe());
+        // Partitions that come one at a time leave as much free memory as those that come together.
+        let mut settled = self.running().len();
+        // The revision of the last current image that was carried out completely.
+        let mut reached = None;
         loop {
-            stream::iter(self.to_reopen.send_replace(Vec::new()))
-                .for_each_concurrent(CONCURRENT_MAX, |id| self.close(id))
-                .await;
+            let damaged = self.to_reopen.send_replace(Vec::new());
+            reached = reached.filter(|_| damaged.is_empty());
+            stream::iter(damaged).for_each_concurrent(CONCURRENT_MAX, |id| self.close(id)).await;
+
             let before = self.running().len();
+            let was_current = *is_current.borrow_and_update();
             let image = Arc::clone(&images.borrow_and_update());
-            is_current.mark_unchanged();
-            let failed = self.reconcile(&image).await;
+            let created = image.only_created_since(reached).map(|topics| desired_among(topics, &image, self.spec.node));
+            let failed = match created {
+                Some(created) => self.open_all(created).await,
+                None => self.reconcile(&image).await,
+            };
             let is_failed = failed.is_some();
+            reached = image.revision().filter(|_| was_current && !is_failed);
             self.spec.failures.upkeep.note("opening partitions", failed.map_or(Ok(()), Err));
-            has_freed_memory |= !(before..=before + CONCURRENT_MAX).contains(&self.running().len());
+            let count = self.running().len();
+            has_freed_memory |= count < before || count > settled + CONCURRENT_MAX;
             tokio::select! {
                 () = &mut stop => return,
                 changed = images.changed() => if changed.is_err() { return },
@@ -185,7 +196,7 @@ impl Partitions {
                 _asked = to_reopen.wait_for(|ids| !ids.is_empty()).map(drop) => {},
                 () = tokio::time::sleep(RETRY_PAUSE), if is_failed => {},
                 () = tokio::time::sleep(SETTLED_AFTER), if has_freed_memory && !is_simulated() => {
-                    has_freed_memory = false;
+                    (has_freed_memory, settled) = (false, count);
                     let _stopping = blocking(give_back_free_memory).await;
                 },
             }

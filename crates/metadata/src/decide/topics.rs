@@ -134,12 +134,12 @@ fn check_partition_count(asked: u32) -> Result<(), CommandError> {
 /// Creates a placement that knows the current replicas of all nodes; `own` is the topic that grows.
 fn place(image: &MetadataImage, own: Option<&Topic>, context: &Context) -> Placement {
     let mut placement = Placement::new(places(image), context.policy.replicas_per_node_max, context.seed);
-    for topic in image.topics() {
-        let is_own = own.is_some_and(|own| own.id == topic.id);
-        for assignment in &topic.partitions {
-            placement.count(assignment, is_own);
-        }
+    let mut others = image.holdings().clone();
+    if let Some(own) = own {
+        others.remove(own);
+        own.partitions.iter().for_each(|assignment| placement.count(assignment, true));
     }
+    placement.count_others(&others);
     placement
 }
 

@@ -130,7 +130,7 @@ fn check_reply(command: &Command, reply: &Reply, before: &MetadataImage, after: 
         }
         (command, reply) => panic!("{command:?} gave {reply:?}"),
     }
-    assert_eq!(after.topics.len(), after.names.len());
+    assert_eq!(after.topics.size(), after.names.size());
     check_assignments(before, after);
 }
 

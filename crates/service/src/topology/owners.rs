@@ -18,8 +18,10 @@ use crate::service::Service;
 const SWEEP_PAUSE: Duration = Duration::from_secs(1);
 /// The most queues that one command deletes.
 const DELETED_MAX: usize = 1_000;
-/// The longest wait for the controller to unfence a node that has just returned.
-const UNFENCE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The longest wait for the controller to fence a node that has failed, or to unfence one that has returned.
+const FENCING_TIMEOUT: Duration = Duration::from_secs(6);
+/// The pause between two checks whether a node can be reached again.
+const CHECK_PAUSE: Duration = Duration::from_millis(50);
 
 /// The connections of this start of the node.
 #[derive(Debug)]
@@ -76,11 +78,23 @@ impl Service {
         self.shutdown.token().run_until_cancelled(sweeps).await;
     }
 
-    /// Frees the name of a queue for a client that is quicker than the sweep.
+    /// Frees the name of a queue for a client that has reconnected sooner than the sweep or the controller deletes it.
     pub(super) async fn drop_if_orphaned(&self, vhost: &str, name: &str) -> Result<()> {
         match self.router.image().topology().queue(vhost, name) {
             Some(queue) if self.is_orphaned(queue) => self.drop_queue(queue.id).await,
-            _ => Ok(()),
+            Some(queue) => {
+                let _undecided = tokio::time::timeout(FENCING_TIMEOUT, self.until_reached_or_gone(queue)).await;
+                Ok(())
+            }
+            None => Ok(()),
+        }
+    }
+
+    async fn until_reached_or_gone(&self, queue: &Queue) {
+        let Home::Memory { node, .. } = queue.home else { return };
+        let exists = || self.router.image().topology().queue_by_id(queue.id).is_some();
+        while node != self.router.node() && !self.peers.is_connected(node) && exists() {
+            tokio::time::sleep(CHECK_PAUSE).await;
         }
     }
 
@@ -90,7 +104,7 @@ impl Service {
         if let Home::Memory { node, .. } = queue.home {
             let unfenced = self.router.until(|image| image.member(node).is_none_or(|member| !member.is_fenced));
             // The controller refuses the queue if the node is still fenced.
-            let _still_fenced = tokio::time::timeout(UNFENCE_TIMEOUT, unfenced).await;
+            let _still_fenced = tokio::time::timeout(FENCING_TIMEOUT, unfenced).await;
         }
     }
 

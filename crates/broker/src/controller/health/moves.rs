@@ -25,9 +25,13 @@ pub type MoveAges = BTreeMap<TopicPartition, Duration>;
 impl Moves {
     /// Notes the moves in each image. Never ends.
     pub(crate) async fn follow(self, mut images: watch::Receiver<Arc<MetadataImage>>, clock: Clock) {
+        let mut seen = None;
         loop {
             let image = Arc::clone(&images.borrow_and_update());
-            self.see(&image, clock.instant());
+            if image.only_created_since(seen).is_none() {
+                self.see(&image, clock.instant());
+            }
+            seen = image.revision();
             if images.changed().await.is_err() {
                 // The node is stopping.
                 return std::future::pending().await;
