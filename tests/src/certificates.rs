@@ -62,7 +62,7 @@ impl Certificates {
             .map(|(key, name)| (format!("tls.{key}"), self.file(name).to_string_lossy().into_owned()))
             .collect();
         settings.push(("tls.node_names".to_owned(), "highwater-node".to_owned()));
-        let plain = if also_plain { "cluster,grpc,http,kafka" } else { "" };
+        let plain = if also_plain { "cluster,grpc,http,kafka,amqp" } else { "" };
         settings.push(("tls.also_plain".to_owned(), plain.to_owned()));
         settings
     }

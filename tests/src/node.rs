@@ -91,6 +91,7 @@ impl Node {
             .arg(data)
             .args(["--listen", &format!("127.0.0.1:{port}")])
             .args(["--http-listen", "127.0.0.1:0", "--kafka-listen", "127.0.0.1:0"])
+            .args(["--amqp-listen", "127.0.0.1:0"])
             .args(peers)
             .args(arguments)
             .stdin(Stdio::null())
@@ -120,6 +121,15 @@ impl Node {
     #[must_use]
     pub fn address(&self) -> &str {
         &self.address
+    }
+
+    /// Returns the address for AMQP, as HOST:PORT.
+    ///
+    /// # Panics
+    /// If the node is not one of `highwater dev`, whose banner has the address.
+    #[must_use]
+    pub fn amqp_address(&self) -> &str {
+        self.banner.iter().find_map(|line| line.trim().strip_prefix("AMQP ")).expect("the banner names it").trim()
     }
 
     /// Returns the lines that the node printed before `ready`.

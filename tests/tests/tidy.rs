@@ -16,6 +16,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("oidc", &["types"]),
     ("storage", &["types"]),
     ("routing", &["types"]),
+    ("amqp-wire", &["routing"]),
     ("metadata", &["types", "routing"]),
     ("groups", &["types"]),
     ("proto", &[]),
@@ -30,10 +31,10 @@ const ARROWS: &[(&str, &[&str])] = &[
 
 /// The crates that a synchronous crate must not depend on.
 const ASYNC_CRATES: &[&str] = &["tokio", "tokio-util", "tokio-stream", "futures-util", "tonic", "openraft"];
-const SYNC: &[&str] = &["types", "storage", "routing", "metadata", "groups"];
+const SYNC: &[&str] = &["types", "storage", "routing", "amqp-wire", "metadata", "groups"];
 
 /// What a front may depend on. A crate that `ARROWS` does not list is a front, and only `server` may use it.
-const OF_FRONTS: &[&str] = &["types", "notation", "runtime", "net", "routing", "proto", "service"];
+const OF_FRONTS: &[&str] = &["types", "notation", "runtime", "net", "routing", "amqp-wire", "proto", "service"];
 
 /// The only file that may contain `unsafe`.
 const UNSAFE_FILE: &str = "crates/storage/src/disk/map.rs";

@@ -11,7 +11,7 @@ use std::path::Path;
 use clap::Args;
 use highwater_server::config::{Config, Sources};
 
-use self::node_settings::node_settings;
+use self::node_settings::{is_free_for, node_settings};
 use crate::args::DEFAULT_SERVER;
 use crate::error::CliError;
 use crate::logging::start_logging;
@@ -24,6 +24,8 @@ const QUIET: &str = "warn";
 const HTTP_ABOVE: u16 = 80;
 /// The default distance from the gRPC port to the Kafka port: 7400 and 9092.
 const KAFKA_ABOVE: u16 = 1692;
+/// The default distance from the gRPC port to the AMQP port: 7400 and 5672.
+const AMQP_BELOW: u16 = 1728;
 
 /// Arguments of `highwater dev`.
 #[derive(Debug, Args)]
@@ -47,7 +49,7 @@ fn node_count(text: &str) -> Result<u16, String> {
 
 /// Runs one node, or several, until the process is stopped.
 pub(crate) fn run(args: DevArgs) -> Result<(), CliError> {
-    let config = load(&args.node)?;
+    let config = load(&args.node, args.nodes)?;
     let is_chosen = config.settings().any(|setting| setting.key == "logging.filter" && setting.source != "default");
     let filter = if is_chosen { &config.logging.filter } else { QUIET };
     start_logging(filter, config.logging.format)?;
@@ -63,7 +65,7 @@ fn presets() -> Sources {
 }
 
 /// Loads the settings of one node. Its ports do not collide with those of other nodes on this machine.
-fn load(args: &NodeArgs) -> Result<Config, CliError> {
+fn load(args: &NodeArgs, nodes: u16) -> Result<Config, CliError> {
     // No other node joins a dev node, and the default cluster port may be in use on this machine.
     let sources = || presets().with_preset("dev", "cluster.listen", "127.0.0.1:0");
     let port = args.load(sources())?.grpc.listen.port();
@@ -72,6 +74,9 @@ fn load(args: &NodeArgs) -> Result<Config, CliError> {
         port => format!("127.0.0.1:{}", port.checked_add(ports).unwrap_or(0)),
     };
     let sources = sources().with_preset("dev", "http.listen", above(HTTP_ABOVE));
+    // RabbitMQ may run on this machine.
+    let amqp = port.checked_sub(AMQP_BELOW).filter(|first| is_free_for(nodes, *first)).unwrap_or(0);
+    let sources = sources.with_preset("dev", "amqp.listen", format!("127.0.0.1:{amqp}"));
     args.load(sources.with_preset("dev", "kafka.listen", above(KAFKA_ABOVE)))
 }
 
@@ -125,6 +130,7 @@ fn banner(nodes: &[NodeAddresses], data: &Path, name: &str) -> String {
     let http = addresses(nodes.iter().filter_map(|node| node.http));
     let pages = if http == "off" { "" } else { " (console in a browser, /v1, /metrics, /readyz)" };
     let kafka = kafka_line(nodes);
+    let amqp = addresses(nodes.iter().filter_map(|node| node.amqp));
     let (size, folders, options, durability) = match count {
         1 => {
             let durability = "fsynced: an acknowledged record is on this machine's disk and survives a crash";
@@ -143,6 +149,7 @@ Highwater {version}, {size} on this machine
 
   gRPC         {clients}
   Kafka        {kafka}
+  AMQP         {amqp}
   HTTP         {http}{pages}
   data         {data}{folders}
   durability   acknowledged = {durability}
@@ -186,7 +193,13 @@ mod tests {
     fn node(clients: u16, http: Option<u16>) -> NodeAddresses {
         let address = |port| SocketAddr::from(([127, 0, 0, 1], port));
         let kafka = http.map(|port| address(port + 1));
-        NodeAddresses { clients: address(clients), http: http.map(address), kafka, kafka_listeners: BTreeMap::new() }
+        NodeAddresses {
+            clients: address(clients),
+            http: http.map(address),
+            kafka,
+            kafka_listeners: BTreeMap::new(),
+            amqp: http.map(|port| address(port + 2)),
+        }
     }
 
     #[test]
@@ -199,6 +212,7 @@ mod tests {
             "{other}"
         );
         assert!(other.contains("Kafka        127.0.0.1:9999"), "{other}");
+        assert!(other.contains("AMQP         127.0.0.1:10000"), "{other}");
         let usual = banner(&[node(7400, None)], Path::new("d"), "highwater");
         assert!(usual.contains("HTTP         off") && usual.contains("Kafka        off"), "{usual}");
         assert!(!usual.contains("--server"), "{usual}");

@@ -20,11 +20,12 @@ const LIBRARIES: [&str; 11] =
 
 /// The crates of a node. A filter that names `highwater_broker`, the node itself, covers the others as well.
 const NODE: &str = "highwater_broker";
-const OTHERS: [&str; 7] = [
+const OTHERS: [&str; 8] = [
     "highwater_runtime",
     "highwater_replication",
     "highwater_service",
     "highwater_kafka",
+    "highwater_amqp",
     "highwater_grpc",
     "highwater_http",
     "highwater_server",
@@ -157,7 +158,8 @@ mod tests {
         assert_eq!(
             filter("highwater_broker=debug,highwater_kafka=warn"),
             "highwater_runtime=debug,highwater_replication=debug,highwater_service=debug,highwater_kafka=debug,\
-             highwater_grpc=debug,highwater_http=debug,highwater_server=debug,highwater_broker=debug,highwater_kafka=warn"
+             highwater_amqp=debug,highwater_grpc=debug,highwater_http=debug,highwater_server=debug,\
+             highwater_broker=debug,highwater_kafka=warn"
         );
     }
 

@@ -26,6 +26,9 @@ pub(crate) struct NodeArgs {
     /// The address for clients that speak the Kafka protocol; empty disables it [setting kafka.listen]
     #[arg(long, value_name = "IP:PORT")]
     kafka_listen: Option<String>,
+    /// The address for RabbitMQ's clients (AMQP 0-9-1); empty disables it [setting amqp.listen]
+    #[arg(long, value_name = "IP:PORT")]
+    amqp_listen: Option<String>,
     /// The address for other nodes [setting cluster.listen]
     #[arg(long, value_name = "IP:PORT")]
     peer_listen: Option<String>,
@@ -55,6 +58,7 @@ impl NodeArgs {
             ("--listen", "grpc.listen", &self.listen),
             ("--http-listen", "http.listen", &self.http_listen),
             ("--kafka-listen", "kafka.listen", &self.kafka_listen),
+            ("--amqp-listen", "amqp.listen", &self.amqp_listen),
             ("--peer-listen", "cluster.listen", &self.peer_listen),
             ("--log", "logging.filter", &self.log),
             ("--log-format", "logging.format", &self.log_format),

@@ -30,6 +30,8 @@ pub(crate) struct NodeAddresses {
     pub(crate) kafka: Option<SocketAddr>,
     /// The addresses of the named Kafka listeners.
     pub(crate) kafka_listeners: BTreeMap<String, SocketAddr>,
+    /// The address for AMQP, unless disabled.
+    pub(crate) amqp: Option<SocketAddr>,
 }
 
 impl NodeAddresses {
@@ -39,6 +41,7 @@ impl NodeAddresses {
             http: server.address_of("http"),
             kafka: server.address_of("kafka"),
             kafka_listeners: server.listeners_of("kafka").clone(),
+            amqp: server.address_of("amqp"),
         }
     }
 }

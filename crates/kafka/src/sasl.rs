@@ -152,7 +152,7 @@ impl Sasl {
                 }
             },
             Exchange::Plain => {
-                let (name, password) = password_of(message).map_err(failed)?;
+                let (name, password) = Guest::plain_credentials(message).map_err(failed)?;
                 match self.guest.login_with_password(name, password).await {
                     Err(error) if error.code.is_retryable() => return Ok(None),
                     login => (Bytes::new(), Some(login.map_err(failed)?)),
@@ -171,20 +171,6 @@ impl Sasl {
         }
         Ok(Some(answer))
     }
-}
-
-/// Returns the user and the password in the message of `PLAIN`.
-fn password_of(message: &[u8]) -> Result<(&str, &str), ApiError> {
-    let invalid = || ApiError::invalid("a PLAIN message must consist of NUL, the user name, NUL and the password");
-    let mut parts = std::str::from_utf8(message).map_err(|_| invalid())?.split('\0');
-    let (Some(acts_for), Some(name), Some(password), None) = (parts.next(), parts.next(), parts.next(), parts.next())
-    else {
-        return Err(invalid());
-    };
-    if !acts_for.is_empty() && acts_for != name {
-        return Err(ApiError::invalid("the authorization id must match the user name"));
-    }
-    Ok((name, password))
 }
 
 /// Returns the token in the first message of `OAUTHBEARER`: a header, and fields that end with 0x01 each.

@@ -12,5 +12,6 @@ pub(crate) fn all(config: &Config, resources: &Resources) -> Vec<Arc<dyn Front>>
         highwater_grpc::front(config.grpc_options(), resources),
         highwater_http::front(config.http_options(), resources),
         highwater_kafka::front(config.kafka_options(), resources),
+        highwater_amqp::front(resources),
     ]
 }

@@ -70,7 +70,13 @@ impl Ports {
             let entrance = Entrance { front, host: host.clone(), places, acceptor, closing };
             ports.entrances.push(entrance.clone());
             let Some(port) = settings.iter().find(|port| port.section == protocol.port.name) else { continue };
-            let (listeners, addresses) = listener::bind(port, entrance).await?;
+            let (listeners, addresses) = match listener::bind(port, entrance).await {
+                Err(error) if port.is_optional => {
+                    tracing::warn!("{error}; the node runs without this port. Set another address, or an empty one");
+                    continue;
+                }
+                bound => bound?,
+            };
             ports.addresses.insert(port.section, addresses);
             match protocol.is_monitored {
                 true => listeners.into_iter().for_each(|listener| drop(ports.monitored.tasks.spawn(listener.serve()))),

@@ -92,7 +92,7 @@ impl Partitions {
         let image = service.router.image();
         std::ptr::eq(self.image.as_ptr(), Arc::as_ptr(&image))
             && std::ptr::eq(self.login.as_ptr(), Arc::as_ptr(&service.request.session))
-            && service.is_valid(service.login(), &image)
+            && service.has_valid_login(&image)
             && service.check_contact("fetch").is_ok()
     }
 

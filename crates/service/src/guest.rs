@@ -135,6 +135,21 @@ impl Guest {
         Some(self.session_in(shared, login))
     }
 
+    /// Returns the user and the password in the message of the SASL mechanism `PLAIN`.
+    pub fn plain_credentials(message: &[u8]) -> Result<(&str, &str)> {
+        let invalid = || ApiError::invalid("a PLAIN message must consist of NUL, the user name, NUL and the password");
+        let mut parts = std::str::from_utf8(message).map_err(|_| invalid())?.split('\0');
+        let (Some(acts_for), Some(name), Some(password), None) =
+            (parts.next(), parts.next(), parts.next(), parts.next())
+        else {
+            return Err(invalid());
+        };
+        if !acts_for.is_empty() && acts_for != name {
+            return Err(ApiError::invalid("the authorization id must match the user name"));
+        }
+        Ok((name, password))
+    }
+
     /// Logs in with a password. Clients without a login may also send one while the cluster has no users.
     pub fn login_with_password<'a>(&'a self, name: &'a str, password: &'a str) -> BoxFuture<'a, Result<Session>> {
         Box::pin(async move {

@@ -59,7 +59,7 @@ impl Service {
         self.check_contact(action)?;
         let image = self.router.image();
         // A client may outlive its login, such as one that follows a topic for hours.
-        if !self.is_valid(self.login(), &image) {
+        if !self.has_valid_login(&image) {
             return Err(self.lost_login());
         }
         if self.may_in(&image, access) {
@@ -148,13 +148,25 @@ impl Service {
             let refused = |image: &MetadataImage| {
                 self.in_use().iter().find(|access| !self.may_in(image, access)).map(|access| self.denied(access))
             };
-            let is_over = |image: &MetadataImage| !self.is_valid(self.login(), image) || refused(image).is_some();
-            // Without an end, the login ends only by a change of the cluster's metadata.
-            let end = self.lifetime(self.login()).unwrap_or(Duration::MAX);
-            let _expired = tokio::time::timeout(end, self.router.until(is_over)).await;
+            let is_over = |image: &MetadataImage| !self.has_valid_login(image) || refused(image).is_some();
+            let mut renewals = self.request.session.renewals();
+            loop {
+                // Without an end, the login ends only by a change of the cluster's metadata.
+                let end = self.request.session.with_newest_login(|login| self.lifetime(login));
+                tokio::select! {
+                biased;
+                Ok(()) = renewals.changed() => {}
+                _expired = tokio::time::timeout(end.unwrap_or(Duration::MAX), self.router.until(is_over)) => break,
+                }
+            }
             let image = self.router.image();
-            refused(&image).filter(|_| self.is_valid(self.login(), &image)).unwrap_or_else(|| self.lost_login())
+            refused(&image).filter(|_| self.has_valid_login(&image)).unwrap_or_else(|| self.lost_login())
         })
+    }
+
+    /// Returns whether the client's login, or the one with which it was renewed, is still valid.
+    pub(crate) fn has_valid_login(&self, image: &MetadataImage) -> bool {
+        self.request.session.with_newest_login(|login| self.is_valid(login, image))
     }
 
     fn lost_login(&self) -> ApiError {

@@ -7,12 +7,13 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use highwater_types::QuotaKind;
+use tokio::sync::watch;
 
 use crate::front::Protocol;
 use crate::login::{Login, withdrawn};
 use crate::quotas::Throttle;
 use crate::service::{Service, Shared};
-use crate::{Client, Result};
+use crate::{ApiError, Client, Result};
 
 /// A login, with the address, the protocol and the listener of its connection. Cheap to clone; clones share state.
 #[derive(Clone, Debug)]
@@ -25,6 +26,8 @@ pub struct Session {
 pub(crate) struct SessionState {
     pub(crate) identity: Identity,
     pub(crate) throttle: Throttle,
+    /// The newest login of the same user, if the client has logged in again.
+    renewal: watch::Sender<Option<Login>>,
 }
 
 /// Who a client is, and how it has reached the node.
@@ -70,7 +73,17 @@ impl Identity {
 
 impl SessionState {
     pub(crate) fn new(identity: Identity) -> Arc<Self> {
-        Arc::new(Self { identity, throttle: Throttle::default() })
+        Arc::new(Self { identity, throttle: Throttle::default(), renewal: watch::Sender::new(None) })
+    }
+
+    /// Calls `read` with the login that decides how long the session is valid.
+    pub(crate) fn with_newest_login<T>(&self, read: impl FnOnce(&Login) -> T) -> T {
+        read(self.renewal.borrow().as_ref().unwrap_or(&self.identity.login))
+    }
+
+    /// Returns a receiver that is notified of later renewals.
+    pub(crate) fn renewals(&self) -> watch::Receiver<Option<Login>> {
+        self.renewal.subscribe()
     }
 }
 
@@ -91,12 +104,24 @@ impl Session {
         Box::pin(async move {
             self.throttled().await;
             let service = Service::new(Arc::clone(&self.shared), Arc::clone(&self.state), head);
-            if !service.is_valid(service.login(), &service.router.image()) {
+            if !service.has_valid_login(&service.router.image()) {
                 return Err(withdrawn());
             }
             service.pay(QuotaKind::RequestRate, || 1).await;
             Ok(Client::new(service))
         })
+    }
+
+    /// Keeps this session, and everything that was begun with it, valid for as long as a newer login is.
+    ///
+    /// # Errors
+    /// When that is the login of another user.
+    pub fn renew(&self, newer: &Self) -> Result<()> {
+        if newer.user() != self.user() {
+            return Err(ApiError::invalid("a connection cannot change its user; open a new connection"));
+        }
+        self.state.renewal.send_replace(Some(newer.state.identity.login.clone()));
+        Ok(())
     }
 
     /// Waits until the time is over that earlier answers have reported. The next request waits for it in any case, but

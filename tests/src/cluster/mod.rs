@@ -34,6 +34,8 @@ struct Member {
     log: PathBuf,
     client_address: String,
     kafka_address: String,
+    amqp_address: String,
+    amqp_port: u16,
     http_address: String,
     process: Option<Process>,
 }
@@ -99,6 +101,8 @@ impl Cluster {
         let client_address = self.network.add(End::Node(id), client_port).await;
         let peer_address = self.network.add(End::Node(id), peer_port).await;
         let kafka_address = self.network.add(End::Node(id), kafka_port).await;
+        let amqp_port = ports::free();
+        let amqp_address = self.network.add(End::Node(id), amqp_port).await;
         let http_address = format!("127.0.0.1:{}", ports::free());
         let file = |kind: &str| self.folder.path().join(format!("node-{id}{kind}"));
         let (data, config, log) = (file(""), file(".toml"), file(".log"));
@@ -108,8 +112,20 @@ impl Cluster {
              [cluster]\nlisten = \"127.0.0.1:{peer_port}\"\nadvertised = {peer_address:?}\n"
         );
         self.peers.insert(id, peer_address);
-        self.members
-            .insert(id, Member { data, config, log, client_address, kafka_address, http_address, process: None });
+        self.members.insert(
+            id,
+            Member {
+                data,
+                config,
+                log,
+                client_address,
+                kafka_address,
+                amqp_address,
+                amqp_port,
+                http_address,
+                process: None,
+            },
+        );
         text
     }
 
@@ -148,7 +164,12 @@ impl Cluster {
     /// If the node does not exist, or the binary cannot be started.
     pub fn spawn(&mut self, id: u64) {
         let member = self.members.get_mut(&id).expect("a node of this cluster");
-        let process = Process::spawn(&self.binary, &member.config, &member.log, &self.settings);
+        let mut settings = self.settings.clone();
+        // Earlier releases refuse a setting that they do not know.
+        if std::env::var_os("HIGHWATER_OLD_BINARY").is_none_or(|old| old != self.binary) {
+            settings.insert(0, ("amqp.listen".to_owned(), format!("127.0.0.1:{}", member.amqp_port)));
+        }
+        let process = Process::spawn(&self.binary, &member.config, &member.log, &settings);
         self.network.set_process(id, Some(process.pid()));
         member.process = Some(process);
     }
@@ -283,6 +304,15 @@ impl Cluster {
     #[must_use]
     pub fn kafka_addresses(&self) -> String {
         self.members.values().map(|member| member.kafka_address.as_str()).collect::<Vec<_>>().join(",")
+    }
+
+    /// Returns the address of a node for AMQP, which is that of its proxy.
+    ///
+    /// # Panics
+    /// If the node does not exist.
+    #[must_use]
+    pub fn amqp_address(&self, id: u64) -> &str {
+        &self.member(id).amqp_address
     }
 
     /// Returns the data directory of a node.

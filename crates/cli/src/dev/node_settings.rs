@@ -44,7 +44,7 @@ pub(super) fn node_settings(config: &Config, count: u16) -> Result<Vec<Settings>
             ("cluster.listen".to_owned(), peers),
             ("cluster.first_voters".to_owned(), voters.clone()),
         ];
-        for ClientPort { section, listen: main, advertised: own, listeners } in config.client_ports() {
+        for ClientPort { section, listen: main, advertised: own, listeners, .. } in config.client_ports() {
             let main = if section == "grpc" { clients.clone() } else { list(main.map(|main| moved(main.to_string()))) };
             settings.push((format!("{section}.listen"), main));
             settings.extend(own.map(|(key, address)| (key.to_owned(), moved(address))));
@@ -56,6 +56,11 @@ pub(super) fn node_settings(config: &Config, count: u16) -> Result<Vec<Settings>
         settings
     });
     Ok(nodes.collect())
+}
+
+/// Returns whether each of `count` nodes can listen on loopback, if the first one has this port.
+pub(super) fn is_free_for(count: u16, first: u16) -> bool {
+    (0..count).all(|number| TcpListener::bind(("127.0.0.1", first.saturating_add(number * PORTS_APART))).is_ok())
 }
 
 /// Moves the port of an address in the form HOST:PORT. No other node needs these addresses in advance, so port 0 may
@@ -99,6 +104,7 @@ mod tests {
         let three = |ports: [u16; 3]| ports.map(|port| format!("127.0.0.1:{port}"));
         assert_eq!(of_three("http.listen", &[]), three([7480, 7490, 7500]));
         assert_eq!(of_three("kafka.listen", &[]), three([9092, 9102, 9112]));
+        assert_eq!(of_three("amqp.listen", &[]), three([5672, 5682, 5692]));
         let free = [("grpc.listen", "127.0.0.1:0"), ("http.listen", "127.0.0.1:0")];
         assert_eq!(of_three("http.listen", &free), three([0; 3]));
         assert_eq!(of_three("http.listen", &[("http.listen", "")]), [""; 3]);

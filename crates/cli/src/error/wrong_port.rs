@@ -68,7 +68,11 @@ fn by_reason(reason: &str) -> Option<(&'static str, &'static str)> {
 }
 
 async fn by_asking(server: &str, uses_tls: bool) -> Option<(&'static str, &'static str)> {
-    if answer(server, HTTP_REQUEST).await.starts_with(b"HTTP/") {
+    let to_http = answer(server, HTTP_REQUEST).await;
+    if to_http.starts_with(b"AMQP") {
+        return Some(("is a port for RabbitMQ's clients (AMQP)", USE_GRPC));
+    }
+    if to_http.starts_with(b"HTTP/") {
         return Some(("is an HTTP port, such as that of the API and the console", USE_GRPC));
     }
     if answer(server, KAFKA_REQUEST).await.ends_with(b"port") {

@@ -121,7 +121,8 @@ fn join(fixture: &Fixture, data: &std::path::Path) -> Joined {
     let mut child = Command::new(BINARY)
         .args(["cluster", "join", "--server", fixture.node.address()])
         .args(
-            ["--listen", "--http-listen", "--kafka-listen", "--peer-listen"].map(|flag| format!("{flag}=127.0.0.1:0")),
+            ["--listen", "--http-listen", "--kafka-listen", "--amqp-listen", "--peer-listen"]
+                .map(|flag| format!("{flag}=127.0.0.1:0")),
         )
         .arg("--data")
         .arg(data)

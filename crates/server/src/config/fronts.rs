@@ -15,13 +15,21 @@ pub struct ClientPort {
     pub advertised: Option<(&'static str, String)>,
     /// Additional listeners.
     pub listeners: Vec<NamedListener>,
+    /// True if the node runs without this front when its address cannot be bound.
+    pub is_optional: bool,
 }
 
 impl Config {
     /// Returns the addresses of every front.
     #[must_use]
     pub fn client_ports(&self) -> Vec<ClientPort> {
-        let port = |section, listen| ClientPort { section, listen, advertised: None, listeners: Vec::new() };
+        let port = |section, listen| ClientPort {
+            section,
+            listen,
+            advertised: None,
+            listeners: Vec::new(),
+            is_optional: false,
+        };
         vec![
             ClientPort {
                 advertised: self.node.advertised.clone().map(|address| ("node.advertised", address)),
@@ -34,6 +42,7 @@ impl Config {
                 listeners: self.kafka.listeners.clone(),
                 ..port("kafka", self.kafka.listen)
             },
+            ClientPort { is_optional: self.amqp.is_optional, ..port("amqp", self.amqp.listen) },
         ]
     }
 

@@ -52,6 +52,8 @@ pub struct Config {
     pub http: HttpConfig,
     /// The Kafka front.
     pub kafka: KafkaConfig,
+    /// The AMQP front.
+    pub amqp: AmqpConfig,
     /// The node's place in the cluster.
     pub cluster: ClusterConfig,
     /// The encryption of connections; `None` if there is none.
@@ -124,6 +126,15 @@ pub struct KafkaConfig {
     pub listeners: Vec<NamedListener>,
     /// True if a topic is created when a client requests it and it does not exist.
     pub auto_create_topics: bool,
+}
+
+/// The AMQP front.
+#[derive(Clone, Debug)]
+pub struct AmqpConfig {
+    /// The address to listen on; `None` switches the front off.
+    pub listen: Option<SocketAddr>,
+    /// True if nobody has chosen the address, so that the node also starts without it.
+    pub is_optional: bool,
 }
 
 /// An additional, named listener for the gRPC API or for Kafka's protocol.

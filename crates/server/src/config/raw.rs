@@ -156,6 +156,14 @@ options! {
         /// port can read, write and delete everything.
         allow_insecure_network: bool = "false";
     }
+    amqp: Amqp {
+        /// The address for RabbitMQ's clients (AMQP 0-9-1), as IP:PORT; port 0 chooses a free port. Empty: AMQP is off.
+        /// "auto": 127.0.0.1:5672; if another program has that port, the node logs a warning and runs without AMQP.
+        listen: Auto<String> = "\"auto\"";
+        /// Allows listening on an address that other machines can reach without certificates or users. Anyone who can
+        /// reach the port can read, write and delete every queue.
+        allow_insecure_network: bool = "false";
+    }
     cluster: Cluster {
         /// The address for connections from other nodes, as IP:PORT; port 0 chooses a free port. Keep clients away from
         /// this port.
@@ -199,7 +207,7 @@ options! {
         /// everything but health checks. Empty: no client certificate is required.
         client_authority: String = "\"\"";
         /// The listeners that also accept plaintext connections while a running cluster is migrated to TLS: "cluster",
-        /// "grpc", "http" or "kafka". In an environment variable or a flag, use a comma-separated list.
+        /// "grpc", "http", "kafka" or "amqp". In an environment variable or a flag, use a comma-separated list.
         also_plain: List = "[]";
     }
     auth: Auth {
@@ -260,7 +268,7 @@ options! {
         /// limit, nothing more is read from clients until some requests are answered. "auto": half of
         /// `limits.memory_bytes`. From 32MiB to three quarters of `limits.memory_bytes`, and below 4GiB.
         produce_in_flight_bytes: Auto<ByteSize> = "\"auto\"";
-        /// The maximum number of client connections for each of gRPC, HTTP and Kafka's protocol, from 1 to 65536.
+        /// The maximum number of client connections for each of gRPC, HTTP, AMQP and Kafka's protocol, from 1 to 65536.
         /// Further ones are closed at once. A low open file limit reduces this number, so that the log has enough
         /// files; `highwater config` shows the result.
         connections: u32 = "10000";

@@ -20,8 +20,8 @@ use super::raw::{self, Raw};
 use super::units::{Auto, ByteSize, List, Period};
 use super::values::{settings_of, wrong_type};
 use super::{
-    AuthConfig, ClusterConfig, Config, DataConfig, GrpcConfig, HttpConfig, KafkaConfig, LimitsConfig, LoggingConfig,
-    NamedListener, NodeConfig, Setting, TlsConfig, TopicConfig,
+    AmqpConfig, AuthConfig, ClusterConfig, Config, DataConfig, GrpcConfig, HttpConfig, KafkaConfig, LimitsConfig,
+    LoggingConfig, NamedListener, NodeConfig, Setting, TlsConfig, TopicConfig,
 };
 use super::{files, listeners};
 
@@ -61,6 +61,7 @@ pub(super) fn resolve(layers: Vec<Layer>) -> Result<Config, ConfigError> {
         grpc,
         http: check.http(&raw.http)?,
         kafka: check.kafka(&raw.kafka)?,
+        amqp: check.amqp(&raw.amqp)?,
         cluster,
         tls: check.tls.clone(),
         auth: check.auth.clone(),
@@ -131,6 +132,16 @@ impl Check {
         let lists = [&raw.listeners, &raw.advertised_listeners];
         let listeners = self.listeners("kafka", listeners::KAFKA, lists, raw.allow_insecure_network)?;
         Ok(KafkaConfig { listen: Some(listen), advertised, listeners, auto_create_topics })
+    }
+
+    fn amqp(&mut self, raw: &raw::Amqp) -> Result<AmqpConfig, ConfigError> {
+        let key = "amqp.listen";
+        let listen = match &raw.listen {
+            Auto::Auto => Some(self.chose(key, SocketAddr::from(([127, 0, 0, 1], 5672)))),
+            Auto::Value(listen) if listen.is_empty() => None,
+            Auto::Value(listen) => Some(self.listen("amqp", key, listen, raw.allow_insecure_network)?),
+        };
+        Ok(AmqpConfig { listen, is_optional: matches!(raw.listen, Auto::Auto) })
     }
 
     fn cluster(&self, raw: raw::Cluster) -> Result<ClusterConfig, ConfigError> {

@@ -163,6 +163,15 @@ fn the_kafka_front_is_switched_off_by_an_empty_address_and_needs_one_that_can_be
 }
 
 #[test]
+fn only_the_default_amqp_port_is_optional() {
+    let of = |text| from_file(text).map(|config| (config.amqp.listen.map(|at| at.port()), config.amqp.is_optional));
+    assert_eq!(of("").unwrap(), (Some(5672), true));
+    assert_eq!(of("[amqp]\nlisten = '127.0.0.1:5672'").unwrap(), (Some(5672), false));
+    assert_eq!(of("[amqp]\nlisten = ''").unwrap(), (None, false));
+    assert!(message(from_file("[amqp]\nlisten = '0.0.0.0:5672'")).contains("amqp.allow_insecure_network = true"));
+}
+
+#[test]
 fn kafka_listeners_have_names_of_their_own_and_an_address_that_can_be_told() {
     let of = |lists: &str| from_file(&format!("[kafka]\nallow_insecure_network = true\n{lists}"));
     let both = "listeners = ['out://0.0.0.0:9094', 'in://127.0.0.1:9095']\nadvertised_listeners = ['out://log1.example:19094']";

@@ -1,0 +1,155 @@
+//! The life of a connection, from its first bytes to its end.
+//!
+//! Invariant: however a connection ends, the complete messages and the acks that were read from it take effect, unless
+//! their channel has failed before them.
+
+use std::io;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_amqp_wire::{Code, Exception, Method};
+use highwater_net::WriteHalf;
+use highwater_runtime::Seldom;
+use highwater_runtime::admission::AdmissionError;
+use highwater_runtime::shutdown::Shutdown;
+use highwater_service::front::Connection;
+use tokio::io::AsyncWriteExt;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use crate::dispatch::Dispatcher;
+use crate::front::Amqp;
+use crate::handshake::{Handshake, Opened, agree_on_protocol};
+use crate::input::Input;
+use crate::limits::HANDSHAKE_TIMEOUT;
+use crate::link::Link;
+use crate::outbox::Outbox;
+
+/// How long the node waits for a client to take notice that it closes the connection.
+pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The reason why a connection ends.
+pub(crate) enum End {
+    /// The client has sent `connection.close`.
+    Requested,
+    /// The node closes the connection, and tells the client why.
+    Failed(Exception),
+    /// The client is gone.
+    Broken(io::Error),
+}
+
+impl From<Exception> for End {
+    fn from(exception: Exception) -> Self {
+        Self::Failed(exception)
+    }
+}
+
+impl From<io::Error> for End {
+    fn from(error: io::Error) -> Self {
+        Self::Broken(error)
+    }
+}
+
+/// Returns the error for a closed budget. Nothing asks a budget for more than its total.
+pub(crate) fn not_admitted(error: AdmissionError) -> Exception {
+    Exception::new(Code::ConnectionForced, error.to_string())
+}
+
+fn shutdown() -> Exception {
+    Exception::new(Code::ConnectionForced, "broker forced connection closure with reason 'shutdown'")
+}
+
+/// Both directions of a connection.
+struct Socket {
+    input: Input,
+    outbox: Arc<Outbox>,
+    writer: JoinSet<WriteHalf>,
+}
+
+/// Serves a connection until one side ends it.
+pub(crate) async fn serve(front: Arc<Amqp>, connection: Connection) {
+    let Connection { mut stream, peer, guest, closing, .. } = connection;
+    if let Err(end) = opening(&closing, agree_on_protocol(&mut stream)).await {
+        return front.log(peer, &end);
+    }
+    let (is_encrypted, has_certificate) = (stream.is_encrypted(), stream.has_certificate());
+    let (receiving, sending) = stream.into_split();
+    let mut socket = Socket { input: Input::new(receiving), outbox: Arc::default(), writer: JoinSet::new() };
+    socket.writer.spawn(Arc::clone(&socket.outbox).write_to(sending));
+
+    let (input, outbox) = (&mut socket.input, &socket.outbox);
+    let handshake = Handshake { input, outbox, guest: &guest, address: peer, is_encrypted, has_certificate };
+    // On the heap, so that an open connection does not keep the memory of its handshake.
+    let Opened { terms, session, connection } = match opening(&closing, Box::pin(handshake.run())).await {
+        Ok(opened) => opened,
+        Err(end) => {
+            front.log(peer, &end);
+            return socket.close(&end, CLOSE_TIMEOUT).await;
+        }
+    };
+    let mut heart = JoinSet::new();
+    if let Some(interval) = terms.heartbeat {
+        heart.spawn(Arc::clone(outbox).beat(interval));
+    }
+
+    let (failures, mut failure) = mpsc::channel(1);
+    let (ended, stopping) = (Seldom::new(connection.ended()), Seldom::new(closing.requested()));
+    let link = Link::new(Arc::clone(&front), terms, session, Arc::clone(outbox), failures);
+    let mut dispatcher = Dispatcher::new(Arc::new(link), connection, guest);
+    let end = tokio::select! {
+        biased;
+        () = stopping => End::Failed(shutdown()),
+        refusal = ended => End::Failed(refusal.into()),
+        Some(exception) = failure.recv() => End::Failed(exception),
+        Err(end) = dispatcher.run(&mut socket.input) => end,
+    };
+    front.log(peer, &end);
+    socket.outbox.end();
+    let mut finishing = pin!(dispatcher.finish());
+    if matches!(end, End::Requested) {
+        // The answer tells the client that its messages are stored, and that its exclusive queues are gone.
+        finishing.await;
+        socket.close(&failure.try_recv().map_or(end, End::Failed), front.client_timeout).await;
+    } else if timeout(CLOSE_TIMEOUT, &mut finishing).await.is_ok() {
+        socket.close(&end, CLOSE_TIMEOUT).await;
+    } else {
+        // The client should not wait any longer before it turns to another node.
+        tokio::join!(socket.close(&end, CLOSE_TIMEOUT), finishing);
+    }
+}
+
+/// Runs a step of the handshake, unless it takes too long or the node stops.
+async fn opening<T>(closing: &Shutdown, step: impl Future<Output = Result<T, End>>) -> Result<T, End> {
+    tokio::select! {
+        result = step => result,
+        () = closing.requested() => Err(shutdown().into()),
+        () = sleep(HANDSHAKE_TIMEOUT) => Err(io::Error::other("the handshake timed out").into()),
+    }
+}
+
+impl Socket {
+    /// Sends the remaining frames and the last one, as far as the client takes them within `patience`.
+    async fn close(mut self, end: &End, patience: Duration) {
+        let last = match end {
+            End::Requested => Some(Method::ConnectionCloseOk),
+            End::Failed(exception) => Some(exception.close_connection()),
+            End::Broken(_) => None,
+        };
+        self.outbox.seal(last.as_ref());
+        let closing = async {
+            if matches!(end, End::Failed(_)) {
+                self.input.until_closed().await;
+            }
+            if let Some(Ok(mut stream)) = self.writer.join_next().await {
+                // Some clients report an error if the socket is closed before they have handled the answer.
+                if matches!(end, End::Requested) {
+                    let _in_time = timeout(CLOSE_TIMEOUT, self.input.until_closed()).await;
+                }
+                let _closed = stream.shutdown().await;
+            }
+        };
+        let _in_time = timeout(patience, closing).await;
+    }
+}

@@ -1,0 +1,174 @@
+//! The opening of a connection: the version of the protocol, the login, the limits, and the virtual host.
+
+use std::io;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use highwater_amqp_wire::{Code, Exception, FRAME_BYTES_MIN, Frame, FrameKind, Method, PROTOCOL_HEADER};
+use highwater_net::Stream;
+use highwater_routing::refusal::Refusal;
+use highwater_routing::table::{Table, Value};
+use highwater_service::messaging::{Connection, Peer};
+use highwater_service::{Guest, RequestHead, Session};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::time::timeout;
+
+use crate::connection::{CLOSE_TIMEOUT, End};
+use crate::input::Input;
+use crate::limits::{CHANNELS_MAX, FRAME_BYTES_MAX, HANDSHAKE_FRAME_BYTES_MAX, HEARTBEAT_SECONDS};
+use crate::login;
+use crate::outbox::Outbox;
+
+/// The header of AMQP 0-9, which some clients of 0-9-1 send.
+const OLDER_HEADER: &[u8; 8] = b"AMQP\x01\x01\x00\x09";
+
+const BLOCKED: &str = "connection.blocked";
+const CANCEL_NOTIFY: &str = "consumer_cancel_notify";
+const CAPABILITIES: [&str; 9] = [
+    "authentication_failure_close",
+    "basic.nack",
+    BLOCKED,
+    CANCEL_NOTIFY,
+    "consumer_priorities",
+    "direct_reply_to",
+    "exchange_exchange_bindings",
+    "per_consumer_qos",
+    "publisher_confirms",
+];
+
+/// What the client and the node have agreed on.
+pub(crate) struct Terms {
+    pub(crate) channel_max: u16,
+    pub(crate) frame_max: u32,
+    pub(crate) heartbeat: Option<Duration>,
+    /// True if the client understands `connection.blocked`.
+    pub(crate) hears_blocked: bool,
+    /// True if the client understands a `basic.cancel` from the server.
+    pub(crate) hears_cancel: bool,
+    /// The name that the client gives its connection, which selects quotas like the client id of other protocols.
+    pub(crate) name: String,
+}
+
+/// An open connection.
+pub(crate) struct Opened {
+    pub(crate) terms: Terms,
+    pub(crate) session: Session,
+    pub(crate) connection: Connection,
+}
+
+/// A connection that is not open yet.
+pub(crate) struct Handshake<'a> {
+    pub(crate) input: &'a mut Input,
+    pub(crate) outbox: &'a Outbox,
+    pub(crate) guest: &'a Guest,
+    pub(crate) address: Option<SocketAddr>,
+    pub(crate) is_encrypted: bool,
+    pub(crate) has_certificate: bool,
+}
+
+/// Reads the first bytes of a connection. A client of another protocol is told which one this port speaks.
+pub(crate) async fn agree_on_protocol(stream: &mut Stream) -> Result<(), End> {
+    let mut header = [0; 8];
+    stream.read_exact(&mut header).await?;
+    if [PROTOCOL_HEADER, OLDER_HEADER].contains(&&header) {
+        return Ok(());
+    }
+    stream.write_all(PROTOCOL_HEADER).await?;
+    stream.shutdown().await?;
+    // Unread bytes would reset the connection.
+    let _drained = timeout(CLOSE_TIMEOUT, tokio::io::copy(stream, &mut tokio::io::sink())).await;
+    Err(match header.starts_with(b"AMQP") {
+        true => Exception::new(
+            Code::NotImplemented,
+            "the client needs another version of AMQP, such as 1.0; use a client for 0-9-1",
+        )
+        .into(),
+        false => io::Error::other("the client does not speak AMQP").into(),
+    })
+}
+
+impl Handshake<'_> {
+    pub(crate) async fn run(mut self) -> Result<Opened, End> {
+        self.outbox.send(0, &start(self.has_certificate));
+        let Method::ConnectionStartOk { properties, mechanism, response, .. } = self.next().await? else {
+            return Err(expected("connection.start_ok"));
+        };
+        let (name, product) = (text_of(&properties, "connection_name"), text_of(&properties, "product"));
+        let [hears_blocked, hears_cancel] = [BLOCKED, CANCEL_NOTIFY].map(|name| has_capability(&properties, name));
+        drop(properties);
+        let session = login::log_in(self.guest, &mechanism, &response).await?;
+
+        let (channel_max, frame_max) = (CHANNELS_MAX, FRAME_BYTES_MAX);
+        self.outbox.send(0, &Method::ConnectionTune { channel_max, frame_max, heartbeat: HEARTBEAT_SECONDS });
+        let Method::ConnectionTuneOk { channel_max, frame_max, heartbeat } = self.next().await? else {
+            return Err(expected("connection.tune_ok"));
+        };
+        let terms = Terms {
+            channel_max: negotiate("channel_max", channel_max, 1, CHANNELS_MAX)?,
+            frame_max: negotiate("frame_max", frame_max, FRAME_BYTES_MIN, FRAME_BYTES_MAX)?,
+            heartbeat: (heartbeat > 0).then(|| Duration::from_secs(heartbeat.into())),
+            hears_blocked,
+            hears_cancel,
+            name: name.clone(),
+        };
+
+        let open = self.next().await?;
+        let Method::ConnectionOpen { vhost } = &open else { return Err(expected("connection.open")) };
+        let client = session.request(RequestHead { client_id: &name, ..RequestHead::default() }).await;
+        let host = client.map_err(Refusal::from).and_then(|client| client.virtual_host(vhost));
+        let host = host.map_err(|refusal| Exception::from(refusal).caused_by(open.id()))?;
+        let connection = host.connect(Peer { address: self.address, name, product, is_encrypted: self.is_encrypted });
+        self.outbox.send(0, &Method::ConnectionOpenOk);
+        Ok(Opened { terms, session, connection })
+    }
+
+    async fn next(&mut self) -> Result<Method, End> {
+        loop {
+            match self.input.next(HANDSHAKE_FRAME_BYTES_MAX)? {
+                None => self.input.fill().await?,
+                Some(Frame { kind: FrameKind::Heartbeat, .. }) => {}
+                Some(Frame { kind: FrameKind::Method, channel: 0, payload }) => {
+                    return match Method::decode(payload)? {
+                        Method::ConnectionClose { .. } => Err(End::Requested),
+                        method => Ok(method),
+                    };
+                }
+                Some(_) => return Err(Exception::new(Code::UnexpectedFrame, "the connection is not open yet").into()),
+            }
+        }
+    }
+}
+
+fn start(has_certificate: bool) -> Method {
+    let properties = Table::from([
+        ("capabilities", Value::Table(CAPABILITIES.map(|name| (name, Value::Bool(true))).into())),
+        ("platform", "Rust".into()),
+        ("product", "Highwater".into()),
+        ("version", env!("CARGO_PKG_VERSION").into()),
+    ]);
+    let mechanisms = login::mechanisms(has_certificate).into();
+    Method::ConnectionStart { major: 0, minor: 9, properties, mechanisms, locales: "en_US".into() }
+}
+
+fn expected(method: &str) -> End {
+    Exception::new(Code::CommandInvalid, format!("expected '{method}'")).into()
+}
+
+fn text_of(properties: &Table, name: &str) -> String {
+    properties.get(name).and_then(Value::as_str).unwrap_or_default().to_owned()
+}
+
+fn has_capability(properties: &Table, name: &str) -> bool {
+    matches!(properties.get("capabilities"), Some(Value::Table(all)) if all.get(name) == Some(&Value::Bool(true)))
+}
+
+/// Checks a limit that the client has chosen. With zero, it has no limit of its own.
+fn negotiate<T: Copy + Into<u32>>(name: &str, chosen: T, min: u32, max: T) -> Result<T, Exception> {
+    let problem = match chosen.into() {
+        0 => return Ok(max),
+        low if low < min => format!("{low} is lower than the minimum allowed value ({min})"),
+        high if high > max.into() => format!("{high} is higher than the maximum allowed value ({})", max.into()),
+        _ => return Ok(chosen),
+    };
+    Err(Exception::new(Code::NotAllowed, format!("negotiated {name} = {problem}")))
+}

@@ -1,0 +1,33 @@
+//! The limits of a connection. `docs/rabbitmq.md` states them for users.
+
+use std::time::Duration;
+
+use highwater_routing::message::BODY_BYTES_MAX;
+
+/// The time that a client has from its first byte until its connection is open.
+pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The size of a frame during the handshake, which leaves room for a large token.
+pub(crate) const HANDSHAKE_FRAME_BYTES_MAX: u32 = 64 << 10;
+
+/// The size of a frame. A client may choose less.
+pub(crate) const FRAME_BYTES_MAX: u32 = 128 << 10;
+/// The number of open channels. A client may choose fewer.
+pub(crate) const CHANNELS_MAX: u16 = 2_047;
+/// The interval of heartbeats that the node proposes. The client decides.
+pub(crate) const HEARTBEAT_SECONDS: u16 = 60;
+
+/// The announced size of all incomplete messages. Beyond it, the connection is closed.
+pub(crate) const PARTIAL_BYTES_MAX: usize = 4 * BODY_BYTES_MAX;
+/// The received bytes of incomplete messages that do not count against the node's budget for large messages.
+pub(crate) const PARTIAL_BYTES_FREE: usize = 1 << 20;
+/// The methods and messages that wait for their channels. Beyond it, the socket is not read. So this is also how far acks
+/// can overtake the messages of a blocked publisher.
+pub(crate) const BACKLOG_BYTES_MAX: usize = 2 << 20;
+/// The messages that are published and not yet stored. Beyond it, the publisher waits.
+pub(crate) const UNCONFIRMED_BYTES_MAX: usize = 16 << 20;
+/// The frames that wait for the socket. Beyond it, deliveries and answers wait.
+pub(crate) const UNSENT_BYTES_MAX: usize = 256 << 10;
+
+/// A publisher is told that it is blocked once it has waited this long. Shorter waits are normal under load, and some
+/// clients fail their calls while they are blocked.
+pub(crate) const BLOCKED_AFTER: Duration = Duration::from_secs(1);

@@ -1,0 +1,115 @@
+//! What the tasks of an open connection share: its terms, its outbox, and the budgets for its messages.
+
+use std::pin::pin;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use highwater_amqp_wire::{Exception, Method};
+use highwater_routing::refusal::Refusal;
+use highwater_runtime::admission::{ByteBudget, BytePermit};
+use highwater_service::{RequestHead, Session};
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+
+use crate::connection::not_admitted;
+use crate::front::Amqp;
+use crate::handshake::Terms;
+use crate::limits::{BLOCKED_AFTER, UNCONFIRMED_BYTES_MAX};
+use crate::outbox::Outbox;
+
+pub(crate) struct Link {
+    pub(crate) front: Arc<Amqp>,
+    pub(crate) terms: Terms,
+    pub(crate) session: Session,
+    pub(crate) outbox: Arc<Outbox>,
+    unconfirmed: ByteBudget,
+    /// The number of tasks that hold a [`Blocked`].
+    blocked: Mutex<usize>,
+    failures: mpsc::Sender<Exception>,
+}
+
+/// The connection counts as blocked while one of these exists.
+pub(crate) struct Blocked<'a>(&'a Link);
+
+/// Waits for `bytes` of a budget. Something that is larger than the budget takes all of it.
+pub(crate) async fn take(budget: &ByteBudget, bytes: usize) -> Result<BytePermit, Exception> {
+    match budget.try_acquire(bytes) {
+        Some(permit) => Ok(permit),
+        None => budget.acquire(bytes.min(budget.total())).await.map_err(not_admitted),
+    }
+}
+
+impl Link {
+    pub(crate) fn new(
+        front: Arc<Amqp>,
+        terms: Terms,
+        session: Session,
+        outbox: Arc<Outbox>,
+        failures: mpsc::Sender<Exception>,
+    ) -> Self {
+        // A publisher whose queue has no leader must leave most of a small node's budget to the others.
+        let unconfirmed = ByteBudget::new(UNCONFIRMED_BYTES_MAX.min(front.produce_budget.total() / 4));
+        Self { front, terms, session, outbox, unconfirmed, blocked: Mutex::new(0), failures }
+    }
+
+    /// Closes the connection. Only the first error counts.
+    pub(crate) fn fail(&self, exception: Exception) {
+        let _is_first = self.failures.try_send(exception);
+    }
+
+    /// Waits until an answer can be sent.
+    pub(crate) async fn room(&self) -> Result<(), Exception> {
+        if self.outbox.takes_deliveries() { Ok(()) } else { self.outbox.room_within(self.front.client_timeout).await }
+    }
+
+    /// Charges a request to the client's quota, and waits if that is used up.
+    pub(crate) async fn charge_request(&self) -> Result<(), Refusal> {
+        self.session.request(RequestHead { client_id: &self.terms.name, ..RequestHead::default() }).await?;
+        Ok(())
+    }
+
+    /// Returns the permits for a message until it is stored, if they are free now.
+    pub(crate) fn try_admit(&self, bytes: usize) -> Option<Vec<BytePermit>> {
+        Some(vec![self.unconfirmed.try_acquire(bytes)?, self.front.produce_budget.try_acquire(bytes)?])
+    }
+
+    /// Waits for the same permits.
+    pub(crate) async fn admit(&self, bytes: usize) -> Result<Vec<BytePermit>, Exception> {
+        let own = take(&self.unconfirmed, bytes).await?;
+        Ok(vec![own, take(&self.front.produce_budget, bytes).await?])
+    }
+
+    /// Tells the client that it is blocked.
+    pub(crate) fn block(&self) -> Blocked<'_> {
+        let mut count = self.blocked.lock().unwrap_or_else(PoisonError::into_inner);
+        *count += 1;
+        if *count == 1 && self.terms.hears_blocked {
+            let reason = "messages arrive faster than the node stores them, or than the quota allows".to_owned();
+            self.outbox.send(0, &Method::ConnectionBlocked { reason });
+        }
+        Blocked(self)
+    }
+
+    /// Waits for a step of publishing, and tells the client that it is blocked if that lasts.
+    pub(crate) async fn blocking<T>(&self, step: impl Future<Output = T>) -> T {
+        let mut step = pin!(step);
+        // Most steps do not wait at all, and need no timer.
+        if let Some(done) = futures_util::future::poll_immediate(&mut step).await {
+            return done;
+        }
+        if let Ok(done) = timeout(BLOCKED_AFTER, &mut step).await {
+            return done;
+        }
+        let _blocked = self.block();
+        step.await
+    }
+}
+
+impl Drop for Blocked<'_> {
+    fn drop(&mut self) {
+        let mut count = self.0.blocked.lock().unwrap_or_else(PoisonError::into_inner);
+        *count -= 1;
+        if *count == 0 && self.0.terms.hears_blocked {
+            self.0.outbox.send(0, &Method::ConnectionUnblocked);
+        }
+    }
+}

@@ -1,0 +1,65 @@
+//! The SASL mechanisms, and the renewal of a login. The service checks the passwords.
+
+use bytes::Bytes;
+use highwater_amqp_wire::{Code, Exception};
+use highwater_routing::table::encoding::Field;
+use highwater_routing::table::{Table, Value};
+use highwater_service::{ApiError, Guest, Session};
+
+/// Returns the mechanisms that a client can choose, separated by spaces.
+pub(crate) const fn mechanisms(has_certificate: bool) -> &'static str {
+    if has_certificate { "PLAIN AMQPLAIN EXTERNAL" } else { "PLAIN AMQPLAIN" }
+}
+
+/// Logs in with the client's only message.
+pub(crate) async fn log_in(guest: &Guest, mechanism: &str, response: &Bytes) -> Result<Session, Exception> {
+    by_mechanism(guest, mechanism, response).await.map_err(|error| {
+        let text = format!("Login was refused using authentication mechanism {mechanism}.");
+        refused(Code::AccessRefused, &text, &error)
+    })
+}
+
+/// Continues a session with a new token or password of its user.
+pub(crate) async fn renew(guest: &Guest, session: &Session, secret: &[u8]) -> Result<(), Exception> {
+    let login = by_password(guest, session.user().unwrap_or_default(), &String::from_utf8_lossy(secret)).await;
+    login
+        .and_then(|login| session.renew(&login))
+        .map_err(|error| refused(Code::NotAllowed, "New secret was refused.", &error))
+}
+
+/// Clients take a refused login for final, so one that may succeed later gets another code.
+fn refused(code: Code, text: &str, error: &ApiError) -> Exception {
+    let code = if error.code.is_retryable() { Code::ConnectionForced } else { code };
+    Exception::new(code, format!("{text} Reason: {}", error.message))
+}
+
+async fn by_mechanism(guest: &Guest, mechanism: &str, response: &Bytes) -> Result<Session, ApiError> {
+    match mechanism {
+        "PLAIN" => {
+            let (name, password) = Guest::plain_credentials(response)?;
+            by_password(guest, name, password).await
+        }
+        "AMQPLAIN" => {
+            // The response is a table without its length.
+            let mut sized = Vec::new();
+            response.put(&mut sized);
+            let table = Table::from_all(&sized).unwrap_or_default();
+            match ["LOGIN", "PASSWORD"].map(|name| table.get(name).and_then(Value::as_str)) {
+                [Some(name), Some(password)] => by_password(guest, name, password).await,
+                _ => Err(ApiError::invalid("the response must be a table with the strings LOGIN and PASSWORD")),
+            }
+        }
+        "EXTERNAL" => guest.login_without_password().ok_or_else(|| {
+            ApiError::invalid("the connection has no certificate that stands for a user; see auth.certificate_users")
+        }),
+        _ => Err(ApiError::invalid("the mechanism is unknown; use PLAIN")),
+    }
+}
+
+async fn by_password(guest: &Guest, name: &str, password: &str) -> Result<Session, ApiError> {
+    // RabbitMQ's clients send an OAuth 2 token as the password, without a name.
+    if name.is_empty() && (guest.needs_login() || guest.has_provider()) {
+        return guest.login_with_token(password).await;
+    }
+    guest.login_with_password(name, password).await
+}
