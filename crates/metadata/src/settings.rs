@@ -67,7 +67,8 @@ impl Setting {
         let Definition { unit, default, level, .. } = self.definition();
         // Before, these settings had only their defaults.
         let is_default = self.read(text).is_none_or(|value| value == *default);
-        let is_large = || self.read(text).and_then(|value| value.limit()) > Some(limits::BATCH_BYTES_COMPATIBLE as u64);
+        let is_large =
+            || self.parse(text).ok().and_then(|value| value.limit()) > Some(limits::BATCH_BYTES_COMPATIBLE as u64);
         match unit {
             Unit::Policy | Unit::OneOf(_) if !is_default => FeatureLevel::FIVE,
             Unit::Records if !is_default => FeatureLevel::SIX,
