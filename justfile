@@ -115,6 +115,10 @@ kubernetes-test:
 performance *OPTIONS:
     bench/performance {{ OPTIONS }}
 
+# measure beside RabbitMQ with its PerfTest for 25 minutes, and write docs/rabbitmq-performance.md
+perftest *OPTIONS:
+    bench/perftest {{ OPTIONS }}
+
 # compare binaries of Highwater on produce, consume and queues, in three minutes: just compare OLD NEW [THIRD]
 compare OLD NEW *MORE:
     bench/compare {{ OLD }} {{ NEW }} {{ MORE }}

@@ -9,7 +9,6 @@ from pathlib import Path
 
 from .commands import BENCH, RunError, log, run
 
-KAFKA_POM = BENCH / "kafka.pom.xml"
 NATS_VERSION = "2.15.3"
 RABBITMQ_VERSION = "4.2.5"
 TIMEOUT_SECONDS = 900
@@ -41,7 +40,7 @@ def client_version() -> str:
 
 def peers(cache: Path) -> tuple[dict[str, Installed], dict[str, str]]:
     """Return the servers that are installed, and the reason for each one that is not."""
-    installers: dict[str, Callable[[Path], Installed]] = {"Kafka": _kafka, "NATS": _nats, "RabbitMQ": _rabbitmq}
+    installers: dict[str, Callable[[Path], Installed]] = {"Kafka": _kafka, "NATS": _nats, "RabbitMQ": rabbitmq}
     installed, skipped = {}, {}
     for name, install in installers.items():
         try:
@@ -71,19 +70,25 @@ def _once(directory: Path, install: Callable[[], object]) -> None:
         completed.touch()
 
 
-def _kafka(cache: Path) -> Installed:
-    version = re.findall(r"kafka_2\.13</artifactId>\s*<version>([^<]+)", KAFKA_POM.read_text())[0]
-    jars = cache / f"kafka-{version}"
+def java_program(name: str, cache: Path) -> Installed:
+    """Install the jars of bench/NAME.pom.xml. The version is that of its first dependency."""
+    pom = BENCH / f"{name}.pom.xml"
+    version = re.findall(r"<dependency>.*?<version>([^<]+)", pom.read_text(), re.DOTALL)[0]
+    jars = cache / f"{name}-{version}"
 
     def install() -> None:
         _require("mvn")
         copy = ["dependency:copy-dependencies", f"-DoutputDirectory={jars}"]
-        run(["mvn", "--quiet", "--batch-mode", "--file", str(KAFKA_POM), *copy], TIMEOUT_SECONDS)
+        run(["mvn", "--quiet", "--batch-mode", "--file", str(pom), *copy], TIMEOUT_SECONDS)
 
     _require("java")
     _once(jars, install)
     java = run(["java", "--version"], TIMEOUT_SECONDS).split()[1]
     return Installed(jars, f"{version} on Java {java}")
+
+
+def _kafka(cache: Path) -> Installed:
+    return java_program("kafka", cache)
 
 
 def _nats(cache: Path) -> Installed:
@@ -93,7 +98,8 @@ def _nats(cache: Path) -> Installed:
     return Installed(directory / "nats-server", NATS_VERSION)
 
 
-def _rabbitmq(cache: Path) -> Installed:
+def rabbitmq(cache: Path) -> Installed:
+    """Install RabbitMQ."""
     prefix = cache / f"rabbitmq-{RABBITMQ_VERSION}"
 
     def install() -> None:

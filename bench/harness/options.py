@@ -1,4 +1,4 @@
-"""What the two commands have in common: options, the directory for data, and an orderly end."""
+"""What the commands have in common: options, the directory for data, and an orderly end."""
 
 import argparse
 import os

@@ -21,19 +21,20 @@ KAFKA_JVM_OPTIONS = [
 ]
 
 
-def highwater(server: Server, binary: Path, nodes: int = 1) -> None:
-    """Start one process for each node."""
-    addresses = free_addresses(4 * nodes)
-    grpc, kafka_addresses, http, cluster = (addresses[kind::4] for kind in range(4))
+def highwater(server: Server, binary: Path, nodes: int = 1, *, with_amqp: bool = False) -> None:
+    """Start one process for each node. AMQP is optional, because earlier releases do not know its option."""
+    addresses = free_addresses(5 * nodes)
+    grpc, kafka_addresses, http, cluster, amqp = (addresses[kind::5] for kind in range(5))
     voters = ["--set", f"cluster.first_voters={','.join(cluster)}"] if nodes > 1 else []
     env = {name: value for name, value in os.environ.items() if not name.startswith("HIGHWATER_")}
     config = server.directory / "defaults.toml"
     config.touch()
     for node in range(nodes):
         clients = ["--listen", grpc[node], "--kafka-listen", kafka_addresses[node], "--http-listen", http[node]]
+        clients += ["--amqp-listen", amqp[node]] if with_amqp else []
         options = ["--data", f"node-{node}", "--peer-listen", cluster[node], *clients, *voters]
         server.spawn([binary, "server", "--config", config, *options], env)
-    server.addresses = {"kafka": kafka_addresses, "grpc": grpc}
+    server.addresses = {"kafka": kafka_addresses, "grpc": grpc, "amqp": amqp if with_amqp else []}
     server.wait_for(*kafka_addresses, *grpc)
 
 
