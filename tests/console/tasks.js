@@ -117,6 +117,28 @@ const tasks = {
     shell("highwater queue delete orders --group shop --yes");
   },
 
+  async "find out where a routing key goes"(person) {
+    const [name, vhost] = [markup("exchange"), "shop"];
+    const binding = { vhost, source: name, destination: name, destination_type: "queue", routing_key: "eu.#" };
+    const definitions = {
+      vhosts: [{ name: vhost }],
+      exchanges: [{ vhost, name, type: "topic" }],
+      queues: [{ vhost, name, arguments: { note: name } }],
+      bindings: [binding],
+    };
+    shell(`highwater amqp import - <<'END'\n${JSON.stringify(definitions)}\nEND`);
+    await person.follow("AMQP");
+    await person.sees(`${name} shop 0 0 0 memory of node`);
+    await person.checkAccessibility();
+    await person.follow("Bindings", name);
+    await person.send("Show the route", { key: "us.paid" });
+    await person.sees("would reach no queue");
+    await person.send("Show the route", { key: "eu.paid" });
+    await person.sees(`Queue Topic ${name} memory of node`);
+    await person.checkAccessibility();
+    shell("highwater vhost delete shop --yes");
+  },
+
   async "see who is behind, and move the group"(person) {
     await person.follow("Groups");
     await person.sees(`${GROUP} 3 0 orders`);

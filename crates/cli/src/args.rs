@@ -12,8 +12,8 @@ use highwater_types::{TopicName, text_file};
 use crate::console::remark;
 use crate::error::{CliError, explained};
 use crate::{
-    acl, bench, cert, cluster, completions, config, consume, dev, dlq, dump, group, health, man, message, produce,
-    profile, queue, quota, restore, server, token, topic, transaction, user, webhook,
+    acl, amqp, bench, cert, cluster, completions, config, consume, dev, dlq, dump, group, health, man, message,
+    produce, profile, queue, quota, restore, server, token, topic, transaction, user, webhook,
 };
 
 const FOOTER: &str = "\
@@ -27,7 +27,7 @@ Exit codes:
   0    done
   1    failed; standard error says what happened, and what to do
   2    the command line or the configuration is wrong; nothing was done
-  3    no such topic, partition, offset, message, group, member, profile or file
+  3    something does not exist, such as a topic, group, exchange or file
   4    no server could be reached
   130  interrupted
 
@@ -68,6 +68,14 @@ pub(crate) enum Verb {
     /// Send the messages of a topic to a URL
     #[command(alias = "webhooks")]
     Webhook(OnCluster<webhook::WebhookVerb>),
+    /// Create, list and delete virtual hosts
+    #[command(alias = "vhosts")]
+    Vhost(OnCluster<amqp::vhost::VhostVerb>),
+    /// Manage exchanges and bindings, and follow a routing key
+    #[command(alias = "exchanges")]
+    Exchange(OnCluster<amqp::exchange::ExchangeVerb>),
+    /// Show named queues and clients; export and import definitions
+    Amqp(OnCluster<amqp::AmqpVerb>),
     /// Find a message and show its state
     #[command(alias = "messages")]
     Message(OnCluster<message::MessageVerb>),

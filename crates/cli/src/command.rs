@@ -17,9 +17,10 @@ use crate::output::{OutputArgs, Page};
 pub(crate) use self::defaults::Defaults;
 
 /// The subcommands on the first help page.
-const SECTIONS: [(&str, &[&str]); 5] = [
+const SECTIONS: [(&str, &[&str]); 6] = [
     ("Records", &["produce", "consume"]),
     ("Topics, groups and queues", &["topic", "group", "queue", "dlq", "webhook", "message", "transaction"]),
+    ("RabbitMQ's clients", &["vhost", "exchange", "amqp"]),
     ("Nodes and clusters", &["dev", "server", "cluster", "health", "config", "dump", "restore"]),
     ("Security", &["cert", "user", "token", "acl", "quota"]),
     ("Tools", &["bench", "profile", "completions", "man", "help"]),

@@ -6,6 +6,7 @@
 //! Never: contains logic that other programs would need too; that belongs to the client library.
 
 mod acl;
+mod amqp;
 mod args;
 mod bench;
 mod cert;
@@ -111,6 +112,9 @@ fn run(verb: Verb) -> Result<(), CliError> {
         Verb::Token(args) => on_cluster(args.connect.clone(), Box::pin(token::run(args))),
         Verb::User(args) => on_cluster(args.connect.clone(), Box::pin(user::run(args))),
         Verb::Webhook(args) => on_cluster(args.connect.clone(), Box::pin(webhook::run(args))),
+        Verb::Vhost(args) => on_cluster(args.connect.clone(), Box::pin(amqp::vhost::run(args))),
+        Verb::Exchange(args) => on_cluster(args.connect.clone(), Box::pin(amqp::exchange::run(args))),
+        Verb::Amqp(args) => on_cluster(args.connect.clone(), Box::pin(amqp::run(args))),
         Verb::Queue(args) => on_cluster(args.connect.clone(), Box::pin(queue::run(args))),
         Verb::Dlq(args) => on_cluster(args.connect.clone(), Box::pin(dlq::run(args))),
         Verb::Message(args) => on_cluster(args.connect.clone(), Box::pin(message::run(args))),

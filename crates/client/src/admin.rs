@@ -8,6 +8,7 @@ mod groups;
 mod model;
 mod queues;
 mod quotas;
+mod routing;
 mod tokens;
 mod transactions;
 mod users;
@@ -26,7 +27,7 @@ use crate::wire::{FromWire, Required};
 // `lib.rs` lists the names that programs see.
 pub use {cluster::*, groups::*, model::*, queues::*, quotas::Quota, tokens::Token, transactions::*, users::User};
 
-pub use self::webhooks::*;
+pub use self::{routing::*, webhooks::*};
 
 /// Manages topics, offsets, consumer groups, queue groups and the cluster. Created by [`Client::admin`]; cheap to
 /// clone.

@@ -73,6 +73,10 @@ pub use admin::{
     RefusedOffset, ReplicaRole, ReplicaStatus, SeekChange, SeekGroup, SeekTo, Severity, Token, Topic, TopicChange,
     TopicDescription, TransactionDescription, TransactionPartition, User,
 };
+pub use admin::{
+    AmqpConnection, AmqpConnections, AmqpConsumer, Binding, Exchange, ImportedDefinitions, NamedQueue,
+    NamedQueueCounts, Route, SkippedDefinition, VirtualHost,
+};
 pub use admin::{NewWebhook, RotatedSecret, SavedWebhook, Webhook, WebhookCall, WebhookDescription, WebhookQueue};
 pub use broadcast::{Broadcast, BroadcastBuilder};
 pub use client::{Client, ClientBuilder, ConnectError};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use highwater_proto::{PROXIED_METADATA_KEY, REDIRECT_METADATA_KEY, v1};
+use highwater_proto::{PROXIED_METADATA_KEY, REDIRECT_METADATA_KEY, methods, v1};
 use highwater_service::{ApiError, Client, Guest, Origin, ProduceCall, RequestHead, Result, TRACEPARENT};
 use prost::Message as _;
 use tonic::Status;
@@ -44,7 +44,10 @@ async fn call(grpc: &Grpc, guest: &Guest, request: http::Request<Body>) -> Resul
         return Ok(stream(grpc, client, body));
     } else {
         let Some(call) = call_of(path) else { return Ok(unknown_method(path)) };
-        let answer = call(&client, one_message(body, grpc.control_messages.clone()).await?.bytes)?;
+        // A file of definitions may have megabytes.
+        let limits =
+            if path == methods::IMPORT_DEFINITIONS.path() { &grpc.data_messages } else { &grpc.control_messages };
+        let answer = call(&client, one_message(body, limits.clone()).await?.bytes)?;
         answer.await?
     };
     Ok(wire::single(&grpc.resources, answer))
@@ -152,6 +155,20 @@ calls! {
     "/highwater.v1.AdminService/ListWebhookCalls" => list_webhook_calls,
     "/highwater.v1.AdminService/TestWebhook" => test_webhook,
     "/highwater.v1.AdminService/RotateWebhookSecret" => rotate_webhook_secret,
+    "/highwater.v1.RoutingService/ListVirtualHosts" => list_virtual_hosts,
+    "/highwater.v1.RoutingService/DeclareVirtualHost" => declare_virtual_host,
+    "/highwater.v1.RoutingService/RemoveVirtualHost" => remove_virtual_host,
+    "/highwater.v1.RoutingService/ListExchanges" => list_exchanges,
+    "/highwater.v1.RoutingService/DeclareExchange" => declare_exchange,
+    "/highwater.v1.RoutingService/RemoveExchange" => remove_exchange,
+    "/highwater.v1.RoutingService/ListBindings" => list_bindings,
+    "/highwater.v1.RoutingService/DeclareBinding" => declare_binding,
+    "/highwater.v1.RoutingService/RemoveBinding" => remove_binding,
+    "/highwater.v1.RoutingService/LookupRoute" => lookup_route,
+    "/highwater.v1.RoutingService/ListNamedQueues" => list_named_queues,
+    "/highwater.v1.RoutingService/ListConnections" => list_connections,
+    "/highwater.v1.RoutingService/ExportDefinitions" => export_definitions,
+    "/highwater.v1.RoutingService/ImportDefinitions" => import_definitions,
 }
 
 pub(crate) fn produce_call(message: Message) -> Result<ProduceCall> {

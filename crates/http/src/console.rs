@@ -70,11 +70,35 @@ pub(crate) fn routes() -> Router {
         page::<pages::DeadLetters>(),
         page::<pages::Webhooks>(),
         page::<pages::Webhook>(),
+        page::<pages::VirtualHosts>(),
+        page::<pages::Exchanges>(),
+        page::<pages::Exchange>(),
+        page::<pages::Bindings>(),
+        page::<pages::NamedQueues>(),
+        page::<pages::Connections>(),
+        page::<pages::Consumers>(),
         page::<pages::Nodes>(),
         page::<pages::Users>(),
         page::<pages::Tokens>(),
         page::<pages::Rules>(),
         page::<pages::Audit>(),
+    ];
+    let assets = ASSETS.map(|(path, kind, content)| {
+        (path, get(async move || ([(header::CONTENT_TYPE, kind), (header::CACHE_CONTROL, "max-age=300")], content)))
+    });
+    let unknown = async |uri: Uri| {
+        refusal(Problem::new(StatusCode::NOT_FOUND, "unknown-page", "the console has no such page"), &uri)
+    };
+    routes
+        .into_iter()
+        .chain(all_actions())
+        .chain(assets)
+        .fold(Router::new(), |router, (path, route)| router.route(path, route))
+        .fallback(unknown)
+}
+
+fn all_actions() -> Vec<(&'static str, MethodRouter)> {
+    vec![
         action::<actions::CreateTopic>(),
         action::<actions::ChangeSetting>(),
         action::<actions::AddPartitions>(),
@@ -100,18 +124,7 @@ pub(crate) fn routes() -> Router {
         action::<actions::ChangeRule>(),
         action::<actions::TestWebhook>(),
         action::<actions::DeleteWebhook>(),
-    ];
-    let assets = ASSETS.map(|(path, kind, content)| {
-        (path, get(async move || ([(header::CONTENT_TYPE, kind), (header::CACHE_CONTROL, "max-age=300")], content)))
-    });
-    let unknown = async |uri: Uri| {
-        refusal(Problem::new(StatusCode::NOT_FOUND, "unknown-page", "the console has no such page"), &uri)
-    };
-    routes
-        .into_iter()
-        .chain(assets)
-        .fold(Router::new(), |router, (path, route)| router.route(path, route))
-        .fallback(unknown)
+    ]
 }
 
 fn page<P: Page>() -> (&'static str, MethodRouter) {

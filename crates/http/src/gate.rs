@@ -26,7 +26,7 @@ pub use self::site::path_prefix;
 use crate::client::Client;
 use crate::monitoring::PageState;
 use crate::problem::{Problem, Result};
-use crate::{Context, api, body, console, monitoring};
+use crate::{Context, api, body, console, management, monitoring};
 
 /// All routes, behind the checks.
 pub(crate) struct Gate {
@@ -77,6 +77,7 @@ enum Area {
     Health,
     Metrics,
     Api,
+    Management,
     Console,
 }
 
@@ -85,16 +86,18 @@ impl Area {
         match path.split('/').nth(1) {
             Some("healthz" | "readyz") => Self::Health,
             Some("v1") => Self::Api,
+            Some("api") => Self::Management,
             Some("" | "console" | "favicon.ico") => Self::Console,
             _ => Self::Metrics,
         }
     }
 }
 
-/// Returns whether a path belongs to one of the port's own routes.
+/// Returns whether a path belongs to one of the port's own routes. `/api` does not count, because released settings may
+/// have it as their prefix; the management routes are then under `/api/api`.
 #[must_use]
 pub fn is_own_path(path: &str) -> bool {
-    Area::of(path) != Area::Metrics || path.split('/').nth(1) == Some("metrics")
+    !matches!(Area::of(path), Area::Metrics | Area::Management) || path.split('/').nth(1) == Some("metrics")
 }
 
 impl Gate {
@@ -120,6 +123,7 @@ impl Gate {
         let response = match (self.pass(area, &caller, head, body).await, area) {
             (Ok(response), _) => response,
             (Err(problem), Area::Api) => problem.into_response(),
+            (Err(problem), Area::Management) => management::refusal(problem),
             (Err(problem), Area::Console) => console::refusal(problem, &uri),
             (Err(problem), Area::Health | Area::Metrics) => problem.into_text(),
         };
@@ -170,7 +174,11 @@ impl Gate {
         let service = session.request(RequestHead { traceparent, ..RequestHead::default() }).await?;
         head.extensions.insert(Client { service, context, path_prefix: Arc::clone(&caller.site.prefix) });
         let body = body::decoded(&head.headers, body)?;
-        let response = call(if area == Area::Api { &self.api } else { &self.console }, head, body).await;
+        let response = match area {
+            Area::Management => management::answer(head, body, self.state.stage()).await?,
+            Area::Api => call(&self.api, head, body).await,
+            _ => call(&self.console, head, body).await,
+        };
         body::within_budget(&self.context, response).await
     }
 

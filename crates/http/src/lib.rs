@@ -1,8 +1,9 @@
-//! The HTTP front: the API, the console, webhooks, metrics and health checks.
+//! The HTTP front: the API, RabbitMQ's management routes, the console, webhooks, metrics and health checks.
 //!
 //! ```text
-//!   connection ──► gate ──┬──► api ──────┬──► the service ◄── webhooks ──► receivers
-//!                         ├──► console ──┘
+//!   connection ──► gate ──┬──► api ─────────┬──► the service ◄── webhooks ──► receivers
+//!                         ├──► management ──┤
+//!                         ├──► console ─────┘
 //!                         └──► monitoring
 //! ```
 //!
@@ -14,6 +15,7 @@ mod client;
 mod connection;
 mod console;
 mod gate;
+mod management;
 mod message;
 mod monitoring;
 mod problem;

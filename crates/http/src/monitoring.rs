@@ -64,7 +64,12 @@ async fn healthz() -> &'static str {
 }
 
 async fn readyz(State(state): State<Arc<PageState>>) -> (StatusCode, &'static str) {
-    match state.stage() {
+    readiness(state.stage())
+}
+
+/// Returns whether a node in this stage serves clients, as a status and a line of text.
+pub(crate) const fn readiness(stage: Stage) -> (StatusCode, &'static str) {
+    match stage {
         Stage::Serving => (StatusCode::OK, "ready\n"),
         Stage::Starting => {
             let text = "not ready: the node is starting, or waits for a majority of its cluster\n";

@@ -75,7 +75,8 @@ impl Problem {
         self.with_body("text/plain; charset=utf-8", &self.detail)
     }
 
-    fn with_body(&self, content_type: &'static str, body: &str) -> Response {
+    /// Answers with the status and the headers of this problem.
+    pub(crate) fn with_body(&self, content_type: &'static str, body: &str) -> Response {
         let mut response = (self.status(), [(header::CONTENT_TYPE, content_type)], format!("{body}\n")).into_response();
         if self.status() == StatusCode::UNAUTHORIZED {
             let challenge = HeaderValue::from_static("Basic realm=\"Highwater\", charset=\"UTF-8\"");
@@ -116,9 +117,11 @@ fn status_of(code: ErrorCode) -> StatusCode {
         Code::Internal | Code::OutcomeUnknown | Code::StorageFailed => StatusCode::INTERNAL_SERVER_ERROR,
         Code::Unauthenticated => StatusCode::UNAUTHORIZED,
         Code::PermissionDenied => StatusCode::FORBIDDEN,
-        Code::UnknownTopic | Code::UnknownPartition | Code::UnknownGroup | Code::OffsetOutOfRange => {
-            StatusCode::NOT_FOUND
-        }
+        Code::UnknownTopic
+        | Code::UnknownPartition
+        | Code::UnknownGroup
+        | Code::UnknownResource
+        | Code::OffsetOutOfRange => StatusCode::NOT_FOUND,
         Code::TopicExists
         | Code::GroupNotEmpty
         | Code::GroupLimit

@@ -3,6 +3,7 @@
 mod access;
 mod console;
 mod jobs;
+mod management;
 mod messages;
 pub(crate) mod monitoring;
 mod proxies;

@@ -13,6 +13,7 @@ mod cluster;
 mod fetch;
 mod logs;
 mod lookups;
+mod management;
 mod messages;
 mod streams;
 #[cfg(test)]

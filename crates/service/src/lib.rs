@@ -37,6 +37,7 @@ mod intake;
 mod isolation;
 mod local_replica;
 pub mod login;
+pub mod management;
 pub mod messaging;
 pub mod metrics;
 mod permissions;

@@ -88,6 +88,7 @@ fn of_server_error(code: ErrorCode) -> u8 {
         | ErrorCode::UnknownPartition
         | ErrorCode::OffsetOutOfRange
         | ErrorCode::UnknownGroup
+        | ErrorCode::UnknownResource
         | ErrorCode::UnknownMember => NOT_FOUND,
         _ => FAILED,
     }

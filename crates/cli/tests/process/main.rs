@@ -7,6 +7,7 @@ mod connections;
 mod crash;
 mod data_dir;
 mod disk_full;
+mod exchanges;
 mod inputs;
 mod leases;
 mod lifecycle;

@@ -94,6 +94,20 @@ methods! {
     redrive, REDRIVE(MoveDeadRequest) -> MoveDeadResponse;
     locate, LOCATE(LocateRequest) -> LocateResponse;
     lookup_offsets, LOOKUP_OFFSETS(LookupOffsetsRequest) -> LookupOffsetsResponse;
+    list_virtual_hosts, LIST_VIRTUAL_HOSTS(ListVirtualHostsRequest) -> ListVirtualHostsResponse;
+    declare_virtual_host, DECLARE_VIRTUAL_HOST(DeclareVirtualHostRequest) -> RoutingChange;
+    remove_virtual_host, REMOVE_VIRTUAL_HOST(RemoveVirtualHostRequest) -> RoutingChange;
+    list_exchanges, LIST_EXCHANGES(ListExchangesRequest) -> ListExchangesResponse;
+    declare_exchange, DECLARE_EXCHANGE(Exchange) -> RoutingChange;
+    remove_exchange, REMOVE_EXCHANGE(RemoveExchangeRequest) -> RoutingChange;
+    list_bindings, LIST_BINDINGS(ListBindingsRequest) -> ListBindingsResponse;
+    declare_binding, DECLARE_BINDING(Binding) -> RoutingChange;
+    remove_binding, REMOVE_BINDING(RemoveBindingRequest) -> RoutingChange;
+    lookup_route, LOOKUP_ROUTE(LookupRouteRequest) -> LookupRouteResponse;
+    list_named_queues, LIST_NAMED_QUEUES(ListNamedQueuesRequest) -> ListNamedQueuesResponse;
+    list_connections, LIST_CONNECTIONS(ListConnectionsRequest) -> ListConnectionsResponse;
+    export_definitions, EXPORT_DEFINITIONS(ExportDefinitionsRequest) -> ExportDefinitionsResponse;
+    import_definitions, IMPORT_DEFINITIONS(ImportDefinitionsRequest) -> ImportDefinitionsResponse;
 }
 
 /// Drops dead messages. It has its own type, because the request to redrive them has the same message.

@@ -1,6 +1,7 @@
 //! The pages, by section.
 
 mod access;
+mod amqp;
 mod audit;
 mod dead;
 mod groups;
@@ -15,6 +16,7 @@ mod topics;
 mod webhooks;
 
 pub(super) use self::access::{Rules, Users};
+pub(super) use self::amqp::{Bindings, Connections, Consumers, Exchange, Exchanges, NamedQueues, VirtualHosts};
 pub(super) use self::audit::Audit;
 pub(super) use self::dead::{DeadLetters, DeadQueues};
 pub(super) use self::groups::{Group, Groups};

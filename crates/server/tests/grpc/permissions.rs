@@ -4,7 +4,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use highwater_client::{Client, ErrorCode, MessageOutcome, NewTopic, Record, Settled};
+use highwater_client::{
+    AccessRule, Client, ErrorCode, MessageOutcome, NewTopic, Operation, Record, ResourceKind, Settled,
+};
 use highwater_proto::v1;
 use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint};
@@ -17,11 +19,16 @@ use super::raw::{call_as, ended, first_bytes, framed};
 use crate::users::{self, GROUP, TOPIC, USERS};
 
 /// The calls for every user: what they list is only what the user may see.
-const FOR_EVERYBODY: [&str; 4] = [
+const FOR_EVERYBODY: [&str; 9] = [
     "AdminService/ListTransactions",
     "AdminService/DescribeCluster",
     "AdminService/ListTopics",
     "GroupService/ListGroups",
+    "RoutingService/ListVirtualHosts",
+    "RoutingService/ListExchanges",
+    "RoutingService/ListBindings",
+    "RoutingService/ListNamedQueues",
+    "RoutingService/ListConnections",
 ];
 /// It answers each batch, and goes on.
 const PRODUCE_STREAM: &str = "ProduceService/ProduceStream";
@@ -35,7 +42,11 @@ fn filled(schema: &BTreeMap<String, DescriptorProto>, message: &str, depth: usiz
     let mut bytes = Vec::new();
     for field in &schema[message].field {
         let content = match (field.r#type(), field.name()) {
-            (Type::String, "topic" | "topics" | "name") => TOPIC.as_bytes().to_vec(),
+            (Type::String, "topic" | "topics" | "name" | "exchange" | "source" | "destination") => {
+                TOPIC.as_bytes().to_vec()
+            }
+            (Type::String, "vhost") => b"/".to_vec(),
+            (Type::String, "kind" | "destination_kind") => b"topic".to_vec(),
             (Type::String, "group" | "transactional_id") => GROUP.as_bytes().to_vec(),
             // Of the kinds of a stream's requests, the first opens the stream.
             (Type::Message, _) if depth < 3 && (field.oneof_index.is_none() || field.number() == 1) => {
@@ -93,7 +104,8 @@ async fn code(fixture: &Fixture, call: &str, request: &[u8], user: Option<&str>,
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_call_needs_a_permission_unless_it_is_for_everybody() {
     let fixture = Fixture::new().await;
-    users::create(fixture.server.address()).await;
+    let of_exchange = AccessRule::allow("allowed", Operation::All, ResourceKind::Topic, &format!("{TOPIC}:exchange"));
+    users::create(fixture.server.address()).await.add_rules(vec![of_exchange]).await.unwrap();
     let calls = calls();
     assert!(calls.len() > 40 && FOR_EVERYBODY.iter().all(|name| calls.iter().any(|(call, _)| call == name)));
     for (call, request) in &calls {

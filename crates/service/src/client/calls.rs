@@ -176,4 +176,32 @@ calls! {
     describe_transaction(DescribeTransactionRequest) -> DescribeTransactionResponse;
     /// Aborts the open transaction of an id in all its partitions.
     abort_transaction(AbortTransactionRequest) -> AbortTransactionResponse;
+    /// Lists the virtual hosts.
+    list_virtual_hosts(ListVirtualHostsRequest) -> ListVirtualHostsResponse;
+    /// Creates a virtual host unless it exists.
+    declare_virtual_host(DeclareVirtualHostRequest) -> RoutingChange;
+    /// Deletes an existing virtual host with everything in it.
+    remove_virtual_host(RemoveVirtualHostRequest) -> RoutingChange;
+    /// Lists exchanges.
+    list_exchanges(ListExchangesRequest) -> ListExchangesResponse;
+    /// Creates an exchange unless it exists.
+    declare_exchange(Exchange) -> RoutingChange;
+    /// Deletes an existing exchange with its bindings.
+    remove_exchange(RemoveExchangeRequest) -> RoutingChange;
+    /// Lists bindings.
+    list_bindings(ListBindingsRequest) -> ListBindingsResponse;
+    /// Creates a binding unless it exists.
+    declare_binding(Binding) -> RoutingChange;
+    /// Deletes an existing binding.
+    remove_binding(RemoveBindingRequest) -> RoutingChange;
+    /// Returns where a message would go.
+    lookup_route(LookupRouteRequest) -> LookupRouteResponse;
+    /// Lists named queues.
+    list_named_queues(ListNamedQueuesRequest) -> ListNamedQueuesResponse;
+    /// Lists the AMQP connections of all nodes, or those of this one for another node.
+    list_connections(ListConnectionsRequest) -> ListConnectionsResponse;
+    /// Returns definitions in RabbitMQ's format.
+    export_definitions(ExportDefinitionsRequest) -> ExportDefinitionsResponse;
+    /// Checks a file of definitions as a whole, and creates what is missing.
+    import_definitions(ImportDefinitionsRequest) -> ImportDefinitionsResponse;
 }

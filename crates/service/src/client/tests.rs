@@ -34,17 +34,24 @@ const GROUP: &str = "secret-group";
 const USER: &str = "stranger";
 
 /// The operations that need no permission. They return only what the client may see, or nothing about the cluster's data.
-const FOR_EVERYBODY: [&str; 15] = [
+const FOR_EVERYBODY: [&str; 22] = [
     "allowed_operations",
     "cluster_view",
+    "count_named_queues",
     "describe_cluster",
     "has_users",
+    "list_bindings",
+    "list_connections",
     "list_coordinated_groups",
     "list_coordinated_transactions",
+    "list_exchanges",
     "list_groups",
+    "list_named_queues",
     "list_queues",
     "list_topics",
     "list_transactions",
+    "list_virtual_hosts",
+    "nodes_with_full_disk",
     "partition_leaders",
     "summary",
     "summary_with_delays",
@@ -115,7 +122,10 @@ const GROUPS: [Row; 19] = rows! { id;
     list_coordinated_transactions() sync;
 };
 
-const TOPICS: [Row; 17] = rows! { id;
+const TOPICS: [Row; 20] = rows! { id;
+    managed_host("secret-vhost") sync;
+    count_named_queues(&mut []);
+    nodes_with_full_disk();
     virtual_host("secret-vhost") sync;
     virtual_hosts() sync;
     create_virtual_host("another");

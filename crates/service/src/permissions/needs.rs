@@ -156,6 +156,22 @@ needs! {
         => [Access::cluster(Alter)];
     AlterQuotaRequest(_) about(it) quota_of(it) => [Access::cluster(AlterConfigs)];
     ListQuotasRequest(_) => [Access::cluster(DescribeConfigs)];
+
+    ExportDefinitionsRequest(_) => [Access::cluster(Describe)];
+    ImportDefinitionsRequest(_) [validate_only] => [Access::cluster(Alter)];
+    // A `VirtualHost` checks and audits the following, as it does for AMQP.
+    ListVirtualHostsRequest(_) => [];
+    DeclareVirtualHostRequest(_) => [];
+    RemoveVirtualHostRequest(_) => [];
+    ListExchangesRequest(_) => [];
+    Exchange(_) => [];
+    RemoveExchangeRequest(_) => [];
+    ListBindingsRequest(_) => [];
+    Binding(_) => [];
+    RemoveBindingRequest(_) => [];
+    LookupRouteRequest(_) => [];
+    ListNamedQueuesRequest(_) => [];
+    ListConnectionsRequest(_) => [];
 }
 
 /// Returns whether an action that is allowed by this permission changes something other than records. Seeking a group

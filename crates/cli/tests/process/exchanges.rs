@@ -1,0 +1,51 @@
+//! `highwater vhost`, `highwater exchange` and `highwater amqp`.
+
+use serde_json::json;
+
+use super::{Fixture, refused};
+
+fn words(line: &str) -> Vec<&str> {
+    line.split(' ').collect()
+}
+
+#[test]
+fn routes_are_built_followed_exported_and_removed() {
+    let fixture = Fixture::new();
+    let (run, json) = (|line| fixture.run(&words(line)), |line| fixture.json(&words(line)));
+    let queues = json!([{"name": "mail", "durable": true}, {"name": "\u{1b}[2J"}]);
+    // Larger than other requests may be.
+    let file =
+        json!({"queues": queues, "policies": [{"name": "\u{1b}[2J", "pattern": "x".repeat(300_000)}]}).to_string();
+    refused(&fixture.run_with(&words("amqp import -"), file.as_bytes()), 1, &["nothing was imported", "--vhost"]);
+    let said = fixture.run_with(&words("amqp import - --vhost /"), file.as_bytes()).ok().text().to_owned();
+    assert!(said.contains("2 queues") && said.contains("not imported: policy"), "{said}");
+    assert!(!(said + run("amqp queues").ok().text()).contains('\u{1b}'));
+    refused(&run("amqp import absent.json"), 3, &["absent.json"]);
+
+    assert_eq!(json("exchange create events --type topic")["created"], true);
+    refused(&run("exchange create events"), 1, &["inequivalent arg 'type'"]);
+    refused(&run("exchange bind events --topic archive --key eu.#"), 3, &["archive"]);
+    fixture.topic("archive");
+    run("exchange bind events --topic archive --key eu.#").ok();
+    run("exchange bind events --exchange amq.headers --key *.paid").ok();
+    run("exchange bind amq.headers --queue mail --argument size=7").ok();
+    let archive = json!({"queue": null, "topic": "archive"});
+    assert_eq!(json("exchange route events eu.paid -H size=7"), json!([{"queue": "mail", "topic": "mail"}, archive]));
+    assert_eq!(json("exchange route events eu.paid -H size=\"7\""), json!([archive]));
+    assert!(run("exchange route events us").ok().text().contains("no queue or topic"));
+    refused(&run("exchange route absent"), 3, &["no exchange 'absent'"]);
+
+    run("vhost create copy").ok();
+    fixture.run_with(&words("amqp import - --vhost copy"), &run("amqp export --vhost /").ok().stdout).ok();
+    assert_eq!(json("amqp export --vhost copy"), json("amqp export --vhost /"));
+    assert_eq!(json("vhost list")[1]["bindings"], 3);
+    refused(&run("vhost delete copy"), 2, &["--yes"]);
+    run("vhost delete copy --yes").ok();
+    refused(&run("exchange list --vhost copy"), 3, &["vhost copy not found"]);
+
+    refused(&run("exchange unbind amq.headers --queue mail"), 3, &["no binding"]);
+    run("exchange unbind amq.headers --queue mail --argument size=7").ok();
+    refused(&run("exchange delete events"), 2, &["--yes"]);
+    run("exchange delete events --yes").ok();
+    assert_eq!(json("exchange bindings"), json!([]));
+}

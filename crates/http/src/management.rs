@@ -1,0 +1,141 @@
+//! The routes of RabbitMQ's management API under `/api`, with its JSON and its statuses.
+//!
+//! Requests are as lenient as RabbitMQ's, because its tools send fields and parameters that mean nothing here.
+
+mod bindings;
+mod cluster;
+mod connections;
+mod exchanges;
+mod listing;
+mod queues;
+mod request;
+mod vhosts;
+
+use axum::body::Body;
+use axum::http::request::Parts;
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use futures_util::future::BoxFuture;
+use highwater_service::ApiError;
+use highwater_service::front::Stage;
+use highwater_service::management::{Unsupported, unknown};
+use highwater_types::ErrorCode;
+use percent_encoding::percent_decode_str;
+use serde_json::json;
+
+use self::bindings::Ends;
+use self::request::Request;
+use crate::problem::{Problem, Result};
+use crate::value;
+
+/// Answers a request that the gate has let in.
+pub(crate) fn answer(head: Parts, body: Body, stage: Stage) -> BoxFuture<'static, Result<Response>> {
+    Box::pin(async move {
+        // Split first, because names contain slashes as `%2F`.
+        let path = head.uri.path().trim_end_matches('/').split('/').skip(2);
+        let path: Result<Vec<_>, _> = path.map(|segment| percent_decode_str(segment).decode_utf8()).collect();
+        let path = path.map_err(|_| Problem::invalid("the path is not percent-encoded UTF-8"))?;
+        let path: Vec<&str> = path.iter().map(AsRef::as_ref).collect();
+        let request = Request::read(&head, body, path.first() == Some(&"definitions"), stage).await?;
+        let method = if head.method == "HEAD" { "GET" } else { head.method.as_str() };
+        if let Some(answer) = route(&request, method, &path) {
+            return answer.await;
+        }
+        // A future does nothing until it is awaited.
+        let methods = ["GET", "PUT", "POST", "DELETE"].into_iter();
+        let allowed = methods.filter(|method| route(&request, method, &path).is_some()).collect::<Vec<_>>().join(", ");
+        if allowed.is_empty() {
+            return Err(no_such_path(path.first().unwrap_or(&"")).into());
+        }
+        let problem = Problem::new(StatusCode::METHOD_NOT_ALLOWED, "method-not-allowed", format!("use {allowed}"));
+        Ok(([(header::ALLOW, allowed)], refusal(problem)).into_response())
+    })
+}
+
+fn route<'a>(request: &'a Request, method: &str, path: &[&'a str]) -> Option<BoxFuture<'a, Result<Response>>> {
+    let scope = path.get(1).map(|vhost| (*vhost).to_owned());
+    Some(match (method, path) {
+        ("GET", ["overview"]) => Box::pin(cluster::overview(request)),
+        ("GET", ["whoami"]) => Box::pin(cluster::whoami(request)),
+        ("GET", ["health", "checks", "alarms"]) => Box::pin(cluster::alarms(request, false)),
+        ("GET", ["health", "checks", "local-alarms"]) => Box::pin(cluster::alarms(request, true)),
+        (
+            "GET",
+            ["health", "checks", "ready-to-serve-clients" | "is-in-service" | "virtual-hosts"]
+            | ["healthchecks", "node"],
+        ) => Box::pin(cluster::ready(request, None)),
+        ("GET", ["aliveness-test", vhost]) => Box::pin(cluster::ready(request, Some(vhost))),
+        ("GET", ["definitions"] | ["definitions", _]) => Box::pin(vhosts::export(request, scope)),
+        ("POST", ["definitions"] | ["definitions", _]) => Box::pin(vhosts::import(request, scope)),
+
+        ("GET", ["vhosts"]) => Box::pin(vhosts::list(request)),
+        ("GET", ["vhosts", name]) => Box::pin(vhosts::get(request, name)),
+        ("PUT", ["vhosts", name]) => Box::pin(vhosts::put(request, name)),
+        ("DELETE", ["vhosts", name]) => Box::pin(vhosts::delete(request, name)),
+        ("GET", ["connections"] | ["vhosts", _, "connections"]) => Box::pin(connections::list(request, scope)),
+        ("GET", ["connections", name]) => Box::pin(connections::get(request, name)),
+        ("GET", ["consumers"] | ["consumers", _]) => Box::pin(connections::consumers(request, scope)),
+
+        ("GET", ["queues"] | ["queues", _]) => Box::pin(queues::list(request, scope)),
+        ("GET", ["queues", vhost, name]) => Box::pin(queues::get(request, vhost, name)),
+        ("PUT", ["queues", vhost, name]) => Box::pin(queues::put(request, vhost, name)),
+        ("DELETE", ["queues", vhost, name]) => Box::pin(queues::delete(request, vhost, name)),
+        ("DELETE", ["queues", vhost, name, "contents"]) => Box::pin(queues::purge(request, vhost, name)),
+        ("GET", ["queues", vhost, name, "bindings"]) => Box::pin(bindings::of_queue(request, vhost, name)),
+
+        ("GET", ["exchanges"] | ["exchanges", _]) => Box::pin(exchanges::list(request, scope)),
+        ("GET", ["exchanges", vhost, name]) => Box::pin(exchanges::get(request, vhost, name)),
+        ("PUT", ["exchanges", vhost, name]) => Box::pin(exchanges::put(request, vhost, name)),
+        ("DELETE", ["exchanges", vhost, name]) => Box::pin(exchanges::delete(request, vhost, name)),
+        ("GET", ["exchanges", vhost, name, "bindings", end @ ("source" | "destination")]) => {
+            Box::pin(bindings::of_exchange(request, vhost, name, *end == "source"))
+        }
+
+        ("GET", ["bindings"] | ["bindings", _]) => Box::pin(bindings::list(request, scope)),
+        (_, ["bindings", vhost, "e", source, kind @ ("q" | "e"), destination, key @ ..]) => {
+            let ends = Ends::new(vhost, source, *kind == "q", destination);
+            match (method, key) {
+                ("GET", []) => Box::pin(ends.list(request)),
+                ("POST", []) => Box::pin(ends.post(request)),
+                ("GET", [key]) => Box::pin(ends.get(request, key)),
+                ("DELETE", [key]) => Box::pin(ends.delete(request, key)),
+                _ => return None,
+            }
+        }
+        _ => return None,
+    })
+}
+
+fn no_such_path(section: &str) -> ApiError {
+    match Unsupported::of_section(&section.replace('-', "_")) {
+        Some(part) => ApiError::new(ErrorCode::Unsupported, format!("/api/{section} is not served: {}", part.advice)),
+        None => unknown("this route of RabbitMQ's management API is not served; docs/rabbitmq-management.md lists all"),
+    }
+}
+
+/// Answers with an error in RabbitMQ's form, which has 401 also for a missing permission.
+pub(crate) fn refusal(problem: Problem) -> Response {
+    let kind = problem.kind.trim_start_matches("/problems/").replace('-', "_");
+    let (status, error) = match problem.status() {
+        _ if kind == "permission_denied" => (StatusCode::UNAUTHORIZED, "not_authorised"),
+        status @ StatusCode::UNAUTHORIZED => (status, "not_authorized"),
+        status @ StatusCode::NOT_FOUND => (status, "Object Not Found"),
+        status if kind == "invalid_request" => (status, "bad_request"),
+        status => (status, kind.as_str()),
+    };
+    let body = json!({"error": error, "reason": problem.detail});
+    (status, problem.with_body(value::JSON, &body.to_string())).into_response()
+}
+
+fn reply(json: impl ToString) -> Response {
+    ([(header::CONTENT_TYPE, value::JSON)], json.to_string()).into_response()
+}
+
+/// Answers a change.
+fn done(is_created: bool) -> Response {
+    if is_created { StatusCode::CREATED } else { StatusCode::NO_CONTENT }.into_response()
+}
+
+fn node_name(node: u64) -> String {
+    format!("highwater@{node}")
+}

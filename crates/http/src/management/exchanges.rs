@@ -1,0 +1,39 @@
+//! Exchanges.
+
+use axum::response::Response;
+use highwater_proto::v1;
+use highwater_service::management::{exchange_json, missing};
+
+use super::{Request, done};
+use crate::problem::Result;
+
+/// Returns the name that a segment of a path stands for. That of the default exchange is empty.
+pub(super) fn name_of(segment: &str) -> &str {
+    if segment == "amq.default" { "" } else { segment }
+}
+
+pub(super) async fn list(request: &Request, vhost: Option<String>) -> Result<Response> {
+    let listed = request.client.list_exchanges(v1::ListExchangesRequest { vhost }).await?;
+    request.many(listed.exchanges.iter().map(exchange_json).collect())
+}
+
+pub(super) async fn find(request: &Request, vhost: &str, name: &str) -> Result<v1::Exchange> {
+    let listed = request.client.list_exchanges(v1::ListExchangesRequest { vhost: Some(vhost.to_owned()) }).await?;
+    let found = listed.exchanges.into_iter().find(|exchange| exchange.name == name_of(name));
+    Ok(found.ok_or_else(|| missing("exchange", name, vhost))?)
+}
+
+pub(super) async fn get(request: &Request, vhost: &str, name: &str) -> Result<Response> {
+    request.one(exchange_json(&find(request, vhost, name).await?))
+}
+
+pub(super) async fn put(request: &Request, vhost: &str, name: &str) -> Result<Response> {
+    let exchange = request.fields()?.exchange(vhost, name_of(name))?;
+    Ok(done(request.client.declare_exchange(exchange).await?.changed))
+}
+
+pub(super) async fn delete(request: &Request, vhost: &str, name: &str) -> Result<Response> {
+    let (vhost, name, if_unused) = (vhost.to_owned(), name_of(name).to_owned(), request.flag("if-unused")?);
+    request.client.remove_exchange(v1::RemoveExchangeRequest { vhost, name, if_unused }).await?;
+    Ok(done(false))
+}
