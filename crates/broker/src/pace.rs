@@ -2,8 +2,16 @@
 //!
 //! Why: a visit takes microseconds, but thousands of them every second keep an idle node busy.
 
+use std::time::Duration;
+
 /// The number of partitions that a check visits per interval, on average.
 const VISITS_MAX: usize = 250;
+
+/// Returns the least pause after a check that has found nothing to do. It grows with the number of partitions, up to a
+/// second, so that a series of changes does not keep the node checking.
+pub(crate) fn calm_pause(partitions: usize) -> Duration {
+    Duration::from_micros(partitions as u64 * 200).min(Duration::from_secs(1))
+}
 
 /// Lets a check skip intervals in proportion to the number of partitions. Up to [`VISITS_MAX`] it skips none.
 #[derive(Debug, Default)]

@@ -9,7 +9,7 @@
 //! - `replay` is total: a record about a topic or a node that is gone changes nothing.
 //! - Removed nodes are remembered for good, so that neither their numbers nor their data directories are accepted
 //!   again.
-//! - `topics` and `names` hold the same topics.
+//! - `topics` and `by_id` hold the same topics.
 
 mod creations;
 mod holdings;
@@ -46,7 +46,7 @@ pub struct MetadataImage {
     members: Arc<BTreeMap<NodeId, Member>>,
     removed: Arc<BTreeMap<NodeId, NodeUuid>>,
     topics: RedBlackTreeMapSync<TopicName, Arc<Topic>>,
-    names: RedBlackTreeMapSync<TopicId, TopicName>,
+    by_id: RedBlackTreeMapSync<TopicId, Arc<Topic>>,
     holdings: Holdings,
     creations: Creations,
     producer_id_next: ProducerId,
@@ -231,7 +231,7 @@ impl MetadataImage {
     /// Returns the topic with an id.
     #[must_use]
     pub fn topic_by_id(&self, topic: TopicId) -> Option<&Arc<Topic>> {
-        self.topics.get(self.names.get(&topic)?)
+        self.by_id.get(&topic)
     }
 
     /// Returns the first producer id that is in no reserved block.
@@ -337,15 +337,15 @@ impl MetadataImage {
         if let Some(earlier) = self.topics.get(&topic.name).map(|topic| topic.id).filter(|id| *id != topic.id) {
             self.remove(earlier);
         }
-        self.topics.get(&topic.name).into_iter().for_each(|replayed| self.holdings.remove(replayed));
+        self.topics.get(&topic.name).into_iter().for_each(|before| self.holdings.remove(before));
         self.holdings.add(&topic);
-        self.names.insert_mut(topic.id, topic.name.clone());
+        self.by_id.insert_mut(topic.id, Arc::clone(&topic));
         self.topics.insert_mut(topic.name.clone(), topic);
     }
 
     fn remove(&mut self, topic: TopicId) {
         if let Some(topic) = self.topic_by_id(topic).cloned() {
-            self.names.remove_mut(&topic.id);
+            self.by_id.remove_mut(&topic.id);
             self.topics.remove_mut(&topic.name);
             self.holdings.remove(&topic);
             self.topology.remove_topic(topic.id, &topic.name);
@@ -353,11 +353,7 @@ impl MetadataImage {
     }
 
     fn change(&mut self, topic: TopicId, change: impl FnOnce(&mut Topic)) {
-        let Some(name) = self.names.get(&topic) else { return };
-        if let Some(topic) = self.topics.get_mut(name) {
-            self.holdings.remove(topic);
-            change(Arc::make_mut(topic));
-            self.holdings.add(topic);
+        if let Some(mut topic) = self.topic_by_id(topic).cloned() { change(Arc::make_mut(&mut topic)); self.insert(topic);
         }
     }
 }

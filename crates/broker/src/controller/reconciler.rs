@@ -29,11 +29,14 @@ pub(super) async fn run(controller: &ControllerHandle, stop: impl Future<Output 
         let image = Arc::clone(&images.borrow_and_update());
         let serves = leadership.borrow_and_update().serves_writes;
         let work = async {
+            let mut pause = SETTLE_PAUSE;
             if serves && image.cluster().is_some() {
                 keep_members(replica, &image).await;
-                plan(controller, &image).await;
+                if !plan(controller, &image).await {
+                    pause = pause.max(crate::pace::calm_pause(image.topics().len()));
+                }
             }
-            tokio::time::sleep(SETTLE_PAUSE).await;
+            tokio::time::sleep(pause).await;
             // A closed channel is noticed elsewhere; here it only leads to the next check.
             tokio::select! {
                 _ = images.changed() => {}
@@ -49,14 +52,18 @@ pub(super) async fn run(controller: &ControllerHandle, stop: impl Future<Output 
     }
 }
 
-async fn plan(controller: &ControllerHandle, image: &MetadataImage) {
+/// Returns whether there was something to do.
+async fn plan(controller: &ControllerHandle, image: &MetadataImage) -> bool {
     let voters = controller.replica.status().members.all_voters();
-    for command in next_steps(image, &voters, &controller.policy, &PlanLimits::default()) {
+    let steps = next_steps(image, &voters, &controller.policy, &PlanLimits::default());
+    let has_steps = !steps.is_empty();
+    for command in steps {
         let done = controller.submit_own(command).await;
         if matches!(done, Err(ControllerError::NotController { .. } | ControllerError::Stopped)) {
-            return;
+            break;
         }
     }
+    has_steps
 }
 
 /// Makes the right nodes voters of the metadata group, and all others learners.

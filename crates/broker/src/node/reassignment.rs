@@ -36,7 +36,7 @@ use crate::clock::Clock;
 use crate::controller::ControllerHandle;
 use crate::controller::health::node_list;
 use crate::disk_gate::DiskGate;
-use crate::pace::Pace;
+use crate::pace::{Pace, calm_pause};
 use crate::peer::Peers;
 use crate::planted::{Bug, is_planted};
 use crate::raft::{MembershipError, Replica, ReplicaStatus, TransferError};
@@ -118,8 +118,9 @@ impl ReassignmentExecutor {
                 calm_checks = if is_calm { calm_checks.saturating_add(1) } else { 0 };
             }
             let is_at_its_limit = in_progress.len() == STEPS_MAX;
+            let rest = if calm_checks == 1 { CHECK_PAUSE.max(calm_pause(count)) } else { CHECK_PAUSE };
             let change = async {
-                tokio::time::sleep(CHECK_PAUSE).await;
+                tokio::time::sleep(rest).await;
                 // A closed channel means that the node is stopping, which `stop` reports.
                 tokio::select! {
                     _ = images.changed() => true,

@@ -130,7 +130,7 @@ fn check_reply(command: &Command, reply: &Reply, before: &MetadataImage, after: 
         }
         (command, reply) => panic!("{command:?} gave {reply:?}"),
     }
-    assert_eq!(after.topics.size(), after.names.size());
+    assert_eq!(after.topics.size(), after.by_id.size());
     check_assignments(before, after);
 }
 
