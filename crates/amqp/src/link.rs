@@ -92,10 +92,6 @@ impl Link {
     /// Waits for a step of publishing, and tells the client that it is blocked if that lasts.
     pub(crate) async fn blocking<T>(&self, step: impl Future<Output = T>) -> T {
         let mut step = pin!(step);
-        // Most steps do not wait at all, and need no timer.
-        if let Some(done) = futures_util::future::poll_immediate(&mut step).await {
-            return done;
-        }
         if let Ok(done) = timeout(BLOCKED_AFTER, &mut step).await {
             return done;
         }

@@ -48,7 +48,7 @@ pub(crate) struct Service {
 #[derive(Debug)]
 pub(crate) struct RequestState {
     pub(crate) session: Arc<SessionState>,
-    /// Empty unless the cluster has quotas, which it selects.
+    /// Selects quotas. It may be left empty while the cluster has none.
     pub(crate) client_id: Box<str>,
     /// Set for a stream of batches that another node forwards.
     pub(crate) stream_key: Option<produce::StreamKey>,
@@ -149,7 +149,9 @@ impl Deref for Service {
 impl Service {
     pub(crate) fn new(shared: Arc<Shared>, session: Arc<SessionState>, head: RequestHead<'_>) -> Self {
         let span = shared.traces.span_of(head.traceparent);
-        let needs_id = !head.client_id.is_empty() && !shared.router.image().quotas().is_empty();
+        // A stream or an AMQP connection may outlast the creation of the first quota. Kafka's requests are brief.
+        let is_brief = session.identity.protocol.throttling == crate::front::Throttling::Report;
+        let needs_id = !head.client_id.is_empty() && (!is_brief || !shared.router.image().quotas().is_empty());
         let client_id = if needs_id { head.client_id.into() } else { Box::default() };
         let request = Arc::new(RequestState {
             session,

@@ -2,6 +2,7 @@
 
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use highwater_amqp_wire::Exception;
 use highwater_runtime::admission::BytePermit;
@@ -18,29 +19,36 @@ impl Task {
             // Otherwise returned messages would pile up for a client that does not read.
             self.room().await?;
         }
-        let bytes = received.message.size();
-        let permits = if self.is_transactional {
-            // Only the client can end a transaction, so the service limits those by itself.
-            Vec::new()
-        } else if let Some(permits) = self.link.try_admit(bytes) {
-            permits
-        } else {
-            Box::pin(self.wait_for_admission(bytes)).await?
+        let pause = self.channel.prepay(&received.message);
+        // Only the client can end a transaction, so the service limits those by itself.
+        let bytes = if self.is_transactional { 0 } else { received.message.size() };
+        let permits = match self.link.try_admit(bytes).filter(|_| pause.is_zero()) {
+            Some(permits) => permits,
+            None => Box::pin(self.wait_for_admission(pause, bytes)).await?,
         };
         let Received { message, is_mandatory, memory } = *received;
         drop(memory);
-        self.link.blocking(self.channel.publish(Publish { message, is_mandatory, permits })).await?;
+        self.channel.publish(Publish { message, is_mandatory, permits }).await?;
         if is_mandatory { self.send_events(None) } else { Ok(()) }
     }
 
-    /// Waits for the permits of a message. Deliveries and confirms go on meanwhile. If the wait lasts, acks overtake the
-    /// waiting messages, but no other method, whose effect may depend on the order.
-    async fn wait_for_admission(&mut self, bytes: usize) -> Result<Vec<BytePermit>, Exception> {
+    /// Waits for the quota and for the permits of a message. Deliveries and confirms go on meanwhile. Unless this is a
+    /// brief wait for permits, acks overtake the waiting messages. They overtake no method, whose effect may depend on
+    /// the order.
+    async fn wait_for_admission(&mut self, pause: Duration, bytes: usize) -> Result<Vec<BytePermit>, Exception> {
         let link = Arc::clone(&self.link);
-        let (mut admission, mut patience, mut blocked) = (pin!(link.admit(bytes)), pin!(sleep(BLOCKED_AFTER)), None);
+        let is_throttled = !pause.is_zero();
+        let mut admission = pin!(async {
+            if is_throttled {
+                sleep(pause).await;
+            }
+            link.admit(bytes).await
+        });
+        let (mut patience, mut blocked) = (pin!(sleep(BLOCKED_AFTER)), None);
         loop {
             let is_publish = |queued: &Queued| matches!(queued.command, Command::Publish(_));
-            let may_overtake = blocked.is_some() && self.inbox.overtaken.back().is_none_or(is_publish);
+            let may_overtake =
+                (is_throttled || blocked.is_some()) && self.inbox.overtaken.back().is_none_or(is_publish);
             tokio::select! {
                 biased;
                 permits = &mut admission => return permits,

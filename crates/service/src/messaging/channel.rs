@@ -77,6 +77,8 @@ pub struct Channel {
     last_consumer: ConsumerId,
     streams: VecDeque<StreamConsumer>,
     deliveries: Deliveries,
+    /// True if the next message is charged to the quota already.
+    is_prepaid: bool,
 }
 
 impl Channel {
@@ -94,6 +96,7 @@ impl Channel {
             transaction,
             consumers,
             last_consumer: NO_CONSUMER,
+            is_prepaid: false,
             streams,
             deliveries,
         }

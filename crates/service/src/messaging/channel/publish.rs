@@ -1,6 +1,7 @@
 //! Checks and routes what a channel publishes.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use highwater_routing::message::Message;
 use highwater_routing::topology::Routed;
@@ -43,10 +44,20 @@ impl Channel {
         Ok(())
     }
 
+    /// Charges the next message to the client's quota, and returns the time to wait before it is published. So the caller
+    /// can go on using the channel meanwhile.
+    #[must_use]
+    pub fn prepay(&mut self, message: &Message) -> Duration {
+        self.is_prepaid = true;
+        self.service.charge(QuotaKind::ProducerByteRate, &|| message.size())
+    }
+
     /// Sends a message to its queues. Waits only for the client's quota.
     pub async fn publish(&mut self, publish: Publish) -> Result<()> {
         let outgoing = self.route(publish)?;
-        self.service.pay(QuotaKind::ProducerByteRate, || outgoing.publish.message.size()).await;
+        if !std::mem::take(&mut self.is_prepaid) {
+            self.service.pay(QuotaKind::ProducerByteRate, || outgoing.publish.message.size()).await;
+        }
         match &mut self.transaction {
             Some(transaction) => transaction.add(outgoing, &self.service.messaging.memory)?,
             None => self.send(outgoing),
