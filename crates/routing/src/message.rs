@@ -3,6 +3,8 @@
 mod death;
 mod properties;
 mod record;
+#[cfg(test)]
+mod tests;
 
 use std::sync::Arc;
 

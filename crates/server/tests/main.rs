@@ -8,6 +8,7 @@
     reason = "tests convert small numbers"
 )]
 
+mod amqp;
 mod batches;
 mod cluster;
 mod config;

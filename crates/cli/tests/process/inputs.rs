@@ -98,6 +98,7 @@ fn the_wrong_port_and_needless_tls_are_named() {
     let list = |server: &str| highwater_tests::highwater(BINARY, server, &["topic", "list"], b"");
     refused(&list(&fixture.address("HTTP")), 4, &["is an HTTP port", "gRPC port"]);
     refused(&list(&fixture.address("Kafka")), 4, &["port for Kafka clients", "gRPC port"]);
+    refused(&list(fixture.node.amqp_address()), 4, &["port for RabbitMQ's clients", "gRPC port"]);
     let folder = tempfile::tempdir().unwrap();
     let made =
         std::process::Command::new(BINARY).args(["cert", "create", "localhost", "--dir"]).arg(folder.path()).output();

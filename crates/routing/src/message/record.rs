@@ -96,7 +96,7 @@ impl Message {
     }
 }
 
-/// Letter case is ignored, because other protocols change it when they copy a message.
+/// Letter case is ignored, as it is when a header for a queue is published over HTTP.
 fn is_reserved(name: &str) -> bool {
     let starts_with = |prefix: &str| name.get(..prefix.len()).is_some_and(|start| start.eq_ignore_ascii_case(prefix));
     [DELAY, DELIVER_AT, TTL, PRIORITY, TENANT].iter().any(|reserved| name.eq_ignore_ascii_case(reserved))
