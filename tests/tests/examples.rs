@@ -78,6 +78,7 @@ impl Setting {
             .env("PYTHONDONTWRITEBYTECODE", "1")
             .env("PYTHONUNBUFFERED", "1");
         command.env("HIGHWATER_SERVER", self.node.address());
+        command.env("AMQP_URL", format!("amqp://{}", self.node.amqp_address()));
         command.env("KAFKA_SERVERS", kafka.expect("the node prints its address for Kafka").trim());
         let http =
             self.node.banner().iter().find_map(|line| line.trim().strip_prefix("HTTP ")?.split_whitespace().next());
@@ -202,6 +203,15 @@ fn a_message_that_makes_nodes_handler_throw_fails_alone() {
 }
 
 #[test]
+fn node_works_with_amqplib() {
+    let Some(setting) = setting(Kit::Node) else { return };
+    setting.publish_and_work("amqplib-publish.js", "amqplib-worker.js", Signal::INT, None);
+    let list = ["dlq", "list", "stale-products", "--group", "amqp"];
+    let dead = highwater(&setting.binary, setting.node.address(), &list, b"").ok();
+    assert!(dead.text().contains("rejected"), "{}", dead.text());
+}
+
+#[test]
 fn node_works_with_kafkajs() {
     let Some(setting) = setting(Kit::Node) else { return };
     setting.publish_and_work("kafkajs-publish.js", "kafkajs-worker.js", Signal::INT, None);
@@ -217,8 +227,8 @@ fn node_works_with_confluents_client() {
 fn the_python_client_passes_its_own_checks() {
     let Some(setting) = setting(Kit::Python) else { return };
     let checks: [&[&str]; 4] = [
-        &["-m", "ruff", "format", "--no-cache", "--check", ".", "../../examples/python"],
-        &["-m", "ruff", "check", "--no-cache", ".", "../../examples/python"],
+        &["-m", "ruff", "format", "--no-cache", "--check", ".", "../../examples/python", "../../tests/amqp_clients"],
+        &["-m", "ruff", "check", "--no-cache", ".", "../../examples/python", "../../tests/amqp_clients"],
         &["-m", "mypy", "--cache-dir", "/dev/null"],
         &["-m", "pytest", "-q", "-p", "no:cacheprovider", "--durations", "5"],
     ];

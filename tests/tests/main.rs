@@ -1,6 +1,7 @@
 //! Tests of the whole product, as its users have it: real processes, containers and other clients, faults under load, and
 //! the rules for the source tree.
 
+mod amqp_clients;
 mod calm;
 mod can_stop;
 mod chaos;

@@ -7,7 +7,7 @@ use std::process::Command;
 /// What an example needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kit {
-    /// Python with our client, Kafka's, and the tools that check ours.
+    /// Python with our client, Kafka's, RabbitMQ's, and the tools that check ours.
     Python,
     /// The packages for Node.js, but for Confluent's.
     Node,

@@ -11,5 +11,5 @@ mod tap;
 
 pub use install::{Tool, installed};
 pub(crate) use script::folder;
-pub use script::{Script, run, run_with_all};
+pub use script::{Script, run, run_with_all, supervise};
 pub use tap::Tap;

@@ -58,9 +58,19 @@ pub async fn run(script: Script<'_>, cluster: &mut Cluster) -> Result<(), String
     let bootstrap = bootstrap.map_or_else(|| cluster.kafka_addresses(), str::to_owned);
     command.arg("-B").arg(folder().join(name)).arg(bootstrap).arg(nodes.to_string());
     command.args(is_session.then_some("session"));
-    command.env("HIGHWATER_BINARY", cluster.binary()).env("HIGHWATER_SERVER", cluster.addresses());
     command.env(if tool == Tool::Java { "JARS" } else { "KCAT" }, program);
-    let mut script = Running::start(&mut command);
+    supervise(name, &mut command, cluster).await;
+    Ok(())
+}
+
+/// Runs any program against a running cluster, and kills and starts nodes when it requests that.
+///
+/// # Panics
+/// If the program fails; the message contains its output.
+pub async fn supervise(name: &str, command: &mut Command, cluster: &mut Cluster) {
+    let nodes = cluster.ids().len();
+    command.env("HIGHWATER_BINARY", cluster.binary()).env("HIGHWATER_SERVER", cluster.addresses());
+    let mut script = Running::start(command);
     let deadline = Instant::now() + TIMEOUT;
     let status = loop {
         match script.next() {
@@ -68,6 +78,9 @@ pub async fn run(script: Script<'_>, cluster: &mut Cluster) -> Result<(), String
                 if let Some(partition) = line.strip_prefix(KILL) {
                     let node = kill_leader(cluster, partition).await;
                     script.answer(&format!("KILLED {node}"));
+                } else if let Some(node) = line.strip_prefix("KILL NODE ") {
+                    cluster.kill(node.parse().expect("the id of a node"));
+                    script.answer("DONE");
                 } else if line == "KILL NODES" {
                     cluster.ids().into_iter().for_each(|id| cluster.kill(id));
                     script.answer("DONE");
@@ -90,7 +103,6 @@ pub async fn run(script: Script<'_>, cluster: &mut Cluster) -> Result<(), String
         cluster.ids().into_iter().map(|id| format!("node {id}: {}", cluster.log_tail(id))).collect();
     assert!(status.success(), "{name}, {nodes} nodes: {status}\n{}\n{}", script.said(), words.join("\n"));
     let _ = writeln!(std::io::stdout(), "{name}, {nodes} nodes:\n{}", script.said());
-    Ok(())
 }
 
 /// Runs a script that uses all clients, with additional variables, until it succeeds.
