@@ -9,8 +9,11 @@ use std::time::Duration;
 
 use highwater_tests::binary::highwater_binary;
 use highwater_tests::chaos::{Class, Plan, run};
+use highwater_tests::examples::Kit;
 use highwater_tests::history::{Counts, judge, recorder};
 use highwater_tests::kafka_clients::{Tool, installed};
+
+use crate::amqp_clients::clients;
 
 /// Returns a number from the environment.
 fn number(name: &str) -> Option<u64> {
@@ -46,13 +49,13 @@ async fn one_node_that_is_killed_loses_nothing() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn three_nodes_lose_nothing() {
-    run(&highwater_binary(), Plan::short(seed())).await.assert_good();
+    run(&highwater_binary(), Plan { pika: clients(Kit::Python), ..Plan::short(seed()) }).await.assert_good();
 }
 
 /// A run of its own, because it mostly waits, and can do so while the other one kills nodes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_make_progress_while_links_fail() {
-    let plan = Plan { librdkafka: librdkafka(), ..Plan::links(seed()) };
+    let plan = Plan { librdkafka: librdkafka(), pika: clients(Kit::Python), ..Plan::links(seed()) };
     run(&highwater_binary(), plan).await.assert_good();
 }
 
@@ -61,7 +64,11 @@ async fn clients_make_progress_while_links_fail() {
 #[ignore = "takes as long as requested: just chaos"]
 async fn three_nodes_at_length() {
     let seconds = number("HIGHWATER_CHAOS_SECONDS").unwrap_or(300);
-    let mut plan = Plan { librdkafka: librdkafka(), ..Plan::long(seed(), Duration::from_secs(seconds)) };
+    let mut plan = Plan {
+        librdkafka: librdkafka(),
+        pika: clients(Kit::Python),
+        ..Plan::long(seed(), Duration::from_secs(seconds))
+    };
     let only = classes("HIGHWATER_CHAOS_ONLY").unwrap_or_else(|| Class::ALL.to_vec());
     let without = classes("HIGHWATER_CHAOS_WITHOUT").unwrap_or_default();
     plan.faults.retain(|class, _| only.contains(class) && !without.contains(class));

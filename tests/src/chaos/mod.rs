@@ -20,6 +20,7 @@ mod fronts;
 mod links;
 mod members;
 mod nodes;
+mod pika;
 pub mod plan;
 mod progress;
 pub mod run;

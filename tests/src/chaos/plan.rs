@@ -33,6 +33,8 @@ pub struct Plan {
     pub has_fronts: bool,
     /// The Python that has confluent-kafka, with which librdkafka is among those clients.
     pub librdkafka: Option<PathBuf>,
+    /// The Python that has pika, with which an AMQP queue is published to and consumed.
+    pub pika: Option<PathBuf>,
     /// The time between two sends of a producer.
     pub pause: Duration,
     /// The minimum number of faults of each class.
@@ -78,6 +80,7 @@ impl Plan {
             crowd: Crowd { producers: 3, readers: 2, thin: 1, topic_makers: 1 },
             has_fronts: false,
             librdkafka: None,
+            pika: None,
             pause: Duration::from_millis(4),
             faults,
             at_least: Duration::ZERO,
@@ -190,8 +193,15 @@ impl Plan {
             ("complete reads after the faults", final_reads * u64::from(self.partitions)),
             ("replicas compared", u64::from(self.partitions * self.replicas())),
         ];
-        let counts =
-            counts.into_iter().chain(self.required_of_fronts(times)).map(|(what, least)| (what.to_owned(), least));
+        let of_amqp = [
+            ("AMQP messages confirmed", 5 * times),
+            ("AMQP messages confirmed after the faults", 1),
+            ("AMQP messages delivered as new", times),
+            ("AMQP messages redelivered", 1),
+            ("final states of AMQP queues", 1),
+        ];
+        let counts = counts.into_iter().chain(of_amqp.into_iter().filter(|_| self.pika.is_some()));
+        let counts = counts.chain(self.required_of_fronts(times)).map(|(what, least)| (what.to_owned(), least));
         let faults = faults.iter().map(|(class, times)| (format!("faults: {}", class.name()), **times));
         counts.chain(faults).chain(during).collect()
     }

@@ -18,6 +18,7 @@ use super::fault::Class;
 use super::files;
 use super::finish::{self, TIMEOUT};
 use super::fronts::Fronts;
+use super::pika::Pika;
 use super::plan::{Plan, RECORDS_DURING_FAULT};
 use super::progress::Progress;
 use super::run::{Outcome, say};
@@ -48,6 +49,7 @@ pub struct Scene {
     pub setting: Setting,
     pub(super) progress: Progress,
     pub(super) fronts: Option<Fronts>,
+    pika: Option<Pika>,
     /// The directory with the files of the run.
     pub(super) files: PathBuf,
     started: Instant,
@@ -101,6 +103,7 @@ impl Scene {
             history,
             setting,
             fronts: None,
+            pika: None,
             files,
             started,
             topic_id: String::new(),
@@ -119,6 +122,10 @@ impl Scene {
     pub async fn with_clients(binary: &Path, plan: Plan) -> (Self, Workload) {
         let mut scene = Self::set(binary, plan).await;
         let clients = scene.start_clients();
+        if let Some(python) = &scene.plan.pika {
+            scene.pika = Some(Pika::start(python, &scene.setting, &scene.files).await);
+            scene.announce_nodes();
+        }
         if scene.plan.has_fronts {
             scene.start_fronts().await;
         }
@@ -161,7 +168,7 @@ impl Scene {
         };
         assert_eq!(id, node, "the ID of the new node");
         self.addresses().insert(node, address);
-        self.fronts.iter().for_each(|fronts| fronts.set_nodes(&self.cluster));
+        self.announce_nodes();
         node
     }
 
@@ -169,7 +176,13 @@ impl Scene {
     pub fn forget(&mut self, node: u64) {
         self.addresses().remove(&node);
         self.cluster.forget(node);
+        self.announce_nodes();
+    }
+
+    /// Tells the clients which nodes the cluster has now.
+    fn announce_nodes(&self) {
         self.fronts.iter().for_each(|fronts| fronts.set_nodes(&self.cluster));
+        self.pika.iter().for_each(|pika| pika.set_nodes(&self.cluster));
     }
 
     fn addresses(&self) -> MutexGuard<'_, BTreeMap<u64, String>> {
@@ -270,10 +283,13 @@ impl Scene {
         self.revive().await;
         let setting = self.setting.clone();
         let has_damage = self.plan.faults.contains_key(&Class::FlipBit);
-        let fronts = self.fronts.take();
+        let (fronts, pika) = (self.fronts.take(), self.pika.take());
         finish::finish(&setting, workload, async || {
             if has_damage {
                 self.scrub().await;
+            }
+            if let Some(pika) = pika {
+                pika.finish().await;
             }
             if let Some(fronts) = fronts {
                 fronts.finish().await;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::amqp::Amqp;
 use super::event::{Answer, Call, Fate, Kind, Partition};
 use super::moment::{Moment, Step};
 use super::queue::{Operation, Settled};
@@ -33,6 +34,9 @@ impl Counter {
             Step::Seen(Kind::Healed) => {
                 self.faults.clear();
                 self.healed = Some(now.at);
+            }
+            Step::Seen(Kind::Amqp(Amqp::Confirmed { .. })) if self.healed.is_some() => {
+                self.add("AMQP messages confirmed after the faults", 1);
             }
             Step::Seen(Kind::Polled { records, .. }) => self.add("records read", records.len() as u64),
             Step::Seen(Kind::MachineStalled { ms }) => self.add("milliseconds in which the machine stood still", *ms),
@@ -116,6 +120,10 @@ fn name(step: &Step<'_>) -> &'static str {
         Step::Seen(Kind::Assigned { .. }) => "assignments",
         Step::Seen(Kind::Released { .. }) => "released partitions",
         Step::Seen(Kind::ReplicaSeen(_)) => "replicas compared",
+        Step::Seen(Kind::Amqp(Amqp::Confirmed { .. })) => "AMQP messages confirmed",
+        Step::Seen(Kind::Amqp(Amqp::Delivered { is_redelivered: true, .. })) => "AMQP messages redelivered",
+        Step::Seen(Kind::Amqp(Amqp::Delivered { .. })) => "AMQP messages delivered as new",
+        Step::Seen(Kind::Amqp(Amqp::Ended { .. })) => "final states of AMQP queues",
         _ => "other events",
     }
 }

@@ -8,6 +8,7 @@ use std::fmt;
 use highwater_types::ErrorCode;
 use serde::{Deserialize, Serialize};
 
+use super::amqp::Amqp;
 use super::queue::{Lease, Message, Operation, Outcome, Queue, Settings, Settled, Token};
 use super::value::Value;
 
@@ -142,6 +143,8 @@ pub enum Kind {
         /// The number of the topic in the history.
         topic: u32,
     },
+    /// A client of an AMQP queue saw something.
+    Amqp(Amqp),
     /// The cluster showed the effect of a [`Call::Change`].
     EffectSeen {
         /// The effect, in the words of the call.

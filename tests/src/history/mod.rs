@@ -9,6 +9,7 @@
 //!
 //! Never: depends on how the events were produced.
 
+mod amqp;
 mod counts;
 pub mod event;
 pub mod invariants;
@@ -18,6 +19,7 @@ pub mod recorder;
 pub mod report;
 pub mod value;
 
+pub use amqp::Amqp;
 pub use counts::Counts;
 pub use event::{Answer, Call, Event, Fate, Kind, OpId, Partition, Seen};
 pub use invariants::{Checker, Finding, check};

@@ -7,6 +7,7 @@ mod acked_is_kept;
 mod attempts_are_counted;
 mod clients_make_progress;
 mod commits_never_go_back;
+mod confirmed_is_consumed;
 mod coordinators_agree;
 mod definite_errors_are_definite;
 mod done_is_not_delivered;
@@ -25,6 +26,7 @@ mod polls_are_whole;
 mod queues_agree;
 mod redrives;
 mod refusals_change_nothing;
+mod repeats_are_marked;
 mod replicas_agree;
 mod seeks_are_not_undone;
 #[cfg(test)]
@@ -37,6 +39,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
+use super::amqp::Amqp;
 use super::counts::{Counter, Counts};
 // The files of the invariants import these names from here, because they share one vocabulary.
 use super::event::{Answer, Call, Event, Fate, Kind, Partition, Replica, ReplicaEntry, Seen};
@@ -99,6 +102,7 @@ impl Default for Checker {
             attempts_are_counted::AttemptsAreCounted,
             clients_make_progress::ClientsMakeProgress,
             commits_never_go_back::CommitsNeverGoBack,
+            confirmed_is_consumed::ConfirmedIsConsumed,
             coordinators_agree::CoordinatorsAgree,
             definite_errors_are_definite::DefiniteErrorsAreDefinite,
             done_is_not_delivered::DoneIsNotDelivered,
@@ -116,6 +120,7 @@ impl Default for Checker {
             polls_are_whole::PollsAreWhole,
             queues_agree::QueuesAgree,
             refusals_change_nothing::RefusalsChangeNothing,
+            repeats_are_marked::RepeatsAreMarked,
             replicas_agree::ReplicasAgree,
             seeks_are_not_undone::SeeksAreNotUndone,
             topics_are_not_forgotten::TopicsAreNotForgotten,
