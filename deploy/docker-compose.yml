@@ -2,8 +2,8 @@
 #
 # The image is built if it does not exist; without access to a registry, run ./image first, see README.md.
 #
-# Every node has two addresses for each protocol: one for containers in the network of this file (node-1:7400), one for
-# programs on this machine (127.0.0.1:7400). A client is told the addresses of the kind that it used itself.
+# Every node has two addresses for gRPC and Kafka: one for containers in the network of this file (node-1:7400), one
+# for programs on this machine (127.0.0.1:7400). A client is told the addresses of the kind that it used itself.
 
 x-node: &node
   image: ${HIGHWATER_IMAGE:-highwater}
@@ -36,11 +36,14 @@ x-environment: &environment
   HIGHWATER_HTTP__ALLOW_INSECURE_NETWORK: "true"
   HIGHWATER_HTTP__ALLOW_INSECURE_API: "true"
   HIGHWATER_KAFKA__ALLOW_INSECURE_NETWORK: "true"
+  HIGHWATER_AMQP__ALLOW_INSECURE_NETWORK: "true"
   # gRPC: port 7400 for containers in this network, port 7402 for programs on this machine.
   HIGHWATER_GRPC__LISTENERS: "outside://0.0.0.0:7402"
   # The Kafka protocol: port 9092 for containers in this network, port 9094 for programs on this machine.
   HIGHWATER_KAFKA__LISTEN: "0.0.0.0:9092"
   HIGHWATER_KAFKA__LISTENERS: "outside://0.0.0.0:9094"
+  # AMQP: one port for both, because its clients are never sent to another node.
+  HIGHWATER_AMQP__LISTEN: "0.0.0.0:5672"
   # The same on every node. Used only while the data directory is new.
   HIGHWATER_CLUSTER__FIRST_VOTERS: "node-1:7401,node-2:7401,node-3:7401"
 
@@ -58,6 +61,7 @@ services:
       - "127.0.0.1:${HIGHWATER_PORT_1:-7400}:7402"
       - "127.0.0.1:${HIGHWATER_HTTP_PORT_1:-7480}:7480"
       - "127.0.0.1:${HIGHWATER_KAFKA_PORT_1:-9092}:9094"
+      - "127.0.0.1:${HIGHWATER_AMQP_PORT_1:-5672}:5672"
     volumes: ["node-1:/var/lib/highwater"]
 
   node-2:
@@ -73,6 +77,7 @@ services:
       - "127.0.0.1:${HIGHWATER_PORT_2:-7410}:7402"
       - "127.0.0.1:${HIGHWATER_HTTP_PORT_2:-7490}:7480"
       - "127.0.0.1:${HIGHWATER_KAFKA_PORT_2:-9093}:9094"
+      - "127.0.0.1:${HIGHWATER_AMQP_PORT_2:-5682}:5672"
     volumes: ["node-2:/var/lib/highwater"]
 
   node-3:
@@ -88,6 +93,7 @@ services:
       - "127.0.0.1:${HIGHWATER_PORT_3:-7420}:7402"
       - "127.0.0.1:${HIGHWATER_HTTP_PORT_3:-7500}:7480"
       - "127.0.0.1:${HIGHWATER_KAFKA_PORT_3:-9094}:9094"
+      - "127.0.0.1:${HIGHWATER_AMQP_PORT_3:-5692}:5672"
     volumes: ["node-3:/var/lib/highwater"]
 
   # The command line in the network of the nodes. `up` does not start it.

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: highwater
-description: A message broker and event log in one program; existing Kafka clients work
+description: A message broker and event log in one program; existing Kafka and RabbitMQ clients work
 type: application
 version: 0.3.0
 # The tag of the image, unless image.tag sets another.

@@ -84,7 +84,7 @@ service:
 # plugin that enforces policies.
 networkPolicy:
   enabled: true
-  # Further clients of gRPC, HTTP and Kafka's protocol, such as an ingress controller, as in `from` of a NetworkPolicy:
+  # Further clients of gRPC, HTTP, Kafka and AMQP, such as an ingress controller, as in `from` of a NetworkPolicy:
   # [{namespaceSelector: {matchLabels: {team: shop}}}]
   clients: []
   # Who may reach only the HTTP port, to read metrics, in the same form. That port also serves the API and the console.

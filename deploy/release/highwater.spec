@@ -19,7 +19,7 @@ AutoReqProv: no
 
 %description
 Publish a message once: many services can read it, workers can share it as a queue, and it can be replayed later.
-By default, a write is acknowledged only after it is synced to disk. Existing Kafka clients work.
+By default, a write is acknowledged only after it is synced to disk. Existing Kafka and RabbitMQ clients work.
 
 %install
 cp -r %{tree}/. %{buildroot}

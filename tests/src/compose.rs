@@ -12,7 +12,7 @@ use std::process::{Command, Output};
 use std::sync::OnceLock;
 
 /// The variables of `deploy/docker-compose.yml` for the ports that are published on this machine.
-pub const PORT_VARIABLES: [&str; 9] = [
+pub const PORT_VARIABLES: [&str; 12] = [
     "HIGHWATER_PORT_1",
     "HIGHWATER_PORT_2",
     "HIGHWATER_PORT_3",
@@ -22,6 +22,9 @@ pub const PORT_VARIABLES: [&str; 9] = [
     "HIGHWATER_KAFKA_PORT_1",
     "HIGHWATER_KAFKA_PORT_2",
     "HIGHWATER_KAFKA_PORT_3",
+    "HIGHWATER_AMQP_PORT_1",
+    "HIGHWATER_AMQP_PORT_2",
+    "HIGHWATER_AMQP_PORT_3",
 ];
 
 /// See the module's documentation.
@@ -109,7 +112,13 @@ impl Compose {
     /// Returns the addresses of the nodes for Kafka clients on this machine.
     #[must_use]
     pub fn kafka_addresses(&self) -> Vec<String> {
-        self.ports.iter().skip(6).map(|port| format!("127.0.0.1:{port}")).collect()
+        self.ports.iter().skip(6).take(3).map(|port| format!("127.0.0.1:{port}")).collect()
+    }
+
+    /// Returns the addresses of the nodes for AMQP clients on this machine.
+    #[must_use]
+    pub fn amqp_addresses(&self) -> Vec<String> {
+        self.ports.iter().skip(9).map(|port| format!("127.0.0.1:{port}")).collect()
     }
 
     /// Returns the address of a node for Kafka clients in the containers' network.

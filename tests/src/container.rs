@@ -41,6 +41,21 @@ pub fn command() -> String {
     command.expect("the page has the command").to_owned()
 }
 
+fn is_there(kind: &str, name: &str) -> bool {
+    Command::new("docker").args([kind, "inspect", name]).output().is_ok_and(|found| found.status.success())
+}
+
+/// Checks that the engine has the network of a plain `docker run`.
+///
+/// # Errors
+/// If it has not.
+pub fn has_network() -> Result<(), String> {
+    match is_there("network", "bridge") {
+        true => Ok(()),
+        false => Err("this engine has no network for plain `docker run`".to_owned()),
+    }
+}
+
 impl Volume {
     /// Reserves the volume, and builds the command's image from `image`.
     ///
@@ -48,13 +63,7 @@ impl Volume {
     /// If the command cannot run on this machine; the message names the reason.
     pub fn reserve(image: &str) -> Result<Self, String> {
         available()?;
-        let is_there = |kind: &str, name: &str| {
-            let found = Command::new("docker").args([kind, "inspect", name]).output();
-            found.is_ok_and(|found| found.status.success())
-        };
-        if !is_there("network", "bridge") {
-            return Err("this engine has no network for plain `docker run`".to_owned());
-        }
+        has_network()?;
         if is_there("volume", VOLUME) {
             return Err(format!("the volume {VOLUME} exists and may hold data"));
         }

@@ -4,6 +4,7 @@
 #![allow(clippy::expect_used, clippy::panic, reason = "a test fails by panicking")]
 #![allow(clippy::disallowed_methods, reason = "deadlines come from the machine itself")]
 
+mod rabbitmq;
 mod readme;
 
 use std::io::{Read as _, Write as _};
@@ -136,6 +137,7 @@ async fn containers_that_are_disconnected_and_killed_lose_nothing() {
     };
     make_topic(&setting).await;
     kafka_inside_and_outside(&compose);
+    rabbitmq::publish(compose.amqp_addresses().iter().map(|address| format!("amqp://{address}")));
     command_line_outside(&compose);
     let crowd = Crowd { producers: 2, readers: 1, thin: 1, topic_makers: 0 };
     let workload = Workload::start(&setting, crowd, &Dice::new(1));

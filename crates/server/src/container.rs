@@ -36,6 +36,10 @@ impl Container {
         let dir = &config.data.dir;
         let container = Self::of_mounts(&std::fs::read_to_string(MOUNTS).ok()?, dir)?;
         let login = config.auth.first_user.as_ref().map(|user| {
+            if config.auth.first_password.is_some() {
+                // No file has the password, and the node's own socket needs none.
+                return format!(" --server unix:{}", dir.join(highwater_storage::LOCAL_SOCKET).display());
+            }
             let file =
                 config.auth.first_password_file.clone().unwrap_or_else(|| dir.join(highwater_storage::FIRST_PASSWORD));
             format!(" --user {user} --password-file {}", file.display())

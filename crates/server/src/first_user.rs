@@ -1,4 +1,4 @@
-//! The first user of a cluster, whom a setting names.
+//! The first user of a cluster and the virtual host that the settings name.
 //!
 //! Invariant: a new password is in its file before the user exists, so it cannot be lost in between.
 #![allow(
@@ -12,6 +12,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use futures_util::future::join;
 use highwater_runtime as runtime;
 use highwater_runtime::shutdown::Shutdown;
 use highwater_service::Running;
@@ -36,12 +37,12 @@ type Password = (String, Option<PathBuf>);
 pub(crate) async fn begin(config: &Config, service: &Running, shutdown: &Shutdown) {
     let (created, user) = oneshot::channel();
     let creating = create(config.auth.clone(), config.data.dir.clone(), service.clone(), shutdown.clone());
-    let (service, stop) = (service.clone(), shutdown.requested());
+    let (service, stop, vhost) = (service.clone(), shutdown.requested(), config.amqp.create_vhost.clone());
     shutdown.spawn(async move {
         creating.await;
         tokio::select! {
             () = stop => {}
-            () = service.ensure_node_secret() => {}
+            _ = join(service.ensure_node_secret(), create_vhost(&service, vhost)) => {}
         }
         let _nobody_waits = created.send(());
     });
@@ -49,7 +50,7 @@ pub(crate) async fn begin(config: &Config, service: &Running, shutdown: &Shutdow
 }
 
 async fn create(auth: AuthConfig, data_dir: PathBuf, service: Running, shutdown: Shutdown) {
-    let Some(name) = auth.first_user else { return };
+    let Some(name) = auth.first_user.clone() else { return };
     let mut logged = None;
     while !shutdown.is_requested() {
         if service.has_admin() {
@@ -58,8 +59,8 @@ async fn create(auth: AuthConfig, data_dir: PathBuf, service: Running, shutdown:
             }
             return;
         }
-        let (file, dir) = (auth.first_password_file.clone(), data_dir.clone());
-        let error = match runtime::blocking(move || password(file.as_deref(), &dir)).await {
+        let (auth, dir) = (auth.clone(), data_dir.clone());
+        let error = match runtime::blocking(move || password(&auth, &dir)).await {
             Ok(Ok((password, written))) => match service.create_first_user(&name, &password).await {
                 Ok(true) => {
                     let place = written.map(|path| format!("; its password is in {}", path.display()));
@@ -87,10 +88,25 @@ async fn create(auth: AuthConfig, data_dir: PathBuf, service: Running, shutdown:
     }
 }
 
+async fn create_vhost(service: &Running, name: Option<String>) {
+    let Some(name) = name else { return };
+    let mut logged = None;
+    while let Err(error) = service.own_client().create_virtual_host(&name).await {
+        if logged.as_ref() != Some(&error) {
+            tracing::warn!("the virtual host {name:?} of amqp.create_vhost cannot be created: {error}");
+            logged = Some(error);
+        }
+        tokio::time::sleep(RETRY).await;
+    }
+}
+
 /// Reads the password of the operator, or writes a new one.
-fn password(file: Option<&Path>, data_dir: &Path) -> io::Result<Password> {
+fn password(auth: &AuthConfig, data_dir: &Path) -> io::Result<Password> {
     let named = |path: &Path, error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", path.display()));
-    if let Some(path) = file {
+    if let Some(given) = &auth.first_password {
+        return Ok((given.0.clone(), None));
+    }
+    if let Some(path) = &auth.first_password_file {
         let password = std::fs::read(path).and_then(text_file::decode_password).map_err(|error| named(path, error))?;
         return Ok((password, None));
     }

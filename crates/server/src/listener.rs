@@ -96,6 +96,15 @@ pub(crate) async fn bind(port: &ClientPort, entrance: Entrance) -> Result<(Vec<L
         let socket = Socket::Tcp { socket, name: name.map(|name| name.as_str().into()) };
         listeners.push(Listener { socket, entrance: Arc::clone(&entrance) });
     }
+    if let Some((main, second)) = bound.main.zip(port.second_port).filter(|(main, second)| main.port() != *second) {
+        match TcpListener::bind((main.ip(), second)).await {
+            Ok(socket) => listeners.push(Listener { socket: Socket::Tcp { socket, name: None }, entrance }),
+            Err(error) => tracing::warn!(
+                "cannot listen on {}.second_port = {second}: {error}; the node runs without this port",
+                port.section
+            ),
+        }
+    }
     Ok((listeners, bound))
 }
 

@@ -152,6 +152,12 @@ impl Running {
         Client::new(Service::of(self.0.shared(), Identity::of_node(protocol)))
     }
 
+    /// Returns such a client for work that belongs to no protocol.
+    #[must_use]
+    pub fn own_client(&self) -> Client {
+        self.node_client(&INTERNAL)
+    }
+
     /// Returns whether the cluster has an administrator.
     #[must_use]
     pub fn has_admin(&self) -> bool {

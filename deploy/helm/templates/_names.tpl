@@ -41,6 +41,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
   "grpc" (dict "listen" "0.0.0.0:7400" "allow_insecure_network" true)
   "http" (dict "listen" "0.0.0.0:7480" "allow_insecure_network" true)
   "kafka" (dict "listen" "0.0.0.0:9092" "allow_insecure_network" true "advertised" (printf "%s:9092" $own))
+  "amqp" (dict "listen" "0.0.0.0:5672" "allow_insecure_network" true)
   "cluster" (dict "listen" "0.0.0.0:7401" "allow_insecure_network" true "advertised" (printf "%s:7401" $own)
     "rack" "$(ZONE)")
   "logging" (dict "format" "json")

@@ -18,6 +18,7 @@ spec:
         - port: grpc
         - port: http
         - port: kafka
+        - port: amqp
       from:
         - podSelector: {}
         {{- with .Values.networkPolicy.clients }}{{ toYaml . | nindent 8 }}{{ end }}

@@ -20,6 +20,9 @@ spec:
     - name: kafka
       port: 9092
       targetPort: kafka
+    - name: amqp
+      port: 5672
+      targetPort: amqp
     - name: http
       port: 7480
       targetPort: http
@@ -52,3 +55,6 @@ spec:
     - name: kafka
       port: 9092
       targetPort: kafka
+    - name: amqp
+      port: 5672
+      targetPort: amqp

@@ -83,6 +83,8 @@ spec:
               containerPort: 7480
             - name: kafka
               containerPort: 9092
+            - name: amqp
+              containerPort: 5672
           # Succeeds from the start, even while the node recovers its logs and waits for other nodes.
           livenessProbe:
             httpGet:

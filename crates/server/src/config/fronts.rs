@@ -17,6 +17,8 @@ pub struct ClientPort {
     pub listeners: Vec<NamedListener>,
     /// True if the node runs without this front when its address cannot be bound.
     pub is_optional: bool,
+    /// Another port beside `listen`, which is used if it is free.
+    pub second_port: Option<u16>,
 }
 
 impl Config {
@@ -29,6 +31,7 @@ impl Config {
             advertised: None,
             listeners: Vec::new(),
             is_optional: false,
+            second_port: None,
         };
         vec![
             ClientPort {
@@ -36,7 +39,7 @@ impl Config {
                 listeners: self.grpc.listeners.clone(),
                 ..port("grpc", Some(self.grpc.listen))
             },
-            port("http", self.http.listen),
+            ClientPort { second_port: self.http.second_port, ..port("http", self.http.listen) },
             ClientPort {
                 advertised: self.kafka.advertised.clone().map(|address| ("kafka.advertised", address)),
                 listeners: self.kafka.listeners.clone(),

@@ -13,6 +13,7 @@ use figment::value::{Dict, Map, Value};
 use figment::{Metadata, Profile, Provider};
 
 use super::error::ConfigError;
+use super::rabbitmq;
 use super::raw::OPTIONS;
 
 /// The prefix of environment variables that are settings.
@@ -55,7 +56,7 @@ impl Sources {
         // A name or value that is not Unicode cannot be a setting.
         let environment = std::env::vars_os()
             .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
-            .filter(|(name, _)| name.starts_with(PREFIX))
+            .filter(|(name, _)| name.starts_with(PREFIX) || name.starts_with(rabbitmq::PREFIX))
             .collect();
         Self { file, environment, ..Self::default() }
     }
@@ -100,6 +101,13 @@ impl Sources {
         let is_set = |key: &&str| layers.iter().rev().find_map(|layer| layer.is_set(key)).unwrap_or(false);
         if let Some((place, part)) = alone.filter(|_| !COMPANY.iter().any(is_set)) {
             layers.insert(place, part);
+        }
+        let reads_rabbitmq = layers.iter().rev().find_map(|layer| layer.value("amqp.read_rabbitmq_variables"));
+        if reads_rabbitmq.and_then(Value::to_bool) == Some(true) {
+            let variables = rabbitmq::settings(self)
+                .map(|(name, key, value)| Layer::single(format!("environment variable {name}"), key, value));
+            // They override only the defaults.
+            layers.splice(1..1, variables);
         }
         Ok(layers)
     }
@@ -176,10 +184,14 @@ impl Layer {
         Some(Self { source: format!("{}, [{name}]", self.source), data })
     }
 
+    fn value(&self, key: &str) -> Option<&Value> {
+        let (section, name) = key.split_once('.')?;
+        self.data.get(section)?.as_dict()?.get(name)
+    }
+
     /// Returns whether a setting has a value that is not empty; `None` if it is missing here.
     fn is_set(&self, key: &str) -> Option<bool> {
-        let (section, name) = key.split_once('.')?;
-        let value = self.data.get(section)?.as_dict()?.get(name)?;
+        let value = self.value(key)?;
         Some(value.as_str() != Some("") && value.as_array().is_none_or(|items| !items.is_empty()))
     }
 

@@ -13,6 +13,7 @@ mod files;
 mod fronts;
 mod layer;
 mod listeners;
+mod rabbitmq;
 mod raw;
 mod resolve;
 mod sample;
@@ -35,6 +36,7 @@ use highwater_service::TrustedProxies;
 use highwater_service::login::{CertificateRule, ProviderOptions};
 use highwater_storage::SyncFilesystem;
 pub use layer::{Flag, Sources};
+pub use rabbitmq::Password;
 pub use raw::{ConfigOption, LogFormat, OPTIONS};
 pub use sample::sample;
 pub use units::{ByteSize, Period, UnitError};
@@ -103,6 +105,8 @@ pub struct GrpcConfig {
 pub struct HttpConfig {
     /// The address to listen on; `None` switches the front off.
     pub listen: Option<SocketAddr>,
+    /// Another port on the same IP address.
+    pub second_port: Option<u16>,
     /// True if the API and the console serve clients without a login, as long as the cluster needs none.
     pub is_api_open: bool,
     /// The names with a dot that are this port's own.
@@ -135,6 +139,10 @@ pub struct AmqpConfig {
     pub listen: Option<SocketAddr>,
     /// True if nobody has chosen the address, so that the node also starts without it.
     pub is_optional: bool,
+    /// The virtual host that a starting node creates.
+    pub create_vhost: Option<String>,
+    /// True if the variables of RabbitMQ's image are read.
+    pub reads_rabbitmq_variables: bool,
 }
 
 /// An additional, named listener for the gRPC API or for Kafka's protocol.
@@ -179,6 +187,8 @@ pub struct AuthConfig {
     pub first_user: Option<String>,
     /// The file with its password; `None` for a new password.
     pub first_password_file: Option<PathBuf>,
+    /// Its password, if the environment has one and no file is named.
+    pub first_password: Option<Password>,
     /// True if clients without a login are served, too.
     pub allow_anonymous: bool,
     /// The users for whom certificates stand.
@@ -270,7 +280,11 @@ impl Config {
     /// # Errors
     /// The first error, which names the setting and its source.
     pub fn load(sources: &Sources) -> Result<Self, ConfigError> {
-        resolve::resolve(sources.layers()?)
+        let mut config = resolve::resolve(sources.layers()?)?;
+        if config.amqp.reads_rabbitmq_variables && config.auth.first_password_file.is_none() {
+            config.auth.first_password = rabbitmq::password(sources);
+        }
+        Ok(config)
     }
 
     /// Returns every setting with its value and source, in the order of the sample file.

@@ -114,6 +114,9 @@ options! {
         /// The address of the HTTP API, the console, `/metrics`, `/healthz` and `/readyz`, as IP:PORT; port 0 chooses a
         /// free port. Empty: HTTP is off.
         listen: String = "\"127.0.0.1:7480\"";
+        /// Another port on the same IP address that serves the same, such as RabbitMQ's 15672. If another program has
+        /// it, the node logs a warning and runs without it. 0: none.
+        second_port: u16 = "0";
         /// Allows listening on an address that other machines can reach without certificates. Anyone who can reach the
         /// port can read the names and sizes of topics in the metrics. The API and the console need a login.
         allow_insecure_network: bool = "false";
@@ -163,6 +166,11 @@ options! {
         /// Allows listening on an address that other machines can reach without certificates or users. Anyone who can
         /// reach the port can read, write and delete every queue.
         allow_insecure_network: bool = "false";
+        /// A virtual host that the node creates at each start unless it exists. The virtual host `/` always exists.
+        create_vhost: String = "\"\"";
+        /// Takes the first user, its password and `amqp.create_vhost` from the variables `RABBITMQ_DEFAULT_USER`,
+        /// `RABBITMQ_DEFAULT_PASS` and `RABBITMQ_DEFAULT_VHOST`, unless settings name them. The image turns this on.
+        read_rabbitmq_variables: bool = "false";
     }
     cluster: Cluster {
         /// The address for connections from other nodes, as IP:PORT; port 0 chooses a free port. Keep clients away from

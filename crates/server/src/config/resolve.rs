@@ -111,6 +111,7 @@ impl Check {
             (!raw.listen.is_empty()).then(|| self.listen("http", "http.listen", &raw.listen, is_open)).transpose()?;
         Ok(HttpConfig {
             listen,
+            second_port: Some(raw.second_port).filter(|port| *port != 0),
             is_api_open: raw.allow_insecure_api || listen.is_some_and(|listen| listen.ip().is_loopback()),
             hosts: raw.hosts.0.clone(),
             path_prefix: self.path_prefix(&raw.path_prefix)?,
@@ -141,7 +142,12 @@ impl Check {
             Auto::Value(listen) if listen.is_empty() => None,
             Auto::Value(listen) => Some(self.listen("amqp", key, listen, raw.allow_insecure_network)?),
         };
-        Ok(AmqpConfig { listen, is_optional: matches!(raw.listen, Auto::Auto) })
+        Ok(AmqpConfig {
+            listen,
+            create_vhost: Some(raw.create_vhost.clone()).filter(|name| !name.is_empty()),
+            reads_rabbitmq_variables: raw.read_rabbitmq_variables,
+            is_optional: matches!(raw.listen, Auto::Auto),
+        })
     }
 
     fn cluster(&self, raw: raw::Cluster) -> Result<ClusterConfig, ConfigError> {

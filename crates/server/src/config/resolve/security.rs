@@ -76,6 +76,7 @@ impl Check {
             audit_topic: Some(raw.audit_topic).filter(|topic| !topic.is_empty()),
             first_user: Some(raw.first_user).filter(|name| !name.is_empty()),
             first_password_file: path(&raw.first_password_file),
+            first_password: None,
             allow_anonymous: raw.allow_anonymous,
         })
     }
