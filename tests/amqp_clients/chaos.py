@@ -1,4 +1,4 @@
-"""pika as the publisher and the consumer of a durable queue in a chaos run: chaos.py QUEUE.
+"""pika as the publishers and the consumer of a durable queue in a chaos run: chaos.py QUEUE.
 
 Each line of standard input has the current addresses of the nodes. When it ends, the script publishes once more, and
 exits as soon as it has acked every confirmed message. It prints what happens as JSON lines, which the harness judges.
@@ -18,7 +18,9 @@ from pika.adapters.blocking_connection import BlockingChannel
 from pika.adapters.utils.connection_workflow import AMQPConnectorException
 
 QUEUE = sys.argv[1]
-PAUSE_SECONDS = 0.04
+# Each has one message in flight.
+PUBLISHERS = 3
+PAUSE_SECONDS = 0.1
 # The consumer always has this many unacked messages, so that every fault meets some.
 HELD = 5
 # After this many messages, a client moves to another node.
@@ -28,7 +30,7 @@ addresses = input().split(",")
 numbers = itertools.count()
 confirmed: set[int] = set()
 acked: set[int] = set()
-ending, published = threading.Event(), threading.Event()
+ending = threading.Event()
 printing = threading.Lock()
 
 
@@ -38,8 +40,8 @@ def say(step: str, **fields: object) -> None:
         print(json.dumps({step: fields}), flush=True)
 
 
-def publish(channel: BlockingChannel) -> None:
-    """Publish each number once, whatever becomes of it."""
+def publish(channel: BlockingChannel) -> bool:
+    """Publish each number once, whatever becomes of it. Return True after the last one."""
     channel.confirm_delivery()
     for number in itertools.islice(numbers, STAY):
         is_last = ending.is_set()
@@ -47,18 +49,13 @@ def publish(channel: BlockingChannel) -> None:
         confirmed.add(number)
         say("confirmed", number=number)
         if is_last:
-            published.set()
-            return
+            return True
         channel.connection.sleep(PAUSE_SECONDS)
+    return False
 
 
-def is_drained() -> bool:
-    """Return whether the consumer has nothing left to wait for."""
-    return published.is_set() and confirmed <= acked
-
-
-def consume(channel: BlockingChannel) -> None:
-    """Receive messages, and ack each one a few messages later."""
+def consume(channel: BlockingChannel) -> bool:
+    """Receive messages, and ack each one a few messages later. Return True when none is left to wait for."""
     held: collections.deque[tuple[int, int]] = collections.deque()
     channel.basic_qos(prefetch_count=4 * HELD)
     for method, _, body in channel.consume(QUEUE, inactivity_timeout=0.1):
@@ -70,27 +67,35 @@ def consume(channel: BlockingChannel) -> None:
             acked.add(number)
             say("acked", number=number)
             channel.basic_ack(tag)
-        if is_drained() or (method and method.delivery_tag >= STAY):
-            return
+        if not any(publisher.is_alive() for publisher in publishers) and confirmed <= acked:
+            return True
+        if method and method.delivery_tag >= STAY:
+            break
+    return False
 
 
-def keep_connected(work: Callable[[BlockingChannel], None], is_done: Callable[[], bool]) -> None:
-    """Work on one random node after the other."""
-    while not is_done():
+def keep_connected(work: Callable[[BlockingChannel], bool]) -> None:
+    """Work on one random node after the other, until the work is done."""
+    while True:
         address = random.choice(addresses)
         try:
             with pika.BlockingConnection(pika.URLParameters(f"amqp://{address}?heartbeat=3&stack_timeout=3")) as link:
                 channel = link.channel()
                 # Only at first, because declaring it again would hide that the cluster has forgotten it.
                 channel.queue_declare(QUEUE, durable=True, passive=bool(confirmed))
-                work(channel)
+                if work(channel):
+                    return
         except (pika.exceptions.AMQPError, AMQPConnectorException, OSError) as error:
             print(f"{time.strftime('%X')} {work.__name__} at {address}: {error!r}", file=sys.stderr, flush=True)
             time.sleep(0.1)
 
 
-for client in [(publish, published.is_set), (consume, is_drained)]:
-    threading.Thread(target=keep_connected, args=client).start()
+publishers = [threading.Thread(target=keep_connected, args=[publish], daemon=True) for _ in range(PUBLISHERS)]
+consumer = threading.Thread(target=keep_connected, args=[consume], daemon=True)
+for thread in [*publishers, consumer]:
+    thread.start()
 for line in sys.stdin:
     addresses[:] = line.strip().split(",")
 ending.set()
+# With a limit, because the input also ends when the harness is killed.
+consumer.join(120)

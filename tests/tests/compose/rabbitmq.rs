@@ -62,7 +62,7 @@ async fn the_command_for_rabbitmqs_image_works() {
     if publish(["%2F", "shop"].map(|vhost| format!("amqp://admin:admin123@{amqp}/{vhost}"))) {
         assert_eq!(admin.get("/api/queues/shop/stale-products").await.is(200)["messages"], 3);
     }
-    admin.get("/console/").await.is(200);
+    Http::new(&management).get("/console/login").await.is(200);
     login(&management, "guest:guest").get("/api/overview").await.is(401);
 
     let printed = docker(&["logs", id]);
