@@ -64,3 +64,8 @@ impl Messaging {
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
+
+/// Returns 64 random bits of a UUID, each of whose halves has some fixed ones.
+fn folded(uuid: [u8; 16]) -> u64 {
+    uuid.as_chunks().0.iter().fold(0, |bits, half| bits ^ u64::from_be_bytes(*half))
+}

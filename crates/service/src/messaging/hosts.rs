@@ -5,6 +5,7 @@ mod appender;
 mod attached;
 mod consumers;
 mod dead_letters;
+mod duplicates;
 mod length;
 mod partition;
 mod queue;

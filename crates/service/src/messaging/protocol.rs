@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use highwater_routing::message::Message;
 use highwater_routing::topology::QueueId;
-use highwater_types::{NodeId, Offset, TopicPartition, codes, message, oneof};
+use highwater_types::{NodeId, Offset, Timestamp, TopicPartition, codes, message, oneof};
 
 use super::mailbox::Mailbox;
 
@@ -86,9 +86,32 @@ pub(super) struct Publication {
     pub(super) message: Arc<Message>,
     pub(super) delay_ms: u64,
     pub(super) is_dead_letter: bool,
+    pub(super) stamp: Stamp,
 }
 
-message! { Publication { sequence = 1, message = 2, delay_ms = 3, is_dead_letter = 4 } }
+message! { Publication { sequence = 1, message = 2, delay_ms = 3, is_dead_letter = 4, stamp = 5 } }
+
+/// What lets a host recognize a publication that is stored already.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Stamp {
+    /// Random bits of the sender, and a number that it uses once.
+    pub(super) id: (u64, u64),
+    /// No attempt was made before this time.
+    pub(super) since: Timestamp,
+    /// True if an earlier attempt may have reached a host.
+    pub(super) is_repeated: bool,
+}
+
+message! { Stamp { id = 1, since = 2, is_repeated = 3 } }
+
+impl Publication {
+    /// Returns the request for an attempt. All later ones are marked as repeated.
+    pub(super) fn attempt(&mut self) -> Self {
+        let attempt = self.clone();
+        self.stamp.is_repeated = true;
+        attempt
+    }
+}
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Subscription {

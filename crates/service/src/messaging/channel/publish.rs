@@ -10,7 +10,7 @@ use highwater_types::QuotaKind;
 
 use super::{Channel, Event, precondition, replies};
 use crate::messaging::Result;
-use crate::messaging::protocol::{Address, Publication};
+use crate::messaging::protocol::{Address, Publication, Stamp};
 
 /// The longest time to live of a message, as in RabbitMQ: ten years.
 const EXPIRATION_MS_MAX: u64 = 315_360_000_000;
@@ -104,10 +104,11 @@ impl Channel {
         if addresses.is_empty() && publish.is_mandatory {
             return self.events.push_back(Event::Return(message));
         }
+        let stamp = Stamp { id: (self.sender, sequence), since: self.service.clock.now(), is_repeated: false };
         for address in addresses {
             self.links.publish(
                 address,
-                Publication { sequence, message: Arc::clone(&message), delay_ms, is_dead_letter: false },
+                Publication { sequence, message: Arc::clone(&message), delay_ms, is_dead_letter: false, stamp },
             );
         }
     }

@@ -12,6 +12,7 @@ use highwater_types::queue::{PRIORITY_LEVEL_MAX, headers};
 use highwater_types::{ErrorCode, Timestamp, TopicPartition};
 
 use super::attached::{Attached, Receipt};
+use super::duplicates::{PUBLICATION, id_of};
 use super::not_here;
 use crate::append::{Acks, AppendOptions, FirstSequence, PendingAppend};
 use crate::forward::is_elsewhere;
@@ -66,6 +67,7 @@ impl Incoming {
             (headers::PRIORITY_LEVEL, self.priority.map(|level| level.to_string())),
         ];
         out.extend(own.into_iter().filter_map(|(name, value)| Some((name.into(), value?.into()))));
+        out.push((PUBLICATION.into(), id_of(&self.publication.stamp)));
     }
 }
 

@@ -1,7 +1,8 @@
 //! Moves the dead messages of a queue to its dead-letter exchange.
 //!
 //! Invariant: a dead message is dropped only after every queue that it is routed to has stored it. A failure in between
-//! repeats the move. Of the messages without a route, a durable queue keeps the newest as ordinary dead letters.
+//! repeats the move with the same stamps. Of the messages without a route, a durable queue keeps the newest as
+//! ordinary dead letters.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,13 +14,14 @@ use highwater_groups::queue::{self as engine, Command, DeathCause, Entry, EntryS
 use highwater_routing::message::{DeathReason, Message};
 use highwater_routing::topology::{Home, Queue, Target};
 use highwater_runtime::admission::BytePermit;
-use highwater_types::{Offset, OffsetRange};
+use highwater_types::{Offset, OffsetRange, Timestamp};
 
 use super::store::Store;
 use crate::Result;
 use crate::messaging::channel::delay_ms;
+use crate::messaging::folded;
 use crate::messaging::links::{Links, Report};
-use crate::messaging::protocol::{Address, Publication, Stored};
+use crate::messaging::protocol::{Address, Publication, Stamp, Stored};
 use crate::service::Service;
 
 /// The reason in the history of a message that made room for a newer one. It is stored, and must not change.
@@ -32,6 +34,12 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 type Copies = Vec<(Address, Publication)>;
 
+struct Death {
+    offset: Offset,
+    reason: DeathReason,
+    at: Timestamp,
+}
+
 pub(super) struct DeadLetters {
     service: Service,
     queue: Arc<Queue>,
@@ -42,11 +50,21 @@ pub(super) struct DeadLetters {
     /// The running move or drop. It returns the messages to drop next.
     running: Option<BoxFuture<'static, Result<Vec<Offset>>>>,
     finished: Vec<Offset>,
+    /// True until the messages that were dead before this host have been seen. Their move may have begun.
+    is_resuming: bool,
 }
 
 impl DeadLetters {
     pub(super) fn new(service: Service, queue: Arc<Queue>) -> Self {
-        Self { service, queue, kept: BTreeMap::new(), refused: Vec::new(), running: None, finished: Vec::new() }
+        Self {
+            service,
+            queue,
+            kept: BTreeMap::new(),
+            refused: Vec::new(),
+            running: None,
+            finished: Vec::new(),
+            is_resuming: true,
+        }
     }
 
     pub(super) const fn is_busy(&self) -> bool {
@@ -56,7 +74,9 @@ impl DeadLetters {
     /// Dead-letters a message that was never stored, if the node has the memory. Its publisher is told of the refusal.
     pub(super) fn add_refused(&mut self, message: &Message) {
         if let Some(permit) = self.service.messaging.memory.try_acquire(message.size()) {
-            self.refused.push((self.route(message, DeathReason::MaxLength), permit));
+            let clock = &self.service.clock;
+            let stamp = Stamp { id: clock.unique_id().as_u64_pair(), since: clock.now(), is_repeated: false };
+            self.refused.push((self.route(message, DeathReason::MaxLength, stamp), permit));
         }
     }
 
@@ -87,6 +107,8 @@ impl DeadLetters {
         let known: BTreeSet<Offset> = self.kept.keys().copied().collect();
         let (new, revived) = store.inspect(move |_, queue, _| changes(queue, &known)).await?;
         revived.iter().for_each(|offset| _ = self.kept.remove(offset));
+        let is_repeated = self.is_resuming;
+        self.is_resuming &= new.len() == MOVED_MAX.0;
         if new.is_empty() && self.refused.is_empty() {
             return Ok(());
         }
@@ -94,10 +116,13 @@ impl DeadLetters {
         store.news.has_deaths = true;
         let (refused, permits): (Vec<Copies>, Vec<BytePermit>) = self.refused.drain(..).unzip();
         let (mut copies, mut finished, mut bytes) = (refused.concat(), Vec::new(), 0);
-        for (offset, reason) in new {
+        for Death { offset, reason, at } in new {
+            // The time tells the deaths of a message that was redriven apart.
+            let sender = folded(self.queue.id.to_bytes()) ^ at.as_ms().cast_unsigned();
+            let stamp = Stamp { id: (sender, offset.get()), since: at, is_repeated };
             let message = store.message(offset).await?;
             let (size, routed) =
-                message.map(|message| (message.size(), self.route(&message, reason))).unwrap_or_default();
+                message.map(|message| (message.size(), self.route(&message, reason, stamp))).unwrap_or_default();
             if routed.is_empty() && matches!(self.queue.home, Home::Topic(_)) {
                 self.kept.insert(offset, size);
             } else {
@@ -106,6 +131,7 @@ impl DeadLetters {
             }
             bytes += size;
             if bytes >= MOVED_MAX.1 {
+                self.is_resuming = is_repeated;
                 break;
             }
         }
@@ -131,15 +157,16 @@ impl DeadLetters {
         evicted
     }
 
-    fn route(&self, message: &Message, reason: DeathReason) -> Copies {
+    fn route(&self, message: &Message, reason: DeathReason, stamp: Stamp) -> Copies {
         let Queue { vhost, name, options, .. } = &*self.queue;
         let Some(exchange) = &options.dead_letter_exchange else { return Vec::new() };
         let (key, image) = (options.dead_letter_routing_key.as_deref(), self.service.router.image());
-        let message = Arc::new(message.dead_lettered(name, reason, exchange, key, self.service.clock.now()));
+        let message = Arc::new(message.dead_lettered(name, reason, exchange, key, stamp.since));
         let routed = image.topology().route(vhost, exchange, &message.routing_key, message.properties.headers.as_ref());
         let Ok(routed) = routed else { return Vec::new() };
         let delay_ms = delay_ms(&routed, &message);
-        let publication = Publication { sequence: 0, message: Arc::clone(&message), delay_ms, is_dead_letter: true };
+        let publication =
+            Publication { sequence: 0, message: Arc::clone(&message), delay_ms, is_dead_letter: true, stamp };
         let cycles = |target: &Target| matches!(target, Target::Queue(queue) if message.would_cycle(&queue.name));
         let targets = routed.targets.iter().filter(|target| !cycles(target));
         targets.filter_map(|target| Some((Address::of(&image, target, &message)?, publication.clone()))).collect()
@@ -147,21 +174,22 @@ impl DeadLetters {
 }
 
 /// Returns the first dead messages that are not known, and the known ones that are no longer dead.
-fn changes(queue: &engine::Queue, known: &BTreeSet<Offset>) -> (Vec<(Offset, DeathReason)>, Vec<Offset>) {
+fn changes(queue: &engine::Queue, known: &BTreeSet<Offset>) -> (Vec<Death>, Vec<Offset>) {
     let new = queue.dead(OffsetRange::new(Offset::ZERO, Offset::MAX)).filter(|(offset, _)| !known.contains(offset));
     let revived = known.iter().copied().filter(|offset| !queue.entry(*offset).is_some_and(Entry::is_dead));
-    (new.take(MOVED_MAX.0).map(|(offset, entry)| (offset, reason_of(entry))).collect(), revived.collect())
+    (new.take(MOVED_MAX.0).filter_map(death_of).collect(), revived.collect())
 }
 
-fn reason_of(entry: &Entry) -> DeathReason {
-    match entry.state {
-        EntryState::Dead { cause: DeathCause::Expired, .. } => DeathReason::Expired,
-        EntryState::Dead { cause: DeathCause::AttemptsSpent, .. } => DeathReason::DeliveryLimit,
-        _ if entry.journal.last().is_some_and(|attempt| attempt.reason.as_str() == OVER_LENGTH) => {
-            DeathReason::MaxLength
-        }
-        _ => DeathReason::Rejected,
-    }
+fn death_of((offset, entry): (Offset, &Entry)) -> Option<Death> {
+    let EntryState::Dead { cause, at } = entry.state else { return None };
+    let is_over_length = entry.journal.last().is_some_and(|attempt| attempt.reason.as_str() == OVER_LENGTH);
+    let reason = match cause {
+        DeathCause::Expired => DeathReason::Expired,
+        DeathCause::AttemptsSpent => DeathReason::DeliveryLimit,
+        DeathCause::Rejected if is_over_length => DeathReason::MaxLength,
+        DeathCause::Rejected => DeathReason::Rejected,
+    };
+    Some(Death { offset, reason, at })
 }
 
 /// Publishes each copy until it is stored, or its queue is deleted.
@@ -169,8 +197,8 @@ async fn store_all(mut links: Links, copies: Copies) {
     let mut left: BTreeMap<u64, (Address, Publication)> = (0..).zip(copies).collect();
     let mut has_warned = false;
     loop {
-        for (sequence, (address, publication)) in &left {
-            links.publish(*address, Publication { sequence: *sequence, ..publication.clone() });
+        for (sequence, (address, publication)) in &mut left {
+            links.publish(*address, Publication { sequence: *sequence, ..publication.attempt() });
         }
         links.until_stored().await;
         while let Some(Report::Stored(sequences, outcome)) = links.next_report() {

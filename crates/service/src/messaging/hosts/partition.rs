@@ -39,6 +39,7 @@ pub(super) async fn serve(service: &Service, id: TopicPartition, links: &mut Att
                 _ => {}
             }
         }
+        appender.remove_duplicates(&mut incoming, links).await?;
         appender.append(&incoming, links).await?;
         if links.is_empty() {
             return Ok(());

@@ -30,7 +30,7 @@ use crate::Result;
 use crate::messaging::protocol::{Answer, Call, LinkId, Notice, QueueStatus, Request};
 use crate::service::Service;
 
-/// How long a host that has failed waits for the outcomes of its batches, which links would otherwise store twice.
+/// How long a host that has failed waits for the outcomes of its batches, which the next host might not see yet.
 const END_TIMEOUT: Duration = Duration::from_millis(250);
 
 pub(super) struct QueueHost<'a> {

@@ -105,6 +105,14 @@ impl Store {
         }
     }
 
+    /// A queue in memory does not move, and keeps no trace of finished messages.
+    pub(super) async fn remove_duplicates(&mut self, messages: &mut Vec<Incoming>, links: &Attached) -> Result<()> {
+        match &mut self.medium {
+            Medium::Log(log) => log.appender.remove_duplicates(messages, links).await,
+            Medium::Memory(_) => Ok(()),
+        }
+    }
+
     pub(super) async fn append(&mut self, messages: Vec<Incoming>, links: &Attached) -> Result<()> {
         match &mut self.medium {
             Medium::Log(log) => log.appender.append(&messages, links).await,

@@ -62,9 +62,9 @@ impl Link {
         }
     }
 
-    pub(super) fn publish(&mut self, publication: Publication) {
+    pub(super) fn publish(&mut self, mut publication: Publication) {
         if self.is_attached {
-            self.send(Request::Publish(publication.clone()));
+            self.send(Request::Publish(publication.attempt()));
         }
         self.publications.insert(publication.sequence, publication);
     }
@@ -121,7 +121,8 @@ impl Link {
         match notice {
             Notice::Attached {} => {
                 self.is_attached = true;
-                self.publications.values().cloned().map(Request::Publish).for_each(|request| self.send(request));
+                let attempts: Vec<Publication> = self.publications.values_mut().map(Publication::attempt).collect();
+                attempts.into_iter().for_each(|attempt| self.send(Request::Publish(attempt)));
                 self.call.into_iter().for_each(|call| self.send(Request::Call(call)));
                 // A host that fails at the same request again and again must not keep it from timing out.
                 if self.is_publishing() || self.is_settling() || self.call.is_some() {

@@ -17,6 +17,7 @@ const HANDOFF_MS: u64 = 1_000;
 
 impl QueueHost<'_> {
     pub(super) async fn store_publications(&mut self, mut incoming: Vec<Incoming>) -> Result<()> {
+        self.store.remove_duplicates(&mut incoming, self.links).await?;
         if incoming.is_empty() {
             return Ok(());
         }

@@ -1,0 +1,65 @@
+//! Keeps a publication that is repeated after a change of leader from being stored twice.
+//!
+//! Each record has the id of its publication in a header. Repetitions are rare, so there is no table of ids: the host looks
+//! through the records since the first attempt.
+//!
+//! Invariant: in doubt a publication is stored again, never dropped.
+
+use std::collections::BTreeSet;
+use std::future::poll_fn;
+
+use base64::Engine;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use bytes::Bytes;
+use highwater_broker::partition::{PartitionHandle, Position};
+use highwater_types::{Offset, Timestamp};
+
+use super::appender::{Appender, Incoming};
+use super::attached::Attached;
+use crate::Result;
+use crate::messaging::protocol::{Stamp, Stored};
+
+/// The header with the id.
+pub(super) const PUBLICATION: &str = "amqp.publication";
+/// How far the clock of a former leader may be behind that of the sender.
+const SKEW_MS: i64 = 2_000;
+/// The most records that are searched, counted from the end.
+const SEARCHED_MAX: u64 = 500_000;
+const RECORDS_PER_READ: usize = 2_048;
+
+/// Returns the value of the header.
+pub(super) fn id_of(stamp: &Stamp) -> Bytes {
+    BASE64_URL_SAFE_NO_PAD.encode([stamp.id.0, stamp.id.1].map(u64::to_be_bytes).as_flattened()).into()
+}
+
+impl Appender {
+    /// Confirms and removes the publications that the partition has already.
+    pub(super) async fn remove_duplicates(&mut self, incoming: &mut Vec<Incoming>, links: &Attached) -> Result<()> {
+        let repeated = incoming.iter().map(|one| one.publication.stamp).filter(|stamp| stamp.is_repeated);
+        let Some(since) = repeated.clone().map(|stamp| stamp.since).min() else { return Ok(()) };
+        let wanted = repeated.map(|stamp| id_of(&stamp)).collect();
+        poll_fn(|context| self.poll_confirm(context, links)).await?;
+        let found = Box::pin(search(&self.replica.handle, since, wanted)).await?;
+        let stored = incoming.extract_if(.., |one| found.contains(&id_of(&one.publication.stamp)));
+        links.confirm(&stored.map(|one| one.receipt()).collect::<Vec<_>>(), &Stored::Yes {});
+        Ok(())
+    }
+}
+
+/// Returns those of the ids that committed records have.
+async fn search(handle: &PartitionHandle, since: Timestamp, mut wanted: BTreeSet<Bytes>) -> Result<BTreeSet<Bytes>> {
+    let first = handle.resolve(Position::Timestamp(Timestamp::from_ms(since.as_ms().saturating_sub(SKEW_MS)))).await?;
+    let end = handle.last_stable().get();
+    let (mut next, mut found) = (first.offset.get().max(end.saturating_sub(SEARCHED_MAX)), BTreeSet::new());
+    while next < end && !wanted.is_empty() {
+        let offsets: Vec<Offset> = (next..end).filter_map(Offset::new).take(RECORDS_PER_READ).collect();
+        let (records, searched) = handle.records_within(&offsets, 1).await?;
+        // The id is the last header.
+        let ids =
+            records.iter().filter_map(|record| record.headers.last()).filter(|last| last.name.as_str() == PUBLICATION);
+        found.extend(ids.filter_map(|id| wanted.take(id.value.as_ref()?)));
+        next += searched.max(1) as u64;
+        tokio::task::yield_now().await;
+    }
+    Ok(found)
+}
