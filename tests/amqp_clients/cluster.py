@@ -65,8 +65,13 @@ def kill(*nodes: int) -> None:
         _ask_harness(f"KILL NODE {node}")
 
 
+def cut(one: int, other: int) -> None:
+    """Drop all bytes between two nodes."""
+    _ask_harness(f"CUT NODES {one} {other}")
+
+
 def start_killed() -> None:
-    """Start the nodes that were killed, and wait until they serve."""
+    """Repair the links, start the nodes that were killed, and wait until they serve."""
     _ask_harness("START NODES")
 
 

@@ -1,8 +1,11 @@
-"""Nodes of a cluster of three that end with SIGKILL."""
+"""Nodes of a cluster of three that end with SIGKILL, or lose a link."""
+
+import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from cluster import kill, leader, start_killed, until
+from cluster import command, cut, kill, leader, start_killed, until
 from peer import texts
 
 NUMBERS = [str(number) for number in range(40)]
@@ -62,3 +65,51 @@ def test_dead_letters_on_their_way_survive_the_loss_of_every_node(here, connect)
     peer = connect(1)
     inbox = peer.consume(dead)
     peer.wait("all arrive", lambda: set(texts(inbox)) == {*NUMBERS, "expires without a consumer"})
+
+
+def test_messages_and_dead_letters_in_flight_are_stored_once(here, connect):
+    dead = here.queue()
+    queue = here.queue(message_ttl=0, dead_letter_exchange="", dead_letter_routing_key=dead)
+    first = leader(queue)
+    second = first % 3 + 1
+    reader, stop = connect(second + 1), threading.Event()
+    inbox = reader.consume(dead, prefetch=0)
+
+    def publish(number, peer):
+        sent = []
+        while not stop.is_set():
+            sent.append(f"{number}-{len(sent)}")
+            peer.send(queue, sent[-1])
+        return sent
+
+    with ThreadPoolExecutor(8) as pool:
+        publishers = [pool.submit(publish, number, connect(second + 1)) for number in range(8)]
+        try:
+            reader.fill(inbox, 50)
+            command(f"cluster transfer {queue} --partition 0 --to {second}")
+            reader.wait("the leader has changed", lambda: leader(queue) == second)
+            reader.fill(inbox, len(inbox) + 50)
+            kill(second)
+        finally:
+            stop.set()
+    sent = [body for publisher in publishers for body in publisher.result()]
+
+    reader.send(queue, "last")
+    reader.wait("all arrive", lambda: set(texts(inbox)) == {*sent, "last"})
+    stored = command(f"consume {dead} --offset start --exit-at-end").splitlines()
+    assert len(stored) == len(sent) + 1
+
+
+def test_a_broken_link_takes_nothing_from_a_consumer(connect):
+    # A queue in memory cannot avoid the link by moving.
+    home, away = connect(1), connect(2)
+    queue = home.channel.queue_declare("", auto_delete=True).method.queue
+    inbox = []
+    away.channel.basic_consume(queue, lambda *delivery: inbox.append(delivery[-1]), exclusive=True)
+    home.send(queue, "before")
+    away.fill(inbox, 1)
+
+    cut(1, 2)
+
+    home.send(queue, "afterwards")
+    assert away.fill(inbox, 2) == [b"before", b"afterwards"]

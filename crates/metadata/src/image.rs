@@ -353,7 +353,9 @@ impl MetadataImage {
     }
 
     fn change(&mut self, topic: TopicId, change: impl FnOnce(&mut Topic)) {
-        if let Some(mut topic) = self.topic_by_id(topic).cloned() { change(Arc::make_mut(&mut topic)); self.insert(topic);
+        if let Some(mut topic) = self.topic_by_id(topic).cloned() {
+            change(Arc::make_mut(&mut topic));
+            self.insert(topic);
         }
     }
 }

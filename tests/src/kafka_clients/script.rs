@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use highwater_client::Client;
 
 use super::{Tool, installed};
-use crate::cluster::Cluster;
+use crate::cluster::{Block, Cluster, End};
 use crate::node::{lines_of, text_of};
 use crate::wait::Deadline;
 
@@ -63,7 +63,7 @@ pub async fn run(script: Script<'_>, cluster: &mut Cluster) -> Result<(), String
     Ok(())
 }
 
-/// Runs any program against a running cluster, and kills and starts nodes when it requests that.
+/// Runs any program against a running cluster, and kills nodes, cuts links and undoes both when it requests that.
 ///
 /// # Panics
 /// If the program fails; the message contains its output.
@@ -81,10 +81,15 @@ pub async fn supervise(name: &str, command: &mut Command, cluster: &mut Cluster)
                 } else if let Some(node) = line.strip_prefix("KILL NODE ") {
                     cluster.kill(node.parse().expect("the id of a node"));
                     script.answer("DONE");
+                } else if let Some((one, other)) = line.strip_prefix("CUT NODES ").and_then(|ids| ids.split_once(' ')) {
+                    let [one, other] = [one, other].map(|id| End::Node(id.parse().expect("the id of a node")));
+                    cluster.network().cut(one, other, Block::Drop);
+                    script.answer("DONE");
                 } else if line == "KILL NODES" {
                     cluster.ids().into_iter().for_each(|id| cluster.kill(id));
                     script.answer("DONE");
                 } else if line == "START NODES" {
+                    cluster.network().heal();
                     let down: Vec<u64> = cluster.ids().into_iter().filter(|id| !cluster.is_alive(*id)).collect();
                     down.iter().for_each(|id| cluster.spawn(*id));
                     for id in down {

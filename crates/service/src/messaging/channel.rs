@@ -33,7 +33,7 @@ use self::streams::StreamConsumer;
 use self::transaction::Transaction;
 use super::links::{Links, Report};
 use super::protocol::{Call, ConsumerId, NO_CONSUMER};
-use super::{Connection, QueueStatus, Result, folded};
+use super::{Connection, QueueStatus, Result};
 use crate::service::Service;
 
 /// Something that a channel has to tell its client.
@@ -69,8 +69,6 @@ pub struct Channel {
     connection: Connection,
     service: Service,
     number: u16,
-    /// Tells the publications of this channel from all others.
-    sender: u64,
     links: Links,
     events: VecDeque<Event>,
     confirms: Confirms,
@@ -89,7 +87,6 @@ impl Channel {
         let links = Links::new(service.clone(), client);
         let (events, confirms, transaction, consumers, streams, deliveries) = Default::default();
         Self {
-            sender: folded(service.clock.unique_id().into_bytes()),
             connection,
             service,
             number,

@@ -17,11 +17,11 @@ use tokio::time::{Sleep, sleep};
 
 use self::link::Link;
 use self::locate::Location;
-use super::Result;
 use super::mailbox::Mailbox;
 use super::protocol::{
     Address, Answer, Call, ConsumerId, Inbound, Item, LinkId, Notice, Publication, Request, Sink, Stored, Verdict,
 };
+use super::{Result, folded};
 use crate::service::Service;
 
 /// The time without a host after which publications and calls fail. Consumers wait for ever.
@@ -42,6 +42,8 @@ pub(super) enum Report {
 #[derive(Debug)]
 pub(super) struct Links {
     service: Service,
+    /// Tells these links, and their publications, from those of all other channels.
+    pub(super) owner: u64,
     client: String,
     prefetch: usize,
     links: BTreeMap<Address, Link>,
@@ -61,6 +63,7 @@ impl Links {
     pub(super) fn new(service: Service, client: String) -> Self {
         let (links, addresses, notices, reports, answer, retry, unsettled) = Default::default();
         Self {
+            owner: folded(service.clock.unique_id().into_bytes()),
             service,
             client,
             prefetch: 0,
@@ -178,7 +181,7 @@ impl Links {
             Location::Gone => return self.gone(address),
         };
         let id = self.service.messaging.new_link_id();
-        let attach = Box::new(link.attachment(address, self.client.clone(), self.prefetch));
+        let attach = Box::new(link.attachment(address, self.owner, self.client.clone(), self.prefetch));
         let attachment = Inbound::Attach(id, attach, Sink { link: id, mailbox: self.notices.clone() });
         let host = match node == self.service.router.node() {
             true => self.service.attach_here(address, attachment),

@@ -70,6 +70,8 @@ oneof! {
 #[derive(Clone, Debug)]
 pub(super) struct Attach {
     pub(super) address: Address,
+    /// Random bits of the channel. The attachment replaces an earlier one with the same.
+    pub(super) owner: u64,
     /// Names the client in the history of dead letters.
     pub(super) client: String,
     /// The most unsettled messages of each consumer; 0 means no limit.
@@ -78,7 +80,7 @@ pub(super) struct Attach {
     pub(super) held: Vec<(Offset, ConsumerId)>,
 }
 
-message! { Attach { address = 1, client = 2, prefetch = 3, subscriptions = 4, held = 5 } }
+message! { Attach { address = 1, client = 2, prefetch = 3, subscriptions = 4, held = 5, owner = 6 } }
 
 #[derive(Clone, Debug)]
 pub(super) struct Publication {

@@ -11,6 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use highwater_proto::internal::LINK_QUEUES;
+use highwater_runtime::shutdown::Shutdown;
 use highwater_types::{ErrorCode, NodeId};
 use tokio::sync::mpsc::Sender;
 
@@ -24,7 +25,10 @@ use crate::{Answer, ApiError, Requests, Result};
 
 /// The interval at which the calling node shows that it is alive, and checks that the other one is.
 const PING_INTERVAL: Duration = Duration::from_millis(250);
-/// The silence after which the messages of a node's consumers are requeued.
+/// How long links outlive their stream. If only a connection has broken, their channels attach again meanwhile, and neither
+/// lose their unacked messages nor have their queues auto-deleted.
+const RETURN_PERIOD: Duration = Duration::from_secs(3);
+/// The silence after which a stream counts as broken.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
 
 /// The mailboxes of the relays to other nodes.
@@ -32,12 +36,19 @@ const SILENCE_MAX: Duration = Duration::from_secs(5);
 pub(super) struct Relays(Mutex<BTreeMap<NodeId, Mailbox<Inbound>>>);
 
 /// The links of another node, with their ids on this node and their hosts.
-#[derive(Default)]
-struct Served(BTreeMap<LinkId, (LinkId, Mailbox<Inbound>)>);
+struct Served {
+    links: BTreeMap<LinkId, (LinkId, Mailbox<Inbound>)>,
+    shutdown: Shutdown,
+}
 
 impl Drop for Served {
     fn drop(&mut self) {
-        self.0.values().for_each(|(link, host)| host.push(Inbound::Request(*link, Request::Detach {})));
+        let (links, stop) = (std::mem::take(&mut self.links), self.shutdown.requested());
+        self.shutdown.spawn(async move {
+            if tokio::time::timeout(RETURN_PERIOD, stop).await.is_err() {
+                links.values().for_each(|(link, host)| host.push(Inbound::Request(*link, Request::Detach {})));
+            }
+        });
     }
 }
 
@@ -96,7 +107,8 @@ impl Service {
 
     /// Serves the links of another node until its stream ends.
     pub(crate) async fn serve_links(self, mut requests: Requests<Bytes>, answers: Sender<Answer<Bytes>>) -> Result<()> {
-        let (mut reader, mut writer, mut served) = (Reader::default(), Writer::default(), Served::default());
+        let (mut reader, mut writer) = (Reader::default(), Writer::default());
+        let mut served = Served { links: BTreeMap::new(), shutdown: self.shutdown.clone() };
         let notices = Mailbox::default();
         let mut checks = tokio::time::interval(SILENCE_MAX);
         checks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -127,12 +139,12 @@ impl Service {
         if let Request::Attach(attach) = request {
             let (local, sink) = (self.messaging.new_link_id(), Sink { link, mailbox: notices.clone() });
             let host = self.attach_here(attach.address, Inbound::Attach(local, Box::new(attach), sink));
-            served.0.insert(link, (local, host));
-        } else if let Some((local, host)) = served.0.get(&link) {
+            served.links.insert(link, (local, host));
+        } else if let Some((local, host)) = served.links.get(&link) {
             let is_last = matches!(request, Request::Detach {});
             host.push(Inbound::Request(*local, request));
             if is_last {
-                served.0.remove(&link);
+                served.links.remove(&link);
             }
         }
     }

@@ -104,7 +104,7 @@ impl Channel {
         if addresses.is_empty() && publish.is_mandatory {
             return self.events.push_back(Event::Return(message));
         }
-        let stamp = Stamp { id: (self.sender, sequence), since: self.service.clock.now(), is_repeated: false };
+        let stamp = Stamp { id: (self.links.owner, sequence), since: self.service.clock.now(), is_repeated: false };
         for address in addresses {
             self.links.publish(
                 address,

@@ -10,7 +10,8 @@ pub(super) type Receipt = (LinkId, u64);
 
 pub(super) struct Attached {
     pub(super) mailbox: Mailbox<Inbound>,
-    sinks: BTreeMap<LinkId, Sink>,
+    /// Each link with its owner.
+    sinks: BTreeMap<LinkId, (u64, Sink)>,
     /// True once the host has been told to stop.
     pub(super) is_stopped: bool,
 }
@@ -33,11 +34,14 @@ impl Attached {
         match inbound {
             Inbound::Attach(link, attach, sink) => {
                 sink.send(Notice::Attached {});
-                self.sinks.insert(link, sink);
+                for (_, (_, replaced)) in self.sinks.extract_if(.., |_, (owner, _)| *owner == attach.owner) {
+                    replaced.detach("its channel has attached again");
+                }
+                self.sinks.insert(link, (attach.owner, sink));
                 Some((link, Request::Attach(*attach)))
             }
             Inbound::Request(link, request @ Request::Detach {}) => self.sinks.remove(&link).map(|_| (link, request)),
-            Inbound::Request(link, request) => Some((link, request)),
+            Inbound::Request(link, request) => self.sinks.contains_key(&link).then_some((link, request)),
             Inbound::Stop => {
                 self.is_stopped = true;
                 None
@@ -46,7 +50,7 @@ impl Attached {
     }
 
     pub(super) fn send(&self, link: LinkId, notice: Notice) {
-        if let Some(sink) = self.sinks.get(&link) {
+        if let Some((_, sink)) = self.sinks.get(&link) {
             sink.send(notice);
         }
     }
@@ -62,6 +66,6 @@ impl Attached {
     }
 
     pub(super) fn detach_all(self, reason: &str) {
-        self.sinks.values().for_each(|sink| sink.detach(reason));
+        self.sinks.values().for_each(|(_, sink)| sink.detach(reason));
     }
 }

@@ -12,6 +12,7 @@ pub(super) type Key = (LinkId, ConsumerId);
 
 #[derive(Default)]
 struct Holder {
+    owner: u64,
     client: String,
     prefetch: usize,
     window_used: usize,
@@ -48,8 +49,12 @@ impl Consumers {
         self.consumers.len()
     }
 
-    pub(super) fn attach(&mut self, link: LinkId, client: String, prefetch: usize) {
-        self.holders.insert(link, Holder { client, prefetch, ..Holder::default() });
+    pub(super) fn attach(&mut self, link: LinkId, owner: u64, client: String, prefetch: usize) {
+        self.holders.insert(link, Holder { owner, client, prefetch, ..Holder::default() });
+    }
+
+    pub(super) fn link_of(&self, owner: u64) -> Option<LinkId> {
+        self.holders.iter().find(|(_, holder)| holder.owner == owner).map(|(link, _)| *link)
     }
 
     pub(super) fn client(&self, link: LinkId) -> &str {
@@ -155,7 +160,7 @@ mod tests {
     fn consumers(is_single_active: bool, links: &[(usize, i64, i64)]) -> Consumers {
         let mut consumers = Consumers::new(is_single_active);
         for (link, &(prefetch, priority, since)) in (0..).zip(links) {
-            consumers.attach(link, String::new(), prefetch);
+            consumers.attach(link, link, String::new(), prefetch);
             assert!(
                 consumers.subscribe(
                     link,

@@ -92,10 +92,10 @@ impl Link {
         }
     }
 
-    pub(super) fn attachment(&self, address: Address, client: String, prefetch: usize) -> Attach {
+    pub(super) fn attachment(&self, address: Address, owner: u64, client: String, prefetch: usize) -> Attach {
         let settling = self.settling.keys().map(|offset| (*offset, NO_CONSUMER));
         let held = self.held.iter().map(|(offset, consumer)| (*offset, *consumer)).chain(settling).collect();
-        Attach { address, client, prefetch, subscriptions: self.subscriptions.clone(), held }
+        Attach { address, owner, client, prefetch, subscriptions: self.subscriptions.clone(), held }
     }
 
     /// Takes the host that has got the attachment.

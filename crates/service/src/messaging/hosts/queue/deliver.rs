@@ -70,9 +70,14 @@ impl QueueHost<'_> {
         Ok(Some(Item { consumer: key.1, offset, is_redelivered, message, bytes }))
     }
 
-    /// Gives a new link what it had at the host before this one, as far as nobody else has it by now.
+    /// Gives a new link what its channel had before, here or at an earlier host, as far as nobody else has it by now.
     pub(super) async fn restore(&mut self, link: LinkId, attach: Attach) -> Result<()> {
-        self.consumers.attach(link, attach.client, attach.prefetch);
+        if let Some(replaced) = self.consumers.link_of(attach.owner) {
+            self.leave_with(replaced, &Outcome::Requeue);
+            self.calls.retain(|(caller, _)| *caller != replaced);
+            self.flush_settlements(true).await?;
+        }
+        self.consumers.attach(link, attach.owner, attach.client, attach.prefetch);
         for subscription in attach.subscriptions {
             if !self.consumers.subscribe(link, subscription) {
                 self.links.send(link, Notice::Cancelled { consumer: subscription.consumer });

@@ -75,7 +75,10 @@ impl QueueHost<'_> {
 
     /// Cancels the consumers of a link, and requeues its messages.
     pub(super) fn leave(&mut self, link: LinkId) {
-        let outcome = self.requeued("left unacked", link);
+        self.leave_with(link, &self.requeued("left unacked", link));
+    }
+
+    pub(super) fn leave_with(&mut self, link: LinkId, outcome: &Outcome) {
         for token in self.consumers.detach(link) {
             self.sizes.release(token.offset, true);
             self.settlements.returns.push((token, outcome.clone()));
