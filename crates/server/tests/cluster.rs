@@ -13,6 +13,7 @@ mod harness;
 mod http;
 mod leases;
 mod links;
+mod management;
 mod operations;
 mod queues;
 mod records;

@@ -27,6 +27,9 @@ fn leadership_goes_to_nodes_with_room_and_writing_goes_on() {
         for partition in 0..3 {
             assert_ne!(cluster.leader(&topic, partition).await, 1, "leadership does not return to it");
         }
+        for (number, check, status) in [(1, "local-alarms", 503), (2, "local-alarms", 200), (2, "alarms", 503)] {
+            super::http::http(&cluster, number).get(&format!("/api/health/checks/{check}")).await.is(status);
+        }
         cluster.stop(1).await;
         cluster.start_one(1).await.unwrap();
         until("it has all records", async || ends(&cluster) == [1, 1, 1]).await;

@@ -32,7 +32,7 @@ fn definitions() -> Value {
         "policies": [{"vhost": "shop", "name": "ttl", "pattern": "", "definition": {"message-ttl": 1}}],
         "exchanges": [{"vhost": "shop", "name": "events", "type": "topic", "durable": true, "arguments": []}],
         "queues": [
-            {"vhost": "shop", "name": "mail", "durable": true, "arguments": {"x-queue-type": "quorum", "x-message-ttl": 60_000}},
+            {"vhost": "shop", "name": "mail", "durable": true, "type": "stream", "autoDelete": true, "arguments": {"x-queue-type": "quorum", "x-message-ttl": 60_000}},
             {"vhost": "shop", "name": "amq.gen-1", "durable": false},
         ],
         "bindings": [to("mail"), to("amq.gen-1")],
@@ -148,6 +148,8 @@ async fn an_import_is_checked_whole_and_names_what_it_leaves_out() {
         "permissions of user 'ann'",
         "shovel parameter 'old'",
         "policy 'ttl'",
+        "type of queue 'mail'",
+        "field 'autoDelete' of queues[0]",
         "default_queue_type",
         "queue 'amq.gen-1'",
         "binding",
@@ -203,6 +205,8 @@ async fn strangers_and_other_sites_see_and_change_nothing() {
         );
     }
     // This user may alter the cluster, and create only the first of the queues.
+    let denial = AccessRule::allow("prefix", Operation::Create, ResourceKind::Cluster, "kafka-cluster").denied();
+    admin.add_rules(vec![denial]).await.unwrap();
     let file = json!({"queues": [{"name": "ordered", "durable": true}, {"name": "other", "durable": true}]});
     refused(&http.as_user("prefix").post("/api/definitions/%2F", file).await, 401, "queues[1]");
     assert_eq!(http.as_user("admin").get(DEFINITIONS).await.is(200), before);

@@ -15,7 +15,7 @@ use crate::{Result, Service};
 /// The longest list for which each durable queue is asked. That wakes the queue, and may take a call to another node.
 const ASKED_MAX: usize = 500;
 const ASKED_AT_ONCE: usize = 32;
-const ASK_TIMEOUT: Duration = Duration::from_secs(8);
+const ASK_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Service {
     /// Adds the counts to queues. A queue stays without them if its node does not answer.
@@ -23,8 +23,10 @@ impl Service {
         if queues.len() > ASKED_MAX {
             self.count_from_summary(queues).await?;
         }
-        let asked = queues.iter_mut().filter(|queue| queue.counts.is_none());
-        let asked: Vec<_> = asked.map(|queue| self.ask_queue(queue)).collect();
+        let mut asked: Vec<_> = queues.iter_mut().filter(|queue| queue.counts.is_none()).collect();
+        // Those in memory come first, because durable ones without a leader may use up the time.
+        asked.sort_by_key(|queue| queue.topic.is_some());
+        let asked: Vec<_> = asked.into_iter().map(|queue| self.ask_queue(queue)).collect();
         let all = stream::iter(asked).buffer_unordered(ASKED_AT_ONCE).boxed().count();
         let _late = tokio::time::timeout(ASK_TIMEOUT, all).await;
         Ok(())

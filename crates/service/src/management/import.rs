@@ -3,10 +3,10 @@
 //! Invariant: nothing changes until every definition of the file has succeeded on a copy of the metadata.
 
 use futures_util::stream::{self, StreamExt as _};
-use highwater_metadata::MetadataImage;
+use highwater_metadata::{MetadataImage, Reply};
 use highwater_proto::v1;
 use highwater_routing::topology::{RESERVED_PREFIX, Request, named};
-use highwater_types::{ErrorCode, FeatureLevel};
+use highwater_types::{ErrorCode, FeatureLevel, PartitionId, TopicPartition};
 use serde_json::{Map, Value};
 
 use super::changes::{binding_request, exchange_request};
@@ -59,12 +59,9 @@ impl Service {
             return Ok(report);
         }
         for steps in stages {
-            let change = |(host, request): Step| async move { host.change(request).await };
-            let mut results = stream::iter(steps).map(change).buffer_unordered(CHANGES_AT_ONCE).boxed();
+            let mut results = stream::iter(steps).map(carry_out).buffer_unordered(CHANGES_AT_ONCE).boxed();
             while let Some(result) = results.next().await {
-                result.map_err(|cause| {
-                    done_in_part("repeat the import: some definitions may be created", &cause.into())
-                })?;
+                result.map_err(|cause| done_in_part("repeat the import: some definitions may be created", &cause))?;
             }
         }
         // RabbitMQ's tools do not show the body of a successful answer.
@@ -73,6 +70,16 @@ impl Service {
         }
         Ok(report)
     }
+}
+
+/// Makes a change. Waits for the topic of a new queue, so that all queues work when the import is answered.
+async fn carry_out((host, request): Step) -> Result<()> {
+    if let Reply::Queue { queue, .. } = host.submit(request).await?
+        && let Some(topic) = queue.topic()
+    {
+        host.service.until_led(vec![TopicPartition { topic, partition: PartitionId::new(0) }]).await;
+    }
+    Ok(())
 }
 
 impl Rehearsal {
@@ -105,9 +112,11 @@ impl Rehearsal {
         }
         let mut steps = Vec::new();
         for (index, item) in items.into_iter().flatten().flatten().enumerate() {
-            match read(self, &Fields(item)) {
+            let (place, item) = (format!("{name}[{index}]"), Fields(item));
+            self.skipped.add_fields(&place, &item);
+            match read(self, &item) {
                 Ok(step) => steps.extend(step),
-                Err(error) => self.faults.push(ApiError::new(error.code, format!("{name}[{index}]: {error}"))),
+                Err(error) => self.faults.push(ApiError::new(error.code, format!("{place}: {error}"))),
             }
         }
         steps
@@ -141,6 +150,11 @@ impl Rehearsal {
             return self.skip(&named("queue", host.name(), name));
         }
         let request = host.queue_request(item.queue(name)?)?;
+        if let (Request::DeclareQueue { queue, .. }, Some(kind)) = (&request, item.text("type")?)
+            && kind != queue.options.kind.name()
+        {
+            self.skipped.add(&format!("type of {queue}"), "only the argument x-queue-type sets the type of a queue");
+        }
         self.attempt(host, request)
     }
 

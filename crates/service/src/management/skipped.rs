@@ -61,6 +61,21 @@ const HEAD: [&str; 11] = [
     "metadata",
     "limits",
 ];
+/// The fields of exchanges, queues and bindings that are read, and those of virtual hosts beside [`OF_VHOST`].
+const READ: [&str; 12] = [
+    "name",
+    "vhost",
+    "type",
+    "durable",
+    "auto_delete",
+    "internal",
+    "arguments",
+    "source",
+    "destination",
+    "destination_type",
+    "routing_key",
+    "metadata",
+];
 const NO_LABELS: &str = "a virtual host has only a name; keep notes about it elsewhere";
 /// The properties of a virtual host in RabbitMQ, with what to do instead.
 const OF_VHOST: [(&str, &str); 6] = [
@@ -94,6 +109,14 @@ impl SkippedDefinitions {
             if fields.get(property).into_iter().chain(nested).any(is_set) {
                 self.add(&format!("{property} of vhost '{name}'"), advice);
             }
+        }
+    }
+
+    /// Adds the unknown fields of one definition. A misspelled `durable` would otherwise cost messages.
+    pub(super) fn add_fields(&mut self, place: &str, Fields(fields): &Fields) {
+        let is_known = |name: &str| READ.contains(&name) || OF_VHOST.iter().any(|(known, _)| *known == name);
+        for (name, _) in fields.iter().filter(|(name, value)| !is_known(name) && !is_blank(value)) {
+            self.add(&format!("field '{name}' of {place}"), "this is not a known field; check its spelling");
         }
     }
 
