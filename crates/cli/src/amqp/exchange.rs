@@ -39,8 +39,10 @@ pub(crate) enum ExchangeVerb {
         list: ListArgs,
     },
     /// Pass messages of an exchange on to a queue, another exchange or a topic
+    #[command(override_usage = "highwater exchange bind <EXCHANGE> --queue|--exchange|--topic <NAME>")]
     Bind(BindingArgs),
     /// Remove a binding
+    #[command(override_usage = "highwater exchange unbind <EXCHANGE> --queue|--exchange|--topic <NAME>")]
     Unbind(BindingArgs),
     /// Show where a message would go, without sending one
     Route {
@@ -105,13 +107,13 @@ pub(crate) struct BindingArgs {
 #[group(required = true, multiple = false)]
 struct Destination {
     /// The queue that gets the messages
-    #[arg(long, value_name = "Q")]
+    #[arg(long, value_name = "NAME")]
     queue: Option<String>,
     /// The exchange that gets the messages
-    #[arg(long, value_name = "E")]
+    #[arg(long, value_name = "NAME")]
     exchange: Option<String>,
     /// The existing topic that gets the messages
-    #[arg(long, value_name = "T")]
+    #[arg(long, value_name = "NAME")]
     topic: Option<String>,
 }
 
