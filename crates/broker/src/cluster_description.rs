@@ -187,10 +187,12 @@ impl ClusterDescription {
         if request.with_holes {
             self.add_holes(&mut replicas);
         }
+        // The report of the node visits all its partitions, and a question about a few of them has no use for it.
+        let node = request.keys.is_empty().then(|| self.own().ok()).flatten();
         let is_leaving = self.departure.is_near(self.clock.instant());
         ReplicasDescribed {
             replicas,
-            node: self.own().ok().as_ref().map(wire::node),
+            node: node.as_ref().map(wire::node),
             is_leaving,
             led_partitions: if request.with_led_partitions {
                 self.led_partitions(request.with_holes)

@@ -336,7 +336,7 @@ pub struct Policy {
     pub partitions_default: u32,
     /// The number of replicas of a topic that does not specify it, if the cluster has as many nodes.
     pub replicas_default: u32,
-    /// The most replicas of one node. Each takes about a megabyte of memory.
+    /// The most replicas of one node.
     pub replicas_per_node_max: usize,
 }
 

@@ -18,7 +18,6 @@ use super::heartbeats::Heartbeats;
 use crate::clock::Clock;
 use crate::decisions::{GatedRequests, Refusable, Refusal};
 use crate::raft::{OWN_BYTES_MAX, Proposal, ProposeError, ProposeTicket, Replica};
-use crate::runtime::blocking;
 
 /// The time in which the entry of a command has to be committed.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -134,9 +133,7 @@ impl Task {
     /// Waits until the records are committed and applied. They were decided in `term` and are valid only in it.
     async fn commit(&mut self, payload: Bytes, term: Term) -> Result<(), ControllerError> {
         // A write that finds no room ends the Raft group, so the room is reserved before.
-        let (log, bytes) = (self.log.clone(), framed_bytes(payload.len()) + OWN_BYTES_MAX);
-        let reserved = blocking(move || log.reserve(bytes)).await;
-        reserved.map_err(|_| ControllerError::Stopped)??;
+        self.log.reserve(framed_bytes(payload.len()) + OWN_BYTES_MAX)?;
         let proposal = Proposal { kind: EntryKind::Metadata, payload, term: Some(term), on_append: None, guard: None };
         let mut ticket = self.replica.submit(proposal).await;
         let Ok(done) = tokio::time::timeout(COMMIT_TIMEOUT, &mut ticket).await else {

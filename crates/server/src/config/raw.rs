@@ -283,7 +283,7 @@ options! {
         /// The maximum number of concurrent calls on one connection, from 1 to 4096. Further calls wait at the client.
         streams_per_connection: u32 = "256";
         /// The maximum number of partition replicas on one node, from 1 to 100000; a topic that needs more is refused.
-        /// Each replica needs up to a megabyte of memory, and an open file while it is written to. "auto": as many as
+        /// Each replica counts as 256 KiB of memory, and an open file while it is written to. "auto": as many as
         /// half of the memory beyond `limits.memory_bytes` and the open file limit allow.
         replicas: Auto<u32> = "\"auto\"";
         /// The rate limit, in bytes per second, at which this node sends data to lagging replicas of the partitions

@@ -37,9 +37,9 @@ const PRODUCE_BYTES_MIN: u64 = 32 * MIB;
 const _: () = assert!(limits::MESSAGE_BYTES_MAX as u64 + MIB <= PRODUCE_BYTES_MIN);
 const PRODUCE_BYTES_MAX: u64 = 4 * GIB - 1;
 /// The memory that a replica needs, as measured: see docs/adr/023.
-const REPLICA_BYTES: u64 = MIB;
+const REPLICA_BYTES: u64 = MIB / 4;
 /// Above this number the processor is the limit, and that cannot be computed in advance.
-const REPLICAS_AUTO_MAX: u64 = 10_000;
+const REPLICAS_AUTO_MAX: u64 = 12_000;
 /// An even number of voters tolerates no more failures than one voter fewer.
 const FIRST_VOTERS: [usize; 4] = [0, 1, 3, 5];
 const RACK_BYTES_MAX: usize = 255;
@@ -404,9 +404,9 @@ mod tests {
 
     #[test]
     fn replicas_are_bounded_by_memory_and_by_files() {
-        assert_eq!(replicas_auto(Some(8 * GIB), 2 * GIB, Some(1 << 20)), 3_072);
+        assert_eq!(replicas_auto(Some(4 * GIB), GIB, Some(1 << 20)), 6_144);
         assert_eq!(replicas_auto(Some(64 * GIB), 4 * GIB, Some(1_024)), 384);
-        assert_eq!(replicas_auto(Some(64 * GIB), 4 * GIB, Some(20_000)), 10_000);
+        assert_eq!(replicas_auto(Some(64 * GIB), 4 * GIB, Some(20_000)), 12_000);
         assert_eq!(replicas_auto(Some(1 << 45), 4 * GIB, None), REPLICAS_AUTO_MAX);
         assert_eq!(replicas_auto(None, GIB, Some(0)), 1);
     }
