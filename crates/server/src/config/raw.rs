@@ -161,7 +161,8 @@ options! {
     }
     amqp: Amqp {
         /// The address for RabbitMQ's clients (AMQP 0-9-1), as IP:PORT; port 0 chooses a free port. Empty: AMQP is off.
-        /// "auto": 127.0.0.1:5672; if another program has that port, the node logs a warning and runs without AMQP.
+        /// "auto": port 5672 on 127.0.0.1, or with `amqp.allow_insecure_network` on the IP address of `grpc.listen`; if
+        /// another program has that port, the node logs a warning and runs without AMQP.
         listen: Auto<String> = "\"auto\"";
         /// Allows listening on an address that other machines can reach without certificates or users. Anyone who can
         /// reach the port can read, write and delete every queue.

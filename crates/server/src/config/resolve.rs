@@ -5,7 +5,7 @@ mod security;
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -53,6 +53,7 @@ pub(super) fn resolve(layers: Vec<Layer>) -> Result<Config, ConfigError> {
     check.auth = check.auth(raw.auth)?;
     let limits = check.limits(&raw.limits)?;
     let grpc = check.grpc(&raw.grpc)?;
+    let grpc_ip = grpc.listen.ip();
     let node = check.node(&raw.node, grpc.listen)?;
     let cluster = check.cluster(raw.cluster)?;
     Ok(Config {
@@ -61,7 +62,7 @@ pub(super) fn resolve(layers: Vec<Layer>) -> Result<Config, ConfigError> {
         grpc,
         http: check.http(&raw.http)?,
         kafka: check.kafka(&raw.kafka)?,
-        amqp: check.amqp(&raw.amqp)?,
+        amqp: check.amqp(&raw.amqp, grpc_ip)?,
         cluster,
         tls: check.tls.clone(),
         auth: check.auth.clone(),
@@ -135,9 +136,11 @@ impl Check {
         Ok(KafkaConfig { listen: Some(listen), advertised, listeners, auto_create_topics })
     }
 
-    fn amqp(&mut self, raw: &raw::Amqp) -> Result<AmqpConfig, ConfigError> {
+    fn amqp(&mut self, raw: &raw::Amqp, grpc_ip: IpAddr) -> Result<AmqpConfig, ConfigError> {
         let key = "amqp.listen";
         let listen = match &raw.listen {
+            // An upgrade of the image must not open a node to a network that its settings have kept out.
+            Auto::Auto if raw.allow_insecure_network => Some(self.chose(key, SocketAddr::new(grpc_ip, 5672))),
             Auto::Auto => Some(self.chose(key, SocketAddr::from(([127, 0, 0, 1], 5672)))),
             Auto::Value(listen) if listen.is_empty() => None,
             Auto::Value(listen) => Some(self.listen("amqp", key, listen, raw.allow_insecure_network)?),

@@ -163,6 +163,20 @@ fn the_kafka_front_is_switched_off_by_an_empty_address_and_needs_one_that_can_be
 }
 
 #[test]
+fn the_default_amqp_port_is_never_more_open_than_grpc() {
+    for (grpc, is_allowed, amqp) in
+        [("0.0.0.0", true, "0.0.0.0"), ("0.0.0.0", false, "127.0.0.1"), ("127.0.0.1", true, "127.0.0.1")]
+    {
+        let text = format!(
+            "node.advertised = 'a:1'\ngrpc = {{ listen = '{grpc}:1', allow_insecure_network = true }}\n\
+             amqp.allow_insecure_network = {is_allowed}"
+        );
+        let config = from_file(&text).unwrap().amqp;
+        assert_eq!((config.listen.unwrap().to_string(), config.is_optional), (format!("{amqp}:5672"), true));
+    }
+}
+
+#[test]
 fn only_the_default_amqp_port_is_optional() {
     let of = |text| from_file(text).map(|config| (config.amqp.listen.map(|at| at.port()), config.amqp.is_optional));
     assert_eq!(of("").unwrap(), (Some(5672), true));
