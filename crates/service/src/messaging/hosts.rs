@@ -32,6 +32,8 @@ use crate::{ApiError, Result};
 
 /// The interval at which queues are checked for work that no channel has announced, such as records of other protocols.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// With more queues than this, the checks are spaced out, so that they do not keep an idle node busy.
+const QUEUES_PER_INTERVAL: u32 = 2_000;
 /// The least time between two searches for deleted queues.
 const CHANGE_PAUSE: Duration = Duration::from_millis(20);
 
@@ -93,10 +95,13 @@ impl Service {
             loop {
                 let image = self.stop_deleted_hosts();
                 if self.clock.instant() >= check_at {
-                    for queue in image.topology().queues().filter(|queue| self.needs_host(queue, &group)) {
+                    let mut count = 0;
+                    for queue in
+                        image.topology().queues().inspect(|_| count += 1).filter(|queue| self.needs_host(queue, &group))
+                    {
                         self.start_host(Address::Queue { id: queue.id }, None, None);
                     }
-                    check_at = self.clock.instant() + CHECK_INTERVAL;
+                    check_at = self.clock.instant() + CHECK_INTERVAL * (1 + count / QUEUES_PER_INTERVAL);
                 }
                 let _unchanged = timeout(CHECK_INTERVAL, images.changed()).await;
                 sleep(CHANGE_PAUSE).await;
