@@ -149,7 +149,10 @@ impl Listener {
             Socket::Tcp { socket, name } => {
                 let (stream, peer) = socket.accept().await?;
                 let Some(place) = self.entrance.places.take(peer) else { return Ok(None) };
-                Ok(Some(Box::pin(Arc::clone(&self.entrance).admit(stream, peer, name.clone(), place))))
+                // Here, because the tasks of connections may start in another order, and the oldest is closed first.
+                let guest = host.guest(protocol, name.clone(), peer.ip());
+                let expulsion = host.expect_login(&guest);
+                Ok(Some(Box::pin(Arc::clone(&self.entrance).admit(stream, peer, guest, expulsion, place))))
             }
             Socket::Local(socket) => {
                 Ok(Some(self.entrance.admit_unlimited(socket.accept().await?, host.local_guest(protocol))))
@@ -174,10 +177,16 @@ impl Entrance {
     }
 
     /// Opens a connection and lets the front serve it, unless it has to be closed before its login.
-    async fn admit(self: Arc<Self>, stream: TcpStream, peer: SocketAddr, listener: Option<Arc<str>>, place: Place) {
+    async fn admit(
+        self: Arc<Self>,
+        stream: TcpStream,
+        peer: SocketAddr,
+        guest: Guest,
+        expulsion: Option<Expulsion>,
+        place: Place,
+    ) {
         let Self { front, host, acceptor, closing, .. } = &*self;
-        let guest = host.guest(front.protocol(), listener, peer.ip());
-        let (expulsion, pause) = (host.expect_login(&guest), host.charge_connection(peer.ip()));
+        let pause = host.charge_connection(peer.ip());
         if !pause.is_zero() && closing.token().run_until_cancelled(sleep(pause)).await.is_none() {
             return;
         }
