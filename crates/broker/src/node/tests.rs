@@ -205,8 +205,15 @@ fn a_log_that_a_deletion_left_behind_is_deleted_by_the_next_start() {
     let folder = partition_folder(&dir);
     let kept = dir.path().join("kept");
     copy_folder(&folder, &kept);
-    live(&dir, async |node| node.controller().delete_topic(name("orders")).await.unwrap());
-    assert!(!folder.exists());
+    live(&dir, async |node| {
+        node.controller().delete_topic(name("orders")).await.unwrap();
+        let removed = async {
+            while folder.exists() {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(30), removed).await.expect("the running node removes the folder");
+    });
     copy_folder(&kept, &folder);
     live(&dir, async |node| assert_eq!(node.router().image().topics().len(), 0));
     assert!(!folder.exists());

@@ -26,20 +26,27 @@ fn caught_as_a_loss(bug: InStorage, plan: Plan) {
         "readers_are_not_sent_away",
     ];
     let seed = caught_in(run, Bug::Storage(bug), plan, &symptoms);
-    let clean = run(seed, plan);
-    assert!(clean.violations.is_empty(), "seed {seed}, without the bug: {:#?}", clean.violations);
+    assert_clean(seed, &run(seed, plan));
 }
 
-/// Returns the seed that caught the bug.
+/// Returns the first seed in which one of the invariants catches the bug. A bug has more than one symptom, and any change of
+/// timing changes which seed shows which. So a seed with another symptom is passed over, if it is clean without the bug.
 fn caught_in(run: impl Fn(u64, Plan) -> Report, bug: Bug, plan: Plan, invariants: &[&str]) -> u64 {
-    let caught = (1..=50).find_map(|seed| {
-        let report = run(seed, Plan { bug: Some(bug), ..plan });
-        report.violations.into_iter().next().map(|violation| (seed, violation))
-    });
-    let Some((seed, violation)) = caught else { panic!("{bug:?} was planted, but 50 seeds did not catch it") };
-    eprintln!("{bug:?} is caught by seed {seed}: {violation:?}");
-    assert!(invariants.contains(&violation.invariant), "caught for another reason: {violation:?}");
-    seed
+    for seed in 1..=50 {
+        let Some(violation) = run(seed, Plan { bug: Some(bug), ..plan }).violations.into_iter().next() else {
+            continue;
+        };
+        eprintln!("{bug:?} is caught by seed {seed}: {violation:?}");
+        if invariants.contains(&violation.invariant) {
+            return seed;
+        }
+        assert_clean(seed, &run(seed, plan));
+    }
+    panic!("{bug:?} was planted, but in 50 seeds none of {invariants:?} caught it");
+}
+
+fn assert_clean(seed: u64, report: &Report) {
+    assert!(report.violations.is_empty(), "seed {seed}, without the bug: {:#?}", report.violations);
 }
 
 #[test]
