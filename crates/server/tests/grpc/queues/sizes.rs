@@ -115,6 +115,8 @@ async fn messages_that_never_reached_their_worker_are_ready_at_once_however_ofte
     fixture.set_queue(v1::QueueSettings { attempts_max: Some(1), breaker, ..Default::default() }).await;
     fixture.produce(batch(&[b"small"])).await.unwrap();
     fixture.fill(GIANTS as usize, GIANT).await;
+    // Only scanned messages count as ready, and a description does not wait long for the scan.
+    fixture.until_scanned(1 + GIANTS).await;
     for dead in 1..=GIANTS {
         let mut worker = fixture.work_plainly(open("w", 2)).await;
         worker.ended().await.unwrap_err();
