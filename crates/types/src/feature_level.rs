@@ -12,6 +12,7 @@
 //! | 7 | links through other nodes, generations of replicas, joined entries of compacted logs |
 //! | 8 | the journal of a data directory |
 //! | 9 | exchanges, bindings and named queues; batches above 8 MiB |
+//! | 10 | Kafka's consumer protocol and share groups, settings of groups, manual placement of replicas |
 //!
 //! The level of a cluster is the highest one that all of its nodes support. It never decreases, because data of that
 //! level may already be stored. Code that writes or sends something new must check the level first, and use the old
@@ -44,10 +45,11 @@ impl FeatureLevel {
     pub const SEVEN: Self = Self::new(7);
     /// Level with the journal of a data directory.
     pub const EIGHT: Self = Self::new(8);
-
     /// Level with exchanges, bindings and named queues, and with batches above 8 MiB.
     pub const NINE: Self = Self::new(9);
+    /// Level with Kafka's consumer protocol and share groups, settings of groups, and manual placement of replicas.
+    pub const TEN: Self = Self::new(10);
 
     /// Highest level that this version supports.
-    pub const NEWEST: Self = Self::NINE;
+    pub const NEWEST: Self = Self::TEN;
 }
