@@ -1,20 +1,20 @@
-//! `AlterConfigs`: replaces all settings of topics. A setting that the request does not name returns to its default.
+//! `AlterConfigs`: replaces all settings of topics and groups. Those that a request omits return to their defaults.
 //!
 //! Also owns the parts shared with `IncrementalAlterConfigs`: checking and applying a change, and the answer.
 
 use std::collections::HashSet;
 
 use highwater_proto::v1;
-use highwater_service::topics::{Setting, SettingEdit, TopicChange, check_name};
+use highwater_service::topics::{GroupSetting, Setting, SettingEdit, TopicChange, check_name};
 
 use super::call::Call;
 use super::context::Context;
-use super::describe_configs::{BROKER, TOPIC, check_node};
+use super::describe_configs::{BROKER, GROUP, TOPIC, check_node};
 use super::error::{KafkaCode, Refusal, code_of, message_of};
 use super::fault::Fault;
 use super::repeated::{named_again, take_repeated};
-use super::unset;
 use super::wire::{Malformed, Writer};
+use super::{group_configs, unset};
 
 /// A resource with its requested change.
 pub(super) struct Resource {
@@ -39,21 +39,24 @@ pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
     let resources = call.body.structs(|body| {
         let (kind, name) = (body.i8()?, body.text()?);
         let settings = body.structs(|body| Ok((body.text()?, body.nullable_text()?)))?;
-        Ok(Resource { kind, name, change: whole(settings) })
+        Ok(Resource { kind, name, change: whole(kind, settings) })
     })?;
     alter(call, resources, context).await
 }
 
 /// Returns the change that sets these settings and resets all others.
-fn whole(settings: Vec<(String, Option<String>)>) -> Result<Change, Refusal> {
+fn whole(kind: i8, settings: Vec<(String, Option<String>)>) -> Result<Change, Refusal> {
     check_once(settings.iter().map(|(name, _)| name))?;
     let mut change = Change::default();
     for (name, value) in settings {
         let value = value.ok_or_else(|| no_value(&name))?;
         change.set.push((name, value));
     }
-    let is_named = |setting: &Setting| change.set.iter().any(|(name, _)| name == setting.name());
-    change.unset = Setting::ALL.iter().filter(|setting| !is_named(setting)).map(ToString::to_string).collect();
+    change.unset = match kind {
+        GROUP => GroupSetting::ALL.iter().map(|setting| setting.name.to_owned()).collect(),
+        _ => Setting::ALL.iter().map(ToString::to_string).collect(),
+    };
+    change.unset.retain(|setting| change.set.iter().all(|(name, _)| name != setting));
     Ok(change)
 }
 
@@ -80,17 +83,22 @@ pub(super) async fn alter(
     let repeated = take_repeated(&mut resources, |resource| (resource.kind, resource.name.clone()));
     let (mut named, mut changes) = (Vec::with_capacity(resources.len()), Vec::new());
     for Resource { kind, name, change } in resources {
+        if kind == GROUP {
+            let altered = group_configs::alter(&name, change, is_validate_only, context).await;
+            named.push((kind, name, altered.map(|()| None)));
+            continue;
+        }
         let fault = change.and_then(|change| check_topic(kind, &name, context).map(|()| change)).map(|change| {
             let (change, fault) = change_of(&name, change, is_validate_only);
             changes.push(change);
-            fault
+            Some(fault)
         });
         named.push((kind, name, fault));
     }
     let mut altered = context.client.alter_topics(changes).await.into_iter();
-    let result = |(kind, name, fault): (i8, String, Result<Fault, Refusal>)| match fault {
-        Ok(fault) => Some((kind, name, altered.next()?.map_err(|error| fault.of_topic(error.failure)))),
-        Err(refusal) => Some((kind, name, Err(refusal))),
+    let result = |(kind, name, fault): (i8, String, Result<Option<Fault>, Refusal>)| match fault {
+        Ok(Some(fault)) => Some((kind, name, altered.next()?.map_err(|error| fault.of_topic(error.failure)))),
+        decided => Some((kind, name, decided.map(drop))),
     };
     let mut results: Vec<_> = named.into_iter().filter_map(result).collect();
     results.extend(repeated.into_iter().map(|(kind, name)| (kind, name, named_again())));

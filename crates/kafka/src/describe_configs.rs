@@ -1,14 +1,13 @@
-//! `DescribeConfigs`: returns the settings of topics and nodes.
+//! `DescribeConfigs`: returns the settings of topics, groups and nodes.
 
-use highwater_service::ApiError;
 use highwater_service::topics::{Setting, TopicSetting, Unit};
 
 use super::call::Call;
 use super::context::{Context, node_number};
 use super::error::{KafkaCode, Refusal, code_of, message_of};
 use super::fault::cluster_refusal;
-use super::node_settings;
 use super::wire::{Malformed, Reader, Writer};
+use super::{group_configs, node_settings};
 
 /// The types of resources that have settings.
 pub(super) const TOPIC: i8 = 2;
@@ -36,6 +35,7 @@ pub(super) struct ConfigEntry {
 #[derive(Clone, Copy)]
 pub(super) enum Source {
     Topic,
+    Group,
     /// The configuration file of the node.
     Node,
     Default,
@@ -47,6 +47,7 @@ impl Source {
             Self::Topic => 1,
             Self::Node => 4,
             Self::Default => 5,
+            Self::Group => 8,
         }
     }
 }
@@ -118,11 +119,7 @@ fn find(resource: &Resource, context: &Context) -> Result<Vec<ConfigEntry>, Refu
             check_node(&resource.name, context)?;
             node_settings::of(groups, context)
         }
-        GROUP => {
-            let settings = context.client.group_settings(&resource.name);
-            let refused = |failure: ApiError| Refusal::new(KafkaCode::of_coordinator(failure.code), failure.message);
-            node_settings::of_groups(settings.map_err(refused)?)
-        }
+        GROUP => group_configs::describe(&resource.name, context)?,
         other => {
             let message = format!("resources of type {other} have no settings");
             return Err(Refusal::new(KafkaCode::INVALID_REQUEST, message));

@@ -1,4 +1,4 @@
-//! `IncrementalAlterConfigs`: changes single settings of topics.
+//! `IncrementalAlterConfigs`: changes single settings of topics and groups.
 
 use highwater_service::topics::{Setting, SettingEdit};
 

@@ -41,6 +41,7 @@ mod fault;
 mod fetch;
 mod frame;
 mod front;
+mod group_configs;
 mod groups;
 mod incremental_alter_configs;
 mod init_producer_id;

@@ -1,9 +1,7 @@
-//! `ListConfigResources`: lists the resources with settings that can be changed, which are the topics.
-
-use highwater_service::topics::TopicView;
+//! `ListConfigResources`: lists the resources that have settings: topics, nodes, and the groups that have set any.
 
 use super::call::Call;
-use super::context::Context;
+use super::context::{Context, node_number};
 use super::describe_configs::{BROKER, GROUP, TOPIC};
 use super::error::{KafkaCode, Refusal, code_of};
 use super::fault::cluster_refusal;
@@ -18,28 +16,30 @@ pub(super) fn answer(mut call: Call, context: &Context) -> Result<Writer, Malfor
     // The first version requests only the settings of client metrics.
     let kinds = if version >= 1 { call.body.array(Reader::i8)? } else { vec![CLIENT_METRICS] };
     call.body.tags()?;
-    let found = context.client.configurable_topics().map_err(cluster_refusal).and_then(|all| select(&kinds, all));
+    let found = find(&kinds, context);
     let mut body = call.writer();
     body.i32(0);
     body.i16(code_of(&found));
-    body.structs(found.unwrap_or_default(), |body, topic| {
-        body.text(topic.name());
+    body.structs(found.unwrap_or_default(), |body, (kind, name)| {
+        body.text(&name);
         if version >= 1 {
-            body.i8(TOPIC);
+            body.i8(kind);
         }
     });
     body.tags();
     Ok(body)
 }
 
-/// Returns the topics, if they are requested; an empty list of types means all types.
-fn select(kinds: &[i8], topics: Vec<TopicView>) -> Result<Vec<TopicView>, Refusal> {
+/// Returns the resources of these types; an empty list of types means all types.
+fn find(kinds: &[i8], context: &Context) -> Result<Vec<(i8, String)>, Refusal> {
+    let topics = context.client.configurable_topics().map_err(cluster_refusal)?;
+    let groups = context.client.configured_groups().map_err(cluster_refusal)?;
     let unknown = |kind: &&i8| ![TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP].contains(kind);
     if let Some(kind) = kinds.iter().find(unknown) {
         return Err(Refusal::new(KafkaCode::UNSUPPORTED_VERSION, format!("unknown resource type {kind}")));
     }
-    if !kinds.is_empty() && !kinds.contains(&TOPIC) {
-        return Ok(Vec::new());
-    }
-    Ok(topics)
+    let topics = topics.iter().map(|topic| (TOPIC, topic.name().to_owned()));
+    let nodes = context.brokers(None).into_iter().map(|broker| (BROKER, node_number(broker.node).to_string()));
+    let all = topics.chain(nodes).chain(groups.into_iter().map(|group| (GROUP, group)));
+    Ok(all.filter(|(kind, _)| kinds.is_empty() || kinds.contains(kind)).collect())
 }

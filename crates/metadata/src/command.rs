@@ -15,6 +15,7 @@ use highwater_types::{
     TopicPartition, codes, message, oneof,
 };
 
+use crate::group_config::GroupConfigChange;
 use crate::node::{NodeRegistration, NodeState};
 use crate::quota::QuotaChange;
 use crate::record::{DecodeError, MetadataRecord};
@@ -195,6 +196,13 @@ pub enum Command {
     },
     /// Changes virtual hosts, exchanges, named queues or bindings.
     Topology(Request),
+    /// Changes some settings of a group, and leaves the others.
+    ConfigureGroup {
+        /// The group, which need not exist.
+        group: String,
+        /// The change.
+        change: GroupConfigChange,
+    },
 }
 
 oneof! {
@@ -231,6 +239,7 @@ oneof! {
         EnsureNodeSecret { secret = 1 } = 30,
         RotateWebhookSecret { name = 1, secret = 2, overlap_ms = 3 } = 31,
         Topology(request) = 32,
+        ConfigureGroup { group = 1, change = 2 } = 40,
     }
 }
 

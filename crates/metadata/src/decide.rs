@@ -5,6 +5,7 @@
 //! Invariant: the reply describes the image after the records are replayed.
 
 mod access;
+mod groups;
 mod levels;
 mod moves;
 mod nodes;
@@ -72,6 +73,7 @@ pub fn decide(image: &MetadataImage, command: &Command, context: &Context) -> Re
         Command::CreateToken(token) => tokens::create(image, token, context),
         Command::RemoveToken { name } => tokens::remove(image, name),
         Command::AlterQuota { entity, changes } => quotas::alter(image, entity, changes, context),
+        Command::ConfigureGroup { group, change } => groups::configure(image, group, change, context),
         Command::Topology(request) => topology::decide(image, request, context),
         Command::AllocateProducerIds { count } => allocate_producer_ids(image, *count),
     }

@@ -30,6 +30,7 @@ use rpds::RedBlackTreeMapSync;
 use self::creations::Creations;
 pub(crate) use self::holdings::Holdings;
 use crate::assignment::Assignment;
+use crate::group_config::{GroupConfig, GroupOverrides};
 use crate::node::{Member, NodeRegistration};
 use crate::quota::{Limits, Quota};
 use crate::record::MetadataRecord;
@@ -61,6 +62,7 @@ pub struct MetadataImage {
     webhooks: Arc<BTreeMap<String, Webhook>>,
     quotas: Arc<BTreeMap<QuotaEntity, Limits>>,
     topology: Topology,
+    groups: RedBlackTreeMapSync<String, GroupOverrides>,
 }
 
 impl MetadataImage {
@@ -162,6 +164,23 @@ impl MetadataImage {
     #[must_use]
     pub fn rules(&self) -> &BTreeSet<AccessRule> {
         &self.rules
+    }
+
+    /// Returns the settings of a group, which need not exist.
+    #[must_use]
+    pub fn group_config(&self, group: &str) -> GroupConfig {
+        self.group_overrides(group).map(GroupConfig::of).unwrap_or_default()
+    }
+
+    /// Returns the settings that a group has set, as they were given.
+    #[must_use]
+    pub fn group_overrides(&self, group: &str) -> Option<&GroupOverrides> {
+        self.groups.get(group)
+    }
+
+    /// Returns the groups that have settings of their own, sorted by name.
+    pub fn configured_groups(&self) -> impl ExactSizeIterator<Item = &String> {
+        self.groups.keys()
     }
 
     /// Returns the webhook with this name.
@@ -307,6 +326,10 @@ impl MetadataImage {
                 Arc::make_mut(&mut self.tokens).insert(token.digest.clone(), token.clone());
             }
             MetadataRecord::TokenRemoved { digest } => drop(Arc::make_mut(&mut self.tokens).remove(digest)),
+            MetadataRecord::GroupConfigured { group, settings } => match settings.is_empty() {
+                true => drop(self.groups.remove_mut(group)),
+                false => self.groups.insert_mut(group.clone(), settings.clone()),
+            },
             MetadataRecord::Topology(change) => self.topology.apply(change),
             MetadataRecord::QuotaSet(Quota { entity, limits }) => {
                 let quotas = Arc::make_mut(&mut self.quotas);

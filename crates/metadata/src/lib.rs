@@ -16,6 +16,7 @@ pub mod access;
 pub mod assignment;
 pub mod command;
 pub mod decide;
+pub mod group_config;
 pub mod image;
 pub mod nearest;
 pub mod node;
@@ -38,6 +39,7 @@ pub use command::{
     AlterTopic, Command, CommandError, Context, CreateTopic, Decision, JoinNode, Policy, Reply, SetUserMode,
 };
 pub use decide::decide;
+pub use group_config::{GroupConfig, GroupConfigChange, ShareReset};
 pub use image::MetadataImage;
 pub use nearest::nearest;
 pub use node::{Member, NodeRegistration, NodeState};

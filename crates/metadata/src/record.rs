@@ -17,6 +17,7 @@ use highwater_types::{
 };
 
 use crate::assignment::Assignment;
+use crate::group_config::GroupOverrides;
 use crate::node::{NodeRegistration, NodeState};
 use crate::quota::Quota;
 use crate::settings::TopicSettings;
@@ -147,6 +148,13 @@ pub enum MetadataRecord {
     },
     /// A virtual host, an exchange, a named queue or a binding is created or deleted.
     Topology(Change),
+    /// A group has exactly these settings of its own.
+    GroupConfigured {
+        /// The group.
+        group: String,
+        /// The settings.
+        settings: GroupOverrides,
+    },
 }
 
 impl MetadataRecord {
@@ -186,6 +194,7 @@ oneof! {
         WebhookSet(webhook) = 24,
         WebhookRemoved { name = 1 } = 25,
         Topology(change) = 26,
+        GroupConfigured { group = 1, settings = 2 } = 30,
     }
 }
 
@@ -291,6 +300,7 @@ impl fmt::Display for MetadataRecord {
             Self::TokenRemoved { .. } => write!(f, "token-removed"),
             Self::WebhookSet(Webhook { name, topic, .. }) => write!(f, "webhook-set name={name} topic={topic}"),
             Self::WebhookRemoved { name } => write!(f, "webhook-removed name={name}"),
+            Self::GroupConfigured { group, settings } => write!(f, "group-configured group={group} {settings:?}"),
             Self::Topology(change) => change.fmt(f),
             Self::QuotaSet(Quota { entity, limits }) => {
                 write!(f, "quota-set {entity}")?;

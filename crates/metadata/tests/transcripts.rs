@@ -9,8 +9,8 @@ use std::fmt::Write as _;
 
 use highwater_golden::script::replay_all;
 use highwater_metadata::{
-    AlterTopic, Command, Context, CreateTopic, JoinNode, MetadataImage, NodeRegistration, NodeState, Policy,
-    QuotaChange, Reply, SetUserMode, Setting, Token, Topic, User, Verifier, Webhook, decide, record,
+    AlterTopic, Command, Context, CreateTopic, GroupConfigChange, JoinNode, MetadataImage, NodeRegistration, NodeState,
+    Policy, QuotaChange, Reply, SetUserMode, Setting, Token, Topic, User, Verifier, Webhook, decide, record,
 };
 use highwater_types::{
     AccessRule, ClusterId, FeatureLevel, LogIndex, NodeId, NodeUuid, Operation, PartitionId, QuotaEntity, QuotaKind,
@@ -244,6 +244,10 @@ fn parse(image: &MetadataImage, verb: &str, words: &str) -> Command {
             Command::CreateToken(Token { digest: name.clone().into(), name, user, expires_at })
         }
         "remove-token" => Command::RemoveToken { name: words.name.unwrap() },
+        "configure-group" => {
+            let change = GroupConfigChange { unset: words.take("unset").into_iter().collect(), set: words.pairs };
+            Command::ConfigureGroup { group: words.name.unwrap(), change }
+        }
         "set-webhook" => Command::SetWebhook(webhook(words)),
         "rotate-webhook-secret" => {
             Command::RotateWebhookSecret { name: words.name.unwrap(), secret: vec![8; 24].into(), overlap_ms: 1_000 }

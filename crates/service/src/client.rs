@@ -11,6 +11,7 @@ mod classic_groups;
 mod classic_offsets;
 mod cluster;
 mod fetch;
+mod group_settings;
 mod logs;
 mod lookups;
 mod management;

@@ -10,6 +10,7 @@ mod settings;
 
 use std::sync::Arc;
 
+pub use highwater_metadata::group_config::{GroupConfigChange, GroupSetting, ValueKind};
 pub use highwater_metadata::settings::Unit;
 use highwater_metadata::{Access, Topic, is_internal};
 pub use highwater_metadata::{Setting, SettingValue};

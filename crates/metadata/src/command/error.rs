@@ -3,6 +3,7 @@
 use highwater_types::{ClusterId, ErrorCode, FeatureLevel, NodeId, TopicName, TopicPartition, limits};
 
 use crate::access::RULES_MAX;
+use crate::group_config::{CONFIGURED_GROUPS_MAX, GroupSettingError};
 use crate::node::NodeState;
 use crate::placement::PlacementError;
 use crate::quota::QUOTAS_MAX;
@@ -305,6 +306,12 @@ pub enum CommandError {
     /// The cluster has its maximum number of webhooks.
     #[error("the cluster has reached the limit of {WEBHOOKS_MAX} webhooks; delete unused ones")]
     TooManyWebhooks,
+    /// A setting of a group is invalid.
+    #[error(transparent)]
+    GroupSetting(#[from] GroupSettingError),
+    /// The cluster has its maximum number of groups with settings.
+    #[error("the cluster has reached the limit of {CONFIGURED_GROUPS_MAX} groups with settings; reset unused ones")]
+    TooManyConfiguredGroups,
     /// A quota is invalid.
     #[error("the quota of '{entity}' is invalid: {reason}")]
     InvalidQuota {
@@ -332,7 +339,7 @@ impl CommandError {
             Self::TopicExists { .. } => ErrorCode::TopicExists,
             Self::UnknownTopic { .. } => ErrorCode::UnknownTopic,
             Self::UnknownPartition { .. } => ErrorCode::UnknownPartition,
-            Self::Setting(_) => ErrorCode::InvalidConfig,
+            Self::Setting(_) | Self::GroupSetting(_) => ErrorCode::InvalidConfig,
             Self::Placement(PlacementError::TooFewNodes { .. } | PlacementError::TooFewAlive { .. })
             | Self::InvalidReplicas { .. } => ErrorCode::InvalidReplication,
             Self::NotFormed => ErrorCode::LeaderUnavailable,

@@ -10,6 +10,7 @@ use highwater_types::{
 };
 
 use super::MetadataImage;
+use crate::group_config::GroupOverrides;
 use crate::node::{Member, NodeRegistration, NodeState};
 use crate::quota::{Limits, Quota};
 use crate::record::{self, DecodeError, MetadataRecord};
@@ -36,13 +37,14 @@ struct Snapshot {
     quotas: Vec<Quota>,
     webhooks: Vec<Webhook>,
     topology: Vec<Change>,
+    groups: BTreeMap<String, GroupOverrides>,
 }
 
 message! {
     Snapshot {
         cluster = 1, revision = 2, producer_id_next = 3, nodes = 4, topics = 5, statuses = 6, removed = 7,
         is_balancing = 8, feature_level = 9, users = 10, node_secret = 11, rules = 12, tokens = 13, quotas = 14,
-        webhooks = 15, topology = 16,
+        webhooks = 15, topology = 16, groups = 17,
     }
 }
 
@@ -76,6 +78,7 @@ impl MetadataImage {
             quotas: self.quotas().iter().map(quota).collect(),
             webhooks: self.webhooks().cloned().collect(),
             topology: self.topology.to_changes(),
+            groups: self.groups.iter().map(|(group, settings)| (group.clone(), settings.clone())).collect(),
         };
         wire::encode(record::format_at(self.feature_level), &snapshot)
     }
@@ -101,6 +104,7 @@ impl MetadataImage {
             tokens: Arc::new(snapshot.tokens.into_iter().map(|token| (token.digest.clone(), token)).collect()),
             quotas: Arc::new(snapshot.quotas.into_iter().map(|Quota { entity, limits }| (entity, limits)).collect()),
             webhooks: Arc::new(snapshot.webhooks.into_iter().map(|webhook| (webhook.name.clone(), webhook)).collect()),
+            groups: snapshot.groups.into_iter().collect(),
             ..Self::default()
         };
         for node in snapshot.nodes {

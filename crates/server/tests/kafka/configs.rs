@@ -15,10 +15,12 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use super::harness::{Client, Fixture, text, with_client};
+use super::looks::resources;
 use super::requests::name;
 
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
+const GROUP: i8 = 32;
 const SET: i8 = 0;
 const DELETE: i8 = 1;
 const APPEND: i8 = 2;
@@ -64,11 +66,16 @@ fn adjust(client: &mut Client, version: i16, is_validate_only: bool, resources: 
 
 /// Returns the settings that a topic has set itself.
 fn settings(client: &mut Client, topic: &str) -> Vec<(String, String)> {
-    let asked = DescribeConfigsResource::default().with_resource_type(TOPIC).with_resource_name(text(topic));
+    settings_from(client, TOPIC, topic, 1)
+}
+
+/// Returns those settings of a resource whose values have this source.
+fn settings_from(client: &mut Client, kind: i8, name: &str, source: i8) -> Vec<(String, String)> {
+    let asked = DescribeConfigsResource::default().with_resource_type(kind).with_resource_name(text(name));
     let asked = asked.with_configuration_keys(None);
     let answer = client.call(4, &DescribeConfigsRequest::default().with_resources(vec![asked]));
     assert_eq!(answer.results[0].error_code, 0);
-    let own = answer.results[0].configs.iter().filter(|config| config.config_source == 1);
+    let own = answer.results[0].configs.iter().filter(|config| config.config_source == source);
     own.map(|config| (config.name.to_string(), config.value.clone().unwrap().to_string())).collect()
 }
 
@@ -120,7 +127,7 @@ fn all_settings_are_given_at_once() {
             (whole(TOPIC, "no/name", &[]), 17, ""),
             (whole(BROKER, "1", &[]), 42, "file"),
             (whole(BROKER, "2", &[]), 42, "node 1"),
-            (whole(32, "group", &[]), 42, "type 32"),
+            (whole(64, "other", &[]), 42, "type 64"),
         ];
         for (resource, code, words) in refused {
             for is_validate_only in [true, false] {
@@ -289,4 +296,41 @@ fn every_setting_of_kafka_can_be_reset() {
         assert_eq!(step("cleanup.policy", SUBTRACT, Some("compact")), 40, "a topic needs some policy");
         assert_eq!(settings(&mut client, "t"), pairs(&[("cleanup.policy", "compact")]));
     });
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_keeps_its_settings_until_they_are_reset() {
+    const RESET: &str = "share.auto.offset.reset";
+    const LIMIT: &str = "share.delivery.count.limit";
+    let own = |client: &mut Client| settings_from(client, GROUP, "mail", 8);
+    let set = move |mut client: Client| {
+        assert!(settings_from(&mut client, GROUP, "mail", 5).contains(&(RESET.to_owned(), "latest".to_owned())));
+        for (group, step, code, words) in [
+            ("mail", (LIMIT, SET, Some("1")), 40, "between 2 and 10"),
+            ("mail", ("retention.ms", SET, Some("1")), 40, "no group setting"),
+            ("mail", ("cleanup.policy", APPEND, Some("delete")), 40, "list"),
+            ("mail", ("streams.num.standby.replicas", SET, Some("1")), 40, "not supported"),
+            ("", (LIMIT, SET, Some("2")), 42, "must not be empty"),
+        ] {
+            let told = adjust(&mut client, 1, false, vec![part(GROUP, group, &[step])]);
+            assert!(told[0].0 == code && told[0].1.contains(words), "{told:?}");
+        }
+        for is_validate_only in [true, false] {
+            assert_eq!(own(&mut client), []);
+            let both = vec![part(GROUP, "mail", &[(RESET, SET, Some("earliest"))]), part(TOPIC, "absent", &[])];
+            let told = adjust(&mut client, 1, is_validate_only, both);
+            assert_eq!((told[0].0, told[1].0), (0, 3));
+        }
+    };
+    let reset = move |mut client: Client| {
+        assert_eq!(own(&mut client), pairs(&[(RESET, "earliest")]));
+        assert_eq!(resources(&mut client, 1, vec![GROUP]).1, [("mail".to_owned(), GROUP)]);
+        alter(&mut client, 2, false, vec![whole(GROUP, "mail", &[(LIMIT, Some("2"))])]);
+        assert_eq!(own(&mut client), pairs(&[(LIMIT, "2")]));
+        adjust(&mut client, 1, false, vec![part(GROUP, "mail", &[(LIMIT, DELETE, None)])]);
+        assert_eq!(resources(&mut client, 1, vec![GROUP]).1, []);
+    };
+    let fixture = Fixture::new().await;
+    fixture.client(set).await;
+    fixture.again().await.client(reset).await;
 }

@@ -39,7 +39,7 @@ fn told(answer: &DescribeTopicPartitionsResponse) -> Page {
     (topics.collect(), next.map(|next| (next.topic_name.0.to_string(), next.partition_index)))
 }
 
-fn resources(client: &mut Client, version: i16, kinds: Vec<i8>) -> (i16, Vec<(String, i8)>) {
+pub(crate) fn resources(client: &mut Client, version: i16, kinds: Vec<i8>) -> (i16, Vec<(String, i8)>) {
     let answer = client.call(version, &ListConfigResourcesRequest::default().with_resource_types(kinds));
     let listed = answer.config_resources.iter().map(|one| (one.resource_name.to_string(), one.resource_type));
     (answer.error_code, listed.collect())
@@ -123,14 +123,15 @@ fn partitions_are_told_of_in_pages() {
 }
 
 #[test]
-fn topics_have_settings_and_nothing_else() {
+fn topics_and_nodes_have_settings() {
     with_client(|mut client| {
         client.create("b", 1);
         client.create("a", 1);
         let topics = vec![("a".to_owned(), 2), ("b".to_owned(), 2)];
-        assert_eq!(resources(&mut client, 1, vec![]), (0, topics.clone()));
-        assert_eq!(resources(&mut client, 1, vec![2, 4, 2]), (0, topics));
-        assert_eq!(resources(&mut client, 1, vec![4, 8, 16, 32]), (0, vec![]));
+        let nodes = vec![("1".to_owned(), 4)];
+        assert_eq!(resources(&mut client, 1, vec![]), (0, [&topics[..], &nodes].concat()));
+        assert_eq!(resources(&mut client, 1, vec![2, 8, 2]), (0, topics));
+        assert_eq!(resources(&mut client, 1, vec![4, 8, 16, 32]), (0, nodes));
         assert_eq!(resources(&mut client, 1, vec![2, 99]), (35, vec![]));
     });
 }

@@ -38,12 +38,6 @@ impl Client {
         Ok(self.0.group_settings())
     }
 
-    /// Returns the settings of a stream group. All groups have those of the node.
-    pub fn group_settings(&self, group: &str) -> Result<GroupSettings> {
-        self.0.check("group_settings", &Access::group(DescribeConfigs, group))?;
-        Ok(self.0.group_settings())
-    }
-
     /// Refuses a change of this node's settings, and tells a client with the permission where they are changed.
     pub fn alter_node_settings(&self, request: Decoded<()>) -> Result<()> {
         let grant = self.0.authorize("alter_node_settings", &[Access::cluster(AlterConfigs)], &String::new)?;

@@ -100,7 +100,7 @@ const RECORDS: [Row; 14] = rows! { id;
     summary_with_delays(true);
 };
 
-const GROUPS: [Row; 19] = rows! { id;
+const GROUPS: [Row; 21] = rows! { id;
     find_group_coordinator(GROUP);
     join_group(JoinGroup { group: GROUP.to_owned(), ..JoinGroup::default() });
     sync_group(SyncGroup { group: GROUP.to_owned(), ..SyncGroup::default() });
@@ -110,6 +110,8 @@ const GROUPS: [Row; 19] = rows! { id;
     describe_coordinated_group(GROUP);
     delete_coordinated_group(GROUP);
     group_settings(GROUP) sync;
+    configured_groups() sync;
+    alter_group_settings(GROUP, Ok(Default::default()), false);
     commit_group_offsets(commit(), of_topic((0, GroupOffset::default())));
     fetch_group_offsets(GROUP, None, false);
     delete_group_offsets(GROUP, of_topic(0));

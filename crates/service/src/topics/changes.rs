@@ -209,7 +209,7 @@ impl Service {
     }
 
     /// Checks a change as the controller would, with the metadata that this node has.
-    fn validate(&self, command: &Command) -> Result<()> {
+    pub(crate) fn validate(&self, command: &Command) -> Result<()> {
         // The change creates no topic and its placement is dropped, so the id and the seed do not matter.
         let (now, topic_id) = (Timestamp::from_ms(0), TopicId::from_bytes([0; 16]));
         let (policy, levels) = Default::default();
