@@ -11,5 +11,6 @@ mod outbox;
 #[doc(hidden)]
 pub mod planted;
 pub mod queue;
+pub mod share;
 pub mod stream;
 pub mod transaction;

@@ -54,7 +54,13 @@ fn commit(number: u32, partitions: u32, offset: u64) -> Command {
 
 /// Returns the context of a command, in a cluster without topics.
 fn context(nonce: u128) -> Context<'static> {
-    Context { now: Moment::default(), wall: Timestamp::from_ms(1_700_000_000_000), nonce, partitions: &|_| 0 }
+    Context {
+        now: Moment::default(),
+        wall: Timestamp::from_ms(1_700_000_000_000),
+        nonce,
+        partitions: &|_| 0,
+        topic_id: &|_| None,
+    }
 }
 
 /// Checks a fifth of the 10,000 stream groups that fit into 200 MiB.

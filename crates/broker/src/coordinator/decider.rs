@@ -11,7 +11,7 @@ use highwater_groups::stream::{
 };
 use highwater_metadata::MetadataImage;
 use highwater_storage::EntryKind;
-use highwater_types::TopicId;
+use highwater_types::{TopicId, TopicName};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -36,6 +36,9 @@ pub(super) struct Request {
 
 impl Refusable for Request {
     fn may_write(&self) -> bool {
+        if let Command::Share(command) = &self.command {
+            return command.needs_space();
+        }
         // Only the sync of the member that assigns partitions carries assignments.
         let is_plain_sync = matches!(&self.command, Command::Sync(sync) if sync.assignments.is_empty());
         let is_question = matches!(
@@ -179,11 +182,14 @@ impl StreamGroups {
     fn with_context<T>(&self, f: impl FnOnce(&Context<'_>) -> T) -> T {
         let image = Arc::clone(&self.images.borrow());
         let partitions = |topic: TopicId| image.topic_by_id(topic).map_or(0, |topic| topic.partition_count());
+        let topic_id =
+            |name: &str| Some(image.topic(&TopicName::new(name).ok()?).filter(|topic| !topic.is_internal())?.id);
         f(&Context {
             now: self.time.moment(),
             wall: self.time.clock.now(),
             nonce: self.time.clock.unique_id().as_u128(),
             partitions: &partitions,
+            topic_id: &topic_id,
         })
     }
 }
@@ -211,6 +217,7 @@ impl Record for GroupRecord {
             Self::TransactionChanged { id, status } => {
                 2 * id.as_str().len() + status.as_ref().map_or(0, |status| status.participants.len() * 24)
             }
+            Self::Share(record) => record.weight_bytes(),
             Self::TransactionEnded { transaction, .. } => transaction.id.as_str().len(),
             Self::MembersRemoved { members, .. } => members.len() * HEAD,
             Self::MemberReplaced { member, .. } => member.weight_bytes(),

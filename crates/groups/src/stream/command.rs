@@ -31,6 +31,8 @@ pub struct Context<'a> {
     pub nonce: u128,
     /// Returns the number of partitions of a topic; 0 when the topic does not exist.
     pub partitions: &'a dyn Fn(TopicId) -> u32,
+    /// Returns the id of the topic with a name; `None` if clients have no such topic.
+    pub topic_id: &'a dyn Fn(&str) -> Option<TopicId>,
 }
 
 /// A request to a coordinator.
@@ -96,6 +98,8 @@ pub enum Command {
     },
     /// Sets the offsets at which the stream group continues, whatever it has read.
     SeekOffsets(SeekOffsets),
+    /// A command about share groups.
+    Share(crate::share::Command),
     /// Tells the coordinator that a topic was deleted.
     TopicDeleted {
         /// The topic.

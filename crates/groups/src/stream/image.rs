@@ -100,6 +100,7 @@ pub struct GroupsImage {
     deleted_generation: GenerationId,
     groups: BTreeMap<GroupId, Arc<Group>>,
     transactions: Arc<transactions::Transactions>,
+    pub(super) share: crate::share::ShareImage,
 }
 
 impl GroupsImage {
@@ -202,6 +203,7 @@ impl GroupsImage {
                 }
             }
             GroupRecord::TopicDeleted { topic } => self.remove_topic(*topic),
+            GroupRecord::Share(record) => self.share.replay(record),
             GroupRecord::TransactionChanged { id, status } => self.set_status(id, status.as_ref()),
             GroupRecord::OffsetsPending { group, offsets, transaction, .. } => {
                 self.add_pending((transaction.clone(), group.clone()), offsets);
@@ -231,6 +233,7 @@ impl GroupsImage {
 
     fn remove_topic(&mut self, topic: TopicId) {
         self.remove_pending_of(topic);
+        self.share.remove_topic(topic);
         let holds = |group: &Group| group.offsets.topics().any(|(held, _)| held == topic);
         for group in self.groups.values_mut().filter(|group| holds(group)) {
             Arc::make_mut(group).offsets.remove_topic(topic);

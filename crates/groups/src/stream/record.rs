@@ -98,6 +98,8 @@ pub enum GroupRecord {
         /// The stream group.
         group: GroupId,
     },
+    /// A share group changes.
+    Share(crate::share::Record),
     /// The status of a transactional id changed.
     TransactionChanged {
         /// The id.
@@ -167,6 +169,7 @@ oneof! {
         TransactionChanged { id = 1, status = 2 } = 12,
         OffsetsPending { group = 1, committed_at = 2, offsets = 3 with offsets_of_record, transaction = 4 } = 13,
         TransactionEnded { transaction = 1, is_commit = 2 } = 14,
+        Share(record) = 20,
     }
 }
 
@@ -237,6 +240,7 @@ impl fmt::Display for GroupRecord {
             Self::TransactionEnded { transaction, is_commit } => {
                 write!(f, "transaction-ended {transaction} is_commit={is_commit}")
             }
+            Self::Share(record) => record.fmt(f),
             Self::GroupDeleted { group } => write!(f, "group-deleted group={group}"),
             Self::GroupExpired { group } => write!(f, "group-expired group={group}"),
             Self::TopicDeleted { topic } => write!(f, "topic-deleted topic={topic}"),

@@ -24,6 +24,7 @@ mod live;
 mod member;
 mod offsets;
 mod rebalance;
+mod share;
 mod step;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,6 +35,7 @@ use super::command::{Answer, Command, Context, Decision};
 use super::ids::{GenerationId, GroupId, Moment, Ticket};
 use super::image::GroupsImage;
 use super::limits;
+use crate::share::ShareSessions;
 use live::LiveGroup;
 use step::Step;
 
@@ -51,6 +53,7 @@ pub struct Sessions {
     sweep_at: Moment,
     /// The last stream group that the current sweep has examined.
     swept: Option<GroupId>,
+    share: ShareSessions,
 }
 
 impl Sessions {
@@ -61,7 +64,7 @@ impl Sessions {
         let now = context.now;
         let config = config.bounded();
         let sweep_at = now.plus_ms(config.sweep_interval_ms);
-        let mut sessions = Self { config, sweep_at, ..Self::default() };
+        let mut sessions = Self { config, sweep_at, share: ShareSessions::new(&image.share, now), ..Self::default() };
         for (id, group) in image.groups().filter(|(_, group)| !group.members.is_empty()) {
             sessions.live.insert(id.clone(), LiveGroup::restore(id.clone(), group, context));
             sessions.reschedule(id);
@@ -72,6 +75,10 @@ impl Sessions {
     /// Decides a command against the committed image.
     pub fn decide(&mut self, image: &GroupsImage, ticket: Ticket, command: Command, context: &Context<'_>) -> Decision {
         let mut step = Step::new(self.config, context);
+        if let Some(refusal) = self.refusal_of_share_group(&command) {
+            step.answer(ticket, refusal);
+            return step.decision;
+        }
         match command {
             Command::Join(command) => self.join(image, &mut step, ticket, command),
             Command::Sync(command) => self.sync(&mut step, ticket, command),
@@ -98,7 +105,9 @@ impl Sessions {
                 self.delete_offsets(image, &mut step, ticket, &group, partitions);
             }
             Command::SeekOffsets(command) => self.seek(image, &mut step, ticket, command),
+            Command::Share(command) => self.decide_share(image, &mut step, ticket, command),
             Command::TopicDeleted { topic } => {
+                self.share.remove_topic(topic);
                 step.record(super::record::GroupRecord::TopicDeleted { topic });
                 self.rebalance_readers_of(&mut step, topic);
                 step.answer(ticket, Answer::Done);
@@ -116,6 +125,7 @@ impl Sessions {
     /// bounded number; when more are due, [`Sessions::next_deadline`] is not after `now`.
     pub fn tick(&mut self, image: &GroupsImage, context: &Context<'_>) -> Decision {
         let mut step = Step::new(self.config, context);
+        self.expire_share_members(&mut step);
         for _ in 0..limits::TICK_GROUPS_MAX {
             let is_due = self.timers.first().is_some_and(|(due, _)| *due <= context.now);
             if !is_due || step.is_full() {
@@ -133,7 +143,8 @@ impl Sessions {
     /// Returns when [`Sessions::tick`] is due. A command may bring it forward.
     #[must_use]
     pub fn next_deadline(&self) -> Moment {
-        self.timers.first().map_or(self.sweep_at, |(due, _)| self.sweep_at.min(*due))
+        let timers = [self.timers.first().map(|(due, _)| *due), self.share.next_deadline()];
+        timers.into_iter().flatten().fold(self.sweep_at, Moment::min)
     }
 
     /// Returns the tickets of all requests that wait in a join or a sync.

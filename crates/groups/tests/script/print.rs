@@ -82,6 +82,7 @@ fn answer(answer: &Answer) -> String {
         }),
         Answer::Seek(answer) => result(answer, done),
         Answer::Fence(answer) => result(answer, done),
+        Answer::Share(answer) => format!("{answer:?}"),
         Answer::Done => "done".to_owned(),
     }
 }

@@ -65,6 +65,8 @@ pub enum Answer {
     Seek(Result<(), SeekError>),
     /// To the removal of a member.
     Fence(Result<(), FenceError>),
+    /// The answer to a command about share groups, or the refusal of any other command that names one.
+    Share(Result<crate::share::Answer, crate::share::ShareError>),
     /// To commands that cannot be refused.
     Done,
 }

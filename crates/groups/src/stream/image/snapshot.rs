@@ -11,7 +11,7 @@ use crate::stream::ids::GroupId;
 use crate::stream::offsets::CommittedOffset;
 use crate::stream::record::{DecodeError, FORMAT, Generation};
 
-message! { GroupsImage { revision = 1, deleted_generation = 2, groups = 3 with groups, transactions = 4 } }
+message! { GroupsImage { revision = 1, deleted_generation = 2, groups = 3 with groups, transactions = 4, share = 10 } }
 
 struct GroupState {
     generation: Generation,
