@@ -43,7 +43,7 @@ mod results;
 
 pub use crate::stream::ids::{GroupId, Moment, Ticket};
 pub use command::{Acquired, Answer, Command, Context, Decision, Lease, Outcome, Reply, Settled, Stall};
-pub use config::{Backoff, BreakerConfig, OnExpiry, Order, QueueConfig};
+pub use config::{Backoff, BreakerConfig, OnExpiry, Order, QueueConfig, ShareConfig};
 pub use entry::{Attempt, DeathCause, DropCause, Ending, Entry, EntryState};
 pub use ids::{AckToken, KeyHash, Nonce, Priority, Reason, Serial, Tenant, WorkerId};
 pub use image::{Queue, QueuesImage};

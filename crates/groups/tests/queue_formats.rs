@@ -58,6 +58,7 @@ fn config() -> QueueConfig {
         dead_max: 100,
         on_expiry: OnExpiry::Drop,
         ttl_ms: None,
+        share: None,
         breaker: Some(BreakerConfig {
             failures_percent: 80,
             outcomes_min: 20,

@@ -152,7 +152,7 @@ impl PartitionHandle {
         requested: &[Offset],
         bytes_max: usize,
     ) -> Result<(Vec<Record>, usize), RecordsError> {
-        self.reader.records_within(requested, bytes_max).await
+        self.reader.records_within(requested, bytes_max, self.queues.may_have_uncommitted()).await
     }
 
     /// Finds the offset of a position, regardless of transactions; readers start at [`PartitionHandle::start_of`]. A lookup

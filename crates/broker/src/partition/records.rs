@@ -8,7 +8,8 @@ use highwater_types::batch::{BatchError, BatchHeader, Record, each_record};
 
 use super::decode_batches::decode_batches;
 use super::error::ReadError;
-use super::read::{ReadFrom, Reader};
+use super::read::{ReadFrom, ReadResult, Reader};
+use super::view::View;
 
 /// The most bytes for each read of the log.
 const BYTES_MAX: usize = 1 << 20;
@@ -28,10 +29,21 @@ pub enum RecordsError {
 }
 
 impl Reader {
+    /// Reads the batches with messages from an offset on, without waiting.
+    pub(crate) async fn read_messages(
+        &self,
+        from: Offset,
+        bytes_max: usize,
+        uncommitted: bool,
+    ) -> Result<ReadResult, ReadError> {
+        let request = ReadFrom { from, bytes_max, bytes_min: 1, wait: Duration::ZERO, may_follow: false };
+        if uncommitted { self.read_now(View::Records, &request).await } else { self.read(request).await }
+    }
+
     /// Returns the records at the `requested` offsets (sorted), in that order. Records that retention removed, or that
-    /// cannot be read, are missing.
+    /// cannot be read, are missing; those of open and aborted transactions are not.
     pub(crate) async fn records(&self, requested: &[Offset]) -> Result<Vec<Record>, RecordsError> {
-        Ok(self.records_within(requested, usize::MAX).await?.0)
+        Ok(self.records_within(requested, usize::MAX, true).await?.0)
     }
 
     /// Does the same until the records add up to `bytes_max`; also returns the number of offsets covered.
@@ -39,13 +51,12 @@ impl Reader {
         &self,
         requested: &[Offset],
         bytes_max: usize,
+        uncommitted: bool,
     ) -> Result<(Vec<Record>, usize), RecordsError> {
         let (mut found, mut bytes) = (Vec::with_capacity(requested.len()), 0);
         let mut left = requested;
         while let Some(first) = left.first().filter(|_| bytes < bytes_max) {
-            let request =
-                ReadFrom { from: *first, bytes_max: BYTES_MAX, bytes_min: 1, wait: Duration::ZERO, may_follow: false };
-            let read = match self.read(request).await {
+            let read = match self.read_messages(*first, BYTES_MAX, uncommitted).await {
                 Ok(read) => read,
                 Err(ReadError::OffsetOutOfRange { valid, .. }) if valid.start > *first => {
                     left = after(left, valid.start);

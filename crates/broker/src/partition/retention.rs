@@ -2,7 +2,7 @@
 //!
 //! Invariant: while the disk has space, no replica cuts its log past an unfinished message unless the queues' image has a
 //! copy of its record, or the leader has recorded its loss. The leader does that for `retention.bytes`, and for
-//! `retention.ms` only when its disk is full.
+//! `retention.ms` only in share groups or when its disk is full.
 
 use std::fmt::Display;
 use std::sync::atomic::Ordering;
@@ -93,9 +93,7 @@ impl Partition {
         {
             return self.log_retry(&error, "could not yet save the waiting messages that retention removes; retrying");
         }
-        if let Some(end) = binding_end
-            && let Err(error) = queues.trim_to(end).await
-        {
+        if let Err(error) = queues.trim(|config| if config.is_share_group() { policy_end } else { binding_end }).await {
             return self.log_retry(&error, "queues could not yet drop messages that retention removes; retrying");
         }
         self.warn_about_backlogs(policy_end.unwrap_or(Offset::ZERO));

@@ -18,12 +18,20 @@ pub enum View {
     /// Only records that count: none of open or aborted transactions, and no markers. An empty batch stands for
     /// those at the end of a result.
     Committed,
+    /// The same with the records of open and aborted transactions.
+    Records,
     /// Kafka's `read_committed`: everything below the last stable offset, with a list of what was aborted.
     Stable,
     /// Kafka's `read_uncommitted`: everything below the high watermark.
     Uncommitted,
     /// The same, and the batches that compaction has emptied.
     Stored,
+}
+
+impl View {
+    const fn hides_markers(self) -> bool {
+        matches!(self, Self::Committed | Self::Records)
+    }
 }
 
 /// The result of a read while batches are added to it.
@@ -57,12 +65,12 @@ impl Selection {
     pub(super) const fn end(&self) -> Offset {
         match self.view {
             View::Committed | View::Stable => self.result.last_stable,
-            View::Uncommitted | View::Stored => self.result.high_watermark,
+            View::Records | View::Uncommitted | View::Stored => self.result.high_watermark,
         }
     }
 
     pub(super) fn needs_more(&self) -> bool {
-        let is_done = self.has_record || (self.view == View::Committed && self.reads >= READS_MAX);
+        let is_done = self.has_record || (self.view.hides_markers() && self.reads >= READS_MAX);
         !is_done && self.result.next_offset < self.end()
     }
 
@@ -73,6 +81,7 @@ impl Selection {
             let aborted = transactions.aborted(&header).filter(|_| !is_planted(Bug::AbortedRead));
             let is_hidden = match self.view {
                 View::Committed => header.record_count == 0 || header.is_control || aborted.is_some(),
+                View::Records => header.record_count == 0 || header.is_control,
                 View::Stable | View::Uncommitted => header.record_count == 0,
                 View::Stored => false,
             };
@@ -98,7 +107,7 @@ impl Selection {
 
     pub(super) fn finish(mut self) -> ReadResult {
         // Clients move their position, and commit it, by the batches that they get.
-        let is_needed = self.view == View::Committed || !self.has_record;
+        let is_needed = self.view.hides_markers() || !self.has_record;
         if let Some(emptied) = self.hidden.filter(|_| is_needed).and_then(empty_batch) {
             self.push(emptied);
         }

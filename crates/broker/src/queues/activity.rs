@@ -12,6 +12,7 @@ use std::time::Duration;
 use highwater_groups::queue::lease_table::Load;
 use highwater_groups::queue::{GroupId, WorkerId};
 use highwater_types::Offset;
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::clock::Clock;
@@ -36,6 +37,8 @@ struct Group {
     /// The time of the last request of each poller, and whether it was for this partition only.
     pollers: BTreeMap<WorkerId, (Instant, bool)>,
     load: Option<Load>,
+    /// True while the lease table has nothing to deliver. Exists only once a share consumer has asked.
+    is_drained: Option<watch::Sender<bool>>,
 }
 
 /// The workers of a queue group in a partition.
@@ -72,6 +75,16 @@ pub struct OpenStream {
     is_pinned: bool,
 }
 
+impl OpenStream {
+    /// Returns a watch that is true while it is pointless to ask for messages. Unlike a waiting worker, it costs no
+    /// request to the queue, and takes no wake-up from another worker.
+    #[must_use]
+    pub fn drained(&self) -> watch::Receiver<bool> {
+        let mut groups = self.activity.groups.lock();
+        groups.entry(self.group.clone()).or_default().is_drained.get_or_insert_default().subscribe()
+    }
+}
+
 impl Drop for OpenStream {
     fn drop(&mut self) {
         let mut groups = self.activity.groups.lock();
@@ -87,6 +100,13 @@ impl Drop for OpenStream {
 impl Group {
     fn is_unused(&self) -> bool {
         self.streams.all == 0 && self.pollers.is_empty() && self.load.is_none()
+    }
+
+    fn set_load(&mut self, load: Option<Load>, is_drained: bool) {
+        self.load = load;
+        if let Some(watch) = &self.is_drained {
+            watch.send_if_modified(|was| std::mem::replace(was, is_drained) != is_drained);
+        }
     }
 
     fn forget_silent_pollers(&mut self, now: Instant) {
@@ -136,10 +156,10 @@ impl Activity {
         self.groups.lock().get(group)?.load
     }
 
-    pub(super) fn set_load(&self, group: &GroupId, load: Load) {
+    pub(super) fn set_load(&self, group: &GroupId, load: Load, has_message: bool) {
         let mut groups = self.groups.lock();
         match groups.get_mut(group) {
-            Some(known) => known.load = Some(load),
+            Some(known) => known.set_load(Some(load), !has_message),
             None => drop(groups.insert(group.clone(), Group { load: Some(load), ..Group::default() })),
         }
     }
@@ -156,7 +176,7 @@ impl Activity {
         let now = self.clock.instant();
         *self.term_start.lock() = Some((log_end, now));
         self.groups.lock().retain(|_, group| {
-            group.load = None;
+            group.set_load(None, false);
             group.forget_silent_pollers(now);
             !group.is_unused()
         });
@@ -186,7 +206,7 @@ mod tests {
         drop(stream);
         tokio::time::advance(POLLER_TIMEOUT).await;
         assert_eq!(activity.workers(&group).all, 0);
-        activity.set_load(&group, Load { holders: 1, leased: 1, delayed: 0 });
+        activity.set_load(&group, Load { holders: 1, leased: 1, delayed: 0 }, false);
         assert_eq!(activity.workers(&group).all, 1);
         activity.begin_term(Offset::ZERO);
         assert!(activity.groups.lock().is_empty());

@@ -58,13 +58,22 @@ pub(crate) enum Request {
     /// A request about one queue group.
     Group(GroupId, GroupRequest),
     /// Creates a queue group.
-    Create { group: GroupId, config: Box<QueueConfig>, from_end: bool, reply: ReplySender<bool, QueueError> },
+    Create { group: GroupId, config: Box<QueueConfig>, start: QueueStart, reply: ReplySender<bool, QueueError> },
     /// Reports that the log's start has moved.
     Trimmed,
     /// Announces a planned change of leader. No further request is taken until it is over.
     PrepareHandover(HandoverRequest),
     /// Records the leases for the announced change, after all requests that were taken before it.
     HandOver(oneshot::Sender<()>),
+}
+
+/// Where a new queue group begins.
+#[derive(Clone, Copy)]
+pub(crate) enum QueueStart {
+    /// At this offset, or at the start of the log if that is later.
+    At(Offset),
+    /// After the last committed record.
+    End,
 }
 
 /// A request about one queue group.
@@ -163,10 +172,13 @@ impl Decider for QueueGroups {
     fn decide(&mut self, state: &mut State, batch: &mut Batch<Self>, request: Request) {
         match request {
             Request::Group(group, request) => self.decide_for(state, batch, group, request),
-            Request::Create { group, config, from_end, reply } => {
+            Request::Create { group, config, start, reply } => {
                 let config = *config;
                 let high_watermark = *self.committed.borrow();
-                let start = if from_end { self.reader.start_at_end(high_watermark) } else { self.reader.log_start() };
+                let start = match start {
+                    QueueStart::At(offset) => offset.max(self.reader.log_start()),
+                    QueueStart::End => self.reader.start_at_end(high_watermark),
+                };
                 match self.create(group, config, start) {
                     Ok(Some(record)) => {
                         batch.add(vec![record]);
@@ -202,7 +214,8 @@ impl Decider for QueueGroups {
         }
         let (context, image) = (self.context(), self.image.lock());
         let due = |(name, group): (&GroupId, &ActiveGroup)| {
-            let deadline = image.queue(name).and_then(|queue| group.leases.next_deadline(queue, &context));
+            let deadline =
+                image.queue(name).and_then(|queue| group.leases.next_deadline(queue, &self.seen_by(queue, context)));
             let deadline = deadline.map(|deadline| self.time.instant_of(deadline, TICK_WAIT_MAX));
             deadline.into_iter().chain(group.next_wake()).min()
         };
@@ -213,7 +226,7 @@ impl Decider for QueueGroups {
         let (context, image) = (self.context(), self.image.lock());
         for (name, group) in &mut state.groups {
             if let Some(queue) = image.queue(name) {
-                let decision = group.leases.tick(queue, &context);
+                let decision = group.leases.tick(queue, &self.seen_by(queue, context));
                 group.take_in(decision, batch);
             }
         }
@@ -224,7 +237,7 @@ impl Decider for QueueGroups {
         for (name, position) in batch.on_commit.positions {
             let Some(group) = state.groups.get_mut(&name) else { continue };
             if let Some(queue) = image.queue(&name) {
-                group.leases.committed(queue, &batch.records, &context);
+                group.leases.committed(queue, &batch.records, &self.seen_by(queue, context));
                 self.report_trimmed(&name, queue, group);
             }
             group.release(position);
@@ -277,12 +290,14 @@ impl Decider for QueueGroups {
         }
         for (name, group) in &mut state.groups {
             let Some(queue) = image.queue(name) else { continue };
-            self.activity.set_load(name, group.leases.load());
+            let context = self.seen_by(queue, context);
+            self.activity.set_load(name, group.leases.load(), group.leases.has_message(queue, &context));
             group.wake(queue, &context);
             let reads = [group.next_scan(queue, &context, now), group.next_to_index(queue, &context, now)];
             for (purpose, wanted) in reads.into_iter().flatten() {
                 let (ttl_ms, log_start) = (queue.config().ttl_ms, self.reader.log_start());
-                let name = ScannedGroup { topic: Arc::clone(&self.topic), group: name.clone(), ttl_ms };
+                let (topic, reads_uncommitted) = (Arc::clone(&self.topic), queue.config().reads_uncommitted());
+                let name = ScannedGroup { topic, group: name.clone(), ttl_ms, reads_uncommitted };
                 let retained = (wanted.start < log_start).then(|| scan_retained(queue, &name, wanted, log_start));
                 state.scans.push(Box::pin(scan(self.reader.clone(), name, (purpose, wanted), retained)));
             }
@@ -327,6 +342,7 @@ impl QueueGroups {
         let Some(queue) = image.queue(&name) else {
             return request.refuse(QueueError::UnknownGroup { group: name });
         };
+        let context = self.seen_by(queue, context);
         let group = self.activate(state, name, queue, &context);
         match request {
             GroupRequest::Command(command, reply) => group.decide(queue, command, reply, &context, batch),
@@ -374,7 +390,7 @@ impl QueueGroups {
         let messages = trimmed.saturating_sub(std::mem::replace(&mut group.trimmed_reported, trimmed));
         if messages > 0 {
             tracing::warn!(partition = self.reader.replica.group(), group = %name, messages, "messages were deleted \
-                before the queue group had finished them, by retention.bytes, by a request to delete records, or to \
+                before the queue group had finished them, by retention, by a request to delete records, or to \
                 free a full disk; add workers, or raise the limit");
         }
     }
@@ -394,6 +410,14 @@ impl QueueGroups {
 
     fn context(&self) -> Context {
         Context { now: self.time.moment(), wall: self.time.clock.now(), log_end: self.reader.last_stable() }
+    }
+
+    /// Returns the context of one queue, whose log may end beyond the last stable offset.
+    fn seen_by(&self, queue: &Queue, context: Context) -> Context {
+        match queue.config().reads_uncommitted() {
+            true => Context { log_end: *self.committed.borrow(), ..context },
+            false => context,
+        }
     }
 
     fn nonce(&self) -> Nonce {

@@ -1,7 +1,7 @@
 //! The handle through which fronts use the queues of a partition.
 
 use highwater_groups::queue::{
-    Acquired, Answer, Command, Context, Entry, GroupId, LeaseTable, MessageResult, Outcome, Queue, QueueConfig,
+    Acquired, Answer, Command, Context, Entry, GroupId, Lease, LeaseTable, MessageResult, Outcome, Queue, QueueConfig,
     QueuesImage, WorkerId,
 };
 use highwater_groups::transaction::{QueueAck, Transaction};
@@ -11,7 +11,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::active::{Inspected, Inspection};
 use super::activity::Activity;
-use super::decider::{GroupRequest, Request, SharedQueues};
+use super::decider::{GroupRequest, QueueStart, Request, SharedQueues};
 use super::error::QueueError;
 use crate::decisions::{Refusal, confirm_term};
 use crate::planted::{Bug, is_planted};
@@ -63,20 +63,45 @@ impl QueueHandle {
     }
 
     async fn lease(&self, group: &GroupId, worker: WorkerId, command: Command) -> Result<Acquired, QueueError> {
-        let acquired = match self.ask(group, command).await? {
-            Answer::Acquire(acquired) => acquired,
-            // The engine gives no other answer to this command.
-            _ => return Err(QueueError::OutcomeUnknown),
-        };
-        if acquired.leases.is_empty() || is_planted(Bug::GivenByOldLeader) {
-            return Ok(acquired);
+        let acquired = self.lease_unconfirmed(group, command).await?;
+        if !acquired.leases.is_empty()
+            && let Err(error) = self.confirm_leader().await
+        {
+            // If this node does lead after all, the messages must not stay leased, and no attempt may be counted.
+            self.settle_unsent(group, worker, &acquired.leases, &Outcome::Unsent).await;
+            return Err(error);
         }
-        let Err(error) = self.replica.read_barrier().await else { return Ok(acquired) };
+        Ok(acquired)
+    }
+
+    /// Leases messages, which may be delivered only after [`QueueHandle::confirm_leader`].
+    pub(crate) async fn lease_unconfirmed(&self, group: &GroupId, command: Command) -> Result<Acquired, QueueError> {
+        match self.ask(group, command).await? {
+            Answer::Acquire(acquired) => Ok(acquired),
+            // The engine gives no other answer to these commands.
+            _ => Err(QueueError::OutcomeUnknown),
+        }
+    }
+
+    /// Confirms with a majority that this node still leads.
+    ///
+    /// # Errors
+    /// [`QueueError::NotLeader`].
+    pub async fn confirm_leader(&self) -> Result<(), QueueError> {
+        if is_planted(Bug::GivenByOldLeader) {
+            return Ok(());
+        }
+        let Err(error) = self.replica.read_barrier().await else { return Ok(()) };
         let leader = if let Refusal::NotLeader { leader } = error.into() { leader } else { None };
-        // If this node does lead after all, the messages must not stay leased, and no attempt may be counted.
-        let outcomes = acquired.leases.iter().map(|lease| (lease.token, Outcome::Unsent)).collect();
-        let _nobody_waits = self.send(group, Command::Settle { worker, outcomes }).await;
         Err(QueueError::NotLeader { leader })
+    }
+
+    /// Ends leases that never reached their worker, without waiting for the result.
+    pub async fn settle_unsent(&self, group: &GroupId, worker: WorkerId, leases: &[Lease], outcome: &Outcome) {
+        if !leases.is_empty() {
+            let outcomes = leases.iter().map(|lease| (lease.token, outcome.clone())).collect();
+            let _nobody_waits = self.send(group, Command::Settle { worker, outcomes }).await;
+        }
     }
 
     /// Tries the ack on which a transaction depends, and returns whether this call or an earlier one succeeded. A `false`
@@ -120,8 +145,20 @@ impl QueueHandle {
     /// # Errors
     /// [`QueueError`].
     pub async fn create(&self, group: &GroupId, config: QueueConfig, from_end: bool) -> Result<bool, QueueError> {
+        self.create_from(group, config, if from_end { QueueStart::End } else { QueueStart::At(Offset::ZERO) }).await
+    }
+
+    /// Does the same for a queue group that begins at an offset.
+    ///
+    /// # Errors
+    /// [`QueueError`].
+    pub async fn create_at(&self, group: &GroupId, config: QueueConfig, start: Offset) -> Result<bool, QueueError> {
+        self.create_from(group, config, QueueStart::At(start)).await
+    }
+
+    async fn create_from(&self, group: &GroupId, config: QueueConfig, start: QueueStart) -> Result<bool, QueueError> {
         let (reply, made) = oneshot::channel();
-        let request = Request::Create { group: group.clone(), config: Box::new(config), from_end, reply };
+        let request = Request::Create { group: group.clone(), config: Box::new(config), start, reply };
         self.requests.send(request).await.map_err(|_| QueueError::Stopped)?;
         made.await.unwrap_or(Err(QueueError::OutcomeUnknown))
     }
@@ -182,6 +219,12 @@ impl QueueHandle {
     #[must_use]
     pub fn config(&self, group: &GroupId) -> Option<QueueConfig> {
         self.image.lock().queue(group).map(|queue| *queue.config())
+    }
+
+    /// Returns whether a record of an open or aborted transaction may be a message of some queue group. It can stay one
+    /// after the isolation of its share group has changed.
+    pub(crate) fn may_have_uncommitted(&self) -> bool {
+        self.image.lock().queues().any(|(_, queue)| queue.config().share.is_some())
     }
 
     /// Returns whether a queue group has finished the message at this offset.

@@ -43,6 +43,7 @@ pub(super) struct ScannedGroup {
     pub(super) group: GroupId,
     /// The time to live of messages without one, in milliseconds.
     pub(super) ttl_ms: Option<u64>,
+    pub(super) reads_uncommitted: bool,
 }
 
 impl ScannedGroup {

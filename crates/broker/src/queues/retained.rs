@@ -5,7 +5,7 @@
 //! Never: copies a backlog. A few messages are copied so that the log around them can go; many keep their segments.
 
 use bytes::Bytes;
-use highwater_groups::queue::{Command, GroupId, Queue, Scan, limits};
+use highwater_groups::queue::{Command, GroupId, Queue, QueueConfig, Scan, limits};
 use highwater_types::batch::{self, BatchBuilder, BatchError, Compression, Record, stamp};
 use highwater_types::{FeatureLevel, LeaderEpoch, Offset, OffsetRange};
 
@@ -144,11 +144,12 @@ impl QueueHandle {
         Ok(room)
     }
 
-    /// Makes every queue group drop its messages before `below`, which the log is about to lose. Retained ones stay.
-    pub(crate) async fn trim_to(&self, below: Offset) -> Result<(), QueueError> {
-        let image = self.image();
-        for group in image.behind(below) {
-            self.ask(group, Command::Trim { start: below }).await?;
+    /// Makes every queue group drop its messages before the offset that `below` returns for it. Retained ones stay.
+    pub(crate) async fn trim(&self, below: impl Fn(&QueueConfig) -> Option<Offset>) -> Result<(), QueueError> {
+        for (group, queue) in self.image().queues() {
+            if let Some(start) = below(queue.config()).filter(|start| queue.first_in_log() < *start) {
+                self.ask(group, Command::Trim { start }).await?;
+            }
         }
         Ok(())
     }

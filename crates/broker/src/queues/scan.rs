@@ -3,8 +3,6 @@
 //! Invariant: the reported range was read completely, because the engine concludes that an offset without a message in
 //! it never had one. An unreadable record is reported with its reason and does not hold up other records.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use highwater_groups::queue::{GroupId, Priority, PriorityIndex, Reason, Scan, Unreadable};
 use highwater_types::batch::{BatchError, BatchHeader, each_record};
@@ -12,7 +10,7 @@ use highwater_types::{Offset, OffsetRange};
 
 use super::headers::ScannedGroup;
 use super::priorities::index;
-use crate::partition::{ReadError, ReadFrom, Reader, RecordsError, decode_batches};
+use crate::partition::{ReadError, Reader, RecordsError, decode_batches};
 
 /// The most bytes for each read.
 const BYTES_MAX: usize = 1 << 20;
@@ -73,9 +71,7 @@ async fn read(
     purpose: Purpose,
     wanted: OffsetRange,
 ) -> Result<Scanned, RecordsError> {
-    let request =
-        ReadFrom { from: wanted.start, bytes_max: BYTES_MAX, bytes_min: 1, wait: Duration::ZERO, may_follow: false };
-    let read = reader.read(request).await?;
+    let read = reader.read_messages(wanted.start, BYTES_MAX, name.reads_uncommitted).await?;
     // Millions of offsets may be without records. They are reported at once.
     let first = read.batches.first().and_then(|batch| BatchHeader::read(batch).ok());
     let empty_below = first
@@ -128,7 +124,12 @@ mod tests {
         let mut bytes = builder.finish().unwrap().to_vec();
         bytes[HEADER_BYTES] ^= 0xff;
         let range = OffsetRange::new(Offset::new(1).unwrap(), Offset::new(3).unwrap());
-        let name = ScannedGroup { topic: "t".into(), group: GroupId::new("g").unwrap(), ttl_ms: None };
+        let name = ScannedGroup {
+            topic: "t".into(),
+            group: GroupId::new("g").unwrap(),
+            ttl_ms: None,
+            reads_uncommitted: false,
+        };
         let scan = taken(vec![bytes.into()], range, &name).unwrap();
         let offsets: Vec<u64> = scan.unreadable.iter().map(|unreadable| unreadable.offset.get()).collect();
         assert_eq!((scan.range, scan.messages.len(), offsets), (range, 0, vec![1, 2]));

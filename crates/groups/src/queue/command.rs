@@ -53,6 +53,26 @@ pub enum Command {
     },
     /// Requeues all messages whose leases do not expire.
     EndHolds,
+    /// Asks for messages for a share consumer. Their leases are not handed over to the next leader, and messages that have
+    /// failed often come with few others.
+    Lock {
+        /// The worker, which runs on this node.
+        worker: WorkerId,
+        /// The most messages to lease.
+        max: usize,
+    },
+    /// Reports outcomes by offset. None is taken unless the worker has every message among them that is not done.
+    SettleRanges {
+        /// The worker that reports.
+        worker: WorkerId,
+        /// Ranges that do not overlap, each with the outcome of its messages.
+        outcomes: Vec<(OffsetRange, Outcome)>,
+    },
+    /// Ends the leases that a worker got by [`Command::Lock`], as failed attempts.
+    EndLocks {
+        /// The worker, which is gone.
+        worker: WorkerId,
+    },
     /// Reports the outcomes of leased messages.
     Settle {
         /// The worker that reports.
@@ -112,6 +132,11 @@ pub enum Command {
     /// Tells the queue that the log begins at `start`, or is about to.
     Trim {
         /// The first offset that remains.
+        start: Offset,
+    },
+    /// Makes the queue group forget all its messages, and begin again with the same settings.
+    Restart {
+        /// The first message.
         start: Offset,
     },
     /// Deletes the queue group.
@@ -246,10 +271,12 @@ pub struct Moved {
 /// An answer to a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// To [`Command::Acquire`], [`Command::Hold`] and [`Command::HoldAgain`].
+    /// To [`Command::Acquire`], [`Command::Hold`], [`Command::HoldAgain`] and [`Command::Lock`].
     Acquire(Acquired),
     /// To [`Command::Settle`], in the order of the outcomes.
     Settle(Result<Vec<Result<Settled, SettleError>>, TooLarge>),
+    /// To [`Command::SettleRanges`]; an error names the first message that was refused.
+    SettleRanges(Result<(), (Offset, SettleError)>),
     /// To [`Command::Reschedule`] and [`Command::Cancel`].
     Move(Result<(), MoveError>),
     /// To [`Command::Redrive`] and [`Command::DropDead`].

@@ -133,6 +133,23 @@ pub struct BreakerConfig {
 
 message! { BreakerConfig { failures_percent = 1, outcomes_min = 2, window_ms = 3, probe_after_ms = 4 } }
 
+/// What a queue group has from its use as one of Kafka's share groups.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ShareConfig {
+    /// Set if one of Kafka's clients has created the queue group: the number of partitions that the topic had then.
+    pub first_partitions: Option<u32>,
+    /// True if the records of open and aborted transactions are messages too.
+    pub reads_uncommitted: bool,
+    /// The group setting that was last applied to `lease_ms`. It is applied again only when it changes.
+    pub lock_ms: Option<u32>,
+    /// The same for `attempts_max`.
+    pub delivery_limit: Option<u32>,
+    /// The same for `in_flight_max`.
+    pub locks_max: Option<u32>,
+}
+
+message! { ShareConfig { first_partitions = 1, reads_uncommitted = 2, lock_ms = 3, delivery_limit = 4, locks_max = 5 } }
+
 /// The settings of a queue group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QueueConfig {
@@ -164,6 +181,8 @@ pub struct QueueConfig {
     pub breaker: Option<BreakerConfig>,
     /// The time to live of messages without one, in milliseconds. Only named queues set it; needs feature level 9.
     pub ttl_ms: Option<u64>,
+    /// Only share groups set it; needs feature level 10.
+    pub share: Option<ShareConfig>,
 }
 
 // A later version that allows more than today's bounds has to increment the format.
@@ -171,7 +190,7 @@ message! {
     QueueConfig {
         lease_ms = 1, lease_total_ms_max = 2, attempts_max = 3, backoff, order = 7, in_flight_max = 8,
         worker_in_flight_max = 9, oldest_every = 10, look_ahead = 11, entries_max = 12, dead_max = 13,
-        on_expiry = 14, breaker = 15, ttl_ms = 16,
+        on_expiry = 14, breaker = 15, ttl_ms = 16, share = 17,
     }.check()
 }
 
@@ -187,6 +206,7 @@ macro_rules! derive_numbers {
                     on_expiry: OnExpiry::Dead,
                     breaker: Some(BreakerConfig::default()),
                     ttl_ms: None,
+                    share: None,
                 }
             }
         }
@@ -238,6 +258,19 @@ pub struct ConfigError {
 }
 
 impl QueueConfig {
+    /// Returns whether one of Kafka's clients has created the queue group. As their users expect, it then neither stops
+    /// at its limit of dead messages, nor keeps segments beyond the topic's retention.
+    #[must_use]
+    pub fn is_share_group(&self) -> bool {
+        self.share.is_some_and(|share| share.first_partitions.is_some())
+    }
+
+    /// Returns whether the records of open and aborted transactions are messages too.
+    #[must_use]
+    pub fn reads_uncommitted(&self) -> bool {
+        self.share.is_some_and(|share| share.reads_uncommitted)
+    }
+
     /// Checks the bounds of every setting.
     ///
     /// # Errors

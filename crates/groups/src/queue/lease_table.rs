@@ -19,6 +19,7 @@ mod attempts;
 mod backlog;
 mod breaker;
 mod commit;
+mod dead_limit;
 mod deadlines;
 mod handover;
 mod holds;
@@ -26,6 +27,7 @@ mod index;
 mod inspect;
 mod keys;
 mod load;
+mod locks;
 mod operate;
 mod purge;
 mod ready;
@@ -67,6 +69,8 @@ pub struct LeaseTable {
     serial: Serial,
     /// The order by which keys are held now; the settings may be newer by one commit.
     order: Order,
+    /// The isolation with which the slots were scanned.
+    reads_uncommitted: bool,
     slots: Slots,
     /// The deliverable messages.
     ready: ReadyMessages,
@@ -104,6 +108,7 @@ impl LeaseTable {
             nonce,
             serial: Serial::default(),
             order: queue.config().order,
+            reads_uncommitted: queue.config().reads_uncommitted(),
             slots: Slots::default(),
             ready: ReadyMessages::default(),
             keys: Keys::default(),
@@ -132,12 +137,15 @@ impl LeaseTable {
         match command {
             Command::Acquire { worker, max } => {
                 let deadline = context.now.plus_ms(queue.config().lease_ms);
-                let acquired = self.acquire(&mut step, &worker, max, deadline);
+                let acquired = self.acquire(&mut step, &worker, max, deadline, |_| max);
                 step.answer_now(ticket, Answer::Acquire(acquired));
             }
             Command::Hold { worker, max } => self.hold(&mut step, ticket, &worker, max),
             Command::HoldAgain { worker, offsets } => self.hold_again(&mut step, ticket, &worker, offsets),
             Command::EndHolds => self.end_holds(&mut step, ticket),
+            Command::Lock { worker, max } => self.acquire_locks(&mut step, ticket, &worker, max),
+            Command::SettleRanges { worker, outcomes } => self.settle_ranges(&mut step, ticket, &worker, &outcomes),
+            Command::EndLocks { worker } => self.end_locks(&mut step, ticket, &worker),
             Command::Settle { worker, outcomes } => self.settle(&mut step, ticket, &worker, outcomes),
             Command::Reschedule { offset, deliver_at } => self.reschedule(&mut step, ticket, offset, deliver_at),
             Command::Cancel { offset } => self.cancel(&mut step, ticket, offset),
@@ -150,6 +158,7 @@ impl LeaseTable {
             Command::Configure { config } => operate::configure(&mut step, ticket, *config),
             Command::Retain { records } => operate::retain(&mut step, ticket, records),
             Command::Trim { start } => operate::trim(&mut step, ticket, start),
+            Command::Restart { start } => operate::restart(&mut step, ticket, start),
             Command::Delete => operate::change(&mut step, ticket, Change::Deleted),
         }
         step.finish()

@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 use bytes::Bytes;
 use highwater_groups::queue::{
     AckToken, Answer, Backoff, BreakerConfig, Command, Decision, KeyHash, Message, Nonce, OnExpiry, Order, Outcome,
-    Priority, QueueConfig, QueueRecord, Reason, Reply, Serial, Tenant, WorkerId,
+    Priority, QueueConfig, QueueRecord, Reason, Reply, Serial, ShareConfig, Tenant, WorkerId,
 };
 use highwater_types::{Holes, Offset, OffsetRange, Timestamp};
 
@@ -180,6 +180,10 @@ impl Script {
             _ => None,
         };
         if let Some(outcome) = outcome {
+            if words.pairs.get("by") == Some(&"offset") {
+                let outcomes = words.plain[1..].iter().map(|text| (range(text), outcome.clone())).collect();
+                return Command::SettleRanges { worker: words.worker(), outcomes };
+            }
             let outcomes = self.tokens(words).into_iter().map(|token| (token, outcome.clone())).collect();
             return Command::Settle { worker: words.worker(), outcomes };
         }
@@ -191,6 +195,8 @@ impl Script {
                 worker: words.worker(),
                 offsets: words.plain[1..].iter().map(|text| range(text).start).collect(),
             },
+            "lock" => Command::Lock { worker: words.worker(), max: words.plain[1].parse().unwrap() },
+            "end-locks" => Command::EndLocks { worker: words.worker() },
             "end-holds" => Command::EndHolds,
             "reschedule" => Command::Reschedule {
                 offset: words.offset(),
@@ -216,7 +222,9 @@ impl Script {
 
     fn decide(&mut self, command: Command) -> String {
         let mut text = String::new();
-        if let Command::Acquire { .. } | Command::Hold { .. } | Command::HoldAgain { .. } = command {
+        if let Command::Acquire { .. } | Command::Hold { .. } | Command::HoldAgain { .. } | Command::Lock { .. } =
+            command
+        {
             // The caller reads the parts of the log that the queue wants before an acquisition.
             loop {
                 let is_unreadable = |message: &Message| self.unreadable.contains(&message.offset);
@@ -306,6 +314,8 @@ fn config(words: &Words<'_>) -> QueueConfig {
     config.look_ahead = words.number("ahead").unwrap_or(config.look_ahead);
     config.entries_max = words.number("entries").unwrap_or(config.entries_max);
     config.dead_max = words.number("dead").unwrap_or(config.dead_max);
+    config.share =
+        words.plain.contains(&"share").then(|| ShareConfig { first_partitions: Some(1), ..ShareConfig::default() });
     config.order = match words.pairs.get("order").copied() {
         Some("key") => Order::Key,
         Some("partition") => Order::Partition,

@@ -22,6 +22,7 @@ fn answer(answer: &Answer) -> String {
             texts.dedup();
             texts.join("; ")
         }),
+        Answer::SettleRanges(answer) => result(&answer.map_err(|(offset, error)| format!("{offset}: {error}")), done),
         Answer::Move(answer) => result(answer, done),
         Answer::Dead(answer) => result(answer, moved),
         Answer::Purge(answer) => moved(answer),

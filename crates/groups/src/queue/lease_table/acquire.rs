@@ -26,16 +26,33 @@ impl LeaseTable {
     /// one.
     #[must_use]
     pub fn has_message_for(&self, queue: &Queue, worker: &WorkerId, context: &Context) -> bool {
+        self.has_message_with(View { queue, context }, self.workers.in_flight(worker))
+    }
+
+    /// Does the same for any worker that has no messages.
+    #[must_use]
+    pub fn has_message(&self, queue: &Queue, context: &Context) -> bool {
+        self.has_message_with(View { queue, context }, 0)
+    }
+
+    fn has_message_with(&self, view: View<'_>, in_flight: usize) -> bool {
         let has_room = |((room, _), _): ((usize, Stall), Permit)| room > 0;
-        self.ready_count() > 0 && self.room(View { queue, context }, worker).is_ok_and(has_room)
+        self.ready_count() > 0 && self.room(view, in_flight).is_ok_and(has_room)
     }
 
     /// Leases messages. This needs no record: it depends on committed state only, because messages with a record in
-    /// flight are locked.
-    pub(super) fn acquire(&mut self, step: &mut Step<'_>, worker: &WorkerId, max: usize, deadline: Moment) -> Acquired {
+    /// flight are locked. `max_with` returns the most messages of an answer that includes a given one.
+    pub(super) fn acquire(
+        &mut self,
+        step: &mut Step<'_>,
+        worker: &WorkerId,
+        max: usize,
+        deadline: Moment,
+        max_with: impl Fn(Offset) -> usize,
+    ) -> Acquired {
         let view = step.view;
-        let max = max.min(limits::ACQUIRE_MAX);
-        let (room, stall) = match self.room(view, worker) {
+        let mut max = max.min(limits::ACQUIRE_MAX);
+        let (room, stall) = match self.room(view, self.workers.in_flight(worker)) {
             Ok((room, Permit::All)) => room,
             Ok((room, Permit::Probe)) => (room.0.min(1), Stall::Paused(PausedBy::Breaker)),
             Err(stall) => return Acquired { leases: Vec::new(), stall: Some(stall) },
@@ -48,8 +65,13 @@ impl LeaseTable {
             if self.slots.get(offset).and_then(Slot::expires_at).is_some_and(|at| at <= view.wall()) {
                 self.expire(step, offset);
                 expired += 1;
-            } else {
+                continue;
+            }
+            max = max.min(max_with(offset)).max(offsets.len());
+            if offsets.len() < max {
                 offsets.push(offset);
+            } else if let Some(slot) = self.slots.get(offset) {
+                self.ready.insert(slot);
             }
         }
         if let Some(offset) = offsets.first().filter(|_| is_probe) {
@@ -64,15 +86,15 @@ impl LeaseTable {
         Acquired { leases, stall }
     }
 
-    /// Returns how many messages the worker may get, and which limit applies.
-    fn room(&self, view: View<'_>, worker: &WorkerId) -> Result<((usize, Stall), Permit), Stall> {
+    /// Returns how many messages a worker may get that has `in_flight` already, and which limit applies.
+    fn room(&self, view: View<'_>, in_flight: usize) -> Result<((usize, Stall), Permit), Stall> {
         let config = view.config();
-        if view.queue.dead_count() >= config.dead_max {
+        if view.is_dead_full() {
             return Err(Stall::DeadFull);
         }
         let permit = self.breaker.permits(view.queue, view.now()).map_err(Stall::Paused)?;
         let of_group = config.in_flight_max.saturating_sub(self.slots.leased());
-        let of_worker = config.worker_in_flight_max.saturating_sub(self.workers.in_flight(worker));
+        let of_worker = config.worker_in_flight_max.saturating_sub(in_flight);
         let room = if of_group <= of_worker { (of_group, Stall::GroupCap) } else { (of_worker, Stall::WorkerCap) };
         Ok((room, permit))
     }

@@ -121,6 +121,12 @@ impl LeaseTable {
         }
     }
 
+    /// Forgets all messages that no worker has, and scans the log again, because other records are messages from now on.
+    pub(super) fn scan_again(&mut self, view: View<'_>) {
+        self.cursor = view.queue.start();
+        self.forget_scanned_ahead(view);
+    }
+
     /// Returns whether scanning in order has stopped before the end of the log because the look-ahead is full.
     fn has_backlog(&self, view: View<'_>) -> bool {
         self.order != Order::Partition && self.ready_count().saturating_mul(2) > view.config().look_ahead

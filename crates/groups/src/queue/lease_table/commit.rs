@@ -66,6 +66,10 @@ impl LeaseTable {
                 if config.order != self.order {
                     self.reorder(view, config.order);
                 }
+                if config.reads_uncommitted() != self.reads_uncommitted {
+                    self.reads_uncommitted = config.reads_uncommitted();
+                    self.scan_again(view);
+                }
             }
             Change::Deleted => {}
         }

@@ -8,7 +8,7 @@ use super::slots::State;
 use super::step::{Step, View};
 use crate::queue::command::Context;
 use crate::queue::config::OnExpiry;
-use crate::queue::entry::DeathCause;
+use crate::queue::entry::{DeathCause, DropCause};
 use crate::queue::ids::Reason;
 use crate::queue::image::Queue;
 use crate::queue::limits;
@@ -26,12 +26,14 @@ impl LeaseTable {
         let next_date = dates.map(|at| context.now.plus_ms(at.ms_since(context.wall)));
         let due = self.deadlines.first().map(|(due, _)| *due);
         let probe = self.breaker.probe_at().filter(|at| *at > context.now);
-        [next_date, due, probe].into_iter().flatten().min()
+        let dropping = self.has_surplus_dead(view).then_some(context.now);
+        [next_date, due, probe, dropping].into_iter().flatten().min()
     }
 
     /// Handles a bounded number of the events that are due.
     pub(super) fn advance(&mut self, step: &mut Step<'_>) {
         let view = step.view;
+        self.drop_surplus_dead(step);
         for _ in 0..limits::TICK_EVENTS_MAX {
             if let Some((_, offset)) = self.deadlines.first().filter(|(due, _)| *due <= view.now()).copied() {
                 self.end_lease_or_backoff(step, offset);
@@ -72,7 +74,7 @@ impl LeaseTable {
     pub(super) fn expire(&mut self, step: &mut Step<'_>, offset: Offset) {
         self.unindex(offset, State::LOCKED);
         match step.view.config().on_expiry {
-            OnExpiry::Drop => step.expired.push(offset),
+            OnExpiry::Drop => step.drop_message(DropCause::Expired, offset),
             OnExpiry::Dead => {
                 let attempts = step.view.queue.entry(offset).map_or(0, |entry| entry.attempts);
                 let (cause, at) = (DeathCause::Expired, step.view.wall());
@@ -85,6 +87,5 @@ impl LeaseTable {
 /// Returns whether expired messages may be moved to the dead ones. While the dead messages are at their limit, expired
 /// ones stay where they are; the queue delivers nothing then.
 fn can_expire(view: View<'_>) -> bool {
-    let config = view.config();
-    config.on_expiry == OnExpiry::Drop || view.queue.dead_count() < config.dead_max
+    view.config().on_expiry == OnExpiry::Drop || !view.is_dead_full()
 }

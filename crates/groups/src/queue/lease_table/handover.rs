@@ -55,7 +55,7 @@ impl LeaseTable {
 
     fn lease_of(&self, slot: &Slot, now: Moment) -> Option<(&WorkerId, HandedLease)> {
         let State::Leased { serial, worker, since, deadline } = slot.state else { return None };
-        if deadline == super::holds::NEVER {
+        if deadline == super::holds::NEVER || self.workers.locking.contains(&worker) {
             return None;
         }
         let lease = HandedLease {

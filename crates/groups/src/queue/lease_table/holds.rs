@@ -14,7 +14,7 @@ pub(super) const NEVER: Moment = Moment::new(u64::MAX);
 
 impl LeaseTable {
     pub(super) fn hold(&mut self, step: &mut Step<'_>, ticket: Ticket, worker: &WorkerId, max: usize) {
-        let acquired = self.acquire(step, worker, max, NEVER);
+        let acquired = self.acquire(step, worker, max, NEVER, |_| max);
         step.answer_now(ticket, Answer::Acquire(acquired));
     }
 

@@ -120,6 +120,11 @@ pub(super) fn configure(step: &mut Step<'_>, ticket: Ticket, config: QueueConfig
     step.answer(ticket, Answer::Configure(Ok(())));
 }
 
+pub(super) fn restart(step: &mut Step<'_>, ticket: Ticket, start: Offset) {
+    step.record(Change::Deleted);
+    change(step, ticket, Change::Configured { config: *step.view.config(), start });
+}
+
 pub(super) fn retain(step: &mut Step<'_>, ticket: Ticket, records: Vec<(Offset, Bytes)>) {
     let queue = step.view.queue;
     let mut room = limits::RETAINED_BYTES_MAX.saturating_sub(queue.retained_bytes());

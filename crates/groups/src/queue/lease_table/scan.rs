@@ -48,8 +48,7 @@ impl LeaseTable {
         let ([ready, ..], look_ahead) = (self.slots.counts, view.config().look_ahead);
         // At the limit of dead messages nothing is delivered, and scanning could find unreadable messages, which are
         // dead too.
-        let is_dead_full = view.queue.dead_count() >= view.config().dead_max;
-        if ready.saturating_mul(2) > look_ahead || is_dead_full || self.is_full(view) {
+        if ready.saturating_mul(2) > look_ahead || view.is_dead_full() || self.is_full(view) {
             return 0;
         }
         let reserve = Self::reserve(view).saturating_sub(self.slots.len());

@@ -11,7 +11,6 @@ use crate::queue::command::{Answer, Outcome, SettleError, Settled, TooLarge};
 use crate::queue::entry::{Attempt, DeathCause, DropCause, Entry};
 use crate::queue::ids::{AckToken, Reason, Serial, WorkerId};
 use crate::queue::limits;
-use crate::queue::ranges::from_sorted;
 use crate::queue::record::{Change, Pause, PausedBy};
 use crate::stream::ids::{Moment, Ticket};
 
@@ -67,35 +66,46 @@ impl LeaseTable {
         outcome: Outcome,
     ) -> Result<Settled, SettleError> {
         let Some(lease) = self.find(step, worker, token, &outcome)? else { return Ok(Settled::AlreadyDone) };
+        self.settle_lease(step, &lease, outcome)
+    }
+
+    /// Applies an outcome to a valid lease.
+    pub(super) fn settle_lease(
+        &mut self,
+        step: &mut Step<'_>,
+        lease: &ActiveLease,
+        outcome: Outcome,
+    ) -> Result<Settled, SettleError> {
+        let offset = lease.slot.offset;
         match outcome {
-            Outcome::Ack => Ok(self.ack(step, &lease)),
+            Outcome::Ack => Ok(self.ack(step, lease)),
             Outcome::AckWithResult(result) => {
-                step.record(Change::ResultKept { offset: token.offset, result: *result, at: step.view.wall() });
-                Ok(self.ack(step, &lease))
+                step.record(Change::ResultKept { offset, result: *result, at: step.view.wall() });
+                Ok(self.ack(step, lease))
             }
             Outcome::AckIn(transaction) => {
                 step.record(Change::AckedIn { transaction: *transaction });
-                Ok(self.ack(step, &lease))
+                Ok(self.ack(step, lease))
             }
             Outcome::Release => {
-                let releases = self.slots.count_release(token.offset);
+                let releases = self.slots.count_release(offset);
                 let backoff_ms = step.view.config().backoff.after_releases_ms(releases);
-                Ok(self.release(step, token.offset, backoff_ms))
+                Ok(self.release(step, offset, backoff_ms))
             }
-            Outcome::Requeue => Ok(self.requeue(step, token.offset)),
-            Outcome::Unsent => Ok(self.release(step, token.offset, 0)),
+            Outcome::Requeue => Ok(self.requeue(step, offset)),
+            Outcome::Unsent => Ok(self.release(step, offset, 0)),
             Outcome::Vanished | Outcome::Cancel => {
                 let cause = if outcome == Outcome::Cancel { DropCause::Cancelled } else { DropCause::Absent };
-                self.lock(&lease, false, Moment::default());
-                step.record(Change::Dropped { cause, ranges: from_sorted([token.offset]) });
+                self.lock(lease, false, Moment::default());
+                step.drop_message(cause, offset);
                 Ok(Settled::AlreadyDone)
             }
             Outcome::Fail { reason, retry_after_ms } => {
-                Ok(self.fail(step, &lease, reason, Failure::Retry { after_ms: retry_after_ms }))
+                Ok(self.fail(step, lease, reason, Failure::Retry { after_ms: retry_after_ms }))
             }
-            Outcome::Lost { reason } => Ok(self.fail(step, &lease, reason, Failure::WorkerLost)),
-            Outcome::Reject { reason } => Ok(self.fail(step, &lease, reason, Failure::Rejected)),
-            Outcome::Extend { lease_ms } => self.extend(step, &lease, lease_ms),
+            Outcome::Lost { reason } => Ok(self.fail(step, lease, reason, Failure::WorkerLost)),
+            Outcome::Reject { reason } => Ok(self.fail(step, lease, reason, Failure::Rejected)),
+            Outcome::Extend { lease_ms } => self.extend(step, lease, lease_ms),
         }
     }
 

@@ -37,8 +37,8 @@ pub(super) struct Step<'a> {
     decision: Decision,
     /// The acked messages. All acks of the step share one record.
     pub(super) acked: Vec<Offset>,
-    /// The messages to drop because their time to live expired. They share one record as well.
-    pub(super) expired: Vec<Offset>,
+    /// The messages that are done without an ack, with one record for each cause.
+    dropped: Vec<(DropCause, Vec<Offset>)>,
     /// True if every answer has to wait for the records in flight.
     pub(super) holds_answers: bool,
 }
@@ -50,7 +50,7 @@ impl<'a> Step<'a> {
             group: group.clone(),
             decision: Decision::default(),
             acked: Vec::new(),
-            expired: Vec::new(),
+            dropped: Vec::new(),
             holds_answers: false,
         }
     }
@@ -58,6 +58,14 @@ impl<'a> Step<'a> {
     /// Adds a record.
     pub(super) fn record(&mut self, change: Change) {
         self.decision.records.push(QueueRecord { group: self.group.clone(), change });
+    }
+
+    /// Records that a message is done without an ack.
+    pub(super) fn drop_message(&mut self, cause: DropCause, offset: Offset) {
+        match self.dropped.iter_mut().find(|(known, _)| *known == cause) {
+            Some((_, offsets)) => offsets.push(offset),
+            None => self.dropped.push((cause, vec![offset])),
+        }
     }
 
     /// Adds an answer that waits until the records are committed.
@@ -72,14 +80,14 @@ impl<'a> Step<'a> {
     }
 
     pub(super) fn finish(mut self) -> Decision {
-        let (mut acked, mut expired) = (std::mem::take(&mut self.acked), std::mem::take(&mut self.expired));
+        let mut acked = std::mem::take(&mut self.acked);
         if !acked.is_empty() {
             acked.sort_unstable();
             self.record(Change::Acked { ranges: from_sorted(acked) });
         }
-        if !expired.is_empty() {
-            expired.sort_unstable();
-            self.record(Change::Dropped { cause: DropCause::Expired, ranges: from_sorted(expired) });
+        for (cause, mut offsets) in std::mem::take(&mut self.dropped) {
+            offsets.sort_unstable();
+            self.record(Change::Dropped { cause, ranges: from_sorted(offsets) });
         }
         self.decision
     }

@@ -1,6 +1,6 @@
 //! The workers and how many messages each has in flight. A worker without messages is forgotten.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::slots::WorkerIndex;
 use crate::queue::ids::WorkerId;
@@ -10,6 +10,8 @@ pub(super) struct Workers {
     by_index: Vec<Option<(WorkerId, usize)>>,
     /// The workers that have messages.
     pub(super) indexes: BTreeMap<WorkerId, WorkerIndex>,
+    /// Those of them that are share consumers.
+    pub(super) locking: BTreeSet<WorkerIndex>,
     free: Vec<WorkerIndex>,
 }
 
@@ -43,6 +45,7 @@ impl Workers {
         *count -= messages;
         if *count == 0 {
             self.indexes.remove(name);
+            self.locking.remove(&index);
             self.free.push(index);
             *place = None;
         }
