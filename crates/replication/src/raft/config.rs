@@ -20,8 +20,8 @@ pub(super) const LEADER_LEASE: Duration = Duration::from_millis(ELECTION_MS_MAX)
 /// The maximum number, and the maximum size, of unanswered appends of one Raft group to one peer.
 pub(super) const IN_FLIGHT_MAX: usize = 64;
 pub(super) const IN_FLIGHT_BYTES_MAX: usize = 8 * 1024 * 1024;
-/// The time that a request with only a new commit index waits for entries to travel with. Only reads at a follower
-/// notice.
+/// The time that a request with only a new commit index waits for entries to travel with. A steady leader does not
+/// wait if the follower has readers.
 pub(super) const COMMIT_LINGER: Duration = Duration::from_millis(5);
 
 /// Returns the configuration of the Raft group that messages call `group`.

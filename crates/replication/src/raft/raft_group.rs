@@ -13,6 +13,8 @@ use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeader
 
 use super::checkpoint::Saved;
 use super::damage::{DamageHandler, contradicts};
+use super::election_timer::IdleState;
+use super::follower_reads::Readers;
 use super::inbox::{Inbox, Input};
 use super::incoming_snapshot::IncomingSnapshot;
 use super::recovery::Recovery;
@@ -43,6 +45,7 @@ pub(crate) struct RaftGroup {
     /// The parts of the state that a leader sends for joined entries.
     pub(super) state: IncomingSnapshot,
     pub(super) saved: Saved,
+    pub(super) readers: Readers,
 }
 
 /// The bytes of an append that openraft has not answered yet.
@@ -66,8 +69,8 @@ impl RaftGroup {
         disk_gate: DiskGate,
     ) -> Self {
         let (arriving_bytes, snapshot) = (Arc::default(), IncomingSnapshot::default());
-        let state = IncomingSnapshot::default();
-        Self { inbox, view, log, recovery, timer, damage, disk_gate, arriving_bytes, snapshot, state, saved }
+        let (state, readers) = (IncomingSnapshot::default(), Readers::default());
+        Self { inbox, view, log, recovery, timer, damage, disk_gate, arriving_bytes, snapshot, state, saved, readers }
     }
 
     /// Answers a request of another node. The error is a text.
@@ -86,7 +89,7 @@ impl RaftGroup {
         }
         match request {
             Request::Append(append) if self.lacks_state_for(&append.entries) => Ok(Reply::NeedsState),
-            Request::Append(append) => self.append(from, append).await.map(Reply::Append),
+            Request::Append(append) => self.append(from, append).await,
             Request::LogEnd => Ok(Reply::LogEnd(self.recovery.log_end(&self.log))),
             Request::Admit { generation, committed } => admission::answer(&self.log, generation, committed).await,
             Request::Vote(vote) | Request::PreVote(vote) if !vote.leadership_transfer && self.has_live_leader() => {
@@ -112,24 +115,39 @@ impl RaftGroup {
         }
     }
 
-    async fn append(
-        &self,
-        from: NodeId,
-        append: AppendEntriesRequest<TypeConfig>,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, String> {
+    async fn append(&self, from: NodeId, append: AppendEntriesRequest<TypeConfig>) -> Result<Reply, String> {
         let term = Term::new(append.vote.leader_id.term);
         let sent = append.prev_log_id.iter().chain(append.entries.iter().map(|entry| &entry.log_id));
         self.check_history(from, sent.map(entry_id)).await?;
         let _arriving = self.make_room(&append.entries)?;
         let committed = append.leader_commit.as_ref().map(entry_id);
+        let named = append.entries.last().map(|entry| &entry.log_id).or(append.prev_log_id.as_ref()).map(entry_id);
         let response = self.inbox.ask(|reply| Input::Append(append, reply)).await?;
+        let now = self.timer.now();
         if matches!(response, AppendEntriesResponse::Success | AppendEntriesResponse::PartialSuccess(_)) {
             self.recovery.append_accepted(committed, term);
         }
         if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
-            self.timer.lock().append_accepted(from, term, self.timer.now());
+            self.timer.lock().append_accepted(from, term, now);
         }
-        Ok(response)
+        let is_success = response == AppendEntriesResponse::Success;
+        if is_success && committed.is_some() && named >= committed {
+            self.readers.caught_up(now);
+        }
+        Ok(if is_success && self.readers.are_present(now) {
+            Reply::AppendedForReaders
+        } else {
+            Reply::Append(response)
+        })
+    }
+
+    /// Handles its part of a coalesced heartbeat. Returns whether this replica agrees that the Raft group is idle.
+    pub(super) fn heartbeat_received(&self, from: NodeId, reported: IdleState) -> bool {
+        let agrees = self.timer.heartbeat_received(from, reported);
+        if agrees {
+            self.readers.caught_up(self.timer.now());
+        }
+        agrees
     }
 
     /// Campaigns, because the leader hands the leadership over to this replica.

@@ -144,7 +144,7 @@ impl Replica {
     }
 }
 
-fn progress(&PeerView { node, matched, heard_at }: &PeerView, view: &View, timer: &ReplicaTimer) -> PeerProgress {
+fn progress(&PeerView { node, matched, heard_at, .. }: &PeerView, view: &View, timer: &ReplicaTimer) -> PeerProgress {
     // The last answer to an append or to a coalesced heartbeat, whichever is newer.
     let heard_at = heard_at.max(timer.lock().agreed_at(node));
     let heard_ms = heard_at.and_then(|at| u64::try_from(timer.now().duration_since(at).as_millis()).ok());

@@ -5,6 +5,7 @@
 mod admission;
 mod cluster;
 mod damage;
+mod follower_reads;
 mod joined;
 mod members;
 mod network;

@@ -47,6 +47,8 @@ pub(super) struct PeerView {
     pub(super) matched: Option<EntryId>,
     /// When the last request was sent that it has answered.
     pub(super) heard_at: Option<Instant>,
+    /// The same for a request that left it with all committed entries. Only the steady state knows this.
+    pub(super) caught_up_at: Option<Instant>,
 }
 
 impl View {
@@ -80,6 +82,7 @@ impl View {
             node: NodeId::new(*id),
             matched: matched.as_ref().map(entry_id),
             heard_at: heard_at(id),
+            caught_up_at: None,
         });
         Self {
             node: NodeId::new(metrics.id),

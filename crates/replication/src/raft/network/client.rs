@@ -200,7 +200,11 @@ pub(super) fn unexpected() -> Rpc {
 
 pub(super) fn reply(answer: Result<Frame, PeerError>) -> Result<Reply, Rpc> {
     let frame = answer.map_err(unreachable)?;
-    wire::decode_reply(frame).map_err(|error| RPCError::Unreachable(Unreachable::new(&error)))
+    match wire::decode_reply(frame).map_err(|error| RPCError::Unreachable(Unreachable::new(&error)))? {
+        // The core reports commits to every follower, whether it has readers or not.
+        Reply::AppendedForReaders => Ok(Reply::Append(AppendEntriesResponse::Success)),
+        other => Ok(other),
+    }
 }
 
 pub(super) fn stream_result(

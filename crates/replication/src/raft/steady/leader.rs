@@ -34,7 +34,7 @@ pub(super) struct Leader {
     /// The read barriers that wait for a majority, oldest first.
     reads: VecDeque<Read>,
     /// The last entry whose commit the followers have to learn soon, and when they are told. For records the next append
-    /// or heartbeat is early enough, because clients read them at the leader.
+    /// or heartbeat is early enough, unless the follower has readers, which its pipeline knows.
     urgent: EntryId,
     announce_at: Option<Instant>,
     /// How long that waits for an append that tells them anyway.

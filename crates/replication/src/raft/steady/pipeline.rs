@@ -39,6 +39,10 @@ pub(super) struct Position {
 }
 
 impl Position {
+    fn sent(&self, last: EntryId, bytes: usize, now: Instant) -> Sent {
+        Sent { last, reads: self.reads, at: now, bytes, catches_up: last >= self.committed }
+    }
+
     fn request(&self, before: EntryId, entries: Vec<RaftEntry>) -> Request {
         let (prev_log_id, leader_commit) = (Some(log_id(before)), Some(log_id(self.committed)));
         Request::Append(AppendEntriesRequest { vote: self.vote, prev_log_id, entries, leader_commit })
@@ -66,6 +70,8 @@ struct Sent {
     reads: u64,
     at: Instant,
     bytes: usize,
+    /// Set if `last` was at least the last committed entry.
+    catches_up: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -87,6 +93,8 @@ pub(super) struct Pipeline {
     /// The last commit that the peer was told, and the one that it has to be told even without entries.
     told: Option<EntryId>,
     to_tell: Option<EntryId>,
+    /// Set if the peer had readers at its last append, so that it is told every commit.
+    has_readers: bool,
     /// An append that waits for room on the link.
     sending: Option<(BoxFuture<'static, Option<Answer>>, Sent)>,
     in_flight: VecDeque<(Answer, Sent)>,
@@ -109,6 +117,7 @@ impl Pipeline {
             sent: peer.matched.unwrap_or(last),
             told: None,
             to_tell: None,
+            has_readers: false,
             sending: None,
             in_flight: VecDeque::new(),
             heartbeat: None,
@@ -146,7 +155,7 @@ impl Pipeline {
     }
 
     pub(super) fn send(&mut self, Outgoing { body, last }: Outgoing, at: &Position, now: Instant) {
-        let (client, sent) = (Arc::clone(&self.client), Sent { last, reads: at.reads, at: now, bytes: body.len() });
+        let (client, sent) = (Arc::clone(&self.client), at.sent(last, body.len(), now));
         let is_late = (last > self.sent).then_some(last <= at.committed);
         self.sending = Some((async move { client.send_append(body, is_late).await.ok() }.boxed(), sent));
         (self.sent, self.told, self.needs_poll) = (last, Some(at.committed.min(last)), true);
@@ -159,8 +168,11 @@ impl Pipeline {
             let last = self.peer.matched.unwrap_or(self.sent);
             let (client, request) = (Arc::clone(&self.client), at.request(last, Vec::new()));
             let answer = async move { client.send_heartbeat(&request).await.ok() }.boxed();
-            self.heartbeat = Some((answer, Sent { last, reads: at.reads, at: now, bytes: 0 }));
+            self.heartbeat = Some((answer, at.sent(last, 0, now)));
             (self.is_heartbeat_due, self.asked_reads, self.needs_poll) = (false, at.reads, true);
+        }
+        if self.has_readers {
+            self.announce(at.committed);
         }
         if (self.sent < at.last || self.told < self.to_tell) && self.takes_after(self.sent) {
             match self.next_entries(at.last, store)? {
@@ -197,7 +209,10 @@ impl Pipeline {
         {
             self.in_flight.pop_front();
             match answer.ok().and_then(|frame| wire::decode_reply(frame).ok()) {
-                Some(reply) => self.answered(&reply, sent),
+                Some(reply) => {
+                    self.has_readers = matches!(reply, Reply::AppendedForReaders);
+                    self.answered(&reply, sent);
+                }
                 None => self.interrupt(),
             }
         }
@@ -211,7 +226,8 @@ impl Pipeline {
             return;
         }
         match reply {
-            Reply::Append(AppendEntriesResponse::Success) => {
+            Reply::Append(AppendEntriesResponse::Success) | Reply::AppendedForReaders => {
+                self.peer.caught_up_at = self.peer.caught_up_at.max(sent.catches_up.then_some(sent.at));
                 (self.peer.matched, self.state) = (self.peer.matched.max(Some(sent.last)), State::Sending);
             }
             Reply::Append(AppendEntriesResponse::Conflict) => {

@@ -11,7 +11,7 @@ use super::replica::Seen;
 use super::rig::{Rig, batch, hand_over};
 use crate::raft::{Proposal, ProposeError, ProposeTicket, ReadBarrierError, Replica};
 
-async fn until(condition: impl Fn() -> bool) {
+pub(super) async fn until(condition: impl Fn() -> bool) {
     let waiting = async {
         while !condition() {
             sleep(Duration::from_millis(5)).await;
@@ -21,7 +21,7 @@ async fn until(condition: impl Fn() -> bool) {
 }
 
 /// Waits until no member runs a core, and returns the leader.
-async fn settled(cluster: &Cluster) -> &Member {
+pub(super) async fn settled(cluster: &Cluster) -> &Member {
     until(|| cluster.members.iter().all(|member| member.replica.is_steady())).await;
     cluster.leader(&[]).await
 }

@@ -39,6 +39,8 @@ pub(crate) enum Reply {
     Admitted,
     /// 10: the append was refused, because it has joined entries that the replica's checkpoint does not include.
     NeedsState,
+    /// 11: an append has succeeded at a follower that has readers, from feature level 10 on.
+    AppendedForReaders,
 }
 
 /// Encodes a reply.
@@ -61,6 +63,7 @@ pub(crate) fn encode_reply(reply: &Reply) -> Frame {
         Reply::SnapshotPart => begin(4),
         Reply::Admitted => begin(9),
         Reply::NeedsState => begin(10),
+        Reply::AppendedForReaders => begin(11),
         Reply::Snapshot(response) => {
             let mut head = begin(5);
             put_vote(&mut head, &response.vote);
@@ -93,6 +96,7 @@ pub(crate) fn decode_reply(frame: Frame) -> Result<Reply, WireError> {
         8 => Reply::VoteAfterLoss(read_vote_response(&mut head)?, Offset::new(head.u64()?).ok_or(head.malformed())?),
         9 => Reply::Admitted,
         10 => Reply::NeedsState,
+        11 => Reply::AppendedForReaders,
         _ => return Err(head.malformed().into()),
     };
     head.end()?;

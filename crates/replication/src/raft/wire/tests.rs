@@ -172,6 +172,7 @@ fn replies_are_read_as_written() {
         Reply::SnapshotPart,
         Reply::Admitted,
         Reply::NeedsState,
+        Reply::AppendedForReaders,
         Reply::Snapshot(SnapshotResponse::new(Vote::new(7, 1))),
     ];
     for reply in replies {
