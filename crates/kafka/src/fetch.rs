@@ -1,6 +1,6 @@
 //! `Fetch`: reads records, as they are in the log.
 //!
-//! As in Kafka, the high watermark in an answer without records is what this leader knows. `ListOffsets` confirms the
+//! As in Kafka, the high watermark in an answer without records is what this replica knows. `ListOffsets` confirms the
 //! end of a partition with the other replicas.
 
 mod request;
@@ -17,7 +17,8 @@ use super::wire::{Malformed, Writer};
 
 pub(super) async fn answer(mut call: Call, context: &Context, slot: &mut SessionSlot) -> Result<Writer, Malformed> {
     let Context { client, front } = context;
-    let request = request::read(&mut call.body, call.version, front.turns.fetch_add(1, Ordering::Relaxed))?;
+    let turn = front.turns.fetch_add(1, Ordering::Relaxed);
+    let request = request::read(&mut call.body, call.version, turn, &mut slot.rack)?;
     Ok(match slot.enter(&request, client.user(), &front.fetch_sessions, client.clock().instant()) {
         Ok(Some(Session { id, partitions, .. })) => {
             let changes = client.fetch_in(partitions, &request.fetch).await;

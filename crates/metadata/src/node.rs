@@ -15,7 +15,7 @@ pub const LISTENERS_MAX: usize = 8;
 pub const LISTENER_NAME_BYTES_MAX: usize = 64;
 
 /// The longest name of a rack, in bytes.
-const RACK_BYTES_MAX: usize = 64;
+pub const RACK_BYTES_MAX: usize = 64;
 
 /// The registration of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,6 +7,7 @@
 //! request waits for all of its partitions together.
 
 mod alarm;
+mod nearest;
 mod partition;
 mod session;
 
@@ -16,25 +17,30 @@ use std::sync::{Arc, Weak};
 use highwater_broker::partition::View;
 use highwater_metadata::MetadataImage;
 use highwater_types::Offset;
+use tokio::time::Instant;
 
 use self::alarm::Woken;
+pub use self::nearest::ReaderRack;
+pub(crate) use self::nearest::{FOLLOWER_CHECK_INTERVAL, Nearby};
 use self::partition::Partition;
 pub use self::session::{FetchSession, FetchedPartition};
 use crate::local_replica::LocalReplica;
 use crate::session::SessionState;
 use crate::{Fetch, FetchPartition, FetchTopic, Fetched, Rejection, Service};
 
-/// Checks that the client may read a partition here. Returns the replica, which leads, and the first offset wanted.
+/// Checks that the client may read a partition here. Returns the replica and the first offset wanted.
 pub(crate) type Lookup<'a> =
     dyn FnMut(&Arc<FetchTopic>, &FetchPartition) -> Result<(LocalReplica, Offset), Rejection> + Send + 'a;
 
 /// What one answer may contain.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Limits {
+pub(crate) struct Limits<'a> {
     /// The most bytes to return; a single larger batch is returned whole. `None` to return no records at all.
     pub(crate) bytes_max: Option<usize>,
     /// What the reader sees of transactions.
     pub(crate) view: View,
+    /// The nodes in the reader's rack, if it has named one.
+    pub(crate) nearby: Option<&'a Nearby<'a>>,
 }
 
 /// The partitions of a request, or of a session.
@@ -51,7 +57,11 @@ pub(crate) struct Partitions {
     woken: Arc<Woken>,
     /// The size of the records in the results.
     bytes: usize,
-    has_error: bool,
+    /// Set if a result is an error, or sends the client to another node.
+    is_urgent: bool,
+    /// Set if the partitions were looked up for a client that followers on this node serve.
+    pub(crate) may_follow: bool,
+    followers_checked_at: Option<Instant>,
     /// The metadata and the login with which the partitions were looked up.
     image: Weak<MetadataImage>,
     login: Weak<SessionState>,
@@ -87,6 +97,14 @@ impl Partitions {
         }
     }
 
+    fn make_due_if(&mut self, needs_read: impl Fn(&Partition) -> bool) {
+        for index in 0..self.all.len() {
+            if self.get(index).is_some_and(|partition| needs_read(partition)) {
+                self.make_due(index);
+            }
+        }
+    }
+
     /// Returns whether the lookups of the partitions still hold for this request.
     pub(crate) fn is_current(&self, service: &Service) -> bool {
         let image = service.router.image();
@@ -100,7 +118,7 @@ impl Partitions {
     pub(crate) fn reset(&mut self, service: &Service) {
         self.image = Arc::downgrade(&service.router.image());
         self.login = Arc::downgrade(&service.request.session);
-        (self.bytes, self.has_error) = (0, false);
+        (self.bytes, self.is_urgent) = (0, false);
         self.unarmed.clear();
         self.all.iter_mut().flatten().for_each(Partition::reset);
         for index in std::mem::take(&mut self.read).into_iter().chain(0..self.all.len()) {
@@ -108,8 +126,16 @@ impl Partitions {
         }
     }
 
+    /// Has the partitions read whose followers no longer serve the client, unless that was checked recently.
+    pub(crate) fn check_followers(&mut self, nearby: &Nearby<'_>, now: Instant) {
+        if self.followers_checked_at.is_none_or(|at| now >= at + FOLLOWER_CHECK_INTERVAL) {
+            self.followers_checked_at = Some(now);
+            self.make_due_if(|partition| partition.replica().is_some_and(|replica| !nearby.serves(replica)));
+        }
+    }
+
     /// Reads the partitions that need it, without waiting. A [`Partitions::reset`] has to follow if this is cancelled.
-    pub(crate) async fn read_due(&mut self, limits: Limits, lookup: &mut Lookup<'_>) {
+    pub(crate) async fn read_due(&mut self, limits: Limits<'_>, lookup: &mut Lookup<'_>) {
         for index in self.woken.take() {
             self.make_due(index);
         }
@@ -122,16 +148,16 @@ impl Partitions {
             let other_bytes = self.bytes.saturating_sub(partition.bytes());
             partition.read(limits, other_bytes, lookup).await;
             self.bytes = other_bytes + partition.bytes();
-            self.has_error |= matches!(partition.result, Some(Err(_)));
+            self.is_urgent |= partition.is_urgent();
             if partition.needs_alarm() {
                 self.unarmed.push(index);
             }
         }
     }
 
-    /// Returns whether the results need no wait: they have this many bytes or an error, or there are no partitions.
+    /// Returns whether the results need no wait: they have this many bytes, one is urgent, or there are no partitions.
     pub(crate) const fn has_enough(&self, bytes_min: usize) -> bool {
-        self.has_error || self.bytes >= bytes_min || self.all.is_empty()
+        self.is_urgent || self.bytes >= bytes_min || self.all.is_empty()
     }
 
     /// Gives an alarm to each partition that was read. Returns false if one has stopped or lost its leadership since.
@@ -139,7 +165,7 @@ impl Partitions {
         let mut are_armed = true;
         for index in self.unarmed.drain(..) {
             if let Some(Some(partition)) = self.all.get_mut(index) {
-                are_armed &= partition.arm(index, &self.woken);
+                are_armed &= partition.arm(index, self.may_follow, &self.woken);
             }
         }
         are_armed

@@ -66,7 +66,7 @@ pub use client::{
     ReadableTopic, Received, StoredBatch,
 };
 pub use error::{ApiError, Result};
-pub use fetch::{FetchSession, FetchedPartition};
+pub use fetch::{FetchSession, FetchedPartition, ReaderRack};
 pub use groups::classic::{
     Generation, GroupMember, GroupMembers, GroupOverview, JoinGroup, JoinOutcome, MemberAssignment, MemberIds,
     Membership, SyncGroup,

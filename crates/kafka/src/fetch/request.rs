@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use highwater_service::{Fetch, FetchPartition, FetchTopic};
+use highwater_service::{Fetch, FetchPartition, FetchTopic, ReaderRack};
 
 use super::session::{CLOSING_EPOCH, NO_SESSION};
 use crate::wire::{Malformed, Reader};
@@ -17,7 +17,13 @@ pub(super) struct Request {
     pub(super) has_topic_ids: bool,
 }
 
-pub(super) fn read(body: &mut Reader, version: i16, turn: usize) -> Result<Request, Malformed> {
+/// Reads a request. `rack` is that of the connection's last request, and is replaced if this one names another.
+pub(super) fn read(
+    body: &mut Reader,
+    version: i16,
+    turn: usize,
+    rack: &mut Option<ReaderRack>,
+) -> Result<Request, Malformed> {
     if version < 15 {
         let _replica = body.i32()?;
     }
@@ -35,12 +41,14 @@ pub(super) fn read(body: &mut Reader, version: i16, turn: usize) -> Result<Reque
         true => body.structs(|body| Ok((topic(body)?, body.array(Reader::i32)?)))?,
         false => Vec::new(),
     };
-    if version >= 11 {
-        let _rack = body.text()?;
+    let named = if version >= 11 { body.text()? } else { String::new() };
+    if rack.as_ref().map_or("", ReaderRack::name) != named {
+        *rack = ReaderRack::new(&named);
     }
     body.tags()?;
     let wait = Duration::from_millis(u64::try_from(wait_ms).unwrap_or(0));
-    let fetch = Fetch { topics, bytes_max: size(bytes_max), bytes_min: size(bytes_min), wait, reads_committed, turn };
+    let (bytes_max, bytes_min) = (size(bytes_max), size(bytes_min));
+    let fetch = Fetch { topics, bytes_max, bytes_min, wait, reads_committed, turn, rack: rack.clone() };
     Ok(Request { fetch, session_id, session_epoch, forgotten, has_topic_ids })
 }
 

@@ -6,11 +6,12 @@ use bytes::Bytes;
 use highwater_service::{Fetch, FetchTopic, Fetched, FetchedPartition, Rejection};
 
 use super::session::NO_SESSION;
+use crate::context::node_number;
 use crate::error::{KafkaCode, Refusal};
 use crate::rejection::rejected;
 use crate::wire::Writer;
 
-/// The client keeps reading from this leader.
+/// The client keeps reading from this node.
 const NO_PREFERRED_REPLICA: i32 = -1;
 
 /// Writes an answer with only an error code.
@@ -96,7 +97,7 @@ fn write_partition(body: &mut Writer, version: i16, partition: i32, result: Resu
         body.i64(first_offset.to_wire());
     });
     if version >= 11 {
-        body.i32(NO_PREFERRED_REPLICA);
+        body.i32(result.as_ref().ok().and_then(|read| read.other_node).map_or(NO_PREFERRED_REPLICA, node_number));
     }
     // Empty but never null, because clients drop the whole answer for a null.
     let batches: Vec<Bytes> = result.map(|read| read.batches).unwrap_or_default();

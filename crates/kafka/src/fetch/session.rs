@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
 use std::time::Duration;
 
-use highwater_service::{FetchSession, FetchTopic};
+use highwater_service::{FetchSession, FetchTopic, ReaderRack};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep_until};
 
@@ -105,9 +105,12 @@ impl Session {
     }
 }
 
-/// The session of a connection, if it has one.
+/// What a connection keeps between fetches: its session and its rack, if it has them.
 #[derive(Default)]
-pub(crate) struct SessionSlot(Option<Box<Session>>);
+pub(crate) struct SessionSlot {
+    session: Option<Box<Session>>,
+    pub(super) rack: Option<ReaderRack>,
+}
 
 impl SessionSlot {
     /// Opens, continues or closes the session, as a request says. Returns the session in which to answer the request.
@@ -118,30 +121,30 @@ impl SessionSlot {
         limits: &SessionLimits,
         now: Instant,
     ) -> Result<Option<&mut Session>, KafkaCode> {
-        self.0.take_if(|session| session.user.as_deref() != user);
+        self.session.take_if(|session| session.user.as_deref() != user);
         match request.session_epoch {
             CLOSING_EPOCH => {
-                self.0.take_if(|session| session.id == request.session_id);
+                self.session.take_if(|session| session.id == request.session_id);
                 return Ok(None);
             }
             OPENING_EPOCH => {
                 // The new session may need the room of the old one.
-                self.0 = None;
-                self.0 = Session::open(request, user, limits, now);
+                self.session = None;
+                self.session = Session::open(request, user, limits, now);
             }
             _ => {
                 self.check(request)?;
-                let session = self.0.take().and_then(|session| session.apply(request, limits, now));
+                let session = self.session.take().and_then(|session| session.apply(request, limits, now));
                 let session = session.ok_or(KafkaCode::FETCH_SESSION_ID_NOT_FOUND)?;
-                self.0 = Some(session).filter(|session| !session.partitions.is_empty());
+                self.session = Some(session).filter(|session| !session.partitions.is_empty());
             }
         }
-        Ok(self.0.as_deref_mut())
+        Ok(self.session.as_deref_mut())
     }
 
     /// Checks that an incremental request is the next one of the session.
     fn check(&self, request: &Request) -> Result<(), KafkaCode> {
-        match self.0.as_ref().filter(|session| session.id == request.session_id) {
+        match self.session.as_ref().filter(|session| session.id == request.session_id) {
             None => Err(KafkaCode::FETCH_SESSION_ID_NOT_FOUND),
             Some(session) if session.next_epoch != request.session_epoch => Err(KafkaCode::INVALID_FETCH_SESSION_EPOCH),
             Some(session) if session.has_topic_ids != request.has_topic_ids => {
@@ -153,9 +156,9 @@ impl SessionSlot {
 
     /// Closes the session once it has been idle for too long. Never resolves. Cancel-safe.
     pub(crate) async fn expire(&mut self) -> Infallible {
-        if let Some(used_at) = self.0.as_ref().map(|session| session.used_at) {
+        if let Some(used_at) = self.session.as_ref().map(|session| session.used_at) {
             sleep_until(used_at + IDLE_TIMEOUT).await;
-            self.0 = None;
+            self.session = None;
         }
         std::future::pending().await
     }
@@ -196,7 +199,7 @@ mod tests {
     fn the_epoch_after_the_largest_is_one() {
         let (limits, mut slot) = (SessionLimits::default(), SessionSlot::default());
         assert_eq!(add(&mut slot, &limits, (0, 0), 0..1), Ok(1));
-        slot.0.as_mut().unwrap().next_epoch = i32::MAX;
+        slot.session.as_mut().unwrap().next_epoch = i32::MAX;
         assert_eq!(add(&mut slot, &limits, (1, i32::MAX), 0..0), Ok(1));
         assert_eq!(add(&mut slot, &limits, (1, 1), 0..0), Ok(1));
     }

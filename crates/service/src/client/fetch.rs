@@ -9,12 +9,16 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use highwater_broker::partition::View;
 use highwater_metadata::Access;
-use highwater_types::{ErrorCode, LeaderEpoch, Offset, Operation, ProducerId, QuotaKind, TopicId, TopicName, limits};
+use highwater_types::{
+    ErrorCode, LeaderEpoch, NodeId, Offset, Operation, ProducerId, QuotaKind, TopicId, TopicName, limits,
+};
 use tokio::time::sleep;
 
 use super::Client;
-use super::lookups::negative_offset;
-use crate::fetch::{FetchSession, FetchedPartition, Limits, Lookup, Partitions};
+use super::lookups::{in_epoch, negative_offset};
+use crate::fetch::{
+    FOLLOWER_CHECK_INTERVAL, FetchSession, FetchedPartition, Limits, Lookup, Nearby, Partitions, ReaderRack,
+};
 use crate::{ApiError, Rejection, Result, Subject};
 
 /// The request of [`Client::fetch`].
@@ -33,6 +37,8 @@ pub struct Fetch {
     /// Counts the requests. The partition that is read first gets the largest share, so each request starts with another
     /// one.
     pub turn: usize,
+    /// The rack of the client, if it wants to read from a replica there.
+    pub rack: Option<ReaderRack>,
 }
 
 /// A topic to read.
@@ -70,6 +76,8 @@ pub struct Fetched {
     pub last_stable: Offset,
     /// With `reads_committed`: the producer and the first offset of each aborted transaction among the batches.
     pub aborted: Vec<(ProducerId, Offset)>,
+    /// With `rack`: the node at which the client is to read instead. Then there are no batches.
+    pub other_node: Option<NodeId>,
 }
 
 impl Client {
@@ -113,7 +121,7 @@ impl Client {
         }
         // A withdrawal during the last read has not ended the wait, and the records may be newer than it.
         if !partitions.is_current(&self.0) {
-            partitions.verify(&mut *self.lookup());
+            partitions.verify(&mut *self.lookup(partitions.may_follow));
         }
     }
 
@@ -121,13 +129,21 @@ impl Client {
     async fn read_within(&self, partitions: &mut Partitions, request: &Fetch, wait: Duration) {
         let allowed = self.0.answer_bytes_max().unwrap_or(usize::MAX);
         let view = if request.reads_committed { View::Stable } else { View::Uncommitted };
-        let answer = Limits { bytes_max: (allowed > 0).then_some(request.bytes_max.min(allowed)), view };
+        let bytes_max = (allowed > 0).then_some(request.bytes_max.min(allowed));
         let mut deadline = pin!(sleep(wait.min(Duration::from_millis(limits::READ_WAIT_MS_MAX))));
         loop {
-            if !partitions.is_current(&self.0) {
+            let nearby = request.rack.as_ref().map(|rack| Nearby::of(&self.0, rack));
+            let may_follow = nearby.as_ref().is_some_and(|nearby| nearby.is_here);
+            if std::mem::replace(&mut partitions.may_follow, may_follow) != may_follow
+                || !partitions.is_current(&self.0)
+            {
                 partitions.reset(&self.0);
             }
-            partitions.read_due(answer, &mut *self.lookup()).await;
+            if let Some(nearby) = nearby.as_ref().filter(|_| may_follow) {
+                partitions.check_followers(nearby, self.0.clock.instant());
+            }
+            let answer = Limits { bytes_max, view, nearby: nearby.as_ref() };
+            partitions.read_due(answer, &mut *self.lookup(may_follow)).await;
             // If a replica cannot be watched, the client's next request gets the reason.
             if partitions.has_enough(request.bytes_min.min(allowed)) || wait.is_zero() || !partitions.arm() {
                 return;
@@ -138,17 +154,24 @@ impl Client {
                 () = &mut deadline => return,
                 () = self.0.shutdown.requested() => return,
                 () = changed => {}
+                () = async { sleep(FOLLOWER_CHECK_INTERVAL).await }, if may_follow => {}
             }
         }
     }
 
     /// Returns the lookup of partitions for one pass over them. It checks each topic once.
-    fn lookup(&self) -> Box<Lookup<'_>> {
+    fn lookup(&self, may_follow: bool) -> Box<Lookup<'_>> {
         let mut names: BTreeMap<Arc<FetchTopic>, Result<TopicName, Rejection>> = BTreeMap::new();
         Box::new(move |topic: &Arc<FetchTopic>, wanted: &FetchPartition| {
             let name = names.entry(Arc::clone(topic)).or_insert_with(|| self.fetched_name(topic));
             let name = name.as_ref().map_err(Clone::clone)?;
-            let replica = self.local_leader_in(name, wanted.partition, wanted.leader_epoch)?;
+            let replica = self.local_replica(name, wanted.partition)?;
+            // Clients ask the same node again if it has an older epoch than they, which one that is cut off keeps.
+            let is_behind = wanted.leader_epoch > Some(replica.leader_epoch());
+            if !may_follow || is_behind {
+                replica.check_leader()?;
+            }
+            let replica = in_epoch(replica, wanted.leader_epoch)?;
             Ok((replica, Offset::from_wire(wanted.offset).ok_or_else(negative_offset)?))
         })
     }

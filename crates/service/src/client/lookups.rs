@@ -79,14 +79,18 @@ impl Client {
         partition: i32,
         epoch: Option<LeaderEpoch>,
     ) -> Result<LocalReplica, Rejection> {
-        let replica = self.local_leader(topic, partition)?;
-        let Some(Err(mismatch)) = epoch.map(|epoch| replica.check_epoch(epoch)) else { return Ok(replica) };
-        let subject = match mismatch {
-            EpochMismatch::ClientBehind { .. } => Subject::OlderEpoch,
-            EpochMismatch::NodeBehind { .. } => Subject::NewerEpoch,
-        };
-        Err(subject.with(ApiError::new(ErrorCode::NotLeader, mismatch.to_string())))
+        in_epoch(self.local_leader(topic, partition)?, epoch)
     }
+}
+
+/// Returns a replica if it is in the epoch that the client knows, if that knows one.
+pub(super) fn in_epoch(replica: LocalReplica, epoch: Option<LeaderEpoch>) -> Result<LocalReplica, Rejection> {
+    let Some(Err(mismatch)) = epoch.map(|epoch| replica.check_epoch(epoch)) else { return Ok(replica) };
+    let subject = match mismatch {
+        EpochMismatch::ClientBehind { .. } => Subject::OlderEpoch,
+        EpochMismatch::NodeBehind { .. } => Subject::NewerEpoch,
+    };
+    Err(subject.with(ApiError::new(ErrorCode::NotLeader, mismatch.to_string())))
 }
 
 /// Replaces what was found for each partition by its result.

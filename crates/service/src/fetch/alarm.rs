@@ -51,26 +51,28 @@ impl Wake for PartitionWaker {
 
 /// Goes off when the high watermark or the leadership of a partition changes.
 pub(super) struct Alarm {
-    /// Resolves when the replica has stopped, or no longer leads in the client's epoch.
+    /// Resolves when the replica has stopped, or its leadership no longer suits the client.
     watches: BoxFuture<'static, ()>,
     waker: Waker,
 }
 
 impl Alarm {
     /// Arms an alarm, which goes off at once if the high watermark is above `known`. Returns `None` if the replica has
-    /// stopped, or does not lead in `epoch`.
+    /// stopped, is in another epoch than `epoch`, or follows without `may_follow`.
     pub(super) fn new(
         handle: &PartitionHandle,
         epoch: Option<LeaderEpoch>,
+        may_follow: bool,
         known: Offset,
         index: usize,
         woken: &Arc<Woken>,
     ) -> Option<Self> {
         let (mut committed, mut leadership) = (handle.committed(), handle.leaderships());
         let watches = async move {
+            let is_other = |current| epoch.is_some_and(|epoch| epoch != current);
             tokio::select! {
                 biased;
-                _ = leadership.wait_for(|led| !led.serves_writes || epoch.is_some_and(|epoch| epoch != led.epoch)) => {}
+                _ = leadership.wait_for(|led| !(led.serves_writes || may_follow) || is_other(led.epoch)) => {}
                 () = async { while committed.changed().await.is_ok() {} } => {}
             }
         };

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_broker::partition::{ReadFrom, ReadResult};
-use highwater_types::{Offset, limits};
+use highwater_broker::partition::{ReadError, ReadFrom, ReadResult};
+use highwater_types::{NodeId, Offset, limits};
 
 use super::alarm::{Alarm, Woken};
+use super::nearest::leader_of;
 use super::{Limits, Lookup};
 use crate::local_replica::LocalReplica;
 use crate::traces::Delivered;
@@ -18,18 +19,20 @@ const ANSWER_BYTES_MAX: usize = 2 * limits::READ_BYTES_MAX;
 pub(super) struct Partition {
     pub(super) topic: Arc<FetchTopic>,
     pub(super) wanted: FetchPartition,
-    /// `None` until the partition is looked up, and after an error.
+    /// `None` until the partition is looked up, after an error, and after the client was sent to another node.
     source: Option<Box<Source>>,
     /// True while the partition is in the queue of those to read.
     pub(super) is_due: bool,
     /// The result in the current request.
     pub(super) result: Option<Result<ReadResult, Rejection>>,
+    /// The node to which that result sends the client.
+    other_node: Option<NodeId>,
     /// What the client of a session was last told; `None` if that was nothing, or an error.
     reported: Option<Marks>,
 }
 
 struct Source {
-    /// The replica led when it was looked up; committed records stay committed under every leader.
+    /// The replica could serve the client when it was looked up; committed records stay committed under every leader.
     replica: LocalReplica,
     from: Offset,
     alarm: Option<Alarm>,
@@ -44,7 +47,7 @@ struct Marks {
 
 impl Partition {
     pub(super) const fn new(topic: Arc<FetchTopic>, wanted: FetchPartition) -> Self {
-        Self { topic, wanted, source: None, is_due: false, result: None, reported: None }
+        Self { topic, wanted, source: None, is_due: false, result: None, other_node: None, reported: None }
     }
 
     /// Replaces what the client wants. Another epoch and an invalid offset need another lookup.
@@ -64,28 +67,50 @@ impl Partition {
         self.result.as_ref()?.as_ref().ok()
     }
 
+    pub(super) fn replica(&self) -> Option<&LocalReplica> {
+        self.source.as_ref().map(|source| &source.replica)
+    }
+
+    /// Returns whether the result is an error, or sends the client to another node.
+    pub(super) const fn is_urgent(&self) -> bool {
+        self.other_node.is_some() || matches!(self.result, Some(Err(_)))
+    }
+
     /// Returns the size of the records in the result.
     pub(super) fn bytes(&self) -> usize {
         self.found().map_or(0, |found| found.bytes)
     }
 
     /// Reads the partition for an answer that has `other_bytes` of other partitions.
-    pub(super) async fn read(&mut self, limits: Limits, other_bytes: usize, lookup: &mut Lookup<'_>) {
+    pub(super) async fn read(&mut self, limits: Limits<'_>, other_bytes: usize, lookup: &mut Lookup<'_>) {
+        self.other_node = None;
         self.result = Some(self.try_read(limits, other_bytes, lookup).await);
     }
 
     async fn try_read(
         &mut self,
-        Limits { bytes_max: allowed, view }: Limits,
+        Limits { bytes_max: allowed, view, nearby }: Limits<'_>,
         other_bytes: usize,
         lookup: &mut Lookup<'_>,
     ) -> Result<ReadResult, Rejection> {
         let source = self.take_source(lookup)?;
         let (from, handle) = (source.from, &source.replica.handle);
+        if let Some(nearby) = nearby
+            && let Some(node) = nearby.other_node(&source.replica, from)?
+        {
+            return Ok(self.send_to(node, &source));
+        }
         let bytes_left = allowed.unwrap_or(0).min(ANSWER_BYTES_MAX).saturating_sub(other_bytes);
         let bytes_max = self.wanted.bytes_max.min(bytes_left).min(limits::READ_BYTES_MAX);
         let request = ReadFrom { from, bytes_max, bytes_min: 0, wait: Duration::ZERO, may_follow: true };
-        let found = handle.read_now(view, request).await.map_err(ApiError::from)?;
+        let found = match handle.read_now(view, request).await {
+            Err(ReadError::OffsetOutOfRange { .. } | ReadError::NotLeader { .. })
+                if nearby.is_some() && !handle.leadership().serves_writes =>
+            {
+                return Ok(self.send_to(leader_of(&source.replica)?, &source));
+            }
+            found => found.map_err(ApiError::from)?,
+        };
         self.source = Some(source);
         if found.bytes <= bytes_left || (other_bytes == 0 && allowed.is_some()) {
             return Ok(found);
@@ -93,7 +118,15 @@ impl Partition {
         Ok(ReadResult { batches: Vec::new(), bytes: 0, next_offset: from, aborted: Vec::new(), ..found })
     }
 
-    /// Returns the known replica if its alarm confirms that it still leads, and looks the partition up otherwise.
+    /// Returns a result without records, which sends the client to another node.
+    fn send_to(&mut self, node: NodeId, Source { replica, from, .. }: &Source) -> ReadResult {
+        (self.other_node, self.reported) = (Some(node), None);
+        let (last_stable, marks) = (replica.handle.last_stable(), replica.handle.watermarks());
+        let (log_start, high_watermark) = (marks.log_start, marks.committed);
+        ReadResult { next_offset: *from, log_start, high_watermark, last_stable, ..ReadResult::default() }
+    }
+
+    /// Returns the known replica if its alarm confirms its leadership, and looks the partition up otherwise.
     fn take_source(&mut self, lookup: &mut Lookup<'_>) -> Result<Box<Source>, Rejection> {
         if let Some(mut source) = self.source.take() {
             source.alarm = source.alarm.take().and_then(Alarm::rearm);
@@ -110,9 +143,16 @@ impl Partition {
     }
 
     /// Arms an alarm for what happens after the last read. Returns false if the replica no longer serves this client.
-    pub(super) fn arm(&mut self, index: usize, woken: &Arc<Woken>) -> bool {
+    pub(super) fn arm(&mut self, index: usize, may_follow: bool, woken: &Arc<Woken>) -> bool {
         let (Some(source), Some(Ok(found))) = (&mut self.source, &self.result) else { return false };
-        source.alarm = Alarm::new(&source.replica.handle, self.wanted.leader_epoch, found.high_watermark, index, woken);
+        source.alarm = Alarm::new(
+            &source.replica.handle,
+            self.wanted.leader_epoch,
+            may_follow,
+            found.high_watermark,
+            index,
+            woken,
+        );
         source.alarm.is_some()
     }
 
@@ -148,11 +188,11 @@ impl Partition {
         if batches.is_empty() && self.reported == reported {
             return None;
         }
-        if let Some(replica) = self.source.as_ref().map(|source| &source.replica) {
+        if let Some(replica) = self.replica() {
             let place = (replica.topic.name.as_str(), replica.partition.get());
             service.tracer().deliver(place, None, Delivered::Batches(&batches));
         }
         let aborted = aborted.into_iter().map(|aborted| (aborted.producer, aborted.first_offset)).collect();
-        Some(Ok(Fetched { batches, log_start, high_watermark, last_stable, aborted }))
+        Some(Ok(Fetched { batches, log_start, high_watermark, last_stable, aborted, other_node: self.other_node }))
     }
 }

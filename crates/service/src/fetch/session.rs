@@ -85,18 +85,14 @@ impl FetchSession {
             return;
         }
         self.log_starts_checked_at = Some(now);
-        for index in 0..self.capacity() {
-            if self.partitions.get(index).is_some_and(|partition| partition.has_new_log_start()) {
-                self.partitions.make_due(index);
-            }
-        }
+        self.partitions.make_due_if(Partition::has_new_log_start);
     }
 
     /// Ends a request. Returns the results that tell the client something, sorted by topic and partition.
     pub(crate) fn take_changes(&mut self, service: &Service) -> Vec<FetchedPartition> {
         let all = &mut self.partitions;
         all.arm();
-        (all.bytes, all.has_error) = (0, false);
+        (all.bytes, all.is_urgent) = (0, false);
         let (mut changes, mut served) = (Vec::new(), Vec::new());
         for index in std::mem::take(&mut all.read) {
             let Some(partition) = all.get(index) else { continue };
