@@ -153,7 +153,15 @@ impl ControllerHandle {
     /// # Errors
     /// [`ControllerError`]; it tells whether the topic may exist nonetheless.
     pub async fn create_topic(&self, topic: CreateTopic) -> Result<Arc<Topic>, ControllerError> {
-        expect_topic(self.submit(Command::CreateTopic(topic)).await?)
+        self.change_topic(Command::CreateTopic(topic)).await
+    }
+
+    /// Submits a command that creates or changes a topic, and returns the topic.
+    ///
+    /// # Errors
+    /// [`ControllerError`]; it tells whether the change may have been made nonetheless.
+    pub async fn change_topic(&self, command: Command) -> Result<Arc<Topic>, ControllerError> {
+        expect_topic(self.submit(command).await?)
     }
 
     /// Deletes a topic with everything in it.
@@ -169,7 +177,7 @@ impl ControllerHandle {
     /// # Errors
     /// [`ControllerError`]; it tells whether the topic may have changed nonetheless.
     pub async fn alter_topic(&self, change: AlterTopic) -> Result<Arc<Topic>, ControllerError> {
-        expect_topic(self.submit(Command::AlterTopic(change)).await?)
+        self.change_topic(Command::AlterTopic(change)).await
     }
 
     /// Returns a producer ID that was never handed out before, with its first epoch.

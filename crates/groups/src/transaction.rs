@@ -27,8 +27,6 @@ use crate::queue::{AckToken, WorkerId};
 use crate::stream::GroupId;
 use crate::stream::ids::checked_text;
 
-/// The longest timeout that a producer may ask for, as in Kafka.
-pub const TIMEOUT_MS_MAX: u32 = 15 * 60 * 1_000;
 /// The time after which an unused transactional id is forgotten, as in Kafka.
 pub const ID_EXPIRY_MS: u64 = 7 * 24 * 3_600 * 1_000;
 

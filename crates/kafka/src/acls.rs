@@ -134,7 +134,8 @@ impl Fields {
     fn filter(self) -> Result<RuleFilter, Refusal> {
         let given = |number: i8| Some(number).filter(|number| *number != ANY_NUMBER);
         Ok(RuleFilter {
-            user: self.principal.as_deref().map(user_of).transpose()?,
+            // As in Kafka, a principal that no rule can have selects nothing. No rule has an empty name.
+            user: self.principal.as_deref().map(|principal| user_of(principal).unwrap_or_default()),
             resource: given(self.resource).map(resource_of).transpose()?,
             name: self.name,
             has_matches: self.form == MATCH,

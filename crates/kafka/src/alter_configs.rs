@@ -135,5 +135,5 @@ fn change_of(name: &str, change: Change, is_validate_only: bool) -> (TopicChange
     edits.extend(resets.iter().flatten().copied().map(SettingEdit::Reset));
     let (name, set) = (name.to_owned(), set.into_iter().collect());
     let request = v1::AlterTopicRequest { name, set, ..v1::AlterTopicRequest::default() };
-    (TopicChange { request, edits, must_grow: false, is_validate_only, fault: resets.err() }, fault)
+    (TopicChange { request, edits, is_validate_only, fault: resets.err(), ..TopicChange::default() }, fault)
 }

@@ -137,7 +137,7 @@ apis! {
     /// Creates, changes and deletes users.
     AlterUserScramCredentials = 51, 0..=0, flexible from 0;
     /// Describes the Raft group of the metadata.
-    DescribeQuorum = 55, 0..=1, flexible from 0;
+    DescribeQuorum = 55, 0..=2, flexible from 0;
     /// Lists the nodes.
     DescribeCluster = 60, 0..=2, flexible from 0;
     /// Lists the producers that partitions remember.

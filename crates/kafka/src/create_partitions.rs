@@ -3,6 +3,7 @@
 use highwater_proto::v1;
 use highwater_service::topics::{TopicChange, TopicChangeError, check_name};
 
+use super::assignments::{node_ids, of_placement};
 use super::call::Call;
 use super::context::Context;
 use super::error::{KafkaCode, Refusal, code_of, message_of};
@@ -13,7 +14,8 @@ use super::wire::{Malformed, Reader, Writer};
 struct NewPartitions {
     name: String,
     count: i32,
-    has_assignments: bool,
+    /// The nodes of each new partition, if the client chooses them.
+    assignments: Vec<Vec<i32>>,
 }
 
 pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
@@ -32,7 +34,7 @@ pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
     let mut altered = context.client.alter_topics(changes).await.into_iter();
     let result = |(request, fault): (NewPartitions, Result<Fault, _>)| {
         let added = match fault {
-            Ok(fault) => altered.next()?.map_err(|error| refusal_of(error, fault, request.count)),
+            Ok(fault) => altered.next()?.map_err(|error| refusal_of(error, fault, &request)),
             Err(invalid) => Err(Refusal::from(invalid)),
         };
         Some((request.name, added))
@@ -54,14 +56,10 @@ fn read(body: &mut Reader) -> Result<(Vec<NewPartitions>, bool), Malformed> {
     let topics = body.structs(|body| {
         let (name, count) = (body.text()?, body.i32()?);
         let assignments = body.nullable_array(|body| {
-            let _nodes = body.array(Reader::i32)?;
-            body.tags()
+            let nodes = body.array(Reader::i32)?;
+            body.tags().map(|()| nodes)
         })?;
-        Ok(NewPartitions {
-            name,
-            count,
-            has_assignments: assignments.is_some_and(|assignments| !assignments.is_empty()),
-        })
+        Ok(NewPartitions { name, count, assignments: assignments.unwrap_or_default() })
     })?;
     let _timeout_ms = body.i32()?;
     let is_validate_only = body.bool()?;
@@ -70,19 +68,20 @@ fn read(body: &mut Reader) -> Result<(Vec<NewPartitions>, bool), Malformed> {
 }
 
 fn change_of(request: &NewPartitions, is_validate_only: bool) -> (TopicChange, Fault) {
-    let message = "the server assigns replicas itself; omit the assignments";
-    let (checked, fault) = Fault::split(match request.has_assignments {
-        true => Err(Refusal::new(KafkaCode::INVALID_REPLICA_ASSIGNMENT, message)),
-        false => Ok(()),
-    });
+    let (checked, fault) = Fault::split(request.assignments.iter().map(|nodes| node_ids(nodes)).collect());
+    let nodes: Vec<_> = checked.clone().unwrap_or_default();
     let partitions = Some(u32::try_from(request.count).unwrap_or(0));
     let request = v1::AlterTopicRequest { name: request.name.clone(), partitions, ..v1::AlterTopicRequest::default() };
-    (TopicChange { request, edits: Vec::new(), must_grow: true, is_validate_only, fault: checked.err() }, fault)
+    (TopicChange { request, edits: Vec::new(), nodes, must_grow: true, is_validate_only, fault: checked.err() }, fault)
 }
 
-fn refusal_of(error: TopicChangeError, fault: Fault, count: i32) -> Refusal {
+fn refusal_of(
+    error: TopicChangeError,
+    fault: Fault,
+    NewPartitions { count, assignments, .. }: &NewPartitions,
+) -> Refusal {
     match error.is_not_growing {
         true => Refusal::new(KafkaCode::INVALID_PARTITIONS, format!("{}, not changed to {count}", error.failure)),
-        false => fault.of_topic(error.failure),
+        false => of_placement(fault.of_topic(error.failure), !assignments.is_empty()),
     }
 }

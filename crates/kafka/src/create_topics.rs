@@ -4,6 +4,7 @@ use highwater_proto::v1;
 use highwater_service::topics::{CreatedTopic, NewTopic, check_name};
 use highwater_types::TopicId;
 
+use super::assignments::{in_order, of_placement};
 use super::call::Call;
 use super::context::Context;
 use super::describe_configs::of_topic;
@@ -16,7 +17,8 @@ struct Creation {
     name: String,
     partitions: i32,
     replicas: i16,
-    has_assignments: bool,
+    /// The numbers of the partitions with their nodes, if the client chooses those.
+    assignments: Vec<(i32, Vec<i32>)>,
     settings: Vec<(String, Option<String>)>,
 }
 
@@ -26,18 +28,18 @@ pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
     let repeated = take_repeated(&mut topics, |topic| topic.name.clone());
     let (mut named, mut valid) = (Vec::with_capacity(topics.len()), Vec::with_capacity(topics.len()));
     for topic in topics {
-        let name = topic.name.clone();
+        let (name, is_manual) = (topic.name.clone(), !topic.assignments.is_empty());
         // An invalid name is reported before a missing permission.
         let fault = check_name(&name).map(|_| {
             let (topic, fault) = new_topic(topic, is_validate_only);
             valid.push(topic);
             fault
         });
-        named.push((name, fault));
+        named.push((name, is_manual, fault));
     }
     let mut created = context.client.create_topics(valid).await.into_iter();
-    let result = |(name, fault): (String, Result<Fault, _>)| match fault {
-        Ok(fault) => Some((name, created.next()?.map_err(|failure| fault.of_topic(failure)))),
+    let result = |(name, is_manual, fault): (String, bool, Result<Fault, _>)| match fault {
+        Ok(fault) => Some((name, created.next()?.map_err(|failure| of_placement(fault.of_topic(failure), is_manual)))),
         Err(invalid) => Some((name, Err(Refusal::from(invalid)))),
     };
     let mut results: Vec<_> = named.into_iter().filter_map(result).collect();
@@ -52,12 +54,9 @@ pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
 fn read(body: &mut Reader) -> Result<(Vec<Creation>, bool), Malformed> {
     let topics = body.structs(|body| {
         let (name, partitions, replicas) = (body.text()?, body.i32()?, body.i16()?);
-        let assignments = body.structs(|body| {
-            let _partition = body.i32()?;
-            body.array(Reader::i32).map(drop)
-        })?;
+        let assignments = body.structs(|body| Ok((body.i32()?, body.array(Reader::i32)?)))?;
         let settings = body.structs(|body| Ok((body.text()?, body.nullable_text()?)))?;
-        Ok(Creation { name, partitions, replicas, has_assignments: !assignments.is_empty(), settings })
+        Ok(Creation { name, partitions, replicas, assignments, settings })
     })?;
     let _timeout_ms = body.i32()?;
     let is_validate_only = body.bool()?;
@@ -66,20 +65,20 @@ fn read(body: &mut Reader) -> Result<(Vec<Creation>, bool), Malformed> {
 }
 
 fn new_topic(topic: Creation, validate_only: bool) -> (NewTopic, Fault) {
-    let (size, fault) = Fault::split(counts_of(&topic));
-    let (partitions, replicas) = size.as_ref().copied().unwrap_or_default();
+    let (layout, fault) = Fault::split(counts_of(&topic).and_then(|counts| Ok((counts, in_order(topic.assignments)?))));
+    let ((partitions, replicas), nodes) = layout.clone().unwrap_or_default();
     // A setting without a value gets its default.
     let settings = topic.settings.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
     let request =
         v1::CreateTopicRequest { name: topic.name, partitions, replicas, validate_only, ..Default::default() };
-    (NewTopic { request, settings, refuses_similar_name: true, fault: size.err() }, fault)
+    (NewTopic { request, settings, nodes, refuses_similar_name: true, fault: layout.err() }, fault)
 }
 
 /// Returns the numbers of partitions and of replicas.
 fn counts_of(topic: &Creation) -> Result<(u32, u32), Refusal> {
-    if topic.has_assignments {
-        let message = "the server assigns replicas itself; give the numbers of partitions and replicas instead";
-        return Err(Refusal::new(KafkaCode::INVALID_REPLICA_ASSIGNMENT, message));
+    if !topic.assignments.is_empty() && (topic.partitions, topic.replicas) != (-1, -1) {
+        let message = "with an assignment of replicas, the numbers of partitions and replicas must be -1";
+        return Err(Refusal::new(KafkaCode::INVALID_REQUEST, message));
     }
     let partitions = count(topic.partitions, KafkaCode::INVALID_PARTITIONS)?;
     Ok((partitions, count(topic.replicas.into(), KafkaCode::INVALID_REPLICATION_FACTOR)?))

@@ -236,20 +236,20 @@ impl From<&ApiError> for KafkaCode {
 pub(super) struct Refusal {
     pub(super) code: KafkaCode,
     pub(super) message: String,
-    /// The index of the record in its batch, if a single record caused the failure.
-    pub(super) record: Option<u32>,
+    /// The indexes of the records that caused the failure, in their batch.
+    pub(super) records: Box<[u32]>,
 }
 
 impl Refusal {
     pub(super) fn new(code: KafkaCode, message: impl Into<String>) -> Self {
-        Self { code, message: message.into(), record: None }
+        Self { code, message: message.into(), records: Box::default() }
     }
 }
 
 impl<F: Into<ApiError>> From<F> for Refusal {
     fn from(failure: F) -> Self {
         let failure = failure.into();
-        Self { code: failure.code.into(), message: failure.message, record: failure.record }
+        Self { code: failure.code.into(), records: failure.bad_records().into(), message: failure.message }
     }
 }
 

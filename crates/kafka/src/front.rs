@@ -29,6 +29,10 @@ pub struct Options {
     pub data_dir: PathBuf,
     /// True if a metadata request may create missing topics.
     pub auto_create_topics: bool,
+    /// The time after which the service wants another login. The front only reports it.
+    pub login_lifetime: Option<Duration>,
+    /// The longest timeout of a transaction that the service accepts. The front only reports it.
+    pub transaction_timeout_max: Duration,
     /// The defaults for topics that are created without these settings.
     pub topic_defaults: TopicDefaults,
 }

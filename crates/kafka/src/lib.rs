@@ -21,6 +21,7 @@ mod alter_configs;
 mod alter_partition_reassignments;
 pub mod api;
 mod api_versions;
+mod assignments;
 mod call;
 mod connection;
 mod context;

@@ -1,6 +1,6 @@
 //! `ListPartitionReassignments`: lists the partitions that are moving, with their old and new nodes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use highwater_service::topics::Reassignment;
 
@@ -15,11 +15,12 @@ pub(super) fn answer(mut call: Call, context: &Context) -> Result<Writer, Malfor
     let _timeout_ms = call.body.i32()?;
     let topics = call.body.nullable_array(Reader::topic_partitions)?;
     call.body.tags()?;
-    let requested = topics.map(|topics| context.visible_partitions(&topics));
+    let named = topics.iter().flatten().flat_map(|(topic, all)| all.iter().map(|number| (topic.as_str(), *number)));
+    let named: HashSet<(&str, i32)> = named.collect();
     let checked = context.client.list_reassignments().map_err(cluster_refusal);
     let mut moving: BTreeMap<String, Vec<&Reassignment>> = BTreeMap::new();
     for one in checked.iter().flatten() {
-        if requested.as_ref().is_none_or(|requested| requested.contains(&one.id)) {
+        if topics.is_none() || named.contains(&(one.topic.as_str(), partition_number(one.id.partition))) {
             moving.entry(one.topic.to_string()).or_default().push(one);
         }
     }

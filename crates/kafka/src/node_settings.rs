@@ -3,7 +3,7 @@
 //! Never: reports a value that does not apply. Kafka's settings without an equivalent here are left out.
 
 use highwater_service::topics::{GroupSettings, Setting, SettingValue};
-use highwater_service::transactions::{ID_EXPIRY_MS, TIMEOUT_MS_MAX};
+use highwater_service::transactions::ID_EXPIRY_MS;
 
 use super::context::{Context, node_number};
 use super::describe_configs::{ConfigEntry, Kind, Source, kind_of};
@@ -11,7 +11,8 @@ use super::frame::REQUEST_BYTES_MAX;
 
 /// Returns the settings of this node, sorted by name.
 pub(super) fn of(groups: GroupSettings, context: &Context) -> Vec<ConfigEntry> {
-    let (node, defaults) = (node_number(context.client.cluster_view().own), context.front.options.topic_defaults);
+    let options = &context.front.options;
+    let (node, defaults) = (node_number(context.client.cluster_view().own), options.topic_defaults);
     let brokers = context.brokers(None);
     let own = brokers.iter().find(|broker| node_number(broker.node) == node);
     let address = own.map(|own| format!("PLAINTEXT://{}:{}", own.host, own.port)).unwrap_or_default();
@@ -22,14 +23,19 @@ pub(super) fn of(groups: GroupSettings, context: &Context) -> Vec<ConfigEntry> {
     let fixed = |name, value: &str, kind| entry(name, value.to_owned(), kind, Source::Default);
     let mut settings = vec![
         by_file("advertised.listeners", address, Kind::Text),
-        by_file("auto.create.topics.enable", context.front.options.auto_create_topics.to_string(), Kind::Boolean),
+        by_file("auto.create.topics.enable", options.auto_create_topics.to_string(), Kind::Boolean),
         by_file("broker.id", node.to_string(), Kind::Int),
         by_file("default.replication.factor", replicas.to_string(), Kind::Int),
-        by_file("log.dirs", context.front.options.data_dir.to_string_lossy().into_owned(), Kind::Text),
+        by_file("log.dirs", options.data_dir.to_string_lossy().into_owned(), Kind::Text),
         by_file("node.id", node.to_string(), Kind::Int),
         by_file("num.partitions", defaults.partitions.to_string(), Kind::Int),
+        by_file(
+            "connections.max.reauth.ms",
+            options.login_lifetime.unwrap_or_default().as_millis().to_string(),
+            Kind::Long,
+        ),
+        by_file("transaction.max.timeout.ms", options.transaction_timeout_max.as_millis().to_string(), Kind::Int),
         fixed("log.cleaner.enable", "true", Kind::Boolean),
-        fixed("transaction.max.timeout.ms", &TIMEOUT_MS_MAX.to_string(), Kind::Int),
         fixed("transactional.id.expiration.ms", &ID_EXPIRY_MS.to_string(), Kind::Int),
         fixed("delete.topic.enable", "true", Kind::Boolean),
         fixed("socket.request.max.bytes", &REQUEST_BYTES_MAX.to_string(), Kind::Int),

@@ -133,13 +133,13 @@ fn write_partition(body: &mut Writer, version: i16, partition: &Partition) {
         body.i64(log_start.get().map_or(-1, Offset::to_wire));
     }
     if version >= 8 {
-        let message = message_of(result);
-        // The index of the first invalid record.
-        let record = result.as_ref().err().and_then(|refusal| refusal.record);
-        body.structs(record.as_slice(), |body, index| {
+        let records = result.as_ref().err().map_or(&[][..], |refusal| &refusal.records);
+        // Clients use the message of the batch for a record without one.
+        let mut first_message = message_of(result);
+        body.structs(records, |body, index| {
             body.i32(i32::try_from(*index).unwrap_or(i32::MAX));
-            body.nullable_text(message);
+            body.nullable_text(first_message.take());
         });
-        body.nullable_text(message);
+        body.nullable_text(message_of(result));
     }
 }

@@ -20,15 +20,18 @@ pub struct Assignment {
     /// For each node that a move has added, the generation in which that move began. It tells the node's replica from
     /// one that the node had before. Moves that began below feature level 7 have left no entry.
     pub added_in: BTreeMap<NodeId, u32>,
+    /// Set if a move has given the partition a number of replicas that it keeps in place of its topic's. From feature
+    /// level 10 on.
+    pub has_own_count: bool,
 }
 
-message! { Assignment { replicas = 1, target = 2, generation = 3, added_in = 4 }.check() }
+message! { Assignment { replicas = 1, target = 2, generation = 3, added_in = 4, has_own_count = 5 }.check() }
 
 impl Assignment {
     /// Creates an assignment to these nodes, the preferred leader first.
     #[must_use]
     pub const fn new(replicas: Vec<NodeId>) -> Self {
-        Self { replicas, target: None, generation: 0, added_in: BTreeMap::new() }
+        Self { replicas, target: None, generation: 0, added_in: BTreeMap::new(), has_own_count: false }
     }
 
     /// Returns the nodes that are to be the members of the partition's Raft group.
@@ -119,6 +122,11 @@ impl std::fmt::Display for Assignment {
         f.write_str(&list(&self.replicas))?;
         self.target.as_ref().map_or(Ok(()), |target| write!(f, ">{}", list(target)))
     }
+}
+
+/// Returns the length of a list of nodes or partitions, in the type that topics count them in.
+pub(crate) fn count<T>(items: &[T]) -> u32 {
+    u32::try_from(items.len()).unwrap_or(u32::MAX)
 }
 
 /// Formats nodes as `1,2,3`.

@@ -2,6 +2,7 @@
 //! for a refusal are in `error`.
 
 mod error;
+mod topics;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,6 +26,7 @@ use crate::user::User;
 use crate::webhook::Webhook;
 
 pub use error::CommandError;
+pub use topics::{AlterTopic, CreateTopic, OnNodes};
 
 /// The newest format of commands and answers.
 const FORMAT: u8 = 1;
@@ -76,6 +78,8 @@ pub enum Command {
     },
     /// Creates a topic.
     CreateTopic(CreateTopic),
+    /// Creates a topic on nodes that the client has chosen.
+    CreateTopicOn(OnNodes<CreateTopic>),
     /// Deletes a topic with all its records.
     DeleteTopic {
         /// Its name.
@@ -83,6 +87,8 @@ pub enum Command {
     },
     /// Changes a topic.
     AlterTopic(AlterTopic),
+    /// Changes a topic, and puts its new partitions on nodes that the client has chosen.
+    AlterTopicOn(OnNodes<AlterTopic>),
     /// Changes the number of replicas of a topic's partitions. The planner then moves the partitions gradually.
     SetReplicas {
         /// The topic.
@@ -92,6 +98,13 @@ pub enum Command {
     },
     /// Moves a partition to these nodes, the preferred leader first.
     MoveReplicas {
+        /// The partition.
+        partition: TopicPartition,
+        /// The nodes that are to hold it.
+        target: Vec<NodeId>,
+    },
+    /// Does the same with any number of nodes, which the partition then keeps.
+    ResizePartition {
         /// The partition.
         partition: TopicPartition,
         /// The nodes that are to hold it.
@@ -239,6 +252,9 @@ oneof! {
         EnsureNodeSecret { secret = 1 } = 30,
         RotateWebhookSecret { name = 1, secret = 2, overlap_ms = 3 } = 31,
         Topology(request) = 32,
+        CreateTopicOn(topic) = 33,
+        AlterTopicOn(topic) = 34,
+        ResizePartition { partition, target = 3 } = 35,
         ConfigureGroup { group = 1, change = 2 } = 40,
     }
 }
@@ -288,38 +304,6 @@ pub struct JoinNode {
 }
 
 message! { JoinNode { uuid = 1, address = 2, peer_address = 3, rack = 4, feature_level = 5 } }
-
-/// The topic to create.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CreateTopic {
-    /// Its name.
-    pub name: TopicName,
-    /// The number of partitions; 0 selects the default.
-    pub partitions: u32,
-    /// The number of replicas of each partition; 0 selects the default, or fewer while the cluster has fewer nodes.
-    pub replicas: u32,
-    /// The names and values of its settings, unparsed.
-    pub settings: Vec<(String, String)>,
-    /// `true` to check the request without creating the topic.
-    pub is_validate_only: bool,
-}
-
-message! { CreateTopic { name = 1, partitions = 2, replicas = 3, settings = 4, is_validate_only = 5 } }
-
-/// The changes of a topic.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AlterTopic {
-    /// Its name.
-    pub name: TopicName,
-    /// The names and values of the settings to set, unparsed.
-    pub set: Vec<(String, String)>,
-    /// Settings to return to their defaults, by name.
-    pub unset: Vec<String>,
-    /// The new number of partitions; `None` leaves it unchanged.
-    pub partitions: Option<u32>,
-}
-
-message! { AlterTopic { name = 1, set = 2, unset = 3, partitions = 4 } }
 
 /// The input of a decision besides the image and the command: time, randomness, the node's configuration, and the
 /// feature levels of the nodes.
@@ -403,6 +387,8 @@ impl Command {
         !matches!(
             self,
             Self::CreateTopic(_)
+                | Self::CreateTopicOn(_)
+                | Self::AlterTopicOn(_)
                 | Self::DeleteTopic { .. }
                 | Self::FormCluster { .. }
                 | Self::SetUser { mode: SetUserMode::Create | SetUserMode::CreateOrdinary, .. }

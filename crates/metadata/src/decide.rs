@@ -7,6 +7,7 @@
 mod access;
 mod groups;
 mod levels;
+mod manual;
 mod moves;
 mod nodes;
 mod quotas;
@@ -48,11 +49,14 @@ pub fn decide(image: &MetadataImage, command: &Command, context: &Context) -> Re
         Command::FenceNode { node } => nodes::set_fenced(image, *node, true),
         Command::UnfenceNode { node } => nodes::set_fenced(image, *node, false),
         Command::RemoveNode { node } => nodes::remove(image, *node),
-        Command::CreateTopic(command) => topics::create(image, command, context),
+        Command::CreateTopic(command) => topics::create(image, command, None, context),
+        Command::CreateTopicOn(on) => topics::create(image, &on.command, Some(&on.nodes), context),
         Command::DeleteTopic { name } => topics::delete(image, name),
-        Command::AlterTopic(command) => topics::alter(image, command, context),
+        Command::AlterTopic(command) => topics::alter(image, command, None, context),
+        Command::AlterTopicOn(on) => topics::alter(image, &on.command, Some(&on.nodes), context),
         Command::SetReplicas { name, replicas } => topics::set_replicas(image, name, *replicas),
         Command::MoveReplicas { partition, target } => moves::begin(image, *partition, target, &context.policy),
+        Command::ResizePartition { partition, target } => moves::resize(image, *partition, target, context),
         Command::CancelMove { partition } => moves::cancel(image, *partition),
         Command::FinishMove { partition, generation } => moves::finish(image, *partition, *generation),
         Command::PreferLeader { partition, node } => moves::prefer(image, *partition, *node),

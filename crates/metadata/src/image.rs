@@ -305,7 +305,7 @@ impl MetadataImage {
                 }
             }),
             MetadataRecord::TopicReplicasSet { topic, replicas } => {
-                self.change(*topic, |topic| topic.replicas = *replicas);
+                self.change(*topic, |topic| topic.set_replicas(*replicas));
             }
             MetadataRecord::BalancingSet { is_on } => self.is_balancing = *is_on,
             MetadataRecord::FeatureLevelRaised { level } => self.feature_level = self.feature_level.max(*level),

@@ -36,7 +36,7 @@ pub mod webhook;
 pub use access::Access;
 pub use assignment::Assignment;
 pub use command::{
-    AlterTopic, Command, CommandError, Context, CreateTopic, Decision, JoinNode, Policy, Reply, SetUserMode,
+    AlterTopic, Command, CommandError, Context, CreateTopic, Decision, JoinNode, OnNodes, Policy, Reply, SetUserMode,
 };
 pub use decide::decide;
 pub use group_config::{GroupConfig, GroupConfigChange, ShareReset};

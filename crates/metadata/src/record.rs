@@ -278,6 +278,7 @@ impl fmt::Display for MetadataRecord {
                     f,
                     "partition-assigned topic={topic} partition={partition} nodes={assignment} generation={generation}"
                 )?;
+                write_given(f, "has_own_count", if assignment.has_own_count { "true" } else { "" })?;
                 assignment.added_in.iter().try_for_each(|(node, added_in)| write!(f, " added.{node}={added_in}"))
             }
             Self::TopicReplicasSet { topic, replicas } => {

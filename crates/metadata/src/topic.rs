@@ -2,7 +2,7 @@
 
 use highwater_types::{FeatureLevel, PartitionId, Timestamp, TopicId, TopicName, message};
 
-use crate::assignment::Assignment;
+use crate::assignment::{Assignment, count};
 use crate::settings::{Setting, SettingValue, TopicSettings, majority};
 
 /// The topic whose partitions are the coordinators of stream groups. It holds no records.
@@ -41,7 +41,7 @@ pub struct Topic {
     pub name: TopicName,
     /// The time of its creation.
     pub created_at: Timestamp,
-    /// The number of replicas of each partition.
+    /// The number of replicas of each partition that has no number of its own.
     pub replicas: u32,
     /// The assignments of its partitions, from partition 0 on.
     pub partitions: Vec<Assignment>,
@@ -70,7 +70,24 @@ impl Topic {
     /// Returns the number of partitions.
     #[must_use]
     pub fn partition_count(&self) -> u32 {
-        u32::try_from(self.partitions.len()).unwrap_or(u32::MAX)
+        count(&self.partitions)
+    }
+
+    /// Returns the number of replicas that one of its partitions is to have.
+    #[must_use]
+    pub fn replicas_of(&self, partition: &Assignment) -> u32 {
+        if partition.has_own_count { count(partition.target_replicas()) } else { self.replicas }
+    }
+
+    /// Returns that number for each partition.
+    pub(crate) fn replica_counts(&self) -> impl Iterator<Item = u32> {
+        self.partitions.iter().map(|partition| self.replicas_of(partition))
+    }
+
+    /// Gives all partitions the same number of replicas.
+    pub(crate) fn set_replicas(&mut self, replicas: u32) {
+        self.replicas = replicas;
+        self.partitions.iter_mut().for_each(|partition| partition.has_own_count = false);
     }
 
     /// Returns the assignment of a partition.

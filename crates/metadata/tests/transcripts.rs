@@ -10,7 +10,8 @@ use std::fmt::Write as _;
 use highwater_golden::script::replay_all;
 use highwater_metadata::{
     AlterTopic, Command, Context, CreateTopic, GroupConfigChange, JoinNode, MetadataImage, NodeRegistration, NodeState,
-    Policy, QuotaChange, Reply, SetUserMode, Setting, Token, Topic, User, Verifier, Webhook, decide, record,
+    OnNodes, PlanLimits, Policy, QuotaChange, Reply, SetUserMode, Setting, Token, Topic, User, Verifier, Webhook,
+    decide, next_steps, record,
 };
 use highwater_types::{
     AccessRule, ClusterId, FeatureLevel, LogIndex, NodeId, NodeUuid, Operation, PartitionId, QuotaEntity, QuotaKind,
@@ -48,11 +49,17 @@ impl Controller {
                 self.levels.insert(words.node("node"), words.level());
                 String::new()
             }
+            "on" => self.decide(&parse_on_nodes(&self.image, words)),
+            "plan" => {
+                let steps = next_steps(&self.image, &Default::default(), &self.policy, &PlanLimits::NONE);
+                steps.iter().map(|step| self.decide(step)).collect()
+            }
             _ => self.decide(&parse(&self.image, verb, words)),
         }
     }
 
     fn decide(&mut self, command: &Command) -> String {
+        assert_eq!(Command::from_bytes(&command.to_bytes()).as_ref(), Ok(command));
         self.steps += 1;
         let context = Context {
             now: Timestamp::from_ms(i64::try_from(self.steps).unwrap() * 1_000),
@@ -306,14 +313,27 @@ fn parse_about_nodes(verb: &str, words: &mut Words) -> Option<Command> {
     })
 }
 
+fn node_list(nodes: &str) -> Vec<NodeId> {
+    nodes.split_terminator(',').map(|node| NodeId::new(node.parse().unwrap())).collect()
+}
+
+/// Parses the nodes of new partitions, such as `1,2/2,3`, and the command that adds them.
+fn parse_on_nodes(image: &MetadataImage, words: &str) -> Command {
+    let (nodes, line) = words.split_once(' ').unwrap();
+    let (verb, words) = line.split_once(' ').unwrap();
+    let nodes = nodes.split('/').map(node_list).collect();
+    match parse(image, verb, words) {
+        Command::CreateTopic(command) => Command::CreateTopicOn(OnNodes { command, nodes }),
+        Command::AlterTopic(command) => Command::AlterTopicOn(OnNodes { command, nodes }),
+        _ => panic!("{verb} adds no partitions"),
+    }
+}
+
 fn parse_about_moves(image: &MetadataImage, verb: &str, words: &mut Words) -> Command {
     let partition = words.partition(image);
     match verb {
-        "move" => {
-            let nodes = words.take("to").unwrap();
-            let target = nodes.split(',').map(|node| NodeId::new(node.parse().unwrap())).collect();
-            Command::MoveReplicas { partition, target }
-        }
+        "move" => Command::MoveReplicas { partition, target: node_list(&words.take("to").unwrap()) },
+        "resize" => Command::ResizePartition { partition, target: node_list(&words.take("to").unwrap()) },
         "cancel-move" => Command::CancelMove { partition },
         "finish-move" => Command::FinishMove { partition, generation: words.number("generation").unwrap() },
         "prefer" => Command::PreferLeader { partition, node: words.node("node") },

@@ -137,8 +137,10 @@ impl Server {
         resources.shutdown.spawn(certificates::follow(tls, resources.shutdown.requested()));
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let audit_topic = config.auth.audit_topic.clone();
-        let service =
-            host.open(&node, ServiceOptions { clock, cores, resources: resources.clone(), login, audit_topic });
+        let transaction_timeout_max = config.limits.transaction_timeout;
+        let options =
+            ServiceOptions { clock, cores, resources: resources.clone(), login, audit_topic, transaction_timeout_max };
+        let service = host.open(&node, options);
         ports.start(&service);
         first_user::begin(&config, &service, &resources.shutdown).await;
         ports.serve(&config.data.dir, node.peers()).await;

@@ -19,7 +19,7 @@ use highwater_types::batch::{BatchError, Compression, ValidBatch, each_key};
 use highwater_types::{ErrorCode, Timestamp};
 
 use super::Service;
-use super::error::ApiError;
+use super::error::{ApiError, BadRecords};
 use super::local_replica::LocalReplica;
 use super::timestamps::{Timed, timed};
 use super::transactions::Admission;
@@ -109,11 +109,12 @@ impl LocalReplica {
             (Some(_), Some(Err(refusal))) => (None, Some(Box::new(refusal)), Acks::Quorum),
             (Some(_), _) => return Err(BatchError::Transactional.into()),
         };
-        if self.topic.settings.is_compacted() {
-            self.check_keys(service, &batch).await?;
-        }
+        let keyed = if self.topic.settings.is_compacted() { self.check_keys(service, &batch).await } else { Ok(()) };
         let rules = self.topic.settings.timestamps();
-        let Timed { batch, stamped_at } = timed(batch, rules, service.clock.now()).await?;
+        let Timed { batch, stamped_at } = match (timed(batch, rules, service.clock.now()).await, keyed) {
+            (Err(untimely), Err(keyless)) => return Err(untimely.and(&keyless)),
+            (timed, keyed) => keyed.and(timed)?,
+        };
         let ticket =
             self.handle.append_from(Conditions { first_sequence, key, transaction }, batch, acks, Some(permit)).await?;
         Ok(PendingAppend { ticket, stamped_at, span: Publishing::default(), refusal })
@@ -129,10 +130,11 @@ impl LocalReplica {
             let mut has_keys = Vec::new();
             let walked =
                 batches.iter().try_for_each(|batch| each_key(batch, |record| has_keys.push(record.key.is_some())));
-            walked.map(|()| has_keys.iter().position(|has_key| !has_key))
+            walked.map(|()| (0..).zip(has_keys).filter_map(|(index, has_key)| (!has_key).then_some(index)).collect())
         });
-        let Some(index) = keyless.await.map_err(|_| ApiError::shutting_down())?? else { return Ok(()) };
+        let keyless: BadRecords = keyless.await.map_err(|_| ApiError::shutting_down())??;
+        let Some(index) = keyless.first() else { return Ok(()) };
         let message = format!("record {index} has no key, and topic '{}' is compacted; give it one", self.topic.name);
-        Err(ApiError { record: u32::try_from(index).ok(), ..ApiError::new(ErrorCode::InvalidBatch, message) })
+        Err(ApiError::new(ErrorCode::InvalidBatch, message).caused_by(keyless))
     }
 }

@@ -7,6 +7,7 @@
 mod groups;
 mod message;
 mod queues;
+mod records;
 
 use highwater_broker::controller::ControllerError;
 use highwater_broker::partition::{AppendError, DeleteError, ReadError, RecordsError, SequenceError};
@@ -16,6 +17,8 @@ use highwater_broker::usage::UsageError;
 use highwater_runtime::admission::AdmissionError;
 use highwater_types::batch::BatchError;
 use highwater_types::{ErrorCode, NodeId, OffsetRange, Sequence, TopicNameError};
+
+pub(crate) use self::records::BadRecords;
 
 /// The result of a request.
 pub type Result<T, E = ApiError> = std::result::Result<T, E>;
@@ -36,8 +39,7 @@ pub struct ApiError {
     pub leader_address: Option<String>,
     /// The sequence that would have been accepted.
     pub expected_sequence: Option<Sequence>,
-    /// The index of the record in its batch, if a single record caused the error.
-    pub record: Option<u32>,
+    pub(crate) records: Option<Box<BadRecords>>,
     pub(crate) cause: Option<Cause>,
 }
 
@@ -62,7 +64,7 @@ impl ApiError {
             leader: None,
             leader_address: None,
             expected_sequence: None,
-            record: None,
+            records: None,
             cause: None,
         }
     }

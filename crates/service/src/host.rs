@@ -38,6 +38,8 @@ pub struct ServiceOptions {
     pub login: LoginOptions,
     /// The topic that records changes and refusals; `None` if nothing does.
     pub audit_topic: Option<String>,
+    /// The longest timeout that a producer may ask for its transactions.
+    pub transaction_timeout_max: Duration,
 }
 
 /// The service of one server. It exists before the node runs, because health checks are answered from the start. Cheap to

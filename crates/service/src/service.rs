@@ -96,6 +96,7 @@ pub(crate) struct Shared {
     /// The settings of consumer groups.
     pub(crate) group_config: highwater_groups::stream::Config,
     pub(crate) transactions: Transactions,
+    pub(crate) transaction_timeout_max: Duration,
     pub(crate) own_producers: transactions::OwnProducers,
     pub(crate) singles: produce::Singles,
     pub(crate) forwarded_streams: produce::ForwardedStreams,
@@ -131,6 +132,7 @@ impl Shared {
             webhook_caller: OnceLock::new(),
             group_config: node.group_config(),
             transactions: node.transactions().clone(),
+            transaction_timeout_max: options.transaction_timeout_max,
             own_producers: transactions::OwnProducers::default(),
             singles: produce::Singles::default(),
             forwarded_streams: produce::ForwardedStreams::default(),

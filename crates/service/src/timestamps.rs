@@ -6,7 +6,7 @@ use highwater_metadata::{TimestampRules, TimestampType};
 use highwater_types::batch::{ValidBatch, each_record};
 use highwater_types::{ErrorCode, Timestamp};
 
-use super::error::{ApiError, Result};
+use super::error::{ApiError, BadRecords, Result};
 
 /// A batch whose records have their final timestamps.
 pub(crate) struct Timed {
@@ -17,7 +17,7 @@ pub(crate) struct Timed {
 }
 
 /// Applies the topic's timestamp rules to a batch. Rejects the whole batch if a record is too far in the future or the
-/// past; the error names the first such record.
+/// past; the error names all such records.
 pub(crate) async fn timed(batch: ValidBatch, rules: TimestampRules, now: Timestamp) -> Result<Timed> {
     if rules.kind == TimestampType::LogAppendTime {
         return Ok(Timed { batch: batch.stamped(now), stamped_at: Some(now) });
@@ -29,10 +29,13 @@ pub(crate) async fn timed(batch: ValidBatch, rules: TimestampRules, now: Timesta
         let found = decode_batches(vec![batch.bytes().clone()], move |batches| {
             let records = batches.into_iter().filter_map(|bytes| each_record(bytes).ok()).flatten();
             let times = records.map(|(_, record)| record.ok().map(|record| record.timestamp));
-            (0_u32..).zip(times).find_map(|(index, time)| Some((index, time.filter(|time| !within.contains(time))?)))
+            let outside =
+                |(index, time): (u32, Option<Timestamp>)| Some((index, time.filter(|time| !within.contains(time))?));
+            let mut bad = (0..).zip(times).filter_map(outside).peekable();
+            Some((*bad.peek()?, bad.map(|(index, _)| index).collect::<BadRecords>()))
         });
-        if let Some((index, time)) = found.await.map_err(|_| ApiError::shutting_down())? {
-            return Err(refusal(index, time, now, time > *accepted.end()));
+        if let Some(((index, time), all)) = found.await.map_err(|_| ApiError::shutting_down())? {
+            return Err(refusal(index, time, now, time > *accepted.end()).caused_by(all));
         }
     }
     Ok(Timed { batch, stamped_at: None })
@@ -47,7 +50,7 @@ fn refusal(index: u32, time: Timestamp, now: Timestamp, is_ahead: bool) -> ApiEr
         "record {index} of the batch has timestamp {time}, too far {direction} this node's clock ({now}); send \
          milliseconds since 1970, correct the clocks, or change the topic's {setting}"
     );
-    ApiError { record: Some(index), ..ApiError::new(ErrorCode::InvalidTimestamp, message) }
+    ApiError::new(ErrorCode::InvalidTimestamp, message)
 }
 
 #[cfg(test)]
@@ -60,15 +63,19 @@ mod tests {
     const NOW_MS: i64 = 1_800_000_000_000;
     const HOUR_MS: i64 = 3_600_000;
 
-    /// Returns the error and the index of the rejected record, for records that are `ahead_ms` in the future.
-    async fn refused(settings: &TopicSettings, compression: Compression, ahead_ms: &[i64]) -> Option<(ErrorCode, u32)> {
+    /// Returns the error and the indexes of the rejected records, for records that are `ahead_ms` in the future.
+    async fn refused(
+        settings: &TopicSettings,
+        compression: Compression,
+        ahead_ms: &[i64],
+    ) -> Option<(ErrorCode, Vec<u32>)> {
         let mut builder = BatchBuilder::new(compression);
         for ahead_ms in ahead_ms {
             builder.append(Timestamp::from_ms(NOW_MS + ahead_ms), None, Some(b"v"), NO_HEADERS).unwrap();
         }
         let batch = ValidBatch::check(builder.finish().unwrap().to_vec().into(), 1 << 20).unwrap();
         let timed = timed(batch, settings.timestamps(), Timestamp::from_ms(NOW_MS)).await;
-        timed.err().map(|error| (error.code, error.record.unwrap()))
+        timed.err().map(|error| (error.code, error.bad_records().to_vec()))
     }
 
     #[tokio::test]
@@ -77,7 +84,7 @@ mod tests {
         for compression in [Compression::None, Compression::Zstd] {
             assert_eq!(refused(&settings, compression, &[0, HOUR_MS, -9 * NOW_MS / 10]).await, None);
             let second = refused(&settings, compression, &[0, HOUR_MS + 1, 2 * HOUR_MS]).await;
-            assert_eq!(second, Some((ErrorCode::InvalidTimestamp, 1)));
+            assert_eq!(second, Some((ErrorCode::InvalidTimestamp, vec![1, 2])));
         }
         settings.set(Setting::MessageTimestampAfterMaxMs, Setting::MessageTimestampAfterMaxMs.parse("-1").unwrap());
         assert_eq!(refused(&settings, Compression::None, &[NOW_MS * 1_000]).await, None);
@@ -89,7 +96,7 @@ mod tests {
         settings.set(Setting::MessageTimestampBeforeMaxMs, Setting::MessageTimestampBeforeMaxMs.parse("1d").unwrap());
         assert_eq!(refused(&settings, Compression::None, &[0, -24 * HOUR_MS]).await, None);
         let old = refused(&settings, Compression::Gzip, &[0, 5, -24 * HOUR_MS - 1]).await;
-        assert_eq!(old, Some((ErrorCode::InvalidTimestamp, 2)));
+        assert_eq!(old, Some((ErrorCode::InvalidTimestamp, vec![2])));
     }
 
     #[tokio::test]

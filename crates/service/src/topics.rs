@@ -100,6 +100,11 @@ impl Service {
         Ok(self.router.topic(&name)?)
     }
 
+    /// Returns a topic by its name, for a client whose permission for the cluster covers all topics.
+    pub(crate) fn any_topic(&self, name: &str) -> Result<TopicView> {
+        Ok(TopicView::new(self.router.topic(&check_name(name)?)?))
+    }
+
     /// Returns a topic by its id, if the client may do this to it. The errors do not have its name.
     pub(crate) fn permitted_topic_by_id(&self, operation: Operation, id: TopicId) -> Result<Arc<Topic>> {
         let image = self.router.image();

@@ -14,7 +14,7 @@ use highwater_broker::partition::AppendError;
 use highwater_broker::planted::{Bug, is_planted};
 use highwater_groups::stream::GroupId;
 use highwater_groups::transaction::{Answer, Command, Ending, TransactionalId};
-pub use highwater_groups::transaction::{ID_EXPIRY_MS, Producer, TIMEOUT_MS_MAX};
+pub use highwater_groups::transaction::{ID_EXPIRY_MS, Producer};
 use highwater_groups::transaction::{Status, Transaction};
 use highwater_types::{ErrorCode, FeatureLevel, NodeId, TopicPartition};
 
@@ -62,8 +62,9 @@ impl Service {
         current: Option<Producer>,
     ) -> Result<Producer> {
         let id = self.transactional_id(id)?;
-        if !(1..=TIMEOUT_MS_MAX).contains(&timeout_ms) {
-            let message = format!("transaction timeout must be between 1 and {TIMEOUT_MS_MAX} ms");
+        let max = self.transaction_timeout_max.as_millis();
+        if !(1..=max).contains(&timeout_ms.into()) {
+            let message = format!("transaction timeout must be between 1 and {max} ms; see limits.transaction_timeout");
             return Err(ApiError::new(ErrorCode::InvalidConfig, message));
         }
         Ok(self.coordinate(Route::Local, &id, Command::Init { timeout_ms, current, spare: None }).await?.producer)

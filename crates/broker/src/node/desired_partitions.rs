@@ -34,8 +34,7 @@ use highwater_types::{NodeId, TopicPartition};
 use super::error::GroupName;
 use crate::partition::log_key;
 
-/// The minimum age at which a segment is closed. Retention deletes whole segments, so with a short retention they are
-/// closed earlier, down to this age.
+/// Retention deletes whole segments, so with a short retention they are closed before `segment.ms`, down to this age.
 const SEGMENT_AGE_MS_MIN: u64 = 1_000;
 
 /// The longest time for which a sync is deferred, whatever the topic allows. A longer one would gain nothing.
@@ -130,7 +129,7 @@ impl DesiredPartition {
         let lag_ms_max = settings.compaction().map_or(u64::MAX, |policy| policy.lag_ms_max);
         LogOptions {
             segment_bytes_max: settings.segment_bytes(),
-            segment_age_ms_max: settings.segment_ms().min(retention_ms).min(lag_ms_max).max(SEGMENT_AGE_MS_MIN),
+            segment_age_ms_max: settings.segment_ms().min(retention_ms.min(lag_ms_max).max(SEGMENT_AGE_MS_MIN)),
             deferred_sync: settings.deferred_sync().map(|(records_max, ms)| DeferredSync {
                 records_max,
                 delay_max: Duration::from_millis(ms).min(SYNC_DELAY_MAX),

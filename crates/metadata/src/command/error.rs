@@ -131,11 +131,35 @@ pub enum CommandError {
         /// The named nodes.
         named: String,
     },
+    /// The nodes that were chosen for a new partition cannot hold it.
+    #[error("partition {partition} cannot be placed on the nodes [{named}]: {reason}")]
+    InvalidAssignment {
+        /// The number of the partition.
+        partition: u32,
+        /// The named nodes.
+        named: String,
+        /// The reason.
+        reason: String,
+    },
+    /// Nodes were chosen for more or fewer partitions than are added.
+    #[error("the request adds {added} partitions and names the nodes of {named}; name those of each new partition")]
+    AssignmentCount {
+        /// The number of new partitions.
+        added: u32,
+        /// The number of lists of nodes.
+        named: usize,
+    },
     /// The partition is moving already.
     #[error("the partition is already moving to [{target}]; wait until it is done, or cancel it first")]
     MoveInProgress {
         /// The target of the current move.
         target: String,
+    },
+    /// A move names no node, too many, or one twice.
+    #[error("a move must name between 1 and {} different nodes, not [{named}]", limits::REPLICAS_MAX)]
+    InvalidNodes {
+        /// The named nodes.
+        named: String,
     },
     /// The partition is not moving.
     #[error("the partition is not moving")]
@@ -341,6 +365,8 @@ impl CommandError {
             Self::UnknownPartition { .. } => ErrorCode::UnknownPartition,
             Self::Setting(_) | Self::GroupSetting(_) => ErrorCode::InvalidConfig,
             Self::Placement(PlacementError::TooFewNodes { .. } | PlacementError::TooFewAlive { .. })
+            | Self::InvalidAssignment { .. }
+            | Self::AssignmentCount { .. }
             | Self::InvalidReplicas { .. } => ErrorCode::InvalidReplication,
             Self::NotFormed => ErrorCode::LeaderUnavailable,
             Self::ProducerIdsExhausted { .. } => ErrorCode::Internal,

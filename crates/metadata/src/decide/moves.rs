@@ -3,21 +3,54 @@
 
 use std::collections::BTreeSet;
 
-use highwater_types::{NodeId, TopicPartition};
+use highwater_types::{FeatureLevel, NodeId, TopicPartition};
 
+use super::manual::are_distinct_replicas;
+use super::topics::check_in_sync;
 use super::{done, unchanged};
-use crate::assignment::{Assignment, list};
-use crate::command::{CommandError, Decision, Policy};
+use crate::assignment::{Assignment, count, list};
+use crate::command::{CommandError, Context, Decision, Policy};
 use crate::image::MetadataImage;
 use crate::node::NodeState;
 use crate::record::MetadataRecord;
 use crate::topic::Topic;
 
+/// Begins a move that keeps the number of replicas.
 pub(super) fn begin(
     image: &MetadataImage,
     partition: TopicPartition,
     target: &[NodeId],
     policy: &Policy,
+) -> Result<Decision, CommandError> {
+    begin_if(image, partition, target, policy, |topic, replicas| {
+        match count(target) == replicas && target.iter().collect::<BTreeSet<_>>().len() == target.len() {
+            true => Ok(()),
+            false => Err(CommandError::InvalidTarget { topic: topic.name.clone(), replicas, named: list(target) }),
+        }
+    })
+}
+
+/// Begins a move to any number of nodes.
+pub(super) fn resize(
+    image: &MetadataImage,
+    partition: TopicPartition,
+    target: &[NodeId],
+    context: &Context,
+) -> Result<Decision, CommandError> {
+    context.require(image, FeatureLevel::TEN, "changing the number of replicas of one partition")?;
+    begin_if(image, partition, target, &context.policy, |topic, _| match are_distinct_replicas(target) {
+        true => Ok(check_in_sync(&topic.settings, count(target))?),
+        false => Err(CommandError::InvalidNodes { named: list(target) }),
+    })
+}
+
+/// Begins a move if `check` accepts it for the topic and the partition's number of replicas.
+fn begin_if(
+    image: &MetadataImage,
+    partition: TopicPartition,
+    target: &[NodeId],
+    policy: &Policy,
+    check: impl FnOnce(&Topic, u32) -> Result<(), CommandError>,
 ) -> Result<Decision, CommandError> {
     let (topic, assignment) = find(image, partition)?;
     if assignment.target_replicas() == target {
@@ -26,20 +59,18 @@ pub(super) fn begin(
     if let Some(target) = &assignment.target {
         return Err(CommandError::MoveInProgress { target: list(target) });
     }
+    check(topic, topic.replicas_of(assignment))?;
     let nodes: BTreeSet<NodeId> = target.iter().copied().collect();
-    let replicas = usize::try_from(topic.replicas).unwrap_or(usize::MAX);
-    if nodes.len() != target.len() || target.len() != replicas {
-        let (topic, replicas, named) = (topic.name.clone(), topic.replicas, list(target));
-        return Err(CommandError::InvalidTarget { topic, replicas, named });
-    }
     for node in &nodes {
         check_may_take(image, assignment, *node, policy)?;
     }
-    let assignment = match nodes == assignment.replicas.iter().copied().collect() {
-        true => assignment.settled_on(target.to_vec()),
-        false => assignment.moving_to(target.to_vec(), image.feature_level()),
-    };
-    assigned(partition, assignment)
+    // A partition keeps its own number until the move is finished, because the move may be cancelled.
+    let has_own_count = assignment.has_own_count || count(target) != topic.replicas;
+    let assignment = Assignment { has_own_count, ..assignment.clone() };
+    match nodes == assignment.replicas.iter().copied().collect() {
+        true => settled(topic, partition, assignment.settled_on(target.to_vec())),
+        false => assigned(partition, assignment.moving_to(target.to_vec(), image.feature_level())),
+    }
 }
 
 pub(super) fn cancel(image: &MetadataImage, partition: TopicPartition) -> Result<Decision, CommandError> {
@@ -56,10 +87,10 @@ pub(super) fn finish(
     partition: TopicPartition,
     generation: u32,
 ) -> Result<Decision, CommandError> {
-    let (_, assignment) = find(image, partition)?;
+    let (topic, assignment) = find(image, partition)?;
     match &assignment.target {
         Some(target) if assignment.generation == generation => {
-            assigned(partition, assignment.settled_on(target.clone()))
+            settled(topic, partition, assignment.settled_on(target.clone()))
         }
         // The report is about an earlier generation, whose move was finished or cancelled since.
         _ => unchanged(),
@@ -114,4 +145,16 @@ fn find(image: &MetadataImage, partition: TopicPartition) -> Result<(&Topic, &As
 
 fn assigned(partition: TopicPartition, assignment: Assignment) -> Result<Decision, CommandError> {
     done(vec![MetadataRecord::PartitionAssigned { partition, assignment }])
+}
+
+/// Ends a move. Once all partitions have reached the same number of replicas, that becomes the number of the topic.
+fn settled(topic: &Topic, partition: TopicPartition, mut assignment: Assignment) -> Result<Decision, CommandError> {
+    let replicas = topic.replicas_of(&assignment);
+    assignment.has_own_count = replicas != topic.replicas;
+    let mut others = topic.numbered_partitions().filter(|(number, _)| *number != partition.partition);
+    let is_last =
+        assignment.has_own_count && others.all(|(_, other)| !other.is_moving() && topic.replicas_of(other) == replicas);
+    let mut decision = assigned(partition, assignment)?;
+    decision.records.extend(is_last.then_some(MetadataRecord::TopicReplicasSet { topic: topic.id, replicas }));
+    Ok(decision)
 }

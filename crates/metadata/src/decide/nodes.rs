@@ -119,10 +119,8 @@ fn check_others(image: &MetadataImage, node: NodeId) -> Result<(), CommandError>
         return Err(CommandError::LastNode { node });
     }
     let needs = |replicas: u32| usize::try_from(replicas).unwrap_or(usize::MAX) > others;
-    match image.topics().find(|topic| needs(topic.replicas)) {
-        Some(topic) => {
-            Err(CommandError::NodeNeeded { node, topic: topic.name.clone(), replicas: topic.replicas, others })
-        }
+    match image.topics().find_map(|topic| Some((topic, topic.replica_counts().find(|replicas| needs(*replicas))?))) {
+        Some((topic, replicas)) => Err(CommandError::NodeNeeded { node, topic: topic.name.clone(), replicas, others }),
         None => Ok(()),
     }
 }

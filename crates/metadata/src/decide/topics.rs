@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use highwater_types::{PartitionId, TopicName, limits};
+use highwater_types::{NodeId, PartitionId, TopicName, limits};
 
-use super::{done, unchanged};
-use crate::assignment::Assignment;
+use super::{done, manual, unchanged};
+use crate::assignment::{Assignment, count};
 use crate::command::{AlterTopic, CommandError, Context, CreateTopic, Decision, Reply};
 use crate::image::MetadataImage;
 use crate::placement::{Place, Placement, PlacementError};
@@ -14,22 +14,27 @@ use crate::record::MetadataRecord;
 use crate::settings::{Setting, SettingError, TopicSettings, majority};
 use crate::topic::{Topic, level_of};
 
+/// The nodes of each new partition, if the client has chosen them.
+type Chosen<'a> = Option<&'a [Vec<NodeId>]>;
+
 pub(super) fn create(
     image: &MetadataImage,
     command: &CreateTopic,
+    chosen: Chosen<'_>,
     context: &Context,
 ) -> Result<Decision, CommandError> {
     if image.topic(&command.name).is_some() {
         return Err(CommandError::TopicExists { name: command.name.clone() });
     }
     let partitions = match command.partitions {
-        0 => context.policy.partitions_default,
+        0 => chosen.map_or(context.policy.partitions_default, |chosen| count(chosen).max(1)),
         asked => asked,
     };
     check_partition_count(partitions)?;
-    let replicas = match command.replicas {
-        0 => places(image).count().try_into().unwrap_or(u32::MAX).min(context.policy.replicas_default),
-        asked => asked,
+    let replicas = match (command.replicas, chosen) {
+        (0, Some([first, ..])) => count(first),
+        (0, _) => places(image).count().try_into().unwrap_or(u32::MAX).min(context.policy.replicas_default),
+        (asked, _) => asked,
     };
     context.require(image, level_of(&command.name), format!("the topic name '{}'", command.name))?;
     check_known(&command.settings, image, context)?;
@@ -40,7 +45,10 @@ pub(super) fn create(
         name: command.name.clone(),
         created_at: context.now,
         replicas,
-        partitions: place(image, None, context).place(partitions, replicas)?,
+        partitions: match chosen {
+            Some(chosen) => manual::place(image, 0..partitions, replicas, chosen, context)?,
+            None => place(image, None, context).place(partitions, replicas)?,
+        },
         settings,
     };
     let records = match command.is_validate_only {
@@ -60,19 +68,24 @@ pub(super) fn deletion(image: &MetadataImage, topic: &Topic) -> Vec<MetadataReco
         .collect()
 }
 
-pub(super) fn alter(image: &MetadataImage, command: &AlterTopic, context: &Context) -> Result<Decision, CommandError> {
+pub(super) fn alter(
+    image: &MetadataImage,
+    command: &AlterTopic,
+    chosen: Chosen<'_>,
+    context: &Context,
+) -> Result<Decision, CommandError> {
     let before = existing(image, &command.name)?;
     let mut after = Topic::clone(before);
     let mut records = Vec::new();
     check_known(&command.set, image, context)?;
     after.settings = with_changes(after.settings, &command.set, &command.unset)?;
-    check_in_sync(&after.settings, after.replicas)?;
+    check_in_sync(&after.settings, after.replica_counts().fold(after.replicas, u32::min))?;
     if after.settings != before.settings {
         records.push(MetadataRecord::TopicConfigured { topic: after.id, settings: after.settings.clone() });
     }
     if let Some(asked) = command.partitions {
         let first = before.partition_count();
-        let assignments = more_partitions(image, before, asked, context)?;
+        let assignments = more_partitions(image, before, asked, chosen, context)?;
         if !assignments.is_empty() {
             after.partitions.extend_from_slice(&assignments);
             let first = PartitionId::new(first);
@@ -82,7 +95,7 @@ pub(super) fn alter(image: &MetadataImage, command: &AlterTopic, context: &Conte
     Ok(Decision { records, reply: Reply::Topic(Arc::new(after)) })
 }
 
-/// Sets the number of replicas. The planner then moves the partitions gradually.
+/// Sets the number of replicas of all partitions. The planner then moves the partitions gradually.
 pub(super) fn set_replicas(image: &MetadataImage, name: &TopicName, replicas: u32) -> Result<Decision, CommandError> {
     let topic = existing(image, name)?;
     if replicas == 0 || replicas > limits::REPLICAS_MAX {
@@ -93,7 +106,7 @@ pub(super) fn set_replicas(image: &MetadataImage, name: &TopicName, replicas: u3
         return Err(PlacementError::TooFewNodes { replicas, nodes }.into());
     }
     check_in_sync(&topic.settings, replicas)?;
-    match topic.replicas == replicas {
+    match topic.replicas == replicas && !topic.partitions.iter().any(|held| held.has_own_count) {
         true => unchanged(),
         false => done(vec![MetadataRecord::TopicReplicasSet { topic: topic.id, replicas }]),
     }
@@ -104,16 +117,20 @@ fn more_partitions(
     image: &MetadataImage,
     topic: &Topic,
     asked: u32,
+    chosen: Chosen<'_>,
     context: &Context,
 ) -> Result<Vec<Assignment>, CommandError> {
     let now = topic.partition_count();
     check_partition_count(asked)?;
     match asked.checked_sub(now) {
         None => Err(CommandError::FewerPartitions { name: topic.name.clone(), now, asked }),
-        Some(0) => Ok(Vec::new()),
+        Some(0) if chosen.is_none() => Ok(Vec::new()),
         Some(more) => {
             super::topology::check_may_grow(image, topic)?;
-            Ok(place(image, Some(topic), context).place(more, topic.replicas)?)
+            match chosen {
+                Some(chosen) => manual::place(image, now..asked, topic.replicas, chosen, context),
+                None => Ok(place(image, Some(topic), context).place(more, topic.replicas)?),
+            }
         }
     }
 }
@@ -152,7 +169,7 @@ fn check_known(set: &[(String, String)], image: &MetadataImage, context: &Contex
 }
 
 /// Refuses a `min.insync.replicas` above the majority for which an acknowledgement waits.
-fn check_in_sync(settings: &TopicSettings, replicas: u32) -> Result<(), SettingError> {
+pub(super) fn check_in_sync(settings: &TopicSettings, replicas: u32) -> Result<(), SettingError> {
     let majority = majority(replicas);
     match settings.in_sync_min() {
         Some(asked) if asked > majority.into() => Err(SettingError::TooManyInSync { asked, replicas, majority }),

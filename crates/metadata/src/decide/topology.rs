@@ -122,6 +122,7 @@ fn create_topic(
         _ => topics::create(
             image,
             &CreateTopic { name, partitions: 1, replicas, settings, is_validate_only: false },
+            None,
             context,
         ),
     };

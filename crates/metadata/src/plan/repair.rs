@@ -1,4 +1,4 @@
-//! Repair: moves partitions that are on leaving nodes, or have another number of replicas than their topic wants.
+//! Repair: moves partitions that are on leaving nodes, or have another number of replicas than they are to have.
 //!
 //! The target is chosen among all nodes that stay in the cluster and have room. If the best spread over racks needs a
 //! node that is fenced or drained, the move waits for it: that state passes, and a worse spread would not.
@@ -23,7 +23,7 @@ pub(super) fn steps(plan: &mut Plan<'_>) {
         }
         // Balancing leaves the partition alone, also while its repair has to wait.
         plan.touched.insert(partition);
-        if let Some(target) = target(image, &plan.loads, &assignment.replicas, width(topic)) {
+        if let Some(target) = target(image, &plan.loads, &assignment.replicas, width(topic, assignment)) {
             plan.begin_move(partition, &assignment.replicas, target);
         }
     }
@@ -31,11 +31,12 @@ pub(super) fn steps(plan: &mut Plan<'_>) {
 
 /// Returns whether a partition has to be repaired.
 pub(super) fn is_due(image: &MetadataImage, topic: &Topic, assignment: &Assignment) -> bool {
-    assignment.replicas.len() != width(topic) || assignment.replicas.iter().any(|node| is_leaving(image, *node))
+    assignment.replicas.len() != width(topic, assignment)
+        || assignment.replicas.iter().any(|node| is_leaving(image, *node))
 }
 
-fn width(topic: &Topic) -> usize {
-    usize::try_from(topic.replicas).unwrap_or(usize::MAX)
+fn width(topic: &Topic, assignment: &Assignment) -> usize {
+    usize::try_from(topic.replicas_of(assignment)).unwrap_or(usize::MAX)
 }
 
 fn is_leaving(image: &MetadataImage, node: NodeId) -> bool {

@@ -195,14 +195,26 @@ settings! {
     /// `preallocate`
     Preallocate: "preallocate", Unused, Fixed("false"), 0 => 0, false, FIVE,
         "Has no effect.";
+    /// `remote.copy.lag.bytes`
+    RemoteCopyLagBytes: "remote.copy.lag.bytes", Unused, Fixed("-1"), 0 => 0, false, TEN,
+        "Has no effect.";
+    /// `remote.copy.lag.ms`
+    RemoteCopyLagMs: "remote.copy.lag.ms", Unused, Fixed("0"), 0 => 0, false, TEN,
+        "Has no effect.";
+    /// `remote.log.copy.disable`
+    RemoteLogCopyDisable: "remote.log.copy.disable", Unused, Fixed("false"), 0 => 0, false, TEN,
+        "Has no effect.";
+    /// `remote.log.delete.on.disable`
+    RemoteLogDeleteOnDisable: "remote.log.delete.on.disable", Unused, Fixed("false"), 0 => 0, false, TEN,
+        "Has no effect.";
     /// `remote.storage.enable`
     RemoteStorageEnable: "remote.storage.enable", Fixed, Fixed("false"), 0 => 0, false, FIVE,
         "All records are stored on the nodes' local disks.";
     /// `retention.bytes`
-    RetentionBytes: "retention.bytes", Bytes, Unlimited, 1 => NUMBER_MAX, true, ZERO,
+    RetentionBytes: "retention.bytes", Bytes, Unlimited, 0 => NUMBER_MAX, true, ZERO,
         "Whole old segments of a partition are deleted while the rest still holds this many bytes.";
     /// `retention.ms`
-    RetentionMs: "retention.ms", Milliseconds, Number(7 * 86_400_000), 1 => NUMBER_MAX, true, ZERO,
+    RetentionMs: "retention.ms", Milliseconds, Number(7 * 86_400_000), 0 => NUMBER_MAX, true, ZERO,
         "A segment is deleted once all its records are older than this.";
     /// `retention.queues`
     RetentionQueues: "retention.queues", Queues, Queues(QueueRetention::None), 0 => 0, false, ZERO,
@@ -218,8 +230,9 @@ settings! {
     SegmentJitterMs: "segment.jitter.ms", Unused, Fixed("0"), 0 => 0, false, FIVE,
         "Has no effect.";
     /// `segment.ms`
-    SegmentMs: "segment.ms", Milliseconds, Number(7 * 86_400_000), 1_000 => NUMBER_MAX, false, ZERO,
-        "A partition starts a new segment file when the active one is older than this.";
+    SegmentMs: "segment.ms", Milliseconds, Number(7 * 86_400_000), 1 => NUMBER_MAX, false, ZERO,
+        "A partition starts a new segment file when the active one is older than this. The age is checked every five \
+         seconds.";
     /// `unclean.leader.election.enable`
     UncleanLeaderElectionEnable: "unclean.leader.election.enable", Fixed, Fixed("false"), 0 => 0, false, ONE,
         "An out-of-sync replica never becomes the leader.";

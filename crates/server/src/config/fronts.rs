@@ -72,6 +72,8 @@ impl Config {
         highwater_kafka::Options {
             data_dir: self.data.dir.clone(),
             auto_create_topics: self.kafka.auto_create_topics,
+            login_lifetime: self.auth.login_lifetime,
+            transaction_timeout_max: self.limits.transaction_timeout,
             topic_defaults: highwater_kafka::TopicDefaults {
                 partitions: self.topic.default_partitions,
                 replicas: self.topic.default_replicas,

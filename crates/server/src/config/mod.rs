@@ -243,6 +243,8 @@ pub struct LimitsConfig {
     pub catch_up_bytes_per_second: u64,
     /// The longest pause between the bytes of a request.
     pub message_timeout: Duration,
+    /// The longest timeout of a transaction.
+    pub transaction_timeout: Duration,
 }
 
 /// The defaults of new topics.

@@ -295,6 +295,9 @@ options! {
         /// The maximum idle time while a request is being received, from 1s to 10m. After it, the request is dropped
         /// and its memory freed.
         message_timeout: Period = "\"30s\"";
+        /// The longest `transaction.timeout.ms` that a producer may ask for, from 1s to 1d. This is Kafka's
+        /// `transaction.max.timeout.ms`. Use the same value on all nodes.
+        transaction_timeout: Period = "\"15m\"";
     }
     topic: Topic {
         /// The default number of partitions of a new topic, from 1 to 10000.

@@ -274,6 +274,11 @@ impl Check {
                 raw.catch_up_bytes_per_second,
                 MIB..=1 << 40,
             )?,
+            transaction_timeout: self.period(
+                "limits.transaction_timeout",
+                raw.transaction_timeout,
+                Duration::from_secs(1)..=Duration::from_secs(24 * 3_600),
+            )?,
             message_timeout: self.period(
                 "limits.message_timeout",
                 raw.message_timeout,

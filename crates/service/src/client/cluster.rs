@@ -52,7 +52,7 @@ impl Client {
             let grant = self.0.authorize(ACTION, &[Access::cluster(Alter)], &String::new)?;
             let elected = async {
                 self.0.hold_access(ACTION, &Access::cluster(Alter))?;
-                Ok(elections::elect(&self.0, ACTION, election?).await)
+                Ok(elections::elect(&self.0, election?).await)
             };
             grant.end(self.0.while_allowed(elected).await)
         })
@@ -71,7 +71,7 @@ impl Client {
             let grant = self.0.authorize(ACTION, &[Access::cluster(Alter)], &String::new)?;
             let mut results = Vec::with_capacity(moves.len());
             for request in moves {
-                results.push(reassignments::alter(&self.0, ACTION, request).await);
+                results.push(reassignments::alter(&self.0, request).await);
             }
             let failure = results.iter().find_map(|result| result.as_ref().err());
             let _in_results = grant.end(failure.map_or(Ok(()), |error| Err(error.failure.clone())));

@@ -293,7 +293,14 @@ fn options() -> ServiceOptions {
         client_timeout: Duration::from_secs(30),
         shutdown: Shutdown::new(),
     };
-    ServiceOptions { clock: Clock::system(), cores: 1, resources, login: LoginOptions::default(), audit_topic: None }
+    ServiceOptions {
+        clock: Clock::system(),
+        cores: 1,
+        resources,
+        login: LoginOptions::default(),
+        audit_topic: None,
+        transaction_timeout_max: Duration::MAX,
+    }
 }
 
 const PARTITION: LedPartition<'static> = LedPartition { topic: TOPIC, partition: 0, leader_epoch: None };

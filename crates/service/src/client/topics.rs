@@ -136,13 +136,13 @@ impl Client {
 
     fn create_one(&self, topic: NewTopic) -> BoxFuture<'_, Result<Arc<Topic>>> {
         Box::pin(async move {
-            let NewTopic { request, settings, refuses_similar_name, fault } = topic;
+            let NewTopic { request, settings, nodes, refuses_similar_name, fault } = topic;
             let action = if request.validate_only { "validate_create_topic" } else { "create_topic" };
             let grant = self.0.authorize_request(action, &request)?;
             let checked = if refuses_similar_name { self.0.check_distinct_name(&request.name) } else { Ok(()) };
             grant.end(match checked.err().or(fault) {
                 Some(failure) => Err(failure),
-                None => self.0.create_topic_with(request, settings).await,
+                None => self.0.create_topic_with(request, settings, nodes).await,
             })
         })
     }

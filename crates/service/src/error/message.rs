@@ -34,7 +34,7 @@ impl ApiError {
             leader: error.leader_node.map(NodeId::new),
             leader_address: error.leader_address,
             expected_sequence: error.expected_sequence.map(Sequence::new),
-            record: None,
+            records: None,
             cause: None,
         }
     }

@@ -7,9 +7,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_metadata::{AlterTopic, Command, Context, CreateTopic, Topic, decide};
+use highwater_metadata::{AlterTopic, Command, Context, CreateTopic, OnNodes, Topic, decide};
 use highwater_proto::v1;
-use highwater_types::{ErrorCode, Timestamp, TopicId, TopicName, TopicPartition};
+use highwater_types::{ErrorCode, FeatureLevel, NodeId, Timestamp, TopicId, TopicName, TopicPartition};
 
 use super::{SettingEdit, TopicSetting, check_name, partitions_of};
 use crate::Service;
@@ -34,6 +34,8 @@ pub struct NewTopic {
     pub request: v1::CreateTopicRequest,
     /// Further settings, for a protocol that sends them as a list. A setting that occurs twice is refused.
     pub settings: Vec<(String, String)>,
+    /// The nodes of each partition, the preferred leader first; empty if the server is to choose them.
+    pub nodes: Vec<Vec<NodeId>>,
     /// Refuses a name that differs from that of another topic only in `.` and `_`. Kafka's clients replace one by the
     /// other in the names of their metrics.
     pub refuses_similar_name: bool,
@@ -78,6 +80,8 @@ pub struct TopicChange {
     pub request: v1::AlterTopicRequest,
     /// Further changes of settings.
     pub edits: Vec<SettingEdit>,
+    /// The nodes of each new partition, the preferred leader first; empty if the server is to choose them.
+    pub nodes: Vec<Vec<NodeId>>,
     /// Refuses a number of partitions that is not higher than the current one.
     pub must_grow: bool,
     /// Only checks whether the change is possible.
@@ -122,14 +126,15 @@ pub struct DeletedTopic {
 impl Service {
     /// Creates a topic. Does not wait for its partitions.
     pub(crate) async fn create_topic(&self, request: v1::CreateTopicRequest) -> Result<Arc<Topic>> {
-        self.create_topic_with(request, Vec::new()).await
+        self.create_topic_with(request, Vec::new(), Vec::new()).await
     }
 
-    /// Does the same with further settings.
+    /// Does the same with further settings, and on these nodes if there are any.
     pub(crate) async fn create_topic_with(
         &self,
         request: v1::CreateTopicRequest,
         mut settings: Vec<(String, String)>,
+        nodes: Vec<Vec<NodeId>>,
     ) -> Result<Arc<Topic>> {
         let v1::CreateTopicRequest { name, partitions, replicas, config, validate_only } = request;
         settings.extend(config);
@@ -137,7 +142,19 @@ impl Service {
         settings.sort_unstable();
         let create =
             CreateTopic { name: check_name(&name)?, partitions, replicas, settings, is_validate_only: validate_only };
-        Ok(self.controller.create_topic(create).await?)
+        let command = match self.are_chosen(&nodes)? {
+            true => Command::CreateTopicOn(OnNodes { command: create, nodes }),
+            false => Command::CreateTopic(create),
+        };
+        Ok(self.controller.change_topic(command).await?)
+    }
+
+    /// Returns whether the client has chosen nodes. Refuses that while the controller may be too old to decode it.
+    fn are_chosen(&self, nodes: &[Vec<NodeId>]) -> Result<bool> {
+        if nodes.is_empty() {
+            return Ok(false);
+        }
+        self.require(FeatureLevel::TEN, "choosing the nodes of a partition").map(|()| true)
     }
 
     /// Refuses a name that differs from that of another topic only in `.` and `_`.
@@ -162,7 +179,7 @@ impl Service {
         &self,
         change: TopicChange,
     ) -> Result<(Arc<Topic>, Vec<TopicPartition>), TopicChangeError> {
-        let TopicChange { request, edits, must_grow, is_validate_only, fault } = change;
+        let TopicChange { request, edits, nodes, must_grow, is_validate_only, fault } = change;
         let v1::AlterTopicRequest { name, set, unset, partitions, replicas } = request;
         let name = check_name(&name)?;
         // A change that needs no current value is left to the controller, which may know a topic before this node.
@@ -182,26 +199,30 @@ impl Service {
         }
         command.set.sort_unstable();
         let resize = replicas.map(|replicas| Command::SetReplicas { name: command.name.clone(), replicas });
+        let has_changes = !command.set.is_empty() || !command.unset.is_empty() || command.partitions.is_some();
+        let command = match self.are_chosen(&nodes)? {
+            true => Command::AlterTopicOn(OnNodes { command, nodes }),
+            false => Command::AlterTopic(command),
+        };
         if is_validate_only {
             let topic = known?;
-            std::iter::once(Command::AlterTopic(command)).chain(resize).try_for_each(|one| self.validate(&one))?;
+            std::iter::once(command).chain(resize).try_for_each(|one| self.validate(&one))?;
             return Ok((topic, Vec::new()));
         }
-        let topic = self.submit_change(command, resize).await?;
+        if let Some(resize) = resize.as_ref().filter(|_| has_changes && known.is_ok()) {
+            // A refusal of the second part has to come before the first part is done.
+            self.validate(resize)?;
+        }
+        let topic = self.submit_change(command, has_changes, resize).await?;
         let mut added = partitions_of(&topic);
         added.retain(|at| partitions.is_some() && at.partition.get() >= had);
         Ok((topic, added))
     }
 
-    async fn submit_change(&self, command: AlterTopic, resize: Option<Command>) -> Result<Arc<Topic>> {
-        let Some(resize) = resize else { return Ok(self.controller.alter_topic(command).await?) };
-        let has_two_parts = !command.set.is_empty() || !command.unset.is_empty() || command.partitions.is_some();
-        if has_two_parts && self.router.topic(&command.name).is_ok() {
-            // A refusal of the second part has to come before the first part is done.
-            self.validate(&resize)?;
-        }
-        let topic = self.controller.alter_topic(command).await?;
-        self.controller.submit(resize).await.map_err(|error| match has_two_parts {
+    async fn submit_change(&self, command: Command, has_changes: bool, resize: Option<Command>) -> Result<Arc<Topic>> {
+        let topic = self.controller.change_topic(command).await?;
+        let Some(resize) = resize else { return Ok(topic) };
+        self.controller.submit(resize).await.map_err(|error| match has_changes {
             true => done_in_part("the settings and partitions are changed", &error.into()),
             false => error.into(),
         })?;

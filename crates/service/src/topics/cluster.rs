@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use highwater_metadata::MetadataImage;
-use highwater_types::{LeaderEpoch, NodeId, Term, Timestamp, TopicName, TopicPartition};
+use highwater_types::{LeaderEpoch, NodeId, NodeUuid, Term, Timestamp, TopicName, TopicPartition};
 
 use crate::Service;
 
@@ -80,6 +80,12 @@ impl ClusterView {
             NodeView { id: node.node, kafka_address, rack: &node.rack, is_fenced: member.is_fenced }
         });
         nodes.collect()
+    }
+
+    /// Returns the id of a node's data directory.
+    #[must_use]
+    pub fn directory_of(&self, node: NodeId) -> Option<NodeUuid> {
+        self.image.node(node).map(|node| node.uuid)
     }
 
     /// Returns whether a node belongs to the cluster and is not fenced.

@@ -7,9 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use highwater_metadata::Member;
-use highwater_types::{NodeId, Operation, TopicPartition};
+use highwater_types::{NodeId, TopicPartition};
 
-use super::TopicView;
 use super::cluster::{Leaders, leaders};
 use crate::{ApiError, Service};
 
@@ -19,7 +18,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// A request to elect preferred leaders.
 #[derive(Clone, Debug, Default)]
 pub struct Election {
-    /// The topics with the numbers of their partitions; `None` means all that the client may see.
+    /// The topics with the numbers of their partitions; `None` means all.
     pub topics: Option<Vec<(String, Vec<i32>)>>,
     /// The longest wait.
     pub timeout: Duration,
@@ -31,7 +30,7 @@ pub type Elections = Vec<(String, Vec<(i32, Result<(), ElectionError>)>)>;
 /// The reason why a partition did not get another leader.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ElectionError {
-    /// The client may not see the partition, or the request names one that does not exist.
+    /// The request names a partition that does not exist.
     #[error(transparent)]
     NotFound(ApiError),
     /// The partition was deleted during the request.
@@ -52,13 +51,14 @@ pub enum ElectionError {
 }
 
 /// Waits until the preferred replicas lead the requested partitions.
-pub(crate) async fn elect(service: &Service, action: &'static str, election: Election) -> Elections {
+pub(crate) async fn elect(service: &Service, election: Election) -> Elections {
     let all = || {
-        let topics = service.visible_topics();
-        topics.iter().map(|topic| (topic.name.to_string(), (0..).take(topic.partitions.len()).collect())).collect()
+        let image = service.router.image();
+        let topics = image.topics().filter(|topic| !topic.is_internal());
+        topics.map(|topic| (topic.name.to_string(), (0..).take(topic.partitions.len()).collect())).collect()
     };
     let locate = |(name, numbers): (String, Vec<i32>)| {
-        let topic = service.permitted_topic(action, Operation::Describe, &name).map(TopicView::new);
+        let topic = service.any_topic(&name);
         let find = |number| topic.as_ref().map_err(ApiError::clone).and_then(|topic| topic.partition(number));
         (name, numbers.into_iter().map(|number| (number, find(number))).collect::<Vec<_>>())
     };

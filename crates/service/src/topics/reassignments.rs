@@ -1,9 +1,8 @@
 //! Moves of partitions to other nodes. A move that was accepted is scheduled, not complete.
 
 use highwater_metadata::{Assignment, Command};
-use highwater_types::{ErrorCode, NodeId, Operation, TopicName, TopicPartition};
+use highwater_types::{ErrorCode, FeatureLevel, NodeId, TopicName, TopicPartition};
 
-use super::TopicView;
 use crate::error::ApiError;
 use crate::{Decoded, Service};
 
@@ -16,6 +15,8 @@ pub struct Move {
     pub partition: i32,
     /// The new nodes, the preferred leader first; `None` cancels the move.
     pub target: Option<Decoded<Vec<NodeId>>>,
+    /// Whether these may be more or fewer nodes than the partition has replicas.
+    pub may_resize: bool,
 }
 
 /// A partition that is moving.
@@ -49,7 +50,7 @@ pub enum ReassignmentFault {
     InProgress,
     /// The partition is not moving, so no move can be cancelled.
     NotInProgress,
-    /// The request names more or fewer nodes than the topic has replicas.
+    /// The request names more or fewer nodes than the partition may have.
     ReplicationFactor,
     /// The partition cannot move to these nodes.
     Nodes,
@@ -67,13 +68,12 @@ pub(crate) fn list(service: &Service) -> Vec<Reassignment> {
     moving.collect()
 }
 
-/// Starts or cancels the move of a partition that the client may see.
-pub(crate) async fn alter(service: &Service, action: &'static str, request: Move) -> Result<(), ReassignmentError> {
-    let topic = service.permitted_topic(action, Operation::Describe, &request.topic).map(TopicView::new);
-    let at = topic.and_then(|topic| topic.partition(request.partition));
+/// Starts or cancels the move of a partition.
+pub(crate) async fn alter(service: &Service, request: Move) -> Result<(), ReassignmentError> {
+    let at = service.any_topic(&request.topic).and_then(|topic| topic.partition(request.partition));
     let at = at.map_err(|failure| ReassignmentError { fault: None, failure })?;
     match request.target {
-        Some(Ok(target)) => reassign(service, at, target).await,
+        Some(Ok(target)) => reassign(service, at, target, request.may_resize).await,
         Some(Err(failure)) => Err(ReassignmentError { fault: Some(ReassignmentFault::Nodes), failure }),
         None => cancel(service, at).await,
     }
@@ -84,18 +84,25 @@ pub(crate) async fn reassign(
     service: &Service,
     at: TopicPartition,
     target: Vec<NodeId>,
+    may_resize: bool,
 ) -> Result<(), ReassignmentError> {
-    let command = Command::MoveReplicas { partition: at, target: target.clone() };
+    // An older controller knows only moves that keep the number of replicas.
+    let may_resize = may_resize && service.router.image().feature_level() >= FeatureLevel::TEN;
+    let command = match may_resize {
+        true => Command::ResizePartition { partition: at, target: target.clone() },
+        false => Command::MoveReplicas { partition: at, target: target.clone() },
+    };
     let Err(failure) = submit(service, command).await else { return Ok(()) };
     let image = service.router.image();
     let (assignment, topic) = (image.assignment(at), image.topic_by_id(at.topic));
     let is_moving =
         assignment.is_some_and(|assignment| assignment.is_moving() && assignment.target_replicas() != target);
-    let has_other_count = topic.is_some_and(|topic| usize::try_from(topic.replicas) != Ok(target.len()));
+    let has_other_count =
+        topic.zip(assignment).is_some_and(|(topic, held)| usize::try_from(topic.replicas_of(held)) != Ok(target.len()));
     let fault = match failure.code {
         ErrorCode::InvalidRequest if is_moving => Some(ReassignmentFault::InProgress),
-        ErrorCode::InvalidRequest if has_other_count => Some(ReassignmentFault::ReplicationFactor),
-        ErrorCode::InvalidRequest => Some(ReassignmentFault::Nodes),
+        ErrorCode::InvalidRequest if has_other_count && !may_resize => Some(ReassignmentFault::ReplicationFactor),
+        ErrorCode::InvalidRequest | ErrorCode::InvalidConfig => Some(ReassignmentFault::Nodes),
         _ => None,
     };
     Err(ReassignmentError { fault, failure })

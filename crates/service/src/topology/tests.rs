@@ -61,6 +61,7 @@ impl Member {
             resources,
             login: Default::default(),
             audit_topic: None,
+            transaction_timeout_max: Duration::MAX,
         };
         let client = host.open(&node, options).node_client(&INTERNAL);
         Self { node, address, host, client, shutdown }

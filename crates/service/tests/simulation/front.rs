@@ -161,7 +161,14 @@ impl Front {
             client_timeout: Duration::from_secs(30),
             shutdown: Shutdown::new(),
         };
-        let options = ServiceOptions { login: LoginOptions::default(), audit_topic: None, clock, cores: 1, resources };
+        let options = ServiceOptions {
+            login: LoginOptions::default(),
+            audit_topic: None,
+            transaction_timeout_max: Duration::MAX,
+            clock,
+            cores: 1,
+            resources,
+        };
         let host = Host::default();
         let client = host.open(node, options).node_client(&PROTOCOL);
         Self { client, guest: host.tunnel_guest(&PROTOCOL), router, controller, budget }
