@@ -81,7 +81,7 @@ def test_a_quorum_queue_gives_up_at_its_delivery_limit(here, there):
 
 
 def test_an_unused_queue_expires(there, declare):
-    queue = declare(expires=200)
+    queue = declare(expires=1000)
 
     # Unlike a passive declare, a publish does not count as a use.
     def is_gone():

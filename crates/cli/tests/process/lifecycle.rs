@@ -117,20 +117,20 @@ fn retention(setting: &str) {
         assert_eq!(shown["partitions"][0]["high_watermark"], 200_000, "the end does not move");
         shown["partitions"][0]["log_start"].as_u64().unwrap()
     };
-    let (log_start, gone) = loop {
+    let (log_start, gone, kept) = loop {
         let start = current_start();
         if start > 0 {
             let gone = fixture.run(&["consume", "t", "--offset", "0", "--exit-at-end"]);
-            // Retention may have begun while the records were written, and go on meanwhile.
+            let kept = fixture.run(&["consume", "t", "--exit-at-end"]);
+            // Retention works in several steps, and a step may overtake a reader.
             if current_start() == start {
-                break (start, gone);
+                break (start, gone, kept.ok().stdout);
             }
         }
         assert!(Instant::now() < deadline, "the start of the log does not settle above 0: {start}");
         std::thread::sleep(Duration::from_millis(100));
     };
-    let kept = fixture.read("t");
-    assert!(kept.len() < input.len() && input.ends_with(&kept), "the remaining records are the last ones");
+    assert_same(&kept, &input[highwater_tests::line_start(&input, log_start)..]);
     // A deleted offset is an error, and not replaced by another. The error names the valid range.
     refused(&gone, 3, &[&log_start.to_string(), "200000"]);
 }

@@ -54,7 +54,7 @@ async fn a_connection_lasts_as_long_as_its_newest_token() {
         admin.create_token(name, user, seconds.map(Duration::from_secs)).await.unwrap()
     };
     let (new, foreign) = (token("new", "admin", None).await, token("foreign", "allowed", None).await);
-    let old = token("old", "admin", Some(3)).await;
+    let old = token("old", "admin", Some(6)).await;
     let (mut renewed, expiring) = (open(&fixture, "", &old).await, open(&fixture, "admin", &old).await);
     assert_eq!(renewed.call(update_secret(&new)).await, Method::ConnectionUpdateSecretOk);
 

@@ -111,14 +111,17 @@ impl Fixture {
 
     /// Returns the offset after the last committed record of a partition.
     pub(crate) async fn end(&self, partition: u32) -> i64 {
-        let position = v1::PartitionPosition { partition, position: Some(at_end()), shift: 0 };
+        self.offset(v1::PartitionPosition { partition, position: Some(at_end()), shift: 0 }).await
+    }
+
+    async fn offset(&self, position: v1::PartitionPosition) -> i64 {
         let request = v1::LookupOffsetsRequest { topic: TOPIC.to_owned(), positions: vec![position] };
         self.reader().lookup_offsets(request).await.unwrap().into_inner().offsets[0].offset
     }
 
     /// Returns the offset of the first record that partition 0 still has.
     pub(crate) async fn log_start(&self) -> i64 {
-        self.reader().read(read_from(at_start())).await.unwrap().into_inner().log_start
+        self.offset(v1::PartitionPosition { partition: 0, position: Some(at_start()), shift: 0 }).await
     }
 
     /// Waits until retention has deleted the first segments of partition 0, and returns the offset of the first record
@@ -126,6 +129,14 @@ impl Fixture {
     pub(crate) async fn until_the_log_begins_later(&self) -> i64 {
         until("segments go", async || self.log_start().await > 0).await;
         self.log_start().await
+    }
+
+    /// Sets `retention.bytes`. After the last write this moves the start of the log in one step; a topic that is created with
+    /// the setting may take another step while a test reads it.
+    pub(crate) async fn retain_one_mib(&self) {
+        let set = [("retention.bytes".to_owned(), "1MiB".to_owned())].into();
+        let request = v1::AlterTopicRequest { name: TOPIC.to_owned(), set, ..Default::default() };
+        self.admin().alter_topic(request).await.unwrap();
     }
 
     /// Writes records of this size to partition 0, each in its own batch.

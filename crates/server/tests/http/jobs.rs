@@ -3,7 +3,6 @@
 use std::num::NonZeroU32;
 
 use highwater_client::{DeadFilter, OnExpiry, QueueSettings, QueueStart};
-use highwater_proto::v1;
 use highwater_tests::http::Http;
 use highwater_tests::wait::until;
 use highwater_types::{Offset, PartitionId, Timestamp};
@@ -101,12 +100,7 @@ async fn a_backlog_holds_back_retention_by_age_but_not_by_size() {
     assert_eq!(http.get(QUEUE).await.is(200)["waiting"], 130);
     assert!(start < 100, "the log begins at {start}");
 
-    let set = [("retention.bytes".to_owned(), "1MiB".to_owned())].into();
-    fixture
-        .admin()
-        .alter_topic(v1::AlterTopicRequest { name: "orders".to_owned(), set, ..Default::default() })
-        .await
-        .unwrap();
+    fixture.retain_one_mib().await;
     until("the job is deleted", async || state(&http, "/v1/jobs/orders/pdf/0/100").await == "trimmed").await;
     assert_eq!(state(&http, "/v1/jobs/orders/pdf/0/0").await, "waiting", "its copy stays");
 }

@@ -100,8 +100,9 @@ async fn a_second_client_of_a_static_member_takes_its_place() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_not_kept_any_more_is_told_or_jumped_over_as_the_member_wants() {
-    let fixture = Fixture::with_topic(&[("segment.bytes", "1MiB"), ("retention.bytes", "1MiB")]).await;
+    let fixture = Fixture::with_topic(&[("segment.bytes", "1MiB")]).await;
     fixture.fill(60, 100_000).await;
+    fixture.retain_one_mib().await;
     let start = fixture.until_the_log_begins_later().await;
     for (group, reset) in [
         ("earliest", v1::OffsetReset::Earliest),

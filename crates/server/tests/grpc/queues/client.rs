@@ -135,11 +135,12 @@ impl Fixture {
         sum
     }
 
-    /// Waits until the server has noticed that no worker holds messages any more.
+    /// Waits until this many messages are ready.
     pub(super) async fn until_scanned(&self, messages: u64) {
         until("the queue has read all messages", async || self.stats().await.ready == messages).await;
     }
 
+    /// Waits until the server has noticed that no worker holds messages any more.
     pub(super) async fn until_nothing_is_leased(&self) {
         until("the messages of a disconnected worker are released", async || self.stats().await.leased == 0).await;
     }

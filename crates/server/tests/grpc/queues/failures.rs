@@ -100,15 +100,15 @@ async fn a_token_whose_lease_is_over_does_nothing() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lease_that_is_not_extended_ends_and_the_next_worker_has_the_message() {
     let fixture = one_message().await;
-    fixture.set_queue(v1::QueueSettings { lease_ms: Some(400), ..Default::default() }).await;
+    fixture.set_queue(v1::QueueSettings { lease_ms: Some(2_000), ..Default::default() }).await;
     let mut slow = fixture.work(open("slow", 1)).await;
     let held = slow.message().await;
-    let extended = slow.settle_one(outcome(&held, Kind::Extend(v1::Extend { lease_ms: 1_500 }))).await;
-    assert_eq!((extended.state(), extended.lease_ms), (v1::SettledState::Extended, 1_500));
-    let mut other = fixture.work(open("other", 1)).await;
     let began = std::time::Instant::now();
+    let extended = slow.settle_one(outcome(&held, Kind::Extend(v1::Extend { lease_ms: 4_000 }))).await;
+    assert_eq!((extended.state(), extended.lease_ms), (v1::SettledState::Extended, 4_000));
+    let mut other = fixture.work(open("other", 1)).await;
     let message = other.message().await;
-    assert!(began.elapsed() >= Duration::from_millis(1_000), "it was extended: {:?}", began.elapsed());
+    assert!(began.elapsed() >= Duration::from_millis(3_500), "it was extended: {:?}", began.elapsed());
     assert_eq!(message.attempt, 2);
     let late = slow.settle(vec![ack(&held)]).await;
     assert_eq!(late[0].error.as_ref().unwrap().code(), ErrorCode::LeaseLost);

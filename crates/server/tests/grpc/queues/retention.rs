@@ -35,13 +35,14 @@ async fn segments_go_when_the_named_groups_are_done_with_them_and_not_before() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dead_message_outlives_the_log_and_can_be_tried_again() {
-    let fixture = topic(&[("retention.bytes", "1MiB")]).await;
+    let fixture = topic(&[]).await;
     fixture.produce(keyed("customer-7", "invoice", &[("colour", "blue")])).await.unwrap();
     fixture.produce(keyed("customer-8", "nobody looks at it", &[])).await.unwrap();
     let mut worker = fixture.work(open("printer", 1)).await;
     let message = worker.message().await;
     worker.settle_one(rejected(&message)).await;
     fixture.fill(60, 100_000).await;
+    fixture.retain_one_mib().await;
     fixture.until_the_log_begins_later().await;
 
     let dead = fixture.dead(v1::DeadFilter::default()).await;
