@@ -119,6 +119,10 @@ performance *OPTIONS:
 perftest *OPTIONS:
     bench/perftest {{ OPTIONS }}
 
+# measure share groups and rebalances beside Kafka for 10 minutes, and write docs/kafka-groups-performance.md
+bench-groups *OPTIONS:
+    bench/groups {{ OPTIONS }}
+
 # compare binaries of Highwater on produce, consume and queues, in three minutes: just compare OLD NEW [THIRD]
 compare OLD NEW *MORE:
     bench/compare {{ OLD }} {{ NEW }} {{ MORE }}

@@ -3,7 +3,7 @@
 import math
 from collections.abc import Iterable, Sequence
 
-from .results import Series
+from .results import Results, Series
 
 NOT_MEASURED = "-"
 
@@ -48,3 +48,12 @@ def table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     lines = ["| " + " | ".join(row) + " |" for row in (header, *rows)]
     lines.insert(1, "|---|" + "--:|" * (len(header) - 1))
     return "\n".join(lines)
+
+
+def comparison(results: Results, title: str, systems: Sequence[str], rows: Iterable[tuple[str, str, str]]) -> str:
+    """Format rows, given as label, load and figure, with the ratio of the first system to the second."""
+    lines = []
+    for label, load, figure in rows:
+        measured = [results.series(load, system) for system in systems]
+        lines.append([label, *(cell(series, figure) for series in measured), ratio(measured[0], measured[1], figure)])
+    return table([title, *systems, "ratio"], lines)

@@ -75,12 +75,7 @@ def _children_cpu_seconds() -> float:
 
 def table(results: Results, title: str, rows: list[tuple[str, str, str]]) -> str:
     """Format rows, given as label, load and figure, with the ratio to quorum queues."""
-    lines = []
-    for label, load, figure in rows:
-        measured = [results.series(load, system) for system in (HIGHWATER, QUORUM, CLASSIC)]
-        ratio = cells.ratio(measured[0], measured[1], figure)
-        lines.append([label, *(cells.cell(series, figure) for series in measured), ratio])
-    return cells.table([title, HIGHWATER, QUORUM, CLASSIC, "ratio"], lines)
+    return cells.comparison(results, title, [HIGHWATER, QUORUM, CLASSIC], rows)
 
 
 def blocks(results: Results) -> dict[str, str]:

@@ -56,6 +56,13 @@ def kafka(server: Server, jars: Path, nodes: int = 1) -> None:
             "log.dirs": server.directory / f"node-{node}",
             # Otherwise the files of a deleted topic are removed a minute later, during the run of another system.
             "log.segment.delete.delay.ms": 0,
+            # The defaults for the state of groups need three nodes.
+            "offsets.topic.replication.factor": nodes,
+            "share.coordinator.state.topic.replication.factor": nodes,
+            "share.coordinator.state.topic.min.isr": nodes // 2 + 1,
+            # Share consumers wait up to two heartbeats for their partitions, which is not measured.
+            "group.share.min.heartbeat.interval.ms": 1000,
+            "group.share.heartbeat.interval.ms": 1000,
         }
         file.write_text("".join(f"{name}={value}\n" for name, value in settings.items()))
         format_storage = ["kafka.tools.StorageTool", "format", f"--cluster-id={cluster_id}", f"--config={file}"]
