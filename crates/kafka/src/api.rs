@@ -150,6 +150,10 @@ apis! {
     ListConfigResources = 74, 0..=1, flexible from 0;
     /// Lists the leaders and replicas of partitions, in pages.
     DescribeTopicPartitions = 75, 0..=0, flexible from 0;
+    /// Acknowledges records of a share group, and locks new ones.
+    ShareFetch = 78, 1..=2, flexible from 0;
+    /// Acknowledges records of a share group.
+    ShareAcknowledge = 79, 1..=2, flexible from 0;
 }
 
 impl Api {

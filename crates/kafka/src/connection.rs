@@ -29,7 +29,7 @@ use tokio::time::{sleep, timeout};
 use super::api::Api;
 use super::call::{BadRequest, Call, ConnectionInfo, Outcome, Pending};
 use super::context::Context;
-use super::fetch::SessionSlot;
+use super::dispatch::Sessions;
 use super::frame::{Frame, FrameError, Frames};
 use super::front::Kafka;
 use super::sasl::Sasl;
@@ -88,7 +88,7 @@ async fn accept_requests(
     answers: mpsc::Sender<Pending>,
 ) {
     let (peer, mut closing) = (info.peer, Seldom::new(closing.requested()));
-    let mut fetch_session = SessionSlot::default();
+    let mut sessions = Sessions::default();
     loop {
         if let Some(session) = sasl.session() {
             tokio::select! {
@@ -101,7 +101,7 @@ async fn accept_requests(
         let frame = tokio::select! {
             frame = frames.next() => frame,
             () = &mut closing => return,
-            never = fetch_session.expire() => match never {},
+            never = sessions.fetch.expire() => match never {},
             () = sasl.ended() => {
                 return tracing::debug!(%peer, "closed a Kafka connection whose login is no longer valid");
             }
@@ -113,7 +113,7 @@ async fn accept_requests(
         };
         let Ok(place) = answers.reserve().await else { return };
         // On the heap, so that an idle connection uses little memory.
-        let accepting: Accepting<'_> = Box::pin(accept(frame, &info, &mut sasl, &mut fetch_session, &front));
+        let accepting: Accepting<'_> = Box::pin(accept(frame, &info, &mut sasl, &mut sessions, &front));
         match accepting.await {
             Ok(Some(pending)) => place.send(pending),
             Ok(None) => return,
@@ -126,7 +126,7 @@ async fn accept(
     frame: Frame,
     info: &ConnectionInfo,
     sasl: &mut Sasl,
-    fetch_session: &mut SessionSlot,
+    sessions: &mut Sessions,
     front: &Arc<Kafka>,
 ) -> Result<Option<Pending>, BadRequest> {
     if sasl.expects_bare_message() {
@@ -150,7 +150,7 @@ async fn accept(
                     let body = if call.api == Api::Metadata { metadata::directions(call, &context)? } else { None };
                     return Ok(body.map(|body| Pending::Ready(envelope.seal(body))));
                 }
-                let pending = dispatch::accept(call, frame.permit, &context, fetch_session).await?;
+                let pending = dispatch::accept(call, frame.permit, &context, sessions).await?;
                 // Kafka has no code for a login that ends during a request, and clients take a denial for final.
                 return Ok(Some(pending).filter(|_| !context.client.has_lost_login()));
             }

@@ -16,18 +16,25 @@ use super::{
     quotas, scram_credentials, transactions,
 };
 
+/// The sessions that end with a connection.
+#[derive(Default)]
+pub(super) struct Sessions {
+    pub(super) fetch: SessionSlot,
+    share: highwater_service::ShareSessions,
+}
+
 /// Accepts a request. `permit` covers its bytes.
 pub(super) async fn accept(
     call: Call,
     permit: BytePermit,
     context: &Context,
-    fetch_session: &mut SessionSlot,
+    sessions: &mut Sessions,
 ) -> Result<Pending, BadRequest> {
     if call.api == Api::Produce {
         return Ok(produce::accept(call, permit, context).await?);
     }
     let envelope = call.envelope();
-    let body = answer(call, context, fetch_session).await?;
+    let body = answer(call, context, sessions).await?;
     drop(permit);
     Ok(Pending::Ready(envelope.seal(body)))
 }
@@ -39,11 +46,14 @@ fn ready(answer: Result<Writer, Malformed>) -> Answer<'static> {
 }
 
 /// Each API has a future of its own, so that a request does not allocate the size of the largest.
-fn answer<'a>(call: Call, context: &'a Context, fetch_session: &'a mut SessionSlot) -> Answer<'a> {
+fn answer<'a>(call: Call, context: &'a Context, sessions: &'a mut Sessions) -> Answer<'a> {
     match call.api {
         // Handled before: the answer of the first follows later, and the others need no login.
         Api::Produce | Api::ApiVersions | Api::SaslHandshake | Api::SaslAuthenticate => ready(Err(Malformed::Null)),
-        Api::Fetch => Box::pin(fetch::answer(call, context, fetch_session)),
+        Api::Fetch => Box::pin(fetch::answer(call, context, &mut sessions.fetch)),
+        Api::ShareFetch | Api::ShareAcknowledge => {
+            Box::pin(crate::share::records::answer(call, context, &mut sessions.share))
+        }
         Api::ListOffsets => Box::pin(list_offsets::answer(call, context)),
         Api::Metadata => Box::pin(metadata::answer(call, context)),
         Api::OffsetCommit | Api::TxnOffsetCommit => Box::pin(groups::offset_commit::answer(call, context)),

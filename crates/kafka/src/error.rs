@@ -97,6 +97,10 @@ kafka_codes! {
     FETCH_SESSION_TOPIC_ID_ERROR = 106;
     MISMATCHED_ENDPOINT_TYPE = 114;
     UNSUPPORTED_ENDPOINT_TYPE = 115;
+    INVALID_RECORD_STATE = 121;
+    SHARE_SESSION_NOT_FOUND = 122;
+    INVALID_SHARE_SESSION_EPOCH = 123;
+    SHARE_SESSION_LIMIT_REACHED = 133;
 }
 
 impl KafkaCode {
@@ -140,6 +144,15 @@ impl KafkaCode {
         }
     }
 
+    /// Does the same for a share consumer. It knows no offsets, and another leader has no more room for its group.
+    pub(super) const fn in_share_fetch(self) -> Self {
+        match self {
+            Self::OFFSET_OUT_OF_RANGE => Self::NOT_LEADER_OR_FOLLOWER,
+            Self::GROUP_MAX_SIZE_REACHED => self,
+            other => other.in_fetch(),
+        }
+    }
+
     /// Returns the code for a batch that was queued and not acknowledged. After `KAFKA_STORAGE_ERROR`, clients report
     /// that the batch is not stored, but a failed sync leaves that open.
     pub(super) fn in_produce(code: ErrorCode) -> Self {
@@ -179,11 +192,8 @@ impl KafkaCode {
 impl From<ErrorCode> for KafkaCode {
     fn from(code: ErrorCode) -> Self {
         match code {
-            ErrorCode::InvalidRequest
-            | ErrorCode::NotAssigned
-            // Errors of queues, which Kafka's clients do not use.
-            | ErrorCode::LeaseLost
-            | ErrorCode::MessageSettled => Self::INVALID_REQUEST,
+            ErrorCode::InvalidRequest | ErrorCode::NotAssigned => Self::INVALID_REQUEST,
+            ErrorCode::LeaseLost | ErrorCode::MessageSettled => Self::INVALID_RECORD_STATE,
             ErrorCode::MessageBusy | ErrorCode::MessageLeased => Self::REQUEST_TIMED_OUT,
             ErrorCode::UnknownTopic | ErrorCode::UnknownPartition => Self::UNKNOWN_TOPIC_OR_PARTITION,
             ErrorCode::TopicExists => Self::TOPIC_ALREADY_EXISTS,

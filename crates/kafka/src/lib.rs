@@ -60,6 +60,7 @@ mod rejection;
 mod repeated;
 mod sasl;
 mod scram_credentials;
+mod share;
 mod transactions;
 mod unset;
 mod wire;

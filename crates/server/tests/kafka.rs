@@ -22,6 +22,7 @@ mod records;
 mod replicas;
 mod requests;
 mod sessions;
+mod share_records;
 mod topics;
 mod transactions;
 mod transcripts;

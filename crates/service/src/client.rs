@@ -16,6 +16,7 @@ mod logs;
 mod lookups;
 mod management;
 mod messages;
+mod share_records;
 mod streams;
 #[cfg(test)]
 mod tests;

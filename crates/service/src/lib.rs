@@ -51,6 +51,7 @@ pub mod reasons;
 mod rejection;
 mod service;
 mod session;
+mod share;
 pub mod summary;
 mod timestamps;
 pub mod topics;
@@ -83,5 +84,9 @@ pub use reader_memory::ReaderMemory;
 pub use rejection::{ByTopic, PartitionResults, Rejection, Subject};
 use service::Service;
 pub use session::{Origin, RequestHead, Session};
+pub use share::request::{
+    AckBatch, AckKind, LockedRecords, ShareAnswer, ShareEpoch, ShareFetch, SharePartition, ShareRequest, ShareResult,
+};
+pub use share::sessions::ShareSessions;
 pub use traces::TRACEPARENT;
 pub use transactions::Producer;

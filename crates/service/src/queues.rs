@@ -22,4 +22,5 @@ mod status;
 mod token;
 mod work;
 
+pub(crate) use self::outcomes::mismatched;
 pub use self::settings::default_queue_settings;

@@ -42,6 +42,12 @@ pub enum Subject {
     Group,
     /// The id of the group, which is invalid.
     GroupId,
+    /// The share session, which does not exist.
+    UnknownShareSession,
+    /// The epoch of the share session, which is not the next one.
+    ShareSessionEpoch,
+    /// The share session, for which the node has no room.
+    ShareSessionLimit,
     /// The session timeout, which is out of bounds.
     SessionTimeout,
     /// The text that is attached to an offset, which is too long.

@@ -98,6 +98,7 @@ pub(crate) struct Shared {
     pub(crate) transactions: Transactions,
     pub(crate) transaction_timeout_max: Duration,
     pub(crate) own_producers: transactions::OwnProducers,
+    pub(crate) share_sessions: Arc<crate::share::sessions::Registry>,
     pub(crate) singles: produce::Singles,
     pub(crate) forwarded_streams: produce::ForwardedStreams,
     pub(crate) queue_owners: crate::topology::Owners,
@@ -134,6 +135,7 @@ impl Shared {
             transactions: node.transactions().clone(),
             transaction_timeout_max: options.transaction_timeout_max,
             own_producers: transactions::OwnProducers::default(),
+            share_sessions: Arc::default(),
             singles: produce::Singles::default(),
             forwarded_streams: produce::ForwardedStreams::default(),
         }

@@ -106,6 +106,11 @@ impl Reader {
         self.fixed().map(i32::from_be_bytes)
     }
 
+    /// Reads a size, a count or a duration; a negative one counts as 0.
+    pub(crate) fn size(&mut self) -> Result<usize> {
+        Ok(usize::try_from(self.i32()?).unwrap_or(0))
+    }
+
     pub(crate) fn f64(&mut self) -> Result<f64> {
         Ok(f64::from_bits(self.i64()?.cast_unsigned()))
     }

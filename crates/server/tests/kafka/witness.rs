@@ -93,6 +93,7 @@ fn ask(client: &mut Client, api: Api, version: i16, id: Uuid) {
         Api::DescribeQuorum => {
             assert_eq!(client.call(version, &transactions::quorum_request()).topics[0].partitions[0].leader_id, 1)
         }
+        Api::ShareFetch | Api::ShareAcknowledge => super::share_records::ask(client, api, version),
         Api::DeleteRecords => deletions::ask(client, version),
         Api::AlterConfigs | Api::IncrementalAlterConfigs => configs::ask(client, api, version),
         Api::DescribeLogDirs

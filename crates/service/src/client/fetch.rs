@@ -177,7 +177,7 @@ impl Client {
     }
 
     /// Returns the name of a topic that the client may read. An error does not disclose the name for an id.
-    fn fetched_name(&self, topic: &FetchTopic) -> Result<TopicName, Rejection> {
+    pub(super) fn fetched_name(&self, topic: &FetchTopic) -> Result<TopicName, Rejection> {
         let id = match topic {
             FetchTopic::Name(name) => return Ok(self.permitted_name("fetch", Operation::Read, name)?),
             FetchTopic::Id(id) => *id,

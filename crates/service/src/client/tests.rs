@@ -76,7 +76,7 @@ macro_rules! rows {
     (@ $call:expr) => { $call.await };
 }
 
-const RECORDS: [Row; 14] = rows! { id;
+const RECORDS: [Row; 15] = rows! { id;
     produce(produce_call());
     publish(publish());
     publish_one(publish());
@@ -90,6 +90,13 @@ const RECORDS: [Row; 14] = rows! { id;
     });
     fetch(&Fetch { topics: vec![(FetchTopic::Id(id), vec![FetchPartition::default()])], ..Fetch::default() });
     fetch_in(&mut fetch_session(id), &Fetch::default());
+    share_records(&mut crate::ShareSessions::default(), &crate::ShareRequest {
+        group: GROUP.to_owned(),
+        member: "member".to_owned(),
+        epoch: crate::ShareEpoch::Open,
+        acks: Default::default(),
+        fetch: Some(crate::ShareFetch { added: vec![(id, 0)], records_max: 1, ..Default::default() }),
+    });
     readable_topic(TOPIC) sync;
     find_offset(PARTITION, OffsetSpec::Latest, false);
     end_of_epoch(PARTITION, LeaderEpoch::new(0));

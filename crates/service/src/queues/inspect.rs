@@ -119,6 +119,7 @@ impl LedPartition {
                 stored.map(|stored| u64::try_from(now.as_ms().saturating_sub(stored)).unwrap_or(0));
         }
         Ok(v1::DescribeQueueResponse {
+            share_first_partitions: config.share.and_then(|share| share.first_partitions),
             topic: request.topic.clone(),
             group: request.group.clone(),
             settings: Some(settings::to_wire(&config)),

@@ -1,7 +1,7 @@
 //! Operations on queue groups: creates, configures, pauses, purges and deletes them, and reschedules or cancels single
 //! messages.
 
-use highwater_groups::queue::{Answer, Command, GroupId, QueueConfig, Reason};
+use highwater_groups::queue::{Answer, Command, GroupId, QueueConfig, Reason, ShareConfig};
 use highwater_proto::{Method, methods, v1};
 use highwater_types::{ErrorCode, FeatureLevel, Timestamp, TopicName};
 use prost::Message;
@@ -96,7 +96,10 @@ impl Service {
         match self.describe_queue(request).await {
             Ok(answer) => {
                 let settings = answer.settings.unwrap_or_default();
-                Ok(Some(settings::changed(QueueConfig::default(), &settings)?))
+                let share = answer
+                    .share_first_partitions
+                    .map(|count| ShareConfig { first_partitions: Some(count), ..ShareConfig::default() });
+                Ok(Some(settings::changed(QueueConfig { share, ..QueueConfig::default() }, &settings)?))
             }
             Err(error) if error.code == ErrorCode::UnknownGroup => Ok(None),
             Err(error) => Err(error),

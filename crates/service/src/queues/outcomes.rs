@@ -219,6 +219,6 @@ pub(super) fn has_ended_lease(settled: &v1::Settled) -> bool {
 }
 
 /// Reports an answer of the wrong kind from the queue, which is a bug.
-pub(super) fn mismatched(answer: &Answer) -> ApiError {
+pub(crate) fn mismatched(answer: &Answer) -> ApiError {
     ApiError::new(ErrorCode::Internal, format!("unexpected response from the queue: {answer:?}; this is a bug"))
 }

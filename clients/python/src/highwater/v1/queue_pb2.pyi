@@ -523,18 +523,20 @@ class DescribeQueueRequest(_message.Message):
     def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., partition: _Optional[int] = ...) -> None: ...
 
 class DescribeQueueResponse(_message.Message):
-    __slots__ = ("topic", "group", "settings", "partitions", "workers")
+    __slots__ = ("topic", "group", "settings", "partitions", "workers", "share_first_partitions")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     SETTINGS_FIELD_NUMBER: _ClassVar[int]
     PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     WORKERS_FIELD_NUMBER: _ClassVar[int]
+    SHARE_FIRST_PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     topic: str
     group: str
     settings: QueueSettings
     partitions: _containers.RepeatedCompositeFieldContainer[QueuePartition]
     workers: int
-    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., settings: _Optional[_Union[QueueSettings, _Mapping]] = ..., partitions: _Optional[_Iterable[_Union[QueuePartition, _Mapping]]] = ..., workers: _Optional[int] = ...) -> None: ...
+    share_first_partitions: int
+    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., settings: _Optional[_Union[QueueSettings, _Mapping]] = ..., partitions: _Optional[_Iterable[_Union[QueuePartition, _Mapping]]] = ..., workers: _Optional[int] = ..., share_first_partitions: _Optional[int] = ...) -> None: ...
 
 class QueuePause(_message.Message):
     __slots__ = ("by", "at_ms", "reason")

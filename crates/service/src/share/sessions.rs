@@ -1,0 +1,232 @@
+//! Share sessions: which partitions of this node a member reads, and the order of its requests.
+//!
+//! Never: knows the locked records; the queues do, under the session's name as a worker.
+//!
+//! Invariant: when a session ends, by a request or with the connection that opened it, its records are released.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use futures_util::future::join_all;
+use highwater_broker::queues::OpenStream;
+use highwater_broker::router::Router;
+use highwater_groups::queue::{Command, GroupId, WorkerId};
+use highwater_runtime::shutdown::Shutdown;
+use highwater_types::{ErrorCode, TopicPartition};
+
+use super::request::{ShareEpoch, ShareFetch, SharePartition, ShareRequest};
+use crate::{ApiError, Rejection, Service, Subject};
+
+/// The most sessions of a node, and of one connection.
+const SESSIONS_MAX: usize = 10_000;
+const CONNECTION_SESSIONS_MAX: usize = 8;
+/// The most partitions in all sessions of a node, and in one.
+const PARTITIONS_MAX: usize = 1_000_000;
+const SESSION_PARTITIONS_MAX: usize = 12_000;
+/// The length of a UUID as text, which is Kafka's limit.
+const MEMBER_BYTES_MAX: usize = 36;
+
+/// The group, the member and the user, so that no user can act in the session of another.
+type Key = (GroupId, String, Option<String>);
+
+/// The share sessions of a node.
+#[derive(Debug, Default)]
+pub(crate) struct Registry(Mutex<Table>);
+
+#[derive(Debug, Default)]
+struct Table {
+    entries: BTreeMap<Key, Entry>,
+    partitions: usize,
+    openings: u64,
+}
+
+#[derive(Debug)]
+struct Entry {
+    session: Arc<Session>,
+    /// The number of the request that opened the session last. Its connection owns the session.
+    opening: u64,
+    next_epoch: i32,
+    fetches: usize,
+    partitions: BTreeSet<SharePartition>,
+}
+
+/// The share sessions that one connection has opened. They end when this is dropped.
+#[derive(Debug, Default)]
+pub struct ShareSessions {
+    registry: Option<Arc<Registry>>,
+    openings: Vec<(Key, u64)>,
+}
+
+/// A session as a worker of queues. It lives until the last request in it has ended.
+#[derive(Debug)]
+pub(crate) struct Session {
+    pub(crate) group: GroupId,
+    pub(crate) worker: WorkerId,
+    /// The partitions in which it may have locks. It counts as a worker of those that it still reads.
+    visited: Mutex<BTreeMap<TopicPartition, Option<OpenStream>>>,
+    router: Router,
+    shutdown: Shutdown,
+}
+
+/// A request that was admitted to its session.
+pub(crate) struct Entered {
+    pub(crate) session: Arc<Session>,
+    /// The partitions to read. Each request begins with another one.
+    pub(crate) partitions: Vec<SharePartition>,
+}
+
+impl ShareSessions {
+    /// Opens, continues or closes the session of a request.
+    pub(crate) fn enter(
+        &mut self,
+        service: &Service,
+        group: GroupId,
+        request: &ShareRequest,
+    ) -> Result<Entered, Rejection> {
+        if !(1..=MEMBER_BYTES_MAX).contains(&request.member.len()) {
+            return Err(
+                ApiError::invalid(format!("a member id must have between 1 and {MEMBER_BYTES_MAX} bytes")).into()
+            );
+        }
+        let key = (group, request.member.clone(), service.login().name().map(str::to_owned));
+        let mut table = lock(&service.share_sessions.0);
+        let epoch = match request.epoch {
+            ShareEpoch::Close => {
+                return Ok(Entered { session: table.remove(&key).ok_or_else(unknown)?, partitions: Vec::new() });
+            }
+            ShareEpoch::Next(epoch) => epoch,
+            ShareEpoch::Open if request.fetch.is_none() => {
+                return Err(wrong_epoch("only a fetch can open a share session".into()));
+            }
+            ShareEpoch::Open if !request.acks.is_empty() => {
+                return Err(
+                    ApiError::invalid("the request that opens a share session cannot acknowledge records").into()
+                );
+            }
+            ShareEpoch::Open => self.open(service, &mut table, &key).map(|()| 0)?,
+        };
+        table.advance(&key, epoch, request.fetch.as_ref())
+    }
+
+    fn open(&mut self, service: &Service, table: &mut Table, key: &Key) -> Result<(), Rejection> {
+        // A member that opens its session again keeps its locks.
+        let earlier = table.remove(key);
+        self.openings.retain(|opening| table.is_current(opening));
+        if table.entries.len() >= SESSIONS_MAX || self.openings.len() >= CONNECTION_SESSIONS_MAX {
+            return Err(over_limit(format!(
+                "a node has at most {SESSIONS_MAX} share sessions, and a connection {CONNECTION_SESSIONS_MAX}; close some consumers"
+            )));
+        }
+        table.openings += 1;
+        let opening = table.openings;
+        let session = earlier.map_or_else(|| Session::new(service, key, opening), Ok)?;
+        table
+            .entries
+            .insert(key.clone(), Entry { session, opening, next_epoch: 0, fetches: 0, partitions: BTreeSet::new() });
+        self.openings.push((key.clone(), opening));
+        self.registry = Some(Arc::clone(&service.share_sessions));
+        Ok(())
+    }
+}
+
+impl Drop for ShareSessions {
+    fn drop(&mut self) {
+        let Some(registry) = &self.registry else { return };
+        let mut table = lock(&registry.0);
+        for opening in &self.openings {
+            if table.is_current(opening) {
+                table.remove(&opening.0);
+            }
+        }
+    }
+}
+
+impl Table {
+    fn is_current(&self, (key, opening): &(Key, u64)) -> bool {
+        self.entries.get(key).is_some_and(|entry| entry.opening == *opening)
+    }
+
+    fn remove(&mut self, key: &Key) -> Option<Arc<Session>> {
+        let entry = self.entries.remove(key)?;
+        self.partitions -= entry.partitions.len();
+        Some(entry.session)
+    }
+
+    fn advance(&mut self, key: &Key, epoch: i32, fetch: Option<&ShareFetch>) -> Result<Entered, Rejection> {
+        let entry = self.entries.get_mut(key).ok_or_else(unknown)?;
+        if epoch != entry.next_epoch {
+            return Err(wrong_epoch(format!(
+                "the share session expects epoch {}, not {epoch}; open it again",
+                entry.next_epoch
+            )));
+        }
+        entry.next_epoch = epoch.checked_add(1).unwrap_or(1);
+        let session = Arc::clone(&entry.session);
+        let Some(fetch) = fetch else { return Ok(Entered { session, partitions: Vec::new() }) };
+        self.partitions -= entry.partitions.len();
+        entry.partitions.extend(&fetch.added);
+        fetch.forgotten.iter().for_each(|partition| _ = entry.partitions.remove(partition));
+        self.partitions += entry.partitions.len();
+        if entry.partitions.len() > SESSION_PARTITIONS_MAX || self.partitions > PARTITIONS_MAX {
+            self.remove(key);
+            return Err(over_limit(format!(
+                "a share session has at most {SESSION_PARTITIONS_MAX} partitions, and a node {PARTITIONS_MAX}; subscribe to fewer"
+            )));
+        }
+        let mut partitions: Vec<_> = entry.partitions.iter().copied().collect();
+        partitions.rotate_left(entry.fetches.checked_rem(entry.partitions.len()).unwrap_or(0));
+        entry.fetches = entry.fetches.wrapping_add(1);
+        Ok(Entered { session, partitions })
+    }
+}
+
+impl Session {
+    fn new(service: &Service, (group, member, _): &Key, opening: u64) -> Result<Arc<Self>, ApiError> {
+        // The number keeps the release of an earlier session from ending the locks of this one.
+        let worker = WorkerId::new(&format!("{member}/share-{opening}"))?;
+        let (router, shutdown) = (service.router.clone(), service.shutdown.clone());
+        Ok(Arc::new(Self { group: group.clone(), worker, visited: Mutex::default(), router, shutdown }))
+    }
+
+    /// Notes which partitions the session reads from now on.
+    pub(super) fn visit(&self, streams: Vec<(TopicPartition, OpenStream)>) {
+        let mut visited = lock(&self.visited);
+        visited.retain(|id, stream| stream.take().is_some() || self.router.is_open(*id));
+        visited.extend(streams.into_iter().map(|(id, stream)| (id, Some(stream))));
+    }
+
+    /// Releases all records. Where that fails, the locks have ended with their leader, or they expire.
+    pub(crate) fn release(&self) -> impl Future<Output = ()> + use<> {
+        let visited = std::mem::take(&mut *lock(&self.visited));
+        let handles: Vec<_> = visited.into_keys().filter_map(|id| self.router.open_partition(id)).collect();
+        let (group, command) = (self.group.clone(), Command::EndLocks { worker: self.worker.clone() });
+        async move {
+            join_all(handles.iter().map(|handle| handle.queues().ask(&group, command.clone()))).await;
+        }
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        // The stop of a node is no failure of its consumers, so it counts no attempt.
+        if !self.shutdown.is_requested() {
+            self.shutdown.spawn(self.shutdown.token().clone().run_until_cancelled_owned(self.release()));
+        }
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn unknown() -> Rejection {
+    Subject::UnknownShareSession.with(ApiError::invalid("the member has no share session on this node; open one"))
+}
+
+fn wrong_epoch(message: String) -> Rejection {
+    Subject::ShareSessionEpoch.with(ApiError::invalid(message))
+}
+
+fn over_limit(message: String) -> Rejection {
+    Subject::ShareSessionLimit.with(ApiError::new(ErrorCode::Overloaded, message))
+}
