@@ -1,7 +1,10 @@
 //! Tests of the Kafka front: a real server with real sockets and disks, requests written by hand, and a client of
 //! generated code that knows the protocol's schemas (see `docs/adr/095`).
 
+mod acl_filters;
+mod assignments;
 mod bad_input;
+mod bad_records;
 mod committed_readers;
 mod configs;
 mod deletions;
@@ -16,6 +19,8 @@ mod logins;
 mod looks;
 mod metadata;
 mod mutations;
+mod nearest;
+mod node_settings;
 mod permissions;
 mod quotas;
 mod records;

@@ -24,7 +24,7 @@ use crate::users::{self, TOPIC};
 const FIRST: PartitionId = PartitionId::new(0);
 
 /// An open transaction in partition 0.
-struct Open {
+pub(super) struct Open {
     nodes: Vec<harness::Client>,
     name: TransactionalId,
     producer: (ProducerId, i16),
@@ -32,7 +32,7 @@ struct Open {
 }
 
 impl Open {
-    fn begin(nodes: &[Fixture], name: &str) -> Self {
+    pub(super) fn begin(nodes: &[Fixture], name: &str) -> Self {
         let nodes = nodes.iter().map(|node| harness::Client::connect(node.address())).collect();
         let mut open = Self { nodes, name: text(name).into(), producer: Default::default(), sequence: 0 };
         let request = InitProducerIdRequest::default().with_transactional_id(Some(open.name.clone()));
@@ -47,7 +47,7 @@ impl Open {
         tokio::task::block_in_place(|| until_some("a node takes the request", || self.nodes.iter_mut().find_map(&call)))
     }
 
-    fn write(&mut self, records: usize) {
+    pub(super) fn write(&mut self, records: usize) {
         for _ in 0..records {
             let batch =
                 ValidBatch::check(sequenced(self.producer.0.0, self.producer.1, self.sequence), usize::MAX).unwrap();

@@ -48,14 +48,19 @@ impl Fixture {
 
     /// Starts three nodes with these settings.
     pub(crate) async fn three_with(settings: &[(&str, &str)]) -> [Self; 3] {
+        Self::three_each([settings; 3]).await
+    }
+
+    /// Starts three nodes, each with its own settings.
+    pub(crate) async fn three_each(settings: [&[(&str, &str)]; 3]) -> [Self; 3] {
         let free = || format!("127.0.0.1:{}", ports::free());
         let peers = [free(), free(), free()];
         let voters = peers.join(",");
-        let one = async |own: &str| {
-            Self::with(&[settings, &[("cluster.listen", own), ("cluster.first_voters", &voters)]].concat()).await
+        let one = async |own: usize| {
+            Self::with(&[settings[own], &[("cluster.listen", &peers[own]), ("cluster.first_voters", &voters)]].concat())
+                .await
         };
-        let [first, second, third] = peers.each_ref().map(String::as_str);
-        let (first, second, third) = tokio::join!(one(first), one(second), one(third));
+        let (first, second, third) = tokio::join!(one(0), one(1), one(2));
         [first, second, third]
     }
 

@@ -1,5 +1,6 @@
 //! Replicas: their disk usage, preferred leaders, and moves.
 
+use highwater_client::{AccessRule, Operation, ResourceKind};
 use highwater_kafka::api::Api;
 use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
@@ -12,8 +13,10 @@ use kafka_protocol::messages::{
 };
 
 use super::harness::{Client, Fixture, until_some, with_client};
+use super::permissions::log_in;
 use super::requests::name;
 use crate::batches::batch;
+use crate::users;
 
 const PREFERRED: i8 = 0;
 const UNCLEAN: i8 = 1;
@@ -43,7 +46,13 @@ fn codes(answer: &ElectLeadersResponse) -> Vec<i16> {
 }
 
 /// Moves a partition; returns the error code and message.
-fn reassign(client: &mut Client, version: i16, topic: &str, partition: i32, to: Option<&[i32]>) -> (i16, String) {
+pub(super) fn reassign(
+    client: &mut Client,
+    version: i16,
+    topic: &str,
+    partition: i32,
+    to: Option<&[i32]>,
+) -> (i16, String) {
     let nodes = to.map(|to| to.iter().copied().map(BrokerId).collect());
     let moved = ReassignablePartition::default().with_partition_index(partition).with_replicas(nodes);
     let topic = ReassignableTopic::default().with_name(name(topic)).with_partitions(vec![moved]);
@@ -57,7 +66,7 @@ fn reassign(client: &mut Client, version: i16, topic: &str, partition: i32, to: 
 }
 
 /// Returns the partitions that are moving.
-fn moving(client: &mut Client, topics: Named<'_>) -> Vec<OngoingPartitionReassignment> {
+pub(super) fn moving(client: &mut Client, topics: Named<'_>) -> Vec<OngoingPartitionReassignment> {
     let topic = |(topic, partitions): &(&str, &[i32])| {
         let asked = ListPartitionReassignmentsTopics::default().with_name(name(topic));
         asked.with_partition_indexes(partitions.to_vec())
@@ -70,13 +79,13 @@ fn moving(client: &mut Client, topics: Named<'_>) -> Vec<OngoingPartitionReassig
 }
 
 /// Returns the leader and the replicas of a partition.
-fn place(client: &mut Client, topic: &str, partition: usize) -> (i32, Vec<i32>) {
+pub(super) fn place(client: &mut Client, topic: &str, partition: usize) -> (i32, Vec<i32>) {
     let answer = client.metadata(12, topic);
     let found = &answer.topics[0].partitions[partition];
     (found.leader_id.0, found.replica_nodes.iter().map(|node| node.0).collect())
 }
 
-fn until(what: &str, mut holds: impl FnMut() -> bool) {
+pub(super) fn until(what: &str, mut holds: impl FnMut() -> bool) {
     until_some(what, || holds().then_some(()));
 }
 
@@ -187,8 +196,8 @@ async fn partitions_move_and_are_listed_while_they_do() {
             (0, &[1, 1], 39),
             (0, &[9], 39),
             (0, &[-1], 39),
-            (0, &[1, 2], 39),
-            // The number of replicas must match the topic's.
+            (0, &[1, 9], 39),
+            // These requests forbid another number of replicas.
             (1, &[1, 2], 38),
         ];
         for (version, target, code) in refused {
@@ -237,4 +246,22 @@ async fn partitions_move_and_are_listed_while_they_do() {
         assert_eq!(place(&mut client, "u", 0).1, from);
     };
     nodes[0].client(run).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn elections_and_moves_need_no_permission_for_the_topic() {
+    let fixture = Fixture::new().await;
+    let admin = users::create(fixture.server.address()).await;
+    let rule = AccessRule::allow("no-rule", Operation::Alter, ResourceKind::Cluster, "kafka-cluster");
+    admin.add_rules(vec![rule]).await.unwrap();
+    let run = |mut client: Client| {
+        let mut owner = client.another();
+        log_in(&mut owner, "admin");
+        owner.create("orders", 2);
+        log_in(&mut client, "no-rule");
+        assert_eq!(client.metadata(12, "orders").topics[0].error_code, 29);
+        ask(&mut client, Api::ElectLeaders, 2);
+        ask(&mut client, Api::AlterPartitionReassignments, 1);
+    };
+    fixture.client(run).await;
 }

@@ -1,7 +1,7 @@
 //! Creating, extending and deleting topics, with invalid and repeated names in requests.
 
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
-use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::{
     CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, FindCoordinatorRequest, MetadataRequest,
@@ -9,7 +9,9 @@ use kafka_protocol::messages::{
 use uuid::Uuid;
 
 use super::harness::{Client, text, with_client};
+use super::replicas::until;
 use super::requests::name;
+use crate::batches::batch;
 
 /// Creates topics; returns the name and the error code of each answer.
 fn create(client: &mut Client, names: &[&str]) -> Vec<(String, i16)> {
@@ -80,5 +82,23 @@ fn names_with_two_underscores_are_free_but_for_the_servers_own() {
         // Kafka's internal topics do not exist here, and an empty one would mislead clients.
         assert_eq!(client.metadata(9, "__consumer_offsets").topics[0].error_code, 3);
         assert_eq!(topics(&mut client), ["__debezium-heartbeat.shop", "__strimzi_canary"]);
+    });
+}
+
+#[test]
+fn a_retention_of_zero_empties_a_topic() {
+    with_client(|mut client| {
+        let limits = ["retention.ms", "retention.bytes"];
+        for limit in limits {
+            let settings = [(limit, "0"), ("segment.ms", "1"), ("remote.log.copy.disable", "false")];
+            let settings = settings.map(|(name, value)| {
+                CreatableTopicConfig::default().with_name(text(name)).with_value(Some(text(value)))
+            });
+            let topic = CreatableTopic::default().with_name(name(limit)).with_configs(settings.into());
+            let topics = vec![topic.with_num_partitions(1).with_replication_factor(1)];
+            assert_eq!(client.call(7, &CreateTopicsRequest::default().with_topics(topics)).topics[0].error_code, 0);
+            assert_eq!(client.produce(limit, 0, batch(&[b"brief"])), (0, 0));
+        }
+        until("the records are deleted", || limits.iter().all(|topic| client.find_offset(7, topic, 0, -2).0 == 1));
     });
 }
