@@ -67,7 +67,7 @@ impl Consumer {
         request.encode(&mut body, 1).unwrap();
         let group_end = usize::from(body[0].max(1));
         let (before, after) = body.split_at(group_end + usize::from(body[group_end].max(1)) + fixed_bytes);
-        self.client.frame(&[&head, before, if self.version == 2 { added } else { &[] }, after].concat());
+        self.client.frame(&[&head[..], before, if self.version == 2 { added } else { &[] }, after].concat());
         self.epoch += 1;
     }
 
