@@ -1,8 +1,9 @@
 //! Stream groups: the members of a group share the partitions of topics, and the group keeps a committed offset for
 //! each.
 //!
-//! One engine serves two protocols: Kafka's classic protocol, where the leader of the stream group assigns partitions,
-//! and the session of our own API, where the server does.
+//! One engine serves three protocols: Kafka's classic protocol, where the leader of the stream group assigns partitions;
+//! the session of our own API, where the server does; and Kafka's consumer protocol, where the server does so without join
+//! rounds. A group with members of the third is called incremental.
 //!
 //! Owns two parts that must not be confused:
 //! - the durable [`GroupsImage`]: the state that the committed [records](record) build, on every replica of a
@@ -28,6 +29,7 @@
 pub mod assignor;
 mod columns;
 pub mod command;
+pub mod consumer_protocol;
 pub mod ids;
 pub mod image;
 pub mod limits;
@@ -37,14 +39,14 @@ pub mod outbox;
 pub mod record;
 pub mod sessions;
 
-pub use assignor::Assignor;
+pub use assignor::{Assignor, ServerAssignor};
 pub use command::{Answer, Command, Context, Decision, Reply};
 pub use ids::{
     ClientHost, ClientId, GenerationId, GroupId, IdError, InstanceId, MemberId, Moment, ProtocolName, ProtocolType,
-    Ticket,
+    RackId, Ticket,
 };
 pub use image::{Group, GroupsImage};
-pub use member::{Assignment, Client, Member, Protocol};
+pub use member::{Assignment, Client, Interest, Member, Progress, Protocol};
 pub use offsets::{CommittedOffset, OffsetTable};
 pub use outbox::Outbox;
 pub use record::{DecodeError, GroupRecord};

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use highwater_groups::stream::record::{self, Generation};
 use highwater_groups::stream::{
     Assignment, Client, ClientHost, ClientId, CommittedOffset, GenerationId, GroupId, GroupRecord, GroupsImage,
-    InstanceId, Member, MemberId, Protocol, ProtocolName, ProtocolType,
+    InstanceId, Interest, Member, MemberId, Progress, Protocol, ProtocolName, ProtocolType, RackId, ServerAssignor,
 };
 use highwater_types::{LeaderEpoch, LogIndex, Offset, PartitionId, Timestamp, TopicId, TopicPartition};
 
@@ -34,6 +34,8 @@ fn member(id: &str) -> Member {
         subscription: None,
         owned: Vec::new(),
         assignment: Assignment::default(),
+        interest: Interest::default(),
+        progress: Progress::default(),
     }
 }
 
@@ -172,6 +174,28 @@ fn optional_fields_have_the_bytes_of_format_1() {
 }
 
 #[test]
+fn records_of_incremental_groups_have_the_bytes_of_format_1() {
+    let (group, generation, earlier) = (GroupId::new("mail").unwrap(), GenerationId::new(5), GenerationId::new(3));
+    let interest = Interest {
+        topics: vec!["orders".to_owned()],
+        pattern: Some("re.*".to_owned()),
+        assignor: Some(ServerAssignor::Uniform),
+        rack: RackId::new("east").ok(),
+    };
+    let progress =
+        Progress { epoch: Some(generation), previous_epoch: Some(earlier), held_since: [(at(1, 7), earlier)].into() };
+    let records = vec![
+        GroupRecord::GenerationRaised { group: group.clone(), generation, protocol: ProtocolName::new("uniform").ok() },
+        GroupRecord::MemberChanged {
+            group,
+            member: Member { interest, progress, protocols: Vec::new(), ..static_member() },
+        },
+    ];
+    let fixture = ("incremental", include_str!("fixtures/v1/incremental.hex"));
+    check_bytes(fixture, records.clone(), &record::encode(&records), record::decode);
+}
+
+#[test]
 fn what_was_replayed_is_not_replayed_again() {
     let (mut once, mut twice) = (image(), image());
     assert!(
@@ -189,8 +213,8 @@ fn what_was_replayed_is_not_replayed_again() {
 
 #[test]
 fn unknown_and_damaged_data_is_refused() {
-    // Format 1, one record of two bytes, whose only field has the number 15 and no content.
-    check_refused_records(RECORDS, &records(), &[1, 0x0A, 2, 0x7A, 0], record::decode);
+    // Format 1, one record of three bytes, whose only field has the number 100 and no content.
+    check_refused_records(RECORDS, &records(), &[1, 0x0A, 3, 0xA2, 6, 0], record::decode);
     check_refused_formats(IMAGE, GroupsImage::from_bytes);
     for damaged in damaged(RECORDS) {
         let _ = record::decode(&damaged);

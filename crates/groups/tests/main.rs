@@ -4,6 +4,7 @@
 mod coordinator;
 mod format_checks;
 mod formats;
+mod incremental_model;
 mod model;
 mod queue_backlog;
 mod queue_formats;

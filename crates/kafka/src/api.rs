@@ -59,9 +59,9 @@ apis! {
     /// Lists the nodes, the topics, and the leaders of their partitions.
     Metadata = 3, 0..=13, flexible from 9;
     /// Commits the offsets of a consumer group.
-    OffsetCommit = 8, 2..=8, flexible from 8;
+    OffsetCommit = 8, 2..=10, flexible from 8;
     /// Returns the committed offsets of a consumer group.
-    OffsetFetch = 9, 1..=8, flexible from 6;
+    OffsetFetch = 9, 1..=10, flexible from 6;
     /// Finds the coordinator of a consumer group.
     FindCoordinator = 10, 0..=4, flexible from 3;
     /// Joins a consumer group.
@@ -146,6 +146,10 @@ apis! {
     DescribeTransactions = 65, 0..=0, flexible from 0;
     /// Lists transactional ids.
     ListTransactions = 66, 0..=1, flexible from 0;
+    /// Joins a group of the consumer protocol, stays in it, or leaves it.
+    ConsumerGroupHeartbeat = 68, 0..=1, flexible from 0;
+    /// Describes groups of the consumer protocol.
+    ConsumerGroupDescribe = 69, 0..=1, flexible from 0;
     /// Lists the resources with settings.
     ListConfigResources = 74, 0..=1, flexible from 0;
     /// Lists the leaders and replicas of partitions, in pages.

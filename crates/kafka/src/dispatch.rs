@@ -64,6 +64,8 @@ fn answer<'a>(call: Call, context: &'a Context, sessions: &'a mut Sessions) -> A
         Api::LeaveGroup => Box::pin(groups::leave::answer(call, context)),
         Api::SyncGroup => Box::pin(groups::sync::answer(call, context)),
         Api::DescribeGroups => Box::pin(groups::describe::answer(call, context)),
+        Api::ConsumerGroupHeartbeat => Box::pin(groups::consumer_heartbeat::answer(call, context)),
+        Api::ConsumerGroupDescribe => Box::pin(groups::consumer_describe::answer(call, context)),
         Api::ListGroups => Box::pin(groups::list::answer(call, context)),
         Api::DeleteGroups => Box::pin(groups::delete::answer(call, context)),
         Api::OffsetDelete => Box::pin(groups::offset_delete::answer(call, context)),

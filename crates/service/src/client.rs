@@ -10,6 +10,7 @@ mod calls;
 mod classic_groups;
 mod classic_offsets;
 mod cluster;
+mod consumer_groups;
 mod fetch;
 mod group_settings;
 mod logs;
@@ -34,7 +35,7 @@ use highwater_types::{Operation, ResourceKind};
 
 pub use self::append::{Append, LogStart, PendingBatch, Queued, Received, StoredBatch};
 pub use self::classic_groups::LeftMembers;
-pub use self::classic_offsets::{GroupCommit, GroupOffset, GroupOffsets, InTransaction};
+pub use self::classic_offsets::{GroupCommit, GroupFetch, GroupOffset, GroupOffsets, InTransaction, OffsetTopics};
 pub use self::fetch::{Fetch, FetchPartition, FetchTopic, Fetched};
 pub use self::logs::{FoundOffset, KnownProducer, LedPartition};
 pub use self::messages::ReadableTopic;

@@ -1,16 +1,18 @@
 //! Stream groups: the sessions of their members, and the requests of operators.
 //!
 //! Owns: the mapping between names and ids, and finding the coordinator of a stream group. A member's stream is in
-//! `session`; the classic protocol, in which a member assigns the partitions, is in `classic` and `coordinator`.
+//! `session`; Kafka's two protocols are in `classic` and `consumers`, and `coordinator` sends their requests.
 //!
 //! Never: decides about a stream group; its coordinator does.
 
 pub(crate) mod classic;
+pub(crate) mod consumers;
 mod coordinator;
 mod describe;
 mod lag;
 mod list;
 mod offsets;
+mod patterns;
 mod seek;
 mod session;
 
@@ -22,6 +24,7 @@ use prost::Message;
 
 pub(crate) use self::coordinator::CoordinatedGroup;
 pub(crate) use self::lag::GroupLag;
+pub(crate) use self::patterns::Patterns;
 pub(crate) use self::session::MemberClaims;
 use super::error::{ApiError, Result};
 use super::{Service, coordinators};

@@ -23,7 +23,6 @@ mod answers;
 mod append;
 mod audit;
 mod client;
-mod consumer_protocol;
 mod convert;
 mod coordinators;
 mod error;
@@ -62,9 +61,9 @@ pub mod webhooks;
 
 pub use answers::{Answer, COPIED_BELOW_BYTES, Requests, cancelled, connection_broke};
 pub use client::{
-    Append, Client, Decoded, Fetch, FetchPartition, FetchTopic, Fetched, FoundOffset, GroupCommit, GroupOffset,
-    GroupOffsets, InTransaction, KnownProducer, LedPartition, LeftMembers, LogStart, PendingBatch, Queued,
-    ReadableTopic, Received, StoredBatch,
+    Append, Client, Decoded, Fetch, FetchPartition, FetchTopic, Fetched, FoundOffset, GroupCommit, GroupFetch,
+    GroupOffset, GroupOffsets, InTransaction, KnownProducer, LedPartition, LeftMembers, LogStart, OffsetTopics,
+    PendingBatch, Queued, ReadableTopic, Received, StoredBatch,
 };
 pub use error::{ApiError, Result};
 pub use fetch::{FetchSession, FetchedPartition, ReaderRack};
@@ -72,6 +71,7 @@ pub use groups::classic::{
     Generation, GroupMember, GroupMembers, GroupOverview, JoinGroup, JoinOutcome, MemberAssignment, MemberIds,
     Membership, SyncGroup,
 };
+pub use groups::consumers::{ConsumerGroup, ConsumerHeartbeat, ConsumerMember, ConsumerState, NamedPartitions};
 pub use guest::{Guest, ScramLogin};
 pub use highwater_broker::queues::check_header;
 pub use host::{Host, Running, ServiceOptions};

@@ -7,7 +7,7 @@ use crate::ApiError;
 pub type ByTopic<T> = Vec<(String, Vec<T>)>;
 
 /// The result for each partition of a request, with the partition's number, in the order of the request.
-pub type PartitionResults<T> = ByTopic<(i32, Result<T, Rejection>)>;
+pub type PartitionResults<T, Topic = String> = Vec<(Topic, Vec<(i32, Result<T, Rejection>)>)>;
 
 /// An error, with the part of the request that it concerns.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -48,6 +48,18 @@ pub enum Subject {
     ShareSessionEpoch,
     /// The share session, for which the node has no room.
     ShareSessionLimit,
+    /// The epoch of the member, which has to join again.
+    FencedEpoch,
+    /// The instance id, which another member still has.
+    InstanceInUse,
+    /// The assignor, which is unknown.
+    Assignor,
+    /// The epoch of the member, which may try again with its newest one.
+    StaleEpoch,
+    /// The regular expression, which is invalid.
+    Pattern,
+    /// The kind of request, which not every node knows yet.
+    Feature,
     /// The session timeout, which is out of bounds.
     SessionTimeout,
     /// The text that is attached to an offset, which is too long.

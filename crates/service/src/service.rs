@@ -85,6 +85,7 @@ pub(crate) struct Shared {
     pub(crate) leaders: forward::KnownLeaders,
     /// The members of consumer groups that streams of this node serve.
     pub(crate) member_claims: groups::MemberClaims,
+    pub(crate) patterns: groups::Patterns,
     pub(crate) partition_chooser: produce::PartitionChooser,
     traces: Traces,
     pub(crate) logins: login::Logins,
@@ -126,6 +127,7 @@ impl Shared {
             nodes: forward::Nodes::new(node.tls().connector(Port::GRPC), node.peers().clone(), node.router().clone()),
             leaders: forward::KnownLeaders::default(),
             member_claims: groups::MemberClaims::default(),
+            patterns: groups::Patterns::default(),
             partition_chooser: produce::PartitionChooser::default(),
             logins: login::Logins::new(options.login),
             usage: quotas::Usage::default(),

@@ -41,15 +41,18 @@ impl Refusable for Request {
         }
         // Only the sync of the member that assigns partitions carries assignments.
         let is_plain_sync = matches!(&self.command, Command::Sync(sync) if sync.assignments.is_empty());
+        // Members must stay alive while the disk is full, and a heartbeat without news rarely leads to a record.
+        let is_plain_heartbeat = matches!(&self.command, Command::ConsumerHeartbeat(heartbeat) if heartbeat.is_plain());
         let is_question = matches!(
             self.command,
             Command::Heartbeat { .. }
+                | Command::CheckEpoch { .. }
                 | Command::FetchOffsets { .. }
                 | Command::DescribeGroup { .. }
                 | Command::ListGroups { .. }
         );
         // The engine has to know changes of topics even if their records find no space.
-        self.reply.is_some() && !is_plain_sync && !is_question
+        self.reply.is_some() && !is_plain_sync && !is_plain_heartbeat && !is_question
     }
 
     fn refuse(self, refusal: Refusal) {
@@ -206,7 +209,7 @@ impl Record for GroupRecord {
     fn weight_bytes(&self) -> usize {
         const HEAD: usize = 64;
         HEAD + match self {
-            Self::GenerationStarted(started) => started.members.iter().map(|member| member.weight_bytes()).sum(),
+            Self::GenerationStarted(started) => started.members.iter().map(|member| member.record_bytes()).sum(),
             Self::Assigned { assignments, .. } => assignments.iter().map(|(_, bytes)| HEAD + bytes.len()).sum(),
             Self::OffsetsCommitted { offsets, .. }
             | Self::OffsetsBegun { offsets, .. }
@@ -220,8 +223,11 @@ impl Record for GroupRecord {
             Self::Share(record) => record.weight_bytes(),
             Self::TransactionEnded { transaction, .. } => transaction.id.as_str().len(),
             Self::MembersRemoved { members, .. } => members.len() * HEAD,
-            Self::MemberReplaced { member, .. } => member.weight_bytes(),
-            Self::GroupDeleted { .. } | Self::GroupExpired { .. } | Self::TopicDeleted { .. } => 0,
+            Self::MemberReplaced { member, .. } | Self::MemberChanged { member, .. } => member.record_bytes(),
+            Self::GenerationRaised { .. }
+            | Self::GroupDeleted { .. }
+            | Self::GroupExpired { .. }
+            | Self::TopicDeleted { .. } => 0,
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use highwater_groups::stream::{Answer, Command, GroupId, GroupsImage};
+use highwater_groups::stream::{Answer, Command, GroupId, GroupsImage, MemberId};
 use highwater_groups::transaction::{self, TransactionError, TransactionalId};
 use highwater_storage::Log;
 use highwater_types::TopicPartition;
@@ -68,6 +68,11 @@ impl CoordinatorHandle {
     /// Returns the partitions whose offset in a group waits for the end of a transaction.
     pub fn unstable_offsets(&self, group: &GroupId) -> BTreeSet<TopicPartition> {
         self.image.lock().unstable_offsets(group).collect()
+    }
+
+    /// Returns the regular expression with which a member has subscribed, according to the committed records.
+    pub fn pattern_of(&self, group: &GroupId, member: &MemberId) -> Option<String> {
+        self.image.lock().group(group)?.members.iter().find(|known| known.id == *member)?.interest.pattern.clone()
     }
 
     /// Confirms that this node still leads, so that the caller can trust what it reads here.

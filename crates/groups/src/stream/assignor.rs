@@ -23,7 +23,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use highwater_types::{PartitionId, TopicId, TopicPartition, names};
+use highwater_types::{PartitionId, TopicId, TopicPartition, codes, names};
 
 use crate::planted::{Bug, is_planted};
 
@@ -76,6 +76,28 @@ impl Assignor {
         };
         given.iter_mut().for_each(|partitions| partitions.sort_unstable());
         given
+    }
+}
+
+/// An assignor that members of Kafka's consumer protocol can name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ServerAssignor {
+    /// The same as [`Assignor::Sticky`].
+    Uniform,
+    /// The same as [`Assignor::Range`].
+    Range,
+}
+
+names! { ServerAssignor { Uniform = "uniform", Range = "range", } }
+codes! { ServerAssignor { Uniform = 0, Range = 1 } }
+
+impl ServerAssignor {
+    /// Returns the sorted partitions of each reader. Nothing is withheld.
+    pub(crate) fn target(self, readers: &[Reader<'_>], counts: &BTreeMap<TopicId, u32>) -> Vec<Vec<TopicPartition>> {
+        match self {
+            Self::Uniform => Assignor::Sticky.target(readers, counts),
+            Self::Range => Assignor::Range.target(readers, counts),
+        }
     }
 }
 

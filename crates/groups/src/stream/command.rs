@@ -2,6 +2,7 @@
 //! `error`.
 
 mod answer;
+mod consumer;
 mod error;
 
 use bytes::Bytes;
@@ -15,6 +16,7 @@ pub use answer::{
     Answer, Committed, Decision, Description, GroupState, Joined, JoinedMember, Left, Listing, MemberDescription,
     Refused, Reply, Synced,
 };
+pub use consumer::{ConsumerAnswer, ConsumerChanges, ConsumerError, ConsumerHeartbeat};
 pub use error::{
     CommitError, DeleteGroupError, DeleteOffsetsError, DescribeError, FenceError, FetchError, HeartbeatError,
     InvalidJoin, JoinError, LeaveError, MemberError, OffsetError, SeekError, SyncError,
@@ -44,6 +46,15 @@ pub enum Command {
     Sync(SyncGroup),
     /// Keeps a member alive.
     Heartbeat {
+        /// The stream group.
+        group: GroupId,
+        /// The member.
+        by: Identity,
+    },
+    /// Joins an incremental group, stays in it, or leaves it.
+    ConsumerHeartbeat(ConsumerHeartbeat),
+    /// Checks that a member of an incremental group knows its epoch.
+    CheckEpoch {
         /// The stream group.
         group: GroupId,
         /// The member.
@@ -81,7 +92,7 @@ pub enum Command {
     },
     /// Lists the stream groups.
     ListGroups {
-        /// The states to include; empty selects all.
+        /// The states to include, in classic terms; empty selects all.
         states: Vec<GroupState>,
     },
     /// Deletes a stream group without members, and its offsets.

@@ -89,7 +89,7 @@ checked_text! {
 }
 
 checked_text! {
-    /// The id of a member, valid as long as it is in the stream group. The server creates it, never a client.
+    /// The id of a member, valid as long as it is in the stream group. Only in the consumer protocol does a client choose it.
     MemberId, "member id", 1..=limits::MEMBER_ID_BYTES_MAX
 }
 
@@ -118,6 +118,11 @@ checked_text! {
     ClientHost, "client host", 0..=limits::CLIENT_TEXT_BYTES_MAX
 }
 
+checked_text! {
+    /// The rack that a client names.
+    RackId, "rack", 1..=limits::CLIENT_TEXT_BYTES_MAX
+}
+
 impl MemberId {
     /// Creates the id of a new member: the name that it gives itself, and 128 random bits that cannot be guessed.
     #[must_use]
@@ -129,6 +134,25 @@ impl MemberId {
 
 impl ProtocolType {
     const SESSION: &'static str = "highwater";
+    const INCREMENTAL: &'static str = "consumer-incremental";
+
+    /// Returns the type of stream groups of Kafka's consumers that all speak the classic protocol.
+    #[must_use]
+    pub fn consumers() -> Self {
+        Self(Arc::from(super::consumer_protocol::CONSUMERS))
+    }
+
+    /// Returns the type of stream groups with members of Kafka's consumer protocol. No request may name it.
+    #[must_use]
+    pub fn incremental() -> Self {
+        Self(Arc::from(Self::INCREMENTAL))
+    }
+
+    /// Returns whether this is [`ProtocolType::incremental`].
+    #[must_use]
+    pub fn is_incremental(&self) -> bool {
+        &*self.0 == Self::INCREMENTAL
+    }
 
     /// Returns the type of stream groups whose partitions the server assigns. Their protocols are the names of
     /// assignors.
@@ -164,6 +188,13 @@ number! {
 }
 
 impl GenerationId {
+    /// The epoch with which a member of the consumer protocol joins.
+    pub const JOINING: Self = Self(0);
+    /// The epoch with which it leaves.
+    pub const LEAVING: Self = Self(-1);
+    /// The epoch of a static member that has stopped, and keeps its partitions for its successor.
+    pub const AWAY: Self = Self(-2);
+
     /// Returns the next generation. The number saturates after two thousand million rebalances.
     #[must_use]
     pub const fn next(self) -> Self {

@@ -82,6 +82,13 @@ impl Group {
         }
     }
 
+    fn put(&mut self, new: &Member) {
+        match self.members.iter_mut().find(|member| member.id == new.id) {
+            Some(member) => member.clone_from(new),
+            None => self.members.push(new.clone()),
+        }
+    }
+
     fn replace(&mut self, old: &MemberId, new: &Member) {
         // The new id matches as well, because a second replay finds the member already renamed.
         if let Some(member) = self.members.iter_mut().find(|member| member.id == *old || member.id == new.id) {
@@ -172,6 +179,12 @@ impl GroupsImage {
                     group.assign(assignments);
                 }
             }),
+            GroupRecord::GenerationRaised { group, generation, protocol } => self.change(group, |group| {
+                if group.generation <= *generation {
+                    (group.generation, group.protocol) = (*generation, protocol.clone());
+                }
+            }),
+            GroupRecord::MemberChanged { group, member } => self.change(group, |group| group.put(member)),
             GroupRecord::MembersRemoved { group, members } => {
                 self.change(group, |group| group.remove_members(members));
             }

@@ -62,6 +62,12 @@ pub const REBALANCE_TIMEOUT_MS_MIN: u32 = 1_000;
 /// then.
 pub const NEW_MEMBER_WAIT_MS: u64 = 5 * 60 * 1_000;
 
+/// The shortest heartbeat interval of a member that waits for partitions, in milliseconds.
+pub const WAITING_INTERVAL_MS_MIN: u32 = 100;
+
+/// An incremental group pauses between two assignments: one millisecond for this many partitions and subscribed topics.
+pub const ASSIGNED_PER_MS: usize = 200;
+
 /// The time that sessions keep a stream group without members, in milliseconds. Within this time the image usually
 /// catches up.
 pub const SETTLE_MS: u64 = 1_000;

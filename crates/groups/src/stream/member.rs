@@ -2,12 +2,16 @@
 //!
 //! Never: holds deadlines or waiting requests. These are volatile and belong to `sessions`.
 
+mod incremental;
+
 use bytes::Bytes;
 use highwater_types::wire::{DecodeError, Fields, Raw, Value, malformed, put, put_bytes};
 use highwater_types::{TopicId, TopicPartition, message};
 
 use super::columns::{by_topic, topic_ids};
-use super::ids::{ClientHost, ClientId, InstanceId, MemberId, ProtocolName};
+use super::ids::{ClientHost, ClientId, GenerationId, InstanceId, MemberId, ProtocolName};
+
+pub use incremental::{Interest, Progress};
 
 /// An assignment protocol that a member offers, with the member's metadata for the assignor.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -87,25 +91,53 @@ pub struct Member {
     pub session_timeout_ms: u32,
     /// The time in which it has to join again in a rebalance, in milliseconds.
     pub rebalance_timeout_ms: u32,
-    /// The protocols that it offers, the preferred one first.
+    /// The protocols that it offers, the preferred one first. A member of the consumer protocol has none.
     pub protocols: Vec<Protocol>,
     /// The topics that it reads, sorted; `None` when the server cannot read its metadata.
     pub subscription: Option<Vec<TopicId>>,
     /// The partitions that it held when it last joined, and may hold until it has released them. Only used where the
-    /// server assigns.
+    /// server assigns. In an incremental group: those that were revoked from it, and that it has not released.
     pub owned: Vec<TopicPartition>,
     /// Its assignment.
     pub assignment: Assignment,
+    /// What it asks of an incremental group.
+    pub interest: Interest,
+    /// How far it has followed an incremental group.
+    pub progress: Progress,
 }
 
 message! {
     Member {
         id = 1, instance = 2, client, session_timeout_ms = 5, rebalance_timeout_ms = 6, protocols = 7,
-        subscription = 8 with topic_ids, owned = 9 with by_topic, assignment,
+        subscription = 8 with topic_ids, owned = 9 with by_topic, assignment, interest = 12, progress = 13,
     }
 }
 
 impl Member {
+    /// Returns a member that has said nothing about itself but who it is.
+    #[must_use]
+    pub fn new(id: MemberId, instance: Option<InstanceId>, client: Client) -> Self {
+        Self {
+            id,
+            instance,
+            client,
+            session_timeout_ms: 0,
+            rebalance_timeout_ms: 0,
+            protocols: Vec::new(),
+            subscription: None,
+            owned: Vec::new(),
+            assignment: Assignment::default(),
+            interest: Interest::default(),
+            progress: Progress::default(),
+        }
+    }
+
+    /// Returns about how many bytes it takes in a record.
+    #[must_use]
+    pub fn record_bytes(&self) -> usize {
+        self.weight_bytes() + self.progress.held_since.len() * 32
+    }
+
     /// Returns the size in bytes that counts towards the caps on members.
     #[must_use]
     pub fn weight_bytes(&self) -> usize {
@@ -114,6 +146,7 @@ impl Member {
         let texts = [self.id.as_str().len(), self.client.id.as_str().len(), self.client.host.as_str().len()];
         protocols.sum::<usize>()
             + topics
+            + self.interest.weight_bytes()
             + self.owned.len() * size_of::<TopicPartition>()
             + texts.into_iter().sum::<usize>()
             + self.instance.as_ref().map_or(0, |instance| instance.as_str().len())
@@ -136,6 +169,30 @@ impl Member {
     #[must_use]
     pub fn offers(&self, name: &ProtocolName) -> bool {
         self.protocols.iter().any(|protocol| protocol.name == *name)
+    }
+
+    /// Returns whether it joins and syncs, unlike a member of the consumer protocol.
+    pub(crate) fn is_classic(&self) -> bool {
+        !self.protocols.is_empty()
+    }
+
+    pub(crate) fn is_away(&self) -> bool {
+        self.progress.epoch == Some(GenerationId::AWAY)
+    }
+
+    /// Returns whether it is in a generation of an incremental group, and has nothing to release.
+    pub(crate) fn has_reached(&self, generation: GenerationId) -> bool {
+        self.progress.epoch == Some(generation) && self.owned.is_empty()
+    }
+
+    /// Returns the topics that it is known to read, sorted.
+    pub(crate) fn topics(&self) -> &[TopicId] {
+        self.subscription.as_deref().unwrap_or_default()
+    }
+
+    /// Forgets its assignment, and all that remains from the time when its group was incremental.
+    pub(crate) fn await_leader(&mut self) {
+        (self.assignment, self.owned, self.interest, self.progress) = Default::default();
     }
 
     /// Returns whether the server assigned a partition to it.

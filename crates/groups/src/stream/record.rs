@@ -53,6 +53,22 @@ pub enum GroupRecord {
         /// The member as it is now. It keeps its place in the order of members, and remains the leader if it was.
         member: Member,
     },
+    /// An incremental group starts a new generation. Its members stay in their epochs.
+    GenerationRaised {
+        /// The stream group.
+        group: GroupId,
+        /// The generation.
+        generation: GenerationId,
+        /// The assignor that computed its targets.
+        protocol: Option<ProtocolName>,
+    },
+    /// A member joined an incremental group, or changed.
+    MemberChanged {
+        /// The stream group.
+        group: GroupId,
+        /// The member as it is now.
+        member: Member,
+    },
     /// The stream group starts reading at these offsets, except where it has a committed offset at this place in the
     /// log.
     OffsetsBegun {
@@ -169,6 +185,8 @@ oneof! {
         TransactionChanged { id = 1, status = 2 } = 12,
         OffsetsPending { group = 1, committed_at = 2, offsets = 3 with offsets_of_record, transaction = 4 } = 13,
         TransactionEnded { transaction = 1, is_commit = 2 } = 14,
+        GenerationRaised { group = 1, generation = 2, protocol = 3 } = 15,
+        MemberChanged { group = 1, member = 2 } = 16,
         Share(record) = 20,
     }
 }
@@ -208,6 +226,10 @@ impl fmt::Display for GroupRecord {
                     .try_for_each(|(member, bytes)| write!(f, " {member}={}", Assignment::Opaque(bytes.clone())))
             }
             Self::MembersRemoved { group, members } => write!(f, "members-removed group={group}{}", Words(members)),
+            Self::GenerationRaised { group, generation, .. } => {
+                write!(f, "generation-raised group={group} generation={generation}")
+            }
+            Self::MemberChanged { group, member } => write!(f, "member-changed group={group} {member}"),
             Self::MemberReplaced { group, old, member } => {
                 write!(f, "member-replaced group={group} old={old} new={member}")
             }
@@ -261,6 +283,7 @@ impl fmt::Display for Generation {
 impl fmt::Display for Member {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.id.fmt(f)?;
+        self.progress.epoch.map_or(Ok(()), |epoch| write!(f, "@{epoch}"))?;
         match &self.assignment {
             Assignment::Opaque(bytes) if bytes.is_empty() => Ok(()),
             Assignment::Partitions(partitions) if partitions.is_empty() => Ok(()),

@@ -19,6 +19,7 @@
 mod config;
 mod expiry;
 mod groups;
+mod incremental;
 mod join;
 mod live;
 mod member;
@@ -31,7 +32,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_types::TopicId;
 
-use super::command::{Answer, Command, Context, Decision};
+use super::command::{Answer, Command, Context, Decision, JoinError};
 use super::ids::{GenerationId, GroupId, Moment, Ticket};
 use super::image::GroupsImage;
 use super::limits;
@@ -83,6 +84,10 @@ impl Sessions {
             Command::Join(command) => self.join(image, &mut step, ticket, command),
             Command::Sync(command) => self.sync(&mut step, ticket, command),
             Command::Heartbeat { group, by } => self.heartbeat(&mut step, ticket, &group, &by),
+            Command::ConsumerHeartbeat(command) => self.consumer_heartbeat(image, &mut step, ticket, command),
+            Command::CheckEpoch { group, by } => {
+                step.answer(ticket, Answer::Epoch(self.check_epoch(image, &group, &by)))
+            }
             Command::Leave { group, members } => self.leave(&mut step, ticket, &group, members),
             Command::CommitOffsets(command) => self.commit(image, &mut step, ticket, command, None),
             Command::CommitInTransaction(command, within) => {
@@ -158,6 +163,18 @@ impl Sessions {
         self.live.entry(id.clone()).or_insert_with(|| LiveGroup::load(id.clone(), image, floor))
     }
 
+    /// Does the same for a member that joins, unless that creates one stream group too many.
+    fn make_live_within_cap(&mut self, image: &GroupsImage, id: &GroupId) -> Result<&mut LiveGroup, JoinError> {
+        match self.knows(image, id) || self.live.len().max(image.len()) < limits::COORDINATOR_GROUPS_MAX {
+            true => Ok(self.make_live(image, id)),
+            false => Err(JoinError::TooManyGroups),
+        }
+    }
+
+    fn knows(&self, image: &GroupsImage, id: &GroupId) -> bool {
+        self.live.contains_key(id) || image.group(id).is_some()
+    }
+
     /// Updates the timer of a stream group.
     fn reschedule(&mut self, id: &GroupId) {
         let Some(group) = self.live.get_mut(id) else { return };
@@ -173,8 +190,10 @@ impl Sessions {
     fn rebalance_readers_of(&mut self, step: &mut Step<'_>, topic: TopicId) {
         let concerned = self.live.values().filter(|group| group.is_assigned_by_server_for(topic));
         for id in concerned.map(|group| group.id.clone()).collect::<Vec<_>>() {
-            if let Some(group) = self.live.get_mut(&id) {
-                rebalance::begin(group, step);
+            match self.live.get_mut(&id) {
+                Some(group) if group.is_incremental() => group.incremental.note(incremental::Change::Topics),
+                Some(group) => rebalance::begin(group, step),
+                None => {}
             }
             self.reschedule(&id);
         }

@@ -31,7 +31,8 @@ impl Coordinator {
     fn with_context<T>(&mut self, run: impl FnOnce(&mut Sessions, &GroupsImage, &Context<'_>) -> T) -> T {
         let (wall, now) = (self.wall(), Moment::new(self.now_ms));
         let partitions = |topic| self.topics.get(&topic).copied().unwrap_or(0);
-        let context = Context { now, wall, nonce: self.tickets.into(), partitions: &partitions, topic_id: &|_| None };
+        let topic_id = |name: &str| Some(crate::script::parse::topic(name)).filter(|topic| partitions(*topic) > 0);
+        let context = Context { now, wall, nonce: self.tickets.into(), partitions: &partitions, topic_id: &topic_id };
         let sessions = self.sessions.get_or_insert_with(|| Sessions::new(self.config, &self.image, &context));
         run(sessions, &self.image, &context)
     }

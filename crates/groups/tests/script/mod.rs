@@ -1,6 +1,6 @@
 //! A coordinator, driven by lines of text.
 
-mod parse;
+pub(crate) mod parse;
 pub(crate) mod print;
 
 use std::fmt::Write as _;

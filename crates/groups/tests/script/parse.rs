@@ -2,11 +2,12 @@
 
 use bytes::Bytes;
 use highwater_groups::stream::command::{
-    CommitOffsets, GroupState, Identity, JoinGroup, Leaver, NewOffset, SeekOffsets, SyncGroup,
+    CommitOffsets, ConsumerChanges, ConsumerHeartbeat, GroupState, Identity, JoinGroup, Leaver, NewOffset, SeekOffsets,
+    SyncGroup,
 };
 use highwater_groups::stream::{
     Client, ClientHost, ClientId, Command, GenerationId, GroupId, InstanceId, MemberId, Protocol, ProtocolName,
-    ProtocolType,
+    ProtocolType, ServerAssignor, consumer_protocol,
 };
 use highwater_types::{LeaderEpoch, Offset, PartitionId, TopicId, TopicPartition};
 
@@ -60,8 +61,19 @@ impl Words {
         member.map(|member| Identity { member, instance, generation })
     }
 
+    fn client(&mut self) -> Client {
+        Client {
+            id: ClientId::new(&self.take("client").unwrap_or_default()).unwrap(),
+            host: ClientHost::new("10.0.0.1").unwrap(),
+        }
+    }
+
+    fn list(&mut self, key: &str) -> Option<Vec<String>> {
+        self.take(key).map(|text| text.split_terminator(',').map(str::to_owned).collect())
+    }
+
     fn partitions(&mut self, key: &str) -> Option<Vec<TopicPartition>> {
-        self.take(key).map(|text| text.split(',').filter(|text| !text.is_empty()).map(partition).collect())
+        self.list(key).map(|texts| texts.iter().map(|text| partition(text)).collect())
     }
 
     /// Parses the remaining pairs as offsets by partition: `orders-0=10@3:text`.
@@ -113,12 +125,15 @@ fn protocols(text: &str) -> Vec<Protocol> {
 
 fn join(words: &mut Words) -> JoinGroup {
     let is_session = words.take("session").is_some();
-    let client = words.take("client").unwrap_or_default();
+    let mut protocols = protocols(&words.take("protocols").unwrap_or_else(|| "range".to_owned()));
+    if let Some(topic) = words.take("topics") {
+        protocols[0].metadata = metadata(topic, &words.partitions("owned").unwrap_or_default());
+    }
     JoinGroup {
         group: words.group(),
         member: words.member(),
         instance: words.instance(),
-        client: Client { id: ClientId::new(&client).unwrap(), host: ClientHost::new("10.0.0.1").unwrap() },
+        client: words.client(),
         session_timeout_ms: words.number("session_ms").unwrap_or(10_000),
         rebalance_timeout_ms: words.number("rebalance_ms").unwrap_or(20_000),
         protocol_type: match words.take("type") {
@@ -126,11 +141,42 @@ fn join(words: &mut Words) -> JoinGroup {
             None if is_session => ProtocolType::session(),
             None => ProtocolType::new("consumer").unwrap(),
         },
-        protocols: protocols(&words.take("protocols").unwrap_or_else(|| "range".to_owned())),
+        protocols,
         subscription: words.take("reads").map(|text| text.split(',').map(topic).collect()),
         owned: words.partitions("owned").unwrap_or_default(),
         needs_known_id: words.take("handshake").is_some(),
         can_skip_assignment: words.take("skip").is_some(),
+    }
+}
+
+/// Returns the metadata of a Kafka consumer in version 1, which lists its partitions as an assignment does.
+fn metadata(topic: String, owned: &[TopicPartition]) -> Bytes {
+    let topics = consumer_protocol::write_subscription(std::slice::from_ref(&topic));
+    let owned = owned.iter().map(|at| at.partition.get().cast_signed()).collect();
+    let owned = consumer_protocol::write_assignment(&[(topic, owned)].into());
+    [&[0, 1], &topics[2..], &owned[2..owned.len() - 4]].concat().into()
+}
+
+/// Parses a heartbeat of the consumer protocol. Without an epoch, the member joins.
+fn beat(words: &mut Words) -> ConsumerHeartbeat {
+    let epoch = words.take("epoch").map_or(0, |epoch| epoch.parse().unwrap());
+    ConsumerHeartbeat {
+        group: words.group(),
+        member: words.member(),
+        instance: words.instance(),
+        epoch: GenerationId::new(epoch),
+        client: words.client(),
+        session_timeout_ms: 10_000,
+        interval_ms: 5_000,
+        changes: ConsumerChanges {
+            rebalance_timeout_ms: words.number("rebalance_ms").or((epoch == 0).then_some(20_000)),
+            topics: words.list("topics"),
+            pattern: words.take("pattern"),
+            matched: words.list("matched").iter().flatten().map(|name| topic(name)).collect(),
+            assignor: words.take("assignor").and_then(|name| ServerAssignor::from_name(&name)),
+            rack: None,
+            owned: words.partitions("owned").or((epoch == 0).then(Vec::new)),
+        },
     }
 }
 
@@ -149,6 +195,7 @@ fn sync(words: &mut Words) -> SyncGroup {
 pub(crate) fn command(verb: &str, words: &mut Words) -> Command {
     match verb {
         "join" => Command::Join(join(words)),
+        "beat" => Command::ConsumerHeartbeat(beat(words)),
         "sync" => Command::Sync(sync(words)),
         "heartbeat" => Command::Heartbeat { group: words.group(), by: words.identity().unwrap() },
         "leave" => {

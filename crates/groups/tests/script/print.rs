@@ -3,7 +3,7 @@
 use std::fmt::{self, Write as _};
 
 use highwater_groups::stream::command::{Description, Joined, JoinedMember};
-use highwater_groups::stream::{Answer, GroupsImage, Reply};
+use highwater_groups::stream::{Answer, Assignment, GroupsImage, Reply};
 
 /// Formats ids for people: `a#1` for a member, the name for a topic.
 pub(crate) fn shorten(text: &str) -> String {
@@ -55,6 +55,12 @@ fn answer(answer: &Answer) -> String {
             result(answer, |synced| format!("synced generation={} assignment={}", synced.generation, synced.assignment))
         }
         Answer::Heartbeat(answer) => result(answer, done),
+        Answer::Consumer(answer) => result(answer, |answer| {
+            let assignment =
+                answer.assignment.clone().map(|partitions| format!(" {}", Assignment::Partitions(partitions)));
+            format!("epoch={} next_ms={}{}", answer.epoch, answer.interval_ms, assignment.unwrap_or_default())
+        }),
+        Answer::Epoch(answer) => result(answer, done),
         Answer::Leave(answer) => result(answer, |left| {
             let texts = left.iter().map(|left| result(&left.result, |()| "left".to_owned()));
             texts.collect::<Vec<_>>().join("; ")

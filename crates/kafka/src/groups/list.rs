@@ -1,15 +1,10 @@
 //! `ListGroups`: lists the groups that this node coordinates. Clients send it to every node.
 
-use highwater_service::GroupOverview;
-
 use crate::call::Call;
 use crate::context::Context;
 use crate::error::code_of;
 use crate::rejection::rejected;
 use crate::wire::{Malformed, Reader, Writer};
-
-/// The only type of group that this server has.
-const CLASSIC: &str = "classic";
 
 pub(crate) async fn answer(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
     let version = call.version;
@@ -18,11 +13,9 @@ pub(crate) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
     call.body.tags()?;
     let mut groups = context.client.list_coordinated_groups().await.map_err(rejected);
     if let Ok(groups) = &mut groups {
-        let is_requested = |listing: &GroupOverview| {
-            states.is_empty() || states.iter().any(|wanted| wanted.eq_ignore_ascii_case(&listing.state))
-        };
-        let has_type = types.is_empty() || types.iter().any(|wanted| wanted.eq_ignore_ascii_case(CLASSIC));
-        groups.retain(|listing| has_type && is_requested(listing));
+        let selects =
+            |all: &[String], name: &str| all.is_empty() || all.iter().any(|one| one.eq_ignore_ascii_case(name));
+        groups.retain(|listing| selects(&states, &listing.state) && selects(&types, listing.kind));
     }
     let mut body = call.writer();
     if version >= 1 {
@@ -36,7 +29,7 @@ pub(crate) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
             body.text(&listing.state);
         }
         if version >= 5 {
-            body.text(CLASSIC);
+            body.text(listing.kind);
         }
     });
     body.tags();

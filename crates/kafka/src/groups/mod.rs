@@ -1,5 +1,7 @@
-//! Kafka's classic group protocol, with one file per API.
+//! Kafka's protocols for consumer groups, with one file per API.
 
+pub(super) mod consumer_describe;
+pub(super) mod consumer_heartbeat;
 pub(super) mod delete;
 pub(super) mod describe;
 pub(super) mod find_coordinator;

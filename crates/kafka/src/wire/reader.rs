@@ -7,6 +7,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use highwater_service::FetchTopic;
 use highwater_types::{LeaderEpoch, TopicId};
 
 use super::ByTopic;
@@ -224,6 +225,11 @@ impl Reader {
     /// Reads topics with their partitions; `partition` reads the fields of one.
     pub(crate) fn topics<P>(&mut self, mut partition: impl FnMut(&mut Self) -> Result<P>) -> Result<ByTopic<P>> {
         self.structs(|body| Ok((body.text()?, body.structs(&mut partition)?)))
+    }
+
+    /// Reads the id of a topic, or its name in a version without ids.
+    pub(crate) fn topic(&mut self, is_id: bool) -> Result<FetchTopic> {
+        if is_id { self.topic_id().map(FetchTopic::Id) } else { self.text().map(FetchTopic::Name) }
     }
 
     /// Reads a leader epoch; a negative one means none.

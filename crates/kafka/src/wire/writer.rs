@@ -1,6 +1,7 @@
 //! Encodes answers: small fields in a buffer, and between them slices that are sent without copying.
 
 use bytes::{BufMut, Bytes, BytesMut};
+use highwater_service::FetchTopic;
 use highwater_types::TopicId;
 
 /// The answer so far. Arrays and texts never exceed their length fields, because the request or the server's own limits
@@ -129,6 +130,14 @@ impl Writer {
             body.text(&name);
             body.structs(partitions, &mut partition);
         });
+    }
+
+    /// Writes the name or the id of a topic.
+    pub(crate) fn topic(&mut self, topic: &FetchTopic) {
+        match topic {
+            FetchTopic::Name(name) => self.text(name),
+            FetchTopic::Id(id) => self.topic_id(*id),
+        }
     }
 
     /// Writes an empty array.

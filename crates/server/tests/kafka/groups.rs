@@ -22,7 +22,7 @@ use kafka_protocol::protocol::StrBytes;
 use super::harness::{Client, text, with_client};
 use super::requests::name as topic_name;
 
-fn group(name: &str) -> GroupId {
+pub(super) fn group(name: &str) -> GroupId {
     GroupId(text(name))
 }
 
@@ -40,7 +40,7 @@ fn join(name: &str, member: &StrBytes) -> JoinGroupRequest {
 }
 
 /// Joins, with a second attempt if the member id is required first.
-fn joined(client: &mut Client, version: i16, name: &str) -> JoinGroupResponse {
+pub(super) fn joined(client: &mut Client, version: i16, name: &str) -> JoinGroupResponse {
     let first = client.call(version, &join(name, &StrBytes::default()));
     if version < 4 {
         assert_eq!(first.error_code, 0, "version {version}");
@@ -61,7 +61,7 @@ fn leave(client: &mut Client, version: i16, name: &str, member: &JoinGroupRespon
     client.call(version, &leave).error_code
 }
 
-fn commit(name: &str, member: &JoinGroupResponse, partition: i32, offset: i64) -> OffsetCommitRequest {
+pub(super) fn commit(name: &str, member: &JoinGroupResponse, partition: i32, offset: i64) -> OffsetCommitRequest {
     let one = OffsetCommitRequestPartition::default().with_partition_index(partition).with_committed_offset(offset);
     let one = one.with_committed_metadata(Some(text("note"))).with_committed_leader_epoch(0);
     let topic = OffsetCommitRequestTopic::default().with_name(topic_name("orders")).with_partitions(vec![one]);

@@ -69,6 +69,7 @@ fn ask(client: &mut Client, api: Api) -> Vec<i16> {
     let version = match api {
         // Later versions name topics by their ids.
         Api::Fetch => 12,
+        Api::OffsetCommit | Api::OffsetFetch => 9,
         _ => api.versions().1,
     };
     let mut call = Caller { client, version };
@@ -102,6 +103,8 @@ fn ask(client: &mut Client, api: Api) -> Vec<i16> {
         Api::LeaveGroup => call.codes(&LeaveGroupRequest::default().with_group_id(group())),
         Api::SyncGroup => call.codes(&SyncGroupRequest::default().with_group_id(group())),
         Api::DescribeGroups => call.codes(&DescribeGroupsRequest::default().with_groups(vec![group()])),
+        Api::ConsumerGroupHeartbeat => call.codes(&super::consumer_groups::beat(GROUP, "gone", 1)),
+        Api::ConsumerGroupDescribe => vec![super::consumer_groups::describe(call.client, version, GROUP).error_code],
         Api::ListGroups => call.codes(&ListGroupsRequest::default()),
         Api::SaslHandshake => call.codes(&SaslHandshakeRequest::default().with_mechanism(text("PLAIN"))),
         Api::SaslAuthenticate => {

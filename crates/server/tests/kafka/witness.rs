@@ -72,6 +72,8 @@ fn ask(client: &mut Client, api: Api, version: i16, id: Uuid) {
         Api::Metadata | Api::CreateTopics | Api::DeleteTopics | Api::DescribeConfigs | Api::CreatePartitions => {
             ask_topics(client, api, version, id);
         }
+        Api::ConsumerGroupHeartbeat | Api::ConsumerGroupDescribe => super::consumer_groups::ask(client, api, version),
+        Api::OffsetCommit | Api::OffsetFetch if version >= 10 => super::offsets_by_id::ask(client, id),
         Api::OffsetCommit
         | Api::OffsetFetch
         | Api::FindCoordinator

@@ -94,11 +94,11 @@ pub(super) fn in_epoch(replica: LocalReplica, epoch: Option<LeaderEpoch>) -> Res
 }
 
 /// Replaces what was found for each partition by its result.
-pub(super) fn results_of<T>(
-    located: PartitionResults<TopicPartition>,
+pub(super) fn results_of<T, K>(
+    located: PartitionResults<TopicPartition, K>,
     result: &mut dyn FnMut(Result<TopicPartition, Rejection>) -> Result<T, Rejection>,
-) -> PartitionResults<T> {
-    let of_topic = |(topic, partitions): (String, Vec<_>)| {
+) -> PartitionResults<T, K> {
+    let of_topic = |(topic, partitions): (K, Vec<_>)| {
         (topic, partitions.into_iter().map(|(partition, at)| (partition, result(at))).collect())
     };
     located.into_iter().map(of_topic).collect()

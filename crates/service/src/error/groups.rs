@@ -30,7 +30,7 @@ fn of_member(error: &MemberError) -> ErrorCode {
     match error {
         MemberError::UnknownMember { .. } => ErrorCode::UnknownMember,
         MemberError::FencedInstance { .. } => ErrorCode::FencedInstance,
-        MemberError::IllegalGeneration { .. } => ErrorCode::IllegalGeneration,
+        MemberError::IllegalGeneration { .. } | MemberError::StaleEpoch { .. } => ErrorCode::IllegalGeneration,
     }
 }
 

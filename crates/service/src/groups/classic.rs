@@ -3,13 +3,15 @@
 
 use bytes::Bytes;
 use highwater_groups::stream::command::{self, Identity, InvalidJoin, JoinError, Leaver};
+use highwater_groups::stream::consumer_protocol::{CONSUMERS, read_subscription, write_assignment};
 use highwater_groups::stream::{
     Assignment, Client, ClientHost, ClientId, GenerationId, GroupId, IdError, InstanceId, MemberId, Protocol,
     ProtocolName, ProtocolType,
 };
+use highwater_metadata::MetadataImage;
 use highwater_types::{ErrorCode, TopicId};
 
-use crate::consumer_protocol::{CONSUMERS, subscribed_topics};
+use super::consumers::named;
 use crate::{ApiError, Rejection, Result, Subject};
 
 /// The ids by which a request names a member.
@@ -114,6 +116,8 @@ pub struct MemberAssignment {
 pub struct GroupOverview {
     /// Its id.
     pub group: String,
+    /// The protocol by which its members join, such as `classic` or `consumer`.
+    pub kind: &'static str,
     /// The name of its state, such as `Stable`.
     pub state: String,
     /// The type of its current or last members; empty if it never had any.
@@ -154,7 +158,7 @@ impl MemberIds {
         }
     }
 
-    fn instance(&self) -> Result<Option<InstanceId>> {
+    pub(super) fn instance(&self) -> Result<Option<InstanceId>> {
         Ok(self.instance.as_deref().map(InstanceId::new).transpose()?)
     }
 
@@ -176,7 +180,7 @@ impl JoinGroup {
     /// has another format.
     pub(crate) fn subscribed_topics(&self) -> Option<Vec<String>> {
         let (_, metadata) = self.protocols.first().filter(|_| self.protocol_type == CONSUMERS)?;
-        subscribed_topics(metadata)
+        read_subscription(metadata).map(|(topics, _)| topics)
     }
 
     pub(super) fn command(self, group: GroupId, subscription: Option<Vec<TopicId>>) -> Result<command::JoinGroup> {
@@ -187,11 +191,10 @@ impl JoinGroup {
             Ok(protocol_type) => (protocol_type, self.protocols.iter().map(protocol).collect::<Result<_>>()?),
             Err(_) => (ProtocolType::new(CONSUMERS)?, Vec::new()),
         };
-        let id = ClientId::new(&self.client_id).or_else(|_| ClientId::new(""))?;
         Ok(command::JoinGroup {
             group,
             member: member_id(&self.ids.member)?,
-            client: Client { id, host: ClientHost::new(&self.client_host)? },
+            client: client_of(&self.client_id, &self.client_host)?,
             session_timeout_ms: self.session_timeout_ms,
             rebalance_timeout_ms: self.rebalance_timeout_ms,
             subscription,
@@ -249,15 +252,11 @@ impl SyncGroup {
 }
 
 impl MemberAssignment {
-    pub(super) fn of(synced: command::Synced) -> Self {
+    pub(super) fn of(synced: command::Synced, image: &MetadataImage) -> Self {
         Self {
             protocol_type: synced.protocol_type.map(|kind| kind.to_string()),
             protocol: synced.protocol.map(|name| name.to_string()),
-            assignment: match synced.assignment {
-                Assignment::Opaque(bytes) => bytes,
-                // Assignments that the server made are only for Highwater's own sessions.
-                Assignment::Partitions(_) => Bytes::new(),
-            },
+            assignment: encoded(synced.assignment, image),
         }
     }
 }
@@ -265,8 +264,29 @@ impl MemberAssignment {
 impl GroupOverview {
     /// Groups of Highwater's own sessions are reported as consumer groups, because Kafka's tools show no others.
     pub(super) fn new(group: &GroupId, state: command::GroupState, kind: Option<&ProtocolType>) -> Self {
-        let kind = kind.map_or("", |kind| if kind.is_session() { CONSUMERS } else { kind.as_str() });
-        Self { group: group.to_string(), state: state.to_string(), protocol_type: kind.to_owned() }
+        let is_incremental = kind.is_some_and(ProtocolType::is_incremental);
+        let members =
+            kind.map_or("", |kind| if kind.is_session() || is_incremental { CONSUMERS } else { kind.as_str() });
+        let kind = if is_incremental { "consumer" } else { "classic" };
+        Self { group: group.to_string(), kind, state: state.to_string(), protocol_type: members.to_owned() }
+    }
+}
+
+/// Returns the client of a member. A name that cannot be shown is left out.
+pub(crate) fn client_of(id: &str, host: &str) -> Result<Client> {
+    Ok(Client { id: ClientId::new(id).or_else(|_| ClientId::new(""))?, host: ClientHost::new(host)? })
+}
+
+/// Returns an assignment as the leader of a group of Kafka's consumers encodes it.
+pub(super) fn encoded(assignment: Assignment, image: &MetadataImage) -> Bytes {
+    match assignment {
+        Assignment::Opaque(bytes) => bytes,
+        Assignment::Partitions(partitions) => {
+            let topics = named(&partitions, image).into_iter().map(|(_, name, partitions)| {
+                (name.to_string(), partitions.iter().map(|one| one.get().cast_signed()).collect())
+            });
+            write_assignment(&topics.collect()).into()
+        }
     }
 }
 

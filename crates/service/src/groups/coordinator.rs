@@ -1,24 +1,25 @@
-//! Sends the requests of the classic group protocol to a coordinator that this node leads. Highwater's own sessions use the
-//! same coordinators, so both protocols see the same groups.
+//! Sends the requests of Kafka's group protocols to a coordinator that this node leads. Highwater's own sessions use the
+//! same coordinators, so all protocols see the same groups.
 //!
 //! Never: forwards a request. Its clients find the coordinator themselves, and search again after `NotLeader`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use highwater_broker::coordinator::CoordinatorHandle;
-use highwater_groups::stream::command::{CommitOffsets, MemberDescription, Refused};
+use highwater_groups::stream::command::{CommitError, CommitOffsets, Description, MemberDescription, Refused};
+use highwater_groups::stream::consumer_protocol::{CONSUMERS, write_subscription};
 use highwater_groups::stream::{Answer, Assignment, Command, CommittedOffset, GroupId, ProtocolType};
 use highwater_groups::transaction::Transaction;
-use highwater_metadata::MetadataImage;
-use highwater_types::{ErrorCode, PartitionId, TopicId, TopicPartition};
+use highwater_metadata::{Access, MetadataImage};
+use highwater_types::{ErrorCode, Operation, PartitionId, TopicId, TopicPartition};
 
 use super::classic::{
     GroupMember, GroupMembers, GroupOverview, JoinGroup, JoinOutcome, MemberAssignment, MemberIds, Membership,
-    SyncGroup,
+    SyncGroup, encoded,
 };
+use super::consumers::{ConsumerGroup, ConsumerHeartbeat, ConsumerState};
 use super::{delete_at, list, mismatched, offsets};
-use crate::consumer_protocol::{CONSUMERS, write_assignment, write_subscription};
-use crate::{ApiError, Rejection, Result, Service, coordinators};
+use crate::{ApiError, Rejection, Result, Service, Subject, coordinators};
 
 /// A group, with its coordinator.
 #[derive(Debug)]
@@ -73,7 +74,7 @@ impl CoordinatedGroup<'_> {
     /// Returns the assignment of a member, once the leader has sent it.
     pub(crate) async fn sync(&self, request: SyncGroup) -> Result<MemberAssignment> {
         match self.ask(Command::Sync(request.command(self.id.clone())?)).await? {
-            Answer::Sync(synced) => Ok(MemberAssignment::of(synced?)),
+            Answer::Sync(synced) => Ok(MemberAssignment::of(synced?, &self.service.router.image())),
             other => Err(mismatched(&other)),
         }
     }
@@ -83,6 +84,31 @@ impl CoordinatedGroup<'_> {
         match self.ask(Command::Heartbeat { group: self.id.clone(), by: by.identity()? }).await? {
             Answer::Heartbeat(accepted) => Ok(accepted?),
             other => Err(mismatched(&other)),
+        }
+    }
+
+    /// Sends a heartbeat of the consumer protocol, with the topics that match the member's expression for this client.
+    pub(crate) async fn consumer_heartbeat(&self, request: ConsumerHeartbeat) -> Result<ConsumerState, Rejection> {
+        let image = self.service.router.image();
+        let mut command = request.command(self.id.clone(), &image.group_config(self.id.as_str()))?;
+        let known = || self.handle.pattern_of(&self.id, command.member.as_ref().filter(|_| command.is_plain())?);
+        if let Some(pattern) = command.changes.pattern.clone().or_else(known).filter(|pattern| !pattern.is_empty()) {
+            let matches = self.service.patterns.matches(pattern, image).await?;
+            let seen =
+                matches.iter().filter(|it| self.service.may(&Access::topic(Operation::Describe, it.name.as_str())));
+            command.changes.matched = seen.map(|topic| topic.id).collect();
+        }
+        match self.ask(Command::ConsumerHeartbeat(command)).await {
+            Ok(Answer::Consumer(answer)) => Ok(ConsumerState::of(answer?)),
+            other => Err(unanswered(other)),
+        }
+    }
+
+    /// Checks that a member of the consumer protocol knows its epoch.
+    pub(crate) async fn check_epoch(&self, by: &Membership) -> Result<(), Rejection> {
+        match self.ask(Command::CheckEpoch { group: self.id.clone(), by: by.identity()? }).await {
+            Ok(Answer::Epoch(checked)) => Ok(checked?),
+            other => Err(unanswered(other)),
         }
     }
 
@@ -99,14 +125,20 @@ impl CoordinatedGroup<'_> {
     }
 
     /// Commits offsets, and returns those that were refused.
-    pub(crate) async fn commit(&self, offsets: CommitOffsets, within: Option<Transaction>) -> Result<Vec<Refused>> {
+    pub(crate) async fn commit(
+        &self,
+        offsets: CommitOffsets,
+        within: Option<Transaction>,
+    ) -> Result<Vec<Refused>, Rejection> {
         let command = match within {
             Some(transaction) => Command::CommitInTransaction(offsets, transaction),
             None => Command::CommitOffsets(offsets),
         };
-        match self.ask(command).await? {
-            Answer::Commit(committed) => Ok(committed?.refused),
-            other => Err(mismatched(&other)),
+        match self.ask(command).await {
+            Ok(Answer::Commit(Ok(committed))) => Ok(committed.refused),
+            Ok(Answer::Commit(Err(CommitError::Member(error)))) => Err(error.into()),
+            Ok(Answer::Commit(Err(error))) => Err(Subject::Group.with(error.into())),
+            other => Err(unanswered(other)),
         }
     }
 
@@ -137,7 +169,7 @@ impl CoordinatedGroup<'_> {
         if kept.is_empty() {
             return Ok(kept);
         }
-        let is_known = |kind: &ProtocolType| kind.as_str() == CONSUMERS || kind.is_session();
+        let is_known = |kind: &ProtocolType| kind.as_str() == CONSUMERS || kind.is_session() || kind.is_incremental();
         match self.ask(Command::DescribeGroup { group: group.clone() }).await? {
             Answer::Describe(Ok(found)) if !found.protocol_type.as_ref().is_none_or(is_known) => {
                 Err(ApiError::new(ErrorCode::GroupNotEmpty, format!("group '{group}' has members; stop them first")))
@@ -150,17 +182,31 @@ impl CoordinatedGroup<'_> {
 
     /// Describes the group. The data of its members is encoded as Kafka's consumers encode it.
     pub(crate) async fn describe(&self) -> Result<GroupMembers> {
-        self.handle.confirm().await?;
-        let found = match self.ask(Command::DescribeGroup { group: self.id.clone() }).await? {
-            Answer::Describe(found) => found?,
-            other => return Err(mismatched(&other)),
-        };
+        let found = self.description().await?;
         let image = self.service.router.image();
         Ok(GroupMembers {
-            overview: GroupOverview::new(&self.id, found.state, found.protocol_type.as_ref()),
+            overview: GroupOverview::new(&self.id, found.state.in_classic_terms(), found.protocol_type.as_ref()),
             protocol: found.protocol.map(|name| name.to_string()),
             members: found.members.into_iter().map(|member| member_of(member, &image)).collect(),
         })
+    }
+
+    /// Describes the group if it is one of the consumer protocol.
+    pub(crate) async fn describe_consumers(&self) -> Result<ConsumerGroup> {
+        let found = self.description().await?;
+        if !found.protocol_type.as_ref().is_some_and(ProtocolType::is_incremental) {
+            let message = format!("group '{}' does not use the consumer protocol", self.id);
+            return Err(ApiError::new(ErrorCode::UnknownGroup, message));
+        }
+        Ok(ConsumerGroup::of(found, &self.service.router.image()))
+    }
+
+    async fn description(&self) -> Result<Description> {
+        self.handle.confirm().await?;
+        match self.ask(Command::DescribeGroup { group: self.id.clone() }).await? {
+            Answer::Describe(found) => Ok(found?),
+            other => Err(mismatched(&other)),
+        }
     }
 
     /// Deletes the group if it has no members, and its committed offsets.
@@ -173,27 +219,24 @@ impl CoordinatedGroup<'_> {
     }
 }
 
+/// Returns the rejection of a command that failed, or got an answer of another kind.
+fn unanswered(result: Result<Answer>) -> Rejection {
+    Subject::Group.with(result.map_or_else(|error| error, |answer| mismatched(&answer)))
+}
+
 /// Describes a member. An assignment that the server made gets the bytes with which Kafka's consumers would describe it.
 fn member_of(member: MemberDescription, image: &MetadataImage) -> GroupMember {
     let name = |topic| image.topic_by_id(topic).map(|topic| topic.name.to_string());
-    let (metadata, assignment) = match member.assignment {
-        Assignment::Opaque(assignment) => (member.metadata, assignment),
-        Assignment::Partitions(partitions) => {
-            let topics: Vec<String> = member.subscription.into_iter().flatten().filter_map(name).collect();
-            let mut assigned: BTreeMap<String, Vec<i32>> = BTreeMap::new();
-            for at in partitions {
-                if let Some(topic) = name(at.topic) {
-                    assigned.entry(topic).or_default().push(i32::try_from(at.partition.get()).unwrap_or(i32::MAX));
-                }
-            }
-            (write_subscription(&topics).into(), write_assignment(&assigned).into())
-        }
+    let topics: Vec<String> = member.subscription.into_iter().flatten().filter_map(name).collect();
+    let metadata = match member.assignment {
+        Assignment::Opaque(_) => member.metadata,
+        Assignment::Partitions(_) => write_subscription(&topics).into(),
     };
     GroupMember {
         ids: MemberIds::new(Some(&member.id), member.instance.as_ref()),
         client_id: member.client.id.to_string(),
         client_host: member.client.host.to_string(),
         metadata,
-        assignment,
+        assignment: encoded(member.assignment, image),
     }
 }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures_util::stream::{self, StreamExt};
 use highwater_broker::coordinator::CoordinatorHandle;
 use highwater_groups::stream::command::{Description, MemberDescription};
+use highwater_groups::stream::consumer_protocol::{CONSUMERS, read_assignment};
 use highwater_groups::stream::{Answer, Assignment, Command, CommittedOffset, GroupId, ProtocolType};
 use highwater_metadata::Access;
 use highwater_proto::{methods, v1};
@@ -13,7 +14,6 @@ use highwater_types::{Operation, PartitionId, TopicName, TopicPartition};
 use super::list::wire_state_of;
 use super::mismatched;
 use crate::Service;
-use crate::consumer_protocol::{CONSUMERS, assigned_partitions};
 use crate::error::Result;
 
 /// The maximum number of partitions that are queried for their lag concurrently.
@@ -96,7 +96,7 @@ impl Service {
         let given = match &member.assignment {
             Assignment::Partitions(partitions) => return partitions.clone(),
             Assignment::Opaque(given) if kind.is_some_and(|kind| kind.as_str() == CONSUMERS) => {
-                assigned_partitions(given)
+                read_assignment(given).unwrap_or_default().0
             }
             Assignment::Opaque(_) => return Vec::new(),
         };

@@ -81,8 +81,8 @@ fn state_of(state: i32) -> Result<GroupState> {
 pub(super) const fn wire_state_of(state: GroupState) -> v1::GroupState {
     match state {
         GroupState::Empty => v1::GroupState::Empty,
-        GroupState::PreparingRebalance => v1::GroupState::PreparingRebalance,
-        GroupState::CompletingRebalance => v1::GroupState::CompletingRebalance,
+        GroupState::PreparingRebalance | GroupState::Assigning => v1::GroupState::PreparingRebalance,
+        GroupState::CompletingRebalance | GroupState::Reconciling => v1::GroupState::CompletingRebalance,
         GroupState::Stable => v1::GroupState::Stable,
         GroupState::Dead => v1::GroupState::Dead,
     }

@@ -3,12 +3,13 @@
 use bytes::Bytes;
 use highwater_types::{TopicId, TopicPartition, names};
 
+use super::consumer::{ConsumerAnswer, ConsumerError};
 use super::error::{
     CommitError, DeleteGroupError, DeleteOffsetsError, DescribeError, FenceError, FetchError, HeartbeatError,
     JoinError, LeaveError, MemberError, OffsetError, SeekError, SyncError,
 };
 use crate::stream::ids::{GenerationId, GroupId, InstanceId, MemberId, ProtocolName, ProtocolType, Ticket};
-use crate::stream::member::{Assignment, Client};
+use crate::stream::member::{Assignment, Client, Interest};
 use crate::stream::offsets::CommittedOffset;
 use crate::stream::record::GroupRecord;
 
@@ -47,6 +48,10 @@ pub enum Answer {
     Sync(Result<Synced, SyncError>),
     /// To a heartbeat.
     Heartbeat(Result<(), HeartbeatError>),
+    /// To a heartbeat of the consumer protocol.
+    Consumer(Result<ConsumerAnswer, ConsumerError>),
+    /// To the check of an epoch.
+    Epoch(Result<(), MemberError>),
     /// To a leave, with the result for each member.
     Leave(Result<Vec<Left>, LeaveError>),
     /// To a commit.
@@ -150,6 +155,10 @@ pub enum GroupState {
     PreparingRebalance,
     /// Its leader is assigning partitions.
     CompletingRebalance,
+    /// It is incremental, and the server is about to compute the targets of its members.
+    Assigning,
+    /// It is incremental, and some members have not reached their targets.
+    Reconciling,
     /// Its members have their assignments.
     Stable,
     /// It does not exist.
@@ -158,8 +167,20 @@ pub enum GroupState {
 
 names! { GroupState {
     Empty = "Empty", PreparingRebalance = "PreparingRebalance", CompletingRebalance = "CompletingRebalance",
-    Stable = "Stable", Dead = "Dead",
+    Assigning = "Assigning", Reconciling = "Reconciling", Stable = "Stable", Dead = "Dead",
 } }
+
+impl GroupState {
+    /// Returns the nearest state that a classic group has, for clients that know no others.
+    #[must_use]
+    pub const fn in_classic_terms(self) -> Self {
+        match self {
+            Self::Assigning => Self::PreparingRebalance,
+            Self::Reconciling => Self::CompletingRebalance,
+            other => other,
+        }
+    }
+}
 
 /// A stream group in a listing.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -204,4 +225,12 @@ pub struct MemberDescription {
     pub metadata: Bytes,
     /// Its assignment.
     pub assignment: Assignment,
+    /// The generation that it has reached.
+    pub epoch: GenerationId,
+    /// `false` if it speaks the consumer protocol.
+    pub is_classic: bool,
+    /// What it asks of an incremental group.
+    pub interest: Interest,
+    /// The partitions that an incremental group is going to give it.
+    pub target: Vec<TopicPartition>,
 }

@@ -42,6 +42,16 @@ pub enum MemberError {
         /// The generation in the request.
         given: GenerationId,
     },
+    /// A member of the consumer protocol is in another epoch.
+    #[error("the member of group '{group}' is in epoch {current}, not in {given}; try again after its next heartbeat")]
+    StaleEpoch {
+        /// The stream group.
+        group: GroupId,
+        /// The epoch of the member.
+        current: GenerationId,
+        /// The epoch in the request.
+        given: GenerationId,
+    },
 }
 
 fn name_of(member: Option<&MemberId>, instance: Option<&InstanceId>) -> String {

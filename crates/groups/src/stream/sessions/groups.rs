@@ -29,7 +29,9 @@ impl Sessions {
         let empty = image.groups().map(|(id, group)| (id, (GroupState::Empty, &group.protocol_type)));
         let live = self.live.iter().map(|(id, group)| (id, (group.state(), &group.protocol_type)));
         let groups: BTreeMap<_, _> = empty.chain(live).collect();
-        let is_wanted = |state| state != GroupState::Dead && (states.is_empty() || states.contains(&state));
+        let is_wanted = |state: GroupState| {
+            state != GroupState::Dead && (states.is_empty() || states.contains(&state.in_classic_terms()))
+        };
         let wanted = groups.into_iter().filter(|(_, (state, _))| is_wanted(*state));
         wanted.map(|(id, (state, kind))| Listing { group: id.clone(), state, protocol_type: kind.clone() }).collect()
     }
@@ -56,13 +58,17 @@ impl Sessions {
 }
 
 fn description_of(live: &LiveGroup) -> Description {
-    let member = |LiveMember { member, .. }: &LiveMember| MemberDescription {
+    let member = |LiveMember { member, target, .. }: &LiveMember| MemberDescription {
         id: member.id.clone(),
         instance: member.instance.clone(),
         client: member.client.clone(),
         subscription: member.subscription.clone(),
         metadata: live.protocol.as_ref().map(|name| member.metadata(name)).unwrap_or_default(),
         assignment: member.assignment.clone(),
+        epoch: member.progress.epoch.unwrap_or(live.generation),
+        is_classic: member.is_classic(),
+        interest: member.interest.clone(),
+        target: target.clone(),
     };
     Description {
         state: live.state(),

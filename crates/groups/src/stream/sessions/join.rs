@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 
 use super::Sessions;
 use super::live::{LiveGroup, Phase};
-use super::rebalance;
 use super::step::Step;
+use super::{incremental, rebalance};
 use crate::stream::assignor::Assignor;
 use crate::stream::command::{Answer, InvalidJoin, JoinError, JoinGroup, Joined, MemberError};
-use crate::stream::ids::{InstanceId, MemberId, Ticket};
+use crate::stream::ids::{InstanceId, MemberId, ProtocolType, Ticket};
 use crate::stream::image::GroupsImage;
 use crate::stream::limits;
 use crate::stream::member::{Assignment, Member, Protocol};
@@ -21,17 +21,13 @@ impl Sessions {
             return step.answer_now(ticket, Answer::Join(Err(refused)));
         }
         let id = command.group.clone();
-        let is_known = self.live.contains_key(&id) || image.group(&id).is_some();
-        if let (false, Some(member)) = (is_known, &command.member) {
+        if let (false, Some(member)) = (self.knows(image, &id), &command.member) {
             let (member, instance) = (Some(member.clone()), command.instance.clone());
             let unknown = MemberError::UnknownMember { group: id, member, instance };
             return step.answer(ticket, Answer::Join(Err(unknown.into())));
         }
-        if !is_known && self.live.len().max(image.len()) >= limits::COORDINATOR_GROUPS_MAX {
-            return step.answer(ticket, Answer::Join(Err(JoinError::TooManyGroups)));
-        }
-        let group = self.make_live(image, &id);
-        if let Err(refused) = join(group, step, ticket, command) {
+        let group = self.make_live_within_cap(image, &id);
+        if let Err(refused) = group.and_then(|group| join(group, step, ticket, command)) {
             step.answer(ticket, Answer::Join(Err(refused)));
         }
         self.reschedule(&id);
@@ -46,6 +42,9 @@ fn check(step: &Step<'_>, command: &JoinGroup) -> Result<(), JoinError> {
         return Err(JoinError::InvalidSessionTimeout { given, min, max });
     }
     let invalid = |reason| Err(JoinError::Invalid { group: command.group.clone(), reason });
+    if command.protocol_type.is_incremental() {
+        return Err(JoinError::InconsistentProtocol(command.group.clone()));
+    }
     if command.protocols.is_empty() {
         return invalid(InvalidJoin::NoProtocol);
     }
@@ -72,27 +71,32 @@ fn check(step: &Step<'_>, command: &JoinGroup) -> Result<(), JoinError> {
 fn join(group: &mut LiveGroup, step: &mut Step<'_>, ticket: Ticket, command: JoinGroup) -> Result<(), JoinError> {
     let name = command.instance.as_ref().map_or(command.client.id.as_str(), InstanceId::as_str);
     let fresh = MemberId::fresh(name, step.context.nonce);
-    match (&command.member, &command.instance) {
-        (Some(id), None) if group.reserved.contains_key(id) => {
-            let id = id.clone();
-            add_member(group, step, ticket, id, command)
-        }
+    let (id, replaces) = match (&command.member, &command.instance) {
+        (Some(id), None) if group.reserved.contains_key(id) => (id.clone(), None),
         (Some(id), instance) => {
             group.identify(id, instance.as_ref())?;
-            let id = id.clone();
-            rejoin(group, step, ticket, &id, command)
+            (id.clone(), Some(id.clone()))
         }
-        (None, Some(instance)) => match group.statics.get(instance).cloned() {
-            Some(old) => restart_static_member(group, step, ticket, &old, fresh, command),
-            None => add_member(group, step, ticket, fresh, command),
-        },
+        (None, Some(instance)) => (fresh, group.statics.get(instance).cloned()),
         (None, None) if command.needs_known_id => {
             check_member_count(group, step)?;
             check_compatible(group, step, None, &member(fresh.clone(), &command), &command)?;
             group.reserved.insert(fresh.clone(), step.now().plus_ms(command.session_timeout_ms.into()));
-            Err(JoinError::MemberIdRequired { group: group.id.clone(), member: fresh })
+            return Err(JoinError::MemberIdRequired { group: group.id.clone(), member: fresh });
         }
-        (None, None) => add_member(group, step, ticket, fresh, command),
+        (None, None) => (fresh, None),
+    };
+    if group.is_incremental() {
+        let new = member(id, &command);
+        check_compatible(group, step, replaces.as_ref(), &new, &command)?;
+        let joined = incremental::classic::join(group, step, replaces.as_ref(), new)?;
+        step.answer(ticket, Answer::Join(Ok(joined)));
+        return Ok(());
+    }
+    match replaces {
+        None => add_member(group, step, ticket, id, command),
+        Some(old) if old == id => rejoin(group, step, ticket, &id, command),
+        Some(old) => restart_static_member(group, step, ticket, &old, id, command),
     }
 }
 
@@ -223,7 +227,7 @@ fn join_next_generation(group: &mut LiveGroup, step: &mut Step<'_>, ticket: Tick
     rebalance::try_finish(group, step);
 }
 
-fn check_member_count(group: &LiveGroup, step: &Step<'_>) -> Result<(), JoinError> {
+pub(super) fn check_member_count(group: &LiveGroup, step: &Step<'_>) -> Result<(), JoinError> {
     let max = step.config.members_max;
     match group.members.len() + group.reserved.len() < max {
         true => Ok(()),
@@ -239,18 +243,37 @@ fn check_compatible(
     new: &Member,
     command: &JoinGroup,
 ) -> Result<(), JoinError> {
-    let id = || group.id.clone();
-    let others = || group.members.values().map(|entry| &entry.member).filter(|other| Some(&other.id) != replaces);
-    let is_same_type = !group.has_members() || group.protocol_type.as_ref() == Some(&command.protocol_type);
-    let is_common = |protocol: &Protocol| others().all(|other| other.offers(&protocol.name));
+    let expected = if group.is_incremental() { Some(ProtocolType::consumers()) } else { group.protocol_type.clone() };
+    let is_same_type = !group.has_members() || expected.as_ref() == Some(&command.protocol_type);
+    let classic = || members_except(group, replaces).filter(|other| other.is_classic());
+    let is_common = |protocol: &Protocol| classic().all(|other| other.offers(&protocol.name));
     if !is_same_type || !new.protocols.iter().any(is_common) {
-        return Err(JoinError::InconsistentProtocol(id()));
+        return Err(JoinError::InconsistentProtocol(group.id.clone()));
+    }
+    check_caps(group, step, replaces, new, command.protocol_type.is_session())
+}
+
+fn members_except<'a>(group: &'a LiveGroup, id: Option<&'a MemberId>) -> impl Iterator<Item = &'a Member> {
+    group.members.values().map(|entry| &entry.member).filter(move |member| Some(&member.id) != id)
+}
+
+/// Checks that the stream group stays within its caps with a new or changed member.
+pub(super) fn check_caps(
+    group: &LiveGroup,
+    step: &Step<'_>,
+    replaces: Option<&MemberId>,
+    new: &Member,
+    is_assigned_by_server: bool,
+) -> Result<(), JoinError> {
+    let (id, others) = (|| group.id.clone(), || members_except(group, replaces));
+    if new.interest.weight_bytes() > limits::MEMBER_BYTES_MAX {
+        return Err(JoinError::Invalid { group: id(), reason: InvalidJoin::TooLarge(new.interest.weight_bytes()) });
     }
     let bytes = others().chain([new]).map(Member::weight_bytes).sum::<usize>();
     if bytes > limits::GROUP_MEMBERS_BYTES_MAX {
         return Err(JoinError::GroupTooLarge(id()));
     }
-    if command.protocol_type.is_session() {
+    if is_assigned_by_server {
         let topics: BTreeSet<_> =
             others().chain([new]).filter_map(|member| member.subscription.as_ref()).flatten().collect();
         let partitions = |topic| usize::try_from((step.context.partitions)(topic)).unwrap_or(usize::MAX);
@@ -281,14 +304,12 @@ fn member(id: MemberId, command: &JoinGroup) -> Member {
         owned.dedup();
     }
     Member {
-        id,
-        instance: command.instance.clone(),
-        client: command.client.clone(),
         session_timeout_ms: command.session_timeout_ms,
         rebalance_timeout_ms: command.rebalance_timeout_ms.max(limits::REBALANCE_TIMEOUT_MS_MIN),
         protocols: command.protocols.iter().map(copy).collect(),
         subscription,
         owned,
         assignment: if is_session { Assignment::Partitions(Vec::new()) } else { Assignment::default() },
+        ..Member::new(id, command.instance.clone(), command.client.clone())
     }
 }

@@ -7,8 +7,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use highwater_types::TopicId;
+use highwater_types::{TopicId, TopicPartition};
 
+use super::incremental::{self, Incremental};
 use super::step::Step;
 use crate::stream::command::{
     Answer, Context, GroupState, Identity, JoinError, Joined, JoinedMember, MemberError, SyncError, Synced,
@@ -59,9 +60,18 @@ pub(super) struct LiveMember {
     pub(super) has_synced: bool,
     /// The time by which it must have released the partitions that are no longer assigned to it.
     pub(super) revocation_deadline: Option<Moment>,
+    /// The partitions that an incremental group is going to give it, sorted.
+    pub(super) target: Vec<TopicPartition>,
+    /// The partitions that it read according to its last heartbeat, if that listed them.
+    pub(super) reported: Option<Vec<TopicPartition>>,
 }
 
 impl LiveMember {
+    /// Returns the partitions of its target that it still waits for.
+    pub(super) fn missing(&self) -> impl Iterator<Item = TopicPartition> {
+        self.target.iter().copied().filter(|at| self.member.may_read(at.topic) && !self.member.is_assigned(*at))
+    }
+
     /// Returns when the member is removed unless it sends a request. A member that waits for an answer does not expire,
     /// except for a new one, whose wait is bounded.
     pub(super) fn deadline(&self) -> Option<Moment> {
@@ -117,6 +127,8 @@ pub(super) struct LiveGroup {
     pub(super) scheduled: Option<Moment>,
     /// The time to check whether an empty stream group can be forgotten.
     pub(super) check_at: Moment,
+    /// Has a meaning only while the stream group is incremental.
+    pub(super) incremental: Incremental,
     next_join_number: u64,
 }
 
@@ -145,6 +157,7 @@ impl LiveGroup {
             is_recorded: false,
             scheduled: None,
             check_at: Moment::default(),
+            incremental: Incremental::default(),
             next_join_number: 0,
         }
     }
@@ -172,6 +185,7 @@ impl LiveGroup {
         let deadline = live.rebalance_deadline(now);
         let covers_all_partitions = !live.is_assigned_by_server() || live.covers_all_partitions(context);
         match (group.is_assigned, &group.leader) {
+            _ if live.is_incremental() => incremental::resume(&mut live),
             (true, _) if covers_all_partitions => {}
             (false, Some(_)) => (live.phase, live.sync_deadline) = (Phase::Completing, Some(deadline)),
             // Without a leader and without assignments all members have to join again: some were removed, or the
@@ -211,6 +225,8 @@ impl LiveGroup {
             syncing: None,
             has_synced: false,
             revocation_deadline: None,
+            target: Vec::new(),
+            reported: None,
         })
     }
 
@@ -245,9 +261,12 @@ impl LiveGroup {
     /// Returns the sender of a request after checking its identity and its generation.
     pub(super) fn member_of(&mut self, by: &Identity) -> Result<&mut LiveMember, MemberError> {
         self.identify(&by.member, by.instance.as_ref())?;
-        let (group, current, given) = (self.id.clone(), self.generation, by.generation);
-        match self.members.get_mut(&by.member) {
-            Some(member) if current == given => Ok(member),
+        let entry = self.members.get_mut(&by.member);
+        let epoch = entry.as_ref().and_then(|entry| entry.member.progress.epoch);
+        let (group, current, given) = (self.id.clone(), epoch.unwrap_or(self.generation), by.generation);
+        match entry {
+            Some(entry) if current == given => Ok(entry),
+            Some(entry) if !entry.member.is_classic() => Err(MemberError::StaleEpoch { group, current, given }),
             _ => Err(MemberError::IllegalGeneration { group, current, given }),
         }
     }
@@ -265,6 +284,11 @@ impl LiveGroup {
         self.members.values().any(|member| member.is_recorded)
     }
 
+    /// Returns whether the stream group has members that follow the rules of `incremental`.
+    pub(super) fn is_incremental(&self) -> bool {
+        self.has_members() && self.protocol_type.as_ref().is_some_and(ProtocolType::is_incremental)
+    }
+
     pub(super) fn is_assigned_by_server(&self) -> bool {
         self.protocol_type.as_ref().is_some_and(ProtocolType::is_session)
     }
@@ -272,7 +296,7 @@ impl LiveGroup {
     /// Returns whether the server's current assignments depend on a topic.
     pub(super) fn is_assigned_by_server_for(&self, topic: TopicId) -> bool {
         let is_read = || self.members.values().any(|member| member.member.may_read(topic));
-        self.phase == Phase::Stable && self.is_assigned_by_server() && is_read()
+        self.phase == Phase::Stable && (self.is_assigned_by_server() || self.is_incremental()) && is_read()
     }
 
     /// Returns whether the server has assigned as many partitions as the topics have now.
@@ -294,6 +318,7 @@ impl LiveGroup {
         let of_phase = match self.phase {
             Phase::Preparing(JoinRound { deadline, delay }) => Some(delay.map_or(deadline, |delay| delay.until)),
             Phase::Empty | Phase::Dead => self.reserved.is_empty().then_some(self.check_at),
+            Phase::Stable if self.is_incremental() => self.incremental.deadline(),
             Phase::Completing | Phase::Stable => None,
         };
         let of_members = self.members.values().filter_map(LiveMember::deadline);
@@ -306,6 +331,7 @@ impl LiveGroup {
             Phase::Empty => GroupState::Empty,
             Phase::Preparing(_) => GroupState::PreparingRebalance,
             Phase::Completing => GroupState::CompletingRebalance,
+            Phase::Stable if self.is_incremental() => incremental::state(self),
             Phase::Stable => GroupState::Stable,
             Phase::Dead => GroupState::Dead,
         }

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use super::Sessions;
 use super::live::{LiveGroup, Phase};
-use super::rebalance;
 use super::step::Step;
+use super::{incremental, rebalance};
 use crate::stream::command::{
     Answer, FenceError, HeartbeatError, Identity, LeaveError, Leaver, Left, MemberError, SyncError, SyncGroup,
 };
@@ -19,6 +19,9 @@ impl Sessions {
     pub(super) fn sync(&mut self, step: &mut Step<'_>, ticket: Ticket, command: SyncGroup) {
         let id = command.group.clone();
         let refused = match self.live.get_mut(&id) {
+            Some(group) if group.is_incremental() => {
+                return step.answer(ticket, Answer::Sync(incremental::classic::sync(group, step, command)));
+            }
             Some(group) => sync(group, step, ticket, command).err(),
             None => Some(unknown(&id, &command.by).into()),
         };
@@ -30,6 +33,13 @@ impl Sessions {
 
     pub(super) fn heartbeat(&mut self, step: &mut Step<'_>, ticket: Ticket, id: &GroupId, by: &Identity) {
         let result = match self.live.get_mut(id) {
+            Some(group) if group.is_incremental() => {
+                let result = incremental::classic::heartbeat(group, step, by);
+                if result.is_err() || group.incremental.deadline().is_some() {
+                    self.reschedule(id);
+                }
+                result
+            }
             Some(group) => heartbeat(group, step, by),
             None => Err(unknown(id, by).into()),
         };
@@ -66,6 +76,9 @@ pub(super) fn unknown(group: &GroupId, by: &Identity) -> MemberError {
 pub(super) fn remove_members(group: &mut LiveGroup, step: &mut Step<'_>, members: Vec<MemberId>) {
     let taken: Vec<_> = members.iter().filter_map(|id| group.remove(id, step)).collect();
     rebalance::record_removals(group, step, &taken);
+    if group.is_incremental() {
+        return incremental::continue_without(group, step, &taken);
+    }
     if !taken.is_empty() && matches!(group.phase, Phase::Stable | Phase::Completing) {
         rebalance::begin(group, step);
     }

@@ -8,7 +8,7 @@ use highwater_types::TopicPartition;
 use super::Sessions;
 use super::live::{LiveGroup, Phase};
 use super::step::Step;
-use super::{member, rebalance};
+use super::{incremental, member, rebalance};
 use crate::planted::{Bug, is_planted};
 use crate::stream::command::{
     Answer, CommitError, CommitOffsets, Committed, DeleteOffsetsError, FetchError, Identity, NewOffset, OffsetError,
@@ -36,7 +36,7 @@ impl Sessions {
         if let Err(refused) = check_size(&offsets) {
             return step.answer_now(ticket, Answer::Commit(Err(refused)));
         }
-        let may_commit = match self.may_commit(step, &group, by.as_ref()) {
+        let may_commit = match self.may_commit(step, &group, by.as_ref(), &offsets) {
             // Older producers do not name the member for which they commit, and none expects to hear of a rebalance.
             Err(CommitError::NotEmpty(_) | CommitError::RebalanceInProgress(_)) if within.is_some() => Ok(()),
             may_commit => may_commit,
@@ -116,11 +116,20 @@ impl Sessions {
         step.answer(ticket, Answer::DeleteOffsets(Ok(read.into_iter().map(refused).collect())));
     }
 
-    /// Checks whether the sender may commit. A commit also restarts the session timeout.
-    fn may_commit(&mut self, step: &Step<'_>, id: &GroupId, by: Option<&Identity>) -> Result<(), CommitError> {
+    /// Checks whether the sender may commit. Except in an incremental group, a commit also restarts the session timeout.
+    fn may_commit(
+        &mut self,
+        step: &Step<'_>,
+        id: &GroupId,
+        by: Option<&Identity>,
+        offsets: &NewOffsets,
+    ) -> Result<(), CommitError> {
         match (self.live.get_mut(id), by) {
             (Some(live), None) if live.has_members() => Err(CommitError::NotEmpty(id.clone())),
             (_, None) => Ok(()),
+            (Some(live), Some(by)) if live.is_incremental() => {
+                Ok(incremental::check_commit(live, by, offsets.iter().map(|(at, _)| *at))?)
+            }
             (Some(live), Some(by)) => {
                 let forgotten = Identity { generation: live.generation, ..by.clone() };
                 let by = if is_planted(Bug::CommitOfOldGeneration) { &forgotten } else { by };

@@ -37,7 +37,7 @@ pub(super) fn begin(group: &mut LiveGroup, step: &mut Step<'_>) {
     }
 }
 
-fn refuse_syncs(group: &mut LiveGroup, step: &mut Step<'_>) {
+pub(super) fn refuse_syncs(group: &mut LiveGroup, step: &mut Step<'_>) {
     let (refused, now) = (group.rebalancing(), step.now());
     for member in group.members.values_mut() {
         if let Some(ticket) = member.syncing.take() {
@@ -72,7 +72,7 @@ pub(super) fn finish(group: &mut LiveGroup, step: &mut Step<'_>) {
     group.leader = choose_leader(group);
     match group.is_assigned_by_server() {
         true => assign(group, step),
-        false => group.members.values_mut().for_each(|member| member.member.assignment = Assignment::default()),
+        false => group.members.values_mut().for_each(|entry| entry.member.await_leader()),
     }
     start(group, step);
 }
@@ -101,7 +101,7 @@ pub(super) fn record_removals(group: &mut LiveGroup, step: &mut Step<'_>, taken:
     }
     (group.protocol, group.leader, group.sync_deadline) = (None, None, None);
     group.advance();
-    step.record(GroupRecord::GenerationStarted(generation(group, step, true)));
+    record_generation(group, step, true);
 }
 
 /// Starts the new generation and answers its members.
@@ -121,7 +121,7 @@ fn start(group: &mut LiveGroup, step: &mut Step<'_>) {
     group.is_recorded = true;
     group.phase = if is_assigned { Phase::Stable } else { Phase::Completing };
     group.sync_deadline = Some(group.rebalance_deadline(now));
-    step.record(GroupRecord::GenerationStarted(generation(group, step, is_assigned)));
+    record_generation(group, step, is_assigned);
     for (ticket, id) in joined {
         step.answer(ticket, Answer::Join(Ok(group.joined(&id))));
     }
@@ -133,16 +133,22 @@ pub(super) fn fence(group: &mut LiveGroup, step: &mut Step<'_>) {
     if !group.has_recorded_members() {
         return;
     }
+    if group.is_incremental() {
+        return super::incremental::fence(group, step);
+    }
     begin(group, step);
     group.advance();
+    // Members have epochs of their own if the group was incremental until this join round.
+    group.members.values_mut().for_each(|entry| entry.member.progress.epoch = None);
     group.leader = None;
-    step.record(GroupRecord::GenerationStarted(generation(group, step, false)));
+    record_generation(group, step, false);
 }
 
-fn generation(group: &LiveGroup, step: &Step<'_>, is_assigned: bool) -> Generation {
+/// Records the current generation with all its members.
+pub(super) fn record_generation(group: &LiveGroup, step: &mut Step<'_>, is_assigned: bool) {
     let mut members: Vec<_> = group.members.values().filter(|member| member.is_recorded).collect();
     members.sort_by_key(|member| member.join_number);
-    Generation {
+    step.record(GroupRecord::GenerationStarted(Generation {
         group: group.id.clone(),
         generation: group.generation,
         protocol_type: group.protocol_type.clone(),
@@ -151,7 +157,7 @@ fn generation(group: &LiveGroup, step: &Step<'_>, is_assigned: bool) -> Generati
         is_assigned,
         started_at: step.wall(),
         members: members.into_iter().map(|member| member.member.clone()).collect(),
-    }
+    }));
 }
 
 /// Returns the protocol that most members prefer among those that all offer. In a tie the oldest member decides.
@@ -208,5 +214,5 @@ fn reader(entry: &LiveMember) -> Reader<'_> {
     let claims = entry.member.may_own();
     // A member that joined has just said what it holds; an absent one may still hold everything that it ever might.
     let holds = if entry.joining.is_some() { entry.member.owned.clone() } else { claims.clone() };
-    Reader { topics: entry.member.subscription.as_deref().unwrap_or_default(), claims, holds }
+    Reader { topics: entry.member.topics(), claims, holds }
 }

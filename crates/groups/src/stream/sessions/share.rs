@@ -39,6 +39,7 @@ impl Sessions {
             | Command::SeekOffsets(SeekOffsets { group, .. })
             | Command::DescribeGroup { group }
             | Command::DeleteGroup { group } => (group, ShareError::IsShareGroup),
+            Command::ConsumerHeartbeat(heartbeat) => (&heartbeat.group, ShareError::IsShareGroup),
             _ => return None,
         };
         self.share.has(group).then(|| Answer::Share(Err(error(group.clone()))))

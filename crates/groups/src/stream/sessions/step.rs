@@ -32,7 +32,7 @@ impl<'a> Step<'a> {
     /// Adds a record.
     pub(super) fn record(&mut self, record: GroupRecord) {
         self.records_bytes += match &record {
-            GroupRecord::GenerationStarted(generation) => generation.members.iter().map(Member::weight_bytes).sum(),
+            GroupRecord::GenerationStarted(generation) => generation.members.iter().map(Member::record_bytes).sum(),
             GroupRecord::MembersRemoved { members, .. } => members.iter().map(|member| member.as_str().len()).sum(),
             GroupRecord::OffsetsExpired { partitions, .. } => partitions.len() * 8,
             _ => 0,

@@ -1,40 +1,45 @@
 //! The data that consumers exchange through their consumer group: the topics that each member reads, and its
 //! assignment.
 //!
-//! The group coordinator treats them as opaque bytes. They are decoded for Highwater's command line when it shows
-//! members that speak Kafka's protocol, and encoded for Kafka's tools when they show members that do not.
+//! A classic group treats them as opaque bytes. They are decoded to show its members, and to convert it to an incremental
+//! group. They are encoded for classic members and for Kafka's tools where the server assigns.
 //!
-//! Newer versions only add fields at the end. So this module writes the first version, and reads its fields from all
-//! versions.
+//! Newer versions only add fields at the end. So this module writes the first version, and reads all versions.
 
 use std::collections::BTreeMap;
 
 /// The protocol type of consumer groups.
-pub(crate) const CONSUMERS: &str = "consumer";
+pub const CONSUMERS: &str = "consumer";
 
 const FIRST_VERSION: i16 = 0;
 /// The null length: no data of the assignor.
 const NO_USER_DATA: i32 = -1;
 
-/// Returns the topics that a member reads; `None` if the bytes have another format.
+/// The numbers of partitions, by the name of their topic.
+pub type ByName = Vec<(String, Vec<i32>)>;
+
+/// Returns the topics of a member, and the partitions that it still reads, which the first version does not list. `None` if
+/// the bytes have another format.
 #[must_use]
-pub(crate) fn subscribed_topics(metadata: &[u8]) -> Option<Vec<String>> {
+pub fn read_subscription(metadata: &[u8]) -> Option<(Vec<String>, ByName)> {
     let mut fields = Fields(metadata);
-    let _version = fields.i16()?;
-    fields.array(Fields::text)
+    let (version, topics) = (fields.i16()?, fields.array(Fields::text)?);
+    let reads = fields.user_data().filter(|_| version > FIRST_VERSION).and_then(|_| fields.partitions());
+    Some((topics, reads.unwrap_or_default()))
 }
 
-/// Returns the partitions assigned to a member, by topic; nothing if the bytes have another format.
+/// Returns the partitions assigned to a member, and whether the assignor attached data of its own. `None` if the bytes have
+/// another format.
 #[must_use]
-pub(crate) fn assigned_partitions(assignment: &[u8]) -> Vec<(String, Vec<i32>)> {
+pub fn read_assignment(assignment: &[u8]) -> Option<(ByName, bool)> {
     let mut fields = Fields(assignment);
-    let topic = |fields: &mut Fields<'_>| Some((fields.text()?, fields.array(Fields::i32)?));
-    fields.i16().and_then(|_version| fields.array(topic)).unwrap_or_default()
+    let _version = fields.i16()?;
+    Some((fields.partitions()?, fields.user_data().is_some_and(|bytes| bytes > 0)))
 }
 
 /// Encodes the topics that a member reads.
 #[must_use]
-pub(crate) fn write_subscription(topics: &[String]) -> Vec<u8> {
+pub fn write_subscription(topics: &[String]) -> Vec<u8> {
     let mut bytes = FIRST_VERSION.to_be_bytes().to_vec();
     write_length(&mut bytes, topics.len());
     topics.iter().for_each(|topic| write_text(&mut bytes, topic));
@@ -44,7 +49,7 @@ pub(crate) fn write_subscription(topics: &[String]) -> Vec<u8> {
 
 /// Encodes the partitions assigned to a member.
 #[must_use]
-pub(crate) fn write_assignment(partitions: &BTreeMap<String, Vec<i32>>) -> Vec<u8> {
+pub fn write_assignment(partitions: &BTreeMap<String, Vec<i32>>) -> Vec<u8> {
     let mut bytes = FIRST_VERSION.to_be_bytes().to_vec();
     write_length(&mut bytes, partitions.len());
     for (topic, partitions) in partitions {
@@ -92,6 +97,17 @@ impl Fields<'_> {
         String::from_utf8(text.to_vec()).ok()
     }
 
+    /// Skips the data of the assignor, and returns its length.
+    fn user_data(&mut self) -> Option<usize> {
+        let length = usize::try_from(self.i32()?).unwrap_or(0);
+        self.0 = self.0.get(length..)?;
+        Some(length)
+    }
+
+    fn partitions(&mut self) -> Option<ByName> {
+        self.array(|fields| Some((fields.text()?, fields.array(Fields::i32)?)))
+    }
+
     /// Every element takes bytes, so a wrong length ends with them.
     fn array<T>(&mut self, mut element: impl FnMut(&mut Self) -> Option<T>) -> Option<Vec<T>> {
         let length = usize::try_from(self.i32()?).ok()?;
@@ -106,17 +122,17 @@ mod tests {
     #[test]
     fn what_is_written_is_read_again() {
         let topics = ["orders".to_owned(), "returns".to_owned()];
-        assert_eq!(subscribed_topics(&write_subscription(&topics)), Some(topics.to_vec()));
+        assert_eq!(read_subscription(&write_subscription(&topics)), Some((topics.to_vec(), Vec::new())));
         let given = BTreeMap::from([("orders".to_owned(), vec![0, 2]), ("returns".to_owned(), vec![])]);
-        let read = assigned_partitions(&write_assignment(&given));
-        assert_eq!(read, given.into_iter().collect::<Vec<_>>());
+        let read = read_assignment(&write_assignment(&given));
+        assert_eq!(read, Some((given.into_iter().collect(), false)));
     }
 
     #[test]
     fn bytes_of_another_form_name_nothing() {
         for bytes in [&b""[..], b"\0", b"sticky", &[0, 1, 0x7f, 0xff, 0xff, 0xff], &[0xff; 40]] {
-            assert!(assigned_partitions(bytes).is_empty(), "{bytes:?}");
+            assert!(read_assignment(bytes).is_none(), "{bytes:?}");
         }
-        assert_eq!(subscribed_topics(b"connect"), None);
+        assert_eq!(read_subscription(b"connect"), None);
     }
 }
