@@ -74,3 +74,17 @@ async fn followers_have_no_readers_while_a_node_may_be_older() {
     assert!(!follower.replica.raft_group().readers.are_present(follower.rig.clock.instant()));
     cluster.shutdown().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_that_answers_but_stays_behind_loses_its_readers() {
+    let cluster = Cluster::start().await;
+    let (leader, follower) = at_level(&cluster, FeatureLevel::TEN).await;
+    until(|| follower.replica.admit_reader()).await;
+    follower.rig.disk.fill();
+    write(leader, 400).await;
+    until(|| !follower.replica.admit_reader() && follower.replica.heard_leader().is_some()).await;
+    assert!(!leader.replica.may_send_readers_to(follower.node));
+    follower.rig.disk.set_capacity(None);
+    until(|| follower.replica.admit_reader()).await;
+    cluster.shutdown().await;
+}
