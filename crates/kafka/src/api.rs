@@ -154,10 +154,20 @@ apis! {
     ListConfigResources = 74, 0..=1, flexible from 0;
     /// Lists the leaders and replicas of partitions, in pages.
     DescribeTopicPartitions = 75, 0..=0, flexible from 0;
+    /// Joins a share group, stays in it, or leaves it.
+    ShareGroupHeartbeat = 76, 1..=1, flexible from 0;
+    /// Describes share groups.
+    ShareGroupDescribe = 77, 1..=1, flexible from 0;
     /// Acknowledges records of a share group, and locks new ones.
     ShareFetch = 78, 1..=2, flexible from 0;
     /// Acknowledges records of a share group.
     ShareAcknowledge = 79, 1..=2, flexible from 0;
+    /// Returns the start offsets and the lag of share groups.
+    DescribeShareGroupOffsets = 90, 0..=1, flexible from 0;
+    /// Sets the start offsets of a share group.
+    AlterShareGroupOffsets = 91, 0..=0, flexible from 0;
+    /// Deletes the offsets of a share group in topics.
+    DeleteShareGroupOffsets = 92, 0..=0, flexible from 0;
 }
 
 impl Api {

@@ -33,9 +33,10 @@ fn write_features(body: &mut Writer, level: FeatureLevel) {
     let features = |level: FeatureLevel| {
         let own = ("highwater.version", i16::try_from(level.get()).unwrap_or(i16::MAX));
         let transactions = ("transaction.version", if level >= FeatureLevel::FIVE { 2 } else { 0 });
-        let groups = ("group.version", i16::from(level >= FeatureLevel::TEN));
+        let [groups, share] =
+            ["group.version", "share.version"].map(|name| (name, i16::from(level >= FeatureLevel::TEN)));
         // Older clients refuse a feature with the version 0.
-        [groups, own, transactions].into_iter().filter(|(_, version)| *version > 0).collect::<Vec<_>>()
+        [groups, own, share, transactions].into_iter().filter(|(_, version)| *version > 0).collect::<Vec<_>>()
     };
     let [mut supported, mut epoch, mut finalized] = [true; 3].map(Writer::new);
     supported.structs(features(FeatureLevel::NEWEST), |body, (name, newest)| {

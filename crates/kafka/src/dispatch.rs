@@ -13,7 +13,7 @@ use super::{
     delete_topics, describe_cluster, describe_configs, describe_log_dirs, describe_producers, describe_quorum,
     describe_topic_partitions, elect_leaders, fetch, groups, incremental_alter_configs, init_producer_id,
     list_config_resources, list_offsets, list_partition_reassignments, metadata, offset_for_leader_epoch, produce,
-    quotas, scram_credentials, transactions,
+    quotas, scram_credentials, share, transactions,
 };
 
 /// The sessions that end with a connection.
@@ -51,9 +51,12 @@ fn answer<'a>(call: Call, context: &'a Context, sessions: &'a mut Sessions) -> A
         // Handled before: the answer of the first follows later, and the others need no login.
         Api::Produce | Api::ApiVersions | Api::SaslHandshake | Api::SaslAuthenticate => ready(Err(Malformed::Null)),
         Api::Fetch => Box::pin(fetch::answer(call, context, &mut sessions.fetch)),
-        Api::ShareFetch | Api::ShareAcknowledge => {
-            Box::pin(crate::share::records::answer(call, context, &mut sessions.share))
-        }
+        Api::ShareFetch | Api::ShareAcknowledge => Box::pin(share::records::answer(call, context, &mut sessions.share)),
+        Api::ShareGroupHeartbeat => Box::pin(share::members::heartbeat(call, context)),
+        Api::ShareGroupDescribe => Box::pin(share::members::describe(call, context)),
+        Api::DescribeShareGroupOffsets => Box::pin(share::offsets::describe(call, context)),
+        Api::AlterShareGroupOffsets => Box::pin(share::offsets::alter(call, context)),
+        Api::DeleteShareGroupOffsets => Box::pin(share::offsets::delete(call, context)),
         Api::ListOffsets => Box::pin(list_offsets::answer(call, context)),
         Api::Metadata => Box::pin(metadata::answer(call, context)),
         Api::OffsetCommit | Api::TxnOffsetCommit => Box::pin(groups::offset_commit::answer(call, context)),

@@ -29,6 +29,7 @@ mod records;
 mod replicas;
 mod requests;
 mod sessions;
+mod share_groups;
 mod share_records;
 mod topics;
 mod transactions;

@@ -17,6 +17,7 @@ mod logs;
 mod lookups;
 mod management;
 mod messages;
+mod share_groups;
 mod share_records;
 mod streams;
 #[cfg(test)]

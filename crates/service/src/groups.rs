@@ -101,7 +101,10 @@ async fn delete_at(handle: &CoordinatorHandle, group: &GroupId) -> Result<()> {
     }
 }
 
-/// Reports an answer of the wrong kind from the coordinator, which is a bug.
-fn mismatched(answer: &Answer) -> ApiError {
+/// Reports an answer of another kind than expected. Any command may be refused because of a share group; all else is a bug.
+pub(crate) fn mismatched(answer: &Answer) -> ApiError {
+    if let Answer::Share(Err(error)) = answer {
+        return ApiError::new(error.code(), error.to_string());
+    }
     ApiError::new(ErrorCode::Internal, format!("unexpected response from the coordinator: {answer:?}; this is a bug"))
 }

@@ -84,6 +84,8 @@ pub use reader_memory::ReaderMemory;
 pub use rejection::{ByTopic, PartitionResults, Rejection, Subject};
 use service::Service;
 pub use session::{Origin, RequestHead, Session};
+pub use share::members::ShareHeartbeat;
+pub use share::offsets::ShareOffset;
 pub use share::request::{
     AckBatch, AckKind, LockedRecords, ShareAnswer, ShareEpoch, ShareFetch, SharePartition, ShareRequest, ShareResult,
 };

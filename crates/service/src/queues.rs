@@ -17,10 +17,12 @@ mod partitions;
 mod receive;
 mod records;
 mod redrive;
+mod restart;
 mod settings;
 mod status;
 mod token;
 mod work;
 
 pub(crate) use self::outcomes::mismatched;
+pub(crate) use self::partitions::CALLS_MAX;
 pub use self::settings::default_queue_settings;

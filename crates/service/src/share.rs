@@ -2,6 +2,8 @@
 
 pub(crate) mod acks;
 pub(crate) mod fetch;
+pub(crate) mod members;
+pub(crate) mod offsets;
 pub(crate) mod queue;
 pub(crate) mod request;
 pub(crate) mod sessions;

@@ -1,6 +1,8 @@
 //! `ConsumerGroupDescribe`: describes groups of the consumer protocol. Clients ask `DescribeGroups` about the others.
 
-use highwater_service::ConsumerMember;
+use futures_util::future::BoxFuture;
+use highwater_service::{Client, ConsumerGroup, ConsumerMember, Rejection};
+use highwater_types::{PartitionId, TopicId, TopicName};
 
 use super::write_ids;
 use crate::call::Call;
@@ -10,12 +12,24 @@ use crate::operations::of_group;
 use crate::rejection::rejected;
 use crate::wire::{Malformed, Reader, Writer};
 
-pub(crate) async fn answer(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
+type Describe = for<'a> fn(&'a Client, &'a str) -> BoxFuture<'a, Result<ConsumerGroup, Rejection>>;
+
+pub(crate) async fn answer(call: Call, context: &Context) -> Result<Writer, Malformed> {
+    answer_with(call, context, Client::describe_consumer_group, write_member).await
+}
+
+/// Answers this request or the one for share groups, which differs only in the fields of members.
+pub(crate) async fn answer_with(
+    mut call: Call,
+    context: &Context,
+    describe: Describe,
+    write_member: fn(&mut Writer, i16, ConsumerMember),
+) -> Result<Writer, Malformed> {
     let (groups, has_operations) = (call.body.array(Reader::text)?, call.body.bool()?);
     call.body.tags()?;
     let mut results = Vec::with_capacity(groups.len());
     for group in &groups {
-        results.push((group, context.client.describe_consumer_group(group).await.map_err(rejected)));
+        results.push((group, describe(&context.client, group).await.map_err(rejected)));
     }
     let mut body = call.writer();
     body.i32(0);
@@ -45,15 +59,18 @@ fn write_member(body: &mut Writer, version: i16, member: ConsumerMember) {
     body.text(&member.client_host);
     body.array(&member.topics, |body, topic| body.text(topic));
     body.nullable_text(member.pattern.as_deref());
-    for topics in [member.assignment, member.target] {
-        body.structs(topics, |body, (id, name, partitions)| {
-            body.topic_id(id);
-            body.text(name.as_str());
-            body.array(partitions, |body, partition| body.i32(partition_number(partition)));
-        });
-        body.tags();
-    }
+    write_assignment(body, member.assignment);
+    write_assignment(body, member.target);
     if version >= 1 {
         body.i8((!member.is_classic).into());
     }
+}
+
+pub(crate) fn write_assignment(body: &mut Writer, topics: Vec<(TopicId, TopicName, Vec<PartitionId>)>) {
+    body.structs(topics, |body, (id, name, partitions)| {
+        body.topic_id(id);
+        body.text(name.as_str());
+        body.array(partitions, |body, partition| body.i32(partition_number(partition)));
+    });
+    body.tags();
 }

@@ -1,6 +1,6 @@
 //! `ConsumerGroupHeartbeat`: joins a group of the consumer protocol, stays in it, or leaves it.
 
-use highwater_service::{ConsumerHeartbeat, MemberIds, Membership, Rejection, Subject};
+use highwater_service::{ConsumerHeartbeat, ConsumerState, MemberIds, Membership, Rejection, Subject};
 
 use crate::call::Call;
 use crate::context::{Context, partition_number};
@@ -9,7 +9,13 @@ use crate::rejection::rejected;
 use crate::wire::{Malformed, Reader, Writer};
 
 pub(crate) async fn answer(mut call: Call, context: &Context) -> Result<Writer, Malformed> {
-    let result = context.client.consumer_heartbeat(read(&mut call)?).await.map_err(refusal_of);
+    let result = context.client.consumer_heartbeat(read(&mut call)?).await;
+    Ok(write(&call, result))
+}
+
+/// Writes the answer, which is the same for share groups.
+pub(crate) fn write(call: &Call, result: Result<ConsumerState, Rejection>) -> Writer {
+    let result = result.map_err(refusal_of);
     let mut body = call.writer();
     body.i32(0);
     body.i16(code_of(&result));
@@ -27,7 +33,7 @@ pub(crate) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
         body.tags();
     }
     body.tags();
-    Ok(body)
+    body
 }
 
 fn read(call: &mut Call) -> Result<ConsumerHeartbeat, Malformed> {

@@ -76,6 +76,11 @@ fn ask(client: &mut Client, api: Api) -> Vec<i16> {
     match api {
         Api::Produce => call.codes(&produce_request(TOPIC, -1, &[(0, batch(&[b"one"]))])),
         Api::Fetch => call.codes(&fetch_request(TOPIC, 0, 1 << 20, &[(0, 0)])),
+        Api::ShareGroupHeartbeat
+        | Api::ShareGroupDescribe
+        | Api::DescribeShareGroupOffsets
+        | Api::AlterShareGroupOffsets
+        | Api::DeleteShareGroupOffsets => super::share_groups::SHARE.errors(call.client, api),
         Api::ShareFetch | Api::ShareAcknowledge => vec![super::share_records::code_without_session(call.client, api)],
         Api::ListOffsets => {
             let partition = ListOffsetsPartition::default().with_timestamp(-1).with_current_leader_epoch(-1);

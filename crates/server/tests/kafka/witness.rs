@@ -95,6 +95,11 @@ fn ask(client: &mut Client, api: Api, version: i16, id: Uuid) {
         Api::DescribeQuorum => {
             assert_eq!(client.call(version, &transactions::quorum_request()).topics[0].partitions[0].leader_id, 1)
         }
+        Api::ShareGroupHeartbeat
+        | Api::ShareGroupDescribe
+        | Api::DescribeShareGroupOffsets
+        | Api::AlterShareGroupOffsets
+        | Api::DeleteShareGroupOffsets => super::share_groups::ask(client, api, version),
         Api::ShareFetch | Api::ShareAcknowledge => super::share_records::ask(client, api, version),
         Api::DeleteRecords => deletions::ask(client, version),
         Api::AlterConfigs | Api::IncrementalAlterConfigs => configs::ask(client, api, version),

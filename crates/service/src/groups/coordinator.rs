@@ -19,13 +19,13 @@ use super::classic::{
 };
 use super::consumers::{ConsumerGroup, ConsumerHeartbeat, ConsumerState};
 use super::{delete_at, list, mismatched, offsets};
-use crate::{ApiError, Rejection, Result, Service, Subject, coordinators};
+use crate::{ApiError, Rejection, Result, Service, Subject, coordinators, share};
 
 /// A group, with its coordinator.
 #[derive(Debug)]
 pub(crate) struct CoordinatedGroup<'a> {
-    service: &'a Service,
-    handle: CoordinatorHandle,
+    pub(crate) service: &'a Service,
+    pub(crate) handle: CoordinatorHandle,
     pub(crate) id: GroupId,
 }
 
@@ -42,11 +42,14 @@ impl Service {
         for number in 0..coordinators::count(&self.router).unwrap_or(0) {
             // The node that leads the coordinator lists its groups.
             let Ok(handle) = self.led_coordinator(PartitionId::new(number)) else { continue };
-            groups.extend(self.until_shutdown(list::list_at(&handle, Vec::new())).await?);
+            let listed = self.until_shutdown(list::list_at(&handle, Vec::new())).await?;
+            groups
+                .extend(listed.iter().map(|one| GroupOverview::new(&one.group, one.state, one.protocol_type.as_ref())));
+            groups.extend(self.until_shutdown(share::members::list_at(&handle)).await?);
         }
         groups.retain(|listing| self.sees_group(listing.group.as_str()));
         groups.sort_by(|a, b| a.group.cmp(&b.group));
-        Ok(groups.iter().map(|one| GroupOverview::new(&one.group, one.state, one.protocol_type.as_ref())).collect())
+        Ok(groups)
     }
 
     /// Gives up when the node stops, because a member may wait for minutes for the others.
@@ -214,7 +217,7 @@ impl CoordinatedGroup<'_> {
         self.service.until_shutdown(delete_at(&self.handle, &self.id)).await
     }
 
-    async fn ask(&self, command: Command) -> Result<Answer> {
+    pub(crate) async fn ask(&self, command: Command) -> Result<Answer> {
         self.service.until_shutdown(async { Ok(self.handle.ask(command).await?) }).await
     }
 }

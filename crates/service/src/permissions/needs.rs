@@ -86,7 +86,12 @@ needs! {
     SettleRequest(it) => queue!(Read, Read, it);
     // A worker that creates its queue by arriving needs no more than one that finds it.
     SetQueueRequest(it) about(it) format!("topic:{}", it.topic)
-        => if it.if_missing { queue!(Read, Read, it) } else { queue!(AlterConfigs, Describe, it) };
+        => match (it.share_start_offset, it.if_missing) {
+            // Any client can claim to be a node, and a new start discards the state of the queue.
+            (Some(_), _) => queue!(Delete, Read, it),
+            (None, true) => queue!(Read, Read, it),
+            (None, false) => queue!(AlterConfigs, Describe, it),
+        };
     DeleteQueueRequest(it) about(it) format!("topic:{}", it.topic) => queue!(Delete, Describe, it);
     PurgeQueueRequest(it) [validate_only] about(it) format!("topic:{}", it.topic) => queue!(Delete, Describe, it);
     ListQueuesRequest(it) => match it.topic.as_str() {
@@ -177,7 +182,8 @@ needs! {
 /// Returns whether an action that is allowed by this permission changes something other than records. Seeking a group
 /// does, although it needs only the permission to read, as in Kafka. So does binding an exchange, as in RabbitMQ.
 pub(crate) fn is_change(action: &str, access: &Access<'_>) -> bool {
-    let is_seek = access.resource == highwater_types::ResourceKind::Group && action.ends_with("seek_group");
+    let is_seek = access.resource == highwater_types::ResourceKind::Group
+        && (action.ends_with("seek_group") || action == "alter_share_offsets");
     let is_binding = access.operation == Read && matches!(action, "bind" | "unbind");
     is_seek || is_binding || matches!(access.operation, Alter | AlterConfigs | Create | Delete)
 }

@@ -18,6 +18,9 @@ impl Service {
     /// changes.
     pub(crate) async fn set_queue(&self, request: v1::SetQueueRequest) -> Result<v1::SetQueueResponse> {
         let group = GroupId::new(&request.group)?;
+        if let Some(start) = request.share_start_offset {
+            return self.restart_for_coordinator(&request, start).await;
+        }
         if request.partition.is_some() {
             return self.set_in_partitions(&request).await;
         }
@@ -127,6 +130,7 @@ impl Service {
             from_end: false,
             partition,
             if_missing: true,
+            share_start_offset: None,
         };
         self.set_in_partitions(&request).await?;
         Ok(config)

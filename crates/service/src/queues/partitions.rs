@@ -11,7 +11,7 @@ use crate::error::{ApiError, Result};
 use crate::forward::{Effect, done_in_part};
 
 /// The maximum number of partitions that are called concurrently.
-const CALLS_MAX: usize = 16;
+pub(crate) const CALLS_MAX: usize = 16;
 
 /// A partition that this node leads.
 pub(super) struct LedPartition {

@@ -2,7 +2,7 @@
 
 use highwater_broker::partition::Position;
 use highwater_groups::queue::{Answer, Backoff, Command, GroupId, QueueConfig, ShareConfig};
-use highwater_metadata::{GroupConfig, ShareReset};
+use highwater_metadata::{GroupConfig, ShareReset, Topic};
 use highwater_types::Timestamp;
 
 use crate::local_replica::LocalReplica;
@@ -10,7 +10,7 @@ use crate::queues::mismatched;
 use crate::{Result, Service};
 
 /// Returns the settings of a queue that one of Kafka's clients creates in a topic with this many partitions.
-pub(crate) fn config_of(settings: &GroupConfig, partitions: u32) -> QueueConfig {
+fn config_of(settings: &GroupConfig, partitions: u32) -> QueueConfig {
     let config = QueueConfig {
         lease_ms: settings.share_lock_ms().into(),
         attempts_max: settings.share_delivery_limit(),
@@ -67,11 +67,21 @@ pub(super) async fn prepare(
     }
 }
 
-async fn create(service: &Service, replica: &LocalReplica, group: &GroupId, settings: &GroupConfig) -> Result<()> {
-    let config = match service.queue_config(replica.topic.name.as_str(), group).await? {
+/// Returns the settings for a new queue of a group in a partition of this topic.
+pub(crate) async fn first_config(
+    service: &Service,
+    topic: &Topic,
+    group: &GroupId,
+    settings: &GroupConfig,
+) -> Result<QueueConfig> {
+    Ok(match service.queue_config(topic.name.as_str(), group).await? {
         Some(of_first_partition) => with_settings(of_first_partition, settings),
-        None => config_of(settings, replica.topic.partition_count()),
-    };
+        None => config_of(settings, topic.partition_count()),
+    })
+}
+
+async fn create(service: &Service, replica: &LocalReplica, group: &GroupId, settings: &GroupConfig) -> Result<()> {
+    let config = first_config(service, &replica.topic, group, settings).await?;
     // Producers may find an added partition before the group does, and those records must not be skipped.
     let is_added =
         config.share.and_then(|share| share.first_partitions).is_none_or(|count| replica.partition.get() >= count);

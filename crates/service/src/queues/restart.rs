@@ -1,0 +1,67 @@
+//! Lets the queue of a share group start again at an offset.
+
+use highwater_groups::queue::{Answer, Command, GroupId};
+use highwater_proto::{methods, v1};
+use highwater_types::{ErrorCode, FeatureLevel, Offset, TopicName};
+
+use super::outcomes::mismatched;
+use super::partitions::LedPartition;
+use crate::share::queue::first_config;
+use crate::{ApiError, Result, Service};
+
+impl Service {
+    /// Drops the state of a queue in one partition, or creates the queue there, so that it begins at `start`.
+    pub(crate) async fn restart_queue(&self, topic: &str, partition: u32, group: &GroupId, start: i64) -> Result<()> {
+        self.require(FeatureLevel::TEN, "a share group")?;
+        let request = v1::SetQueueRequest {
+            topic: topic.to_owned(),
+            group: group.to_string(),
+            partition: Some(partition),
+            share_start_offset: Some(start),
+            ..v1::SetQueueRequest::default()
+        };
+        let restart = |led: LedPartition| async move {
+            self.restart_in(&led, topic, group, start).await.map(|()| v1::SetQueueResponse::default())
+        };
+        self.at_partition(topic, partition, methods::SET_QUEUE, &request, restart).await.map(drop)
+    }
+
+    /// Answers the request of [`Service::restart_queue`]. Clients may not send it, because it bypasses the coordinator.
+    pub(super) async fn restart_for_coordinator(
+        &self,
+        request: &v1::SetQueueRequest,
+        start: i64,
+    ) -> Result<v1::SetQueueResponse> {
+        let Some(partition) = request.partition.filter(|_| !self.may_ask_others()) else {
+            return Err(ApiError::invalid("share_start_offset is only for nodes; use kafka-share-groups.sh"));
+        };
+        self.restart_queue(&request.topic, partition, &GroupId::new(&request.group)?, start).await?;
+        Ok(v1::SetQueueResponse::default())
+    }
+
+    async fn restart_in(&self, led: &LedPartition, topic: &str, group: &GroupId, start: i64) -> Result<()> {
+        let queues = led.handle.queues();
+        // A new leader may not know the end of its log yet.
+        queues.confirm_leader().await?;
+        let marks = led.handle.watermarks();
+        let Some(start) = Offset::from_wire(start).filter(|start| *start <= marks.committed) else {
+            let (number, end) = (led.number, marks.committed);
+            let message =
+                format!("the offset in partition {number} of '{topic}' must be between 0 and {end}, not {start}");
+            return Err(ApiError::new(ErrorCode::OffsetOutOfRange, message));
+        };
+        if queues.config(group).is_none() {
+            let (topic, settings) =
+                (self.router.topic(&TopicName::new(topic)?)?, self.router.image().group_config(group.as_str()));
+            // The first partition may be on a third node.
+            let config = first_config(&self.clone().into_entry_node(), &topic, group, &settings).await?;
+            if queues.create_at(group, config, start).await? {
+                return Ok(());
+            }
+        }
+        match queues.ask(group, Command::Restart { start: start.max(marks.log_start) }).await? {
+            Answer::Done => Ok(()),
+            other => Err(mismatched(&other)),
+        }
+    }
+}
