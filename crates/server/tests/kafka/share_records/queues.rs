@@ -139,6 +139,8 @@ async fn transactions_count_only_with_read_committed() {
         assert_eq!(producer.produce(&mut node.kafka, 12, 0), 0);
         assert_eq!(consumer.poll(), [(0, 0, 1)]);
         assert_eq!(consumer.ack(&[(0, 0, &[REJECT])]), 0);
+        let dead = wait(node.admin.list_dead(TOPIC, GROUP, &DeadFilter::default(), 9, true)).unwrap();
+        assert!(dead.messages[0].record.is_some());
         assert_eq!(producer.produce(&mut node.kafka, 12, 1), 0);
         write(&mut node.kafka, 0, 1);
         until_some("both are scanned", || (node.stats().ready == 2).then_some(()));
@@ -148,8 +150,6 @@ async fn transactions_count_only_with_read_committed() {
         assert_eq!(consumer.poll(), [(2, 2, 1)]);
         assert_eq!(consumer.ack(&[(2, 2, &[ACCEPT])]), 0);
         assert_eq!(node.stats().waiting, 0);
-        let dead = wait(node.admin.list_dead(TOPIC, GROUP, &DeadFilter::default(), 9, true)).unwrap();
-        assert!(dead.messages[0].record.is_some());
     })
     .await;
 }
