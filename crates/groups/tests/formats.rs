@@ -182,8 +182,12 @@ fn records_of_incremental_groups_have_the_bytes_of_format_1() {
         assignor: Some(ServerAssignor::Uniform),
         rack: RackId::new("east").ok(),
     };
-    let progress =
-        Progress { epoch: Some(generation), previous_epoch: Some(earlier), held_since: [(at(1, 7), earlier)].into() };
+    let progress = Progress {
+        epoch: Some(generation),
+        previous_epoch: Some(earlier),
+        held_since: [(at(1, 7), earlier)].into(),
+        is_fenced: true,
+    };
     let records = vec![
         GroupRecord::GenerationRaised { group: group.clone(), generation, protocol: ProtocolName::new("uniform").ok() },
         GroupRecord::MemberChanged {

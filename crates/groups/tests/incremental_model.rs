@@ -91,7 +91,7 @@ fn group() -> GroupId {
     GroupId::new("g").unwrap()
 }
 
-fn command(line: &str) -> Command {
+pub(crate) fn command(line: &str) -> Command {
     let (verb, words) = line.split_once(' ').unwrap();
     parse::command(verb, &mut Words::new(words))
 }

@@ -5,6 +5,7 @@ mod coordinator;
 mod format_checks;
 mod formats;
 mod incremental_model;
+mod large_group;
 mod model;
 mod queue_backlog;
 mod queue_formats;

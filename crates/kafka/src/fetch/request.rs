@@ -32,10 +32,7 @@ pub(super) fn read(
     let (session_id, session_epoch) =
         if version >= 7 { (body.i32()?, body.i32()?) } else { (NO_SESSION, CLOSING_EPOCH) };
     let has_topic_ids = version >= 13;
-    let topic = |body: &mut Reader| match has_topic_ids {
-        true => body.topic_id().map(FetchTopic::Id),
-        false => body.text().map(FetchTopic::Name),
-    };
+    let topic = |body: &mut Reader| body.topic(has_topic_ids);
     let topics = body.structs(|body| Ok((topic(body)?, body.structs(|body| partition(body, version))?)))?;
     let forgotten = match version >= 7 {
         true => body.structs(|body| Ok((topic(body)?, body.array(Reader::i32)?)))?,

@@ -33,7 +33,7 @@ pub(super) fn found(
     write_head(&mut body, version, throttle_ms, KafkaCode::NONE, NO_SESSION);
     let mut results = results.into_iter();
     body.structs(&request.topics, |body, (topic, partitions)| {
-        write_topic(body, topic);
+        body.topic(topic);
         body.structs(partitions.iter().zip(results.by_ref()), |body, (partition, result)| {
             write_partition(body, version, partition.partition, result.map_err(rejected));
         });
@@ -56,20 +56,13 @@ pub(super) fn changed(
         by_topic.filter_map(|same| Some((Arc::clone(&same.first()?.topic), same.len()))).collect();
     let mut changes = changes.into_iter();
     body.structs(topics, |body, (topic, count)| {
-        write_topic(body, &topic);
+        body.topic(&topic);
         body.structs(changes.by_ref().take(count), |body, change| {
             write_partition(body, version, change.partition, change.result.map_err(rejected));
         });
     });
     body.tags();
     body
-}
-
-fn write_topic(body: &mut Writer, topic: &FetchTopic) {
-    match topic {
-        FetchTopic::Name(name) => body.text(name),
-        FetchTopic::Id(id) => body.topic_id(*id),
-    }
 }
 
 fn write_head(body: &mut Writer, version: i16, throttle_ms: i32, code: KafkaCode, session_id: i32) {

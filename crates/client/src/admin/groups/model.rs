@@ -40,7 +40,8 @@ pub struct GroupListing {
     pub group: String,
     /// The group's state.
     pub state: Option<GroupState>,
-    /// `highwater` for groups of this API, `consumer` for those of Kafka clients; empty if the group never had members.
+    /// `highwater` for groups of this API, `consumer` or `consumer-incremental` for those of Kafka clients; empty if the
+    /// group never had members.
     pub protocol_type: String,
     /// The node that coordinates the group.
     pub coordinator: NodeId,
@@ -58,7 +59,8 @@ pub struct GroupDescription {
     pub state: Option<GroupState>,
     /// The group's generation.
     pub generation: GroupGeneration,
-    /// `highwater` for groups of this API, `consumer` for those of Kafka clients; empty if the group never had members.
+    /// `highwater` for groups of this API, `consumer` or `consumer-incremental` for those of Kafka clients; empty if the
+    /// group never had members.
     pub protocol_type: String,
     /// The assignor in use; empty while the group has no members.
     pub assignor: String,

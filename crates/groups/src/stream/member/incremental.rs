@@ -45,13 +45,15 @@ pub struct Progress {
     pub previous_epoch: Option<GenerationId>,
     /// The epoch in which it got each partition that it may be reading.
     pub held_since: BTreeMap<TopicPartition, GenerationId>,
+    /// `true` from a forced seek until it has joined again.
+    pub is_fenced: bool,
 }
 
-message! { Progress { epoch = 1, previous_epoch = 2, held_since = 3 } }
+message! { Progress { epoch = 1, previous_epoch = 2, held_since = 3, is_fenced = 4 } }
 
 impl Progress {
     /// Returns the progress of a member for which nothing counts that it did before an epoch.
     pub(crate) fn starting_at(epoch: GenerationId, held: Vec<TopicPartition>) -> Self {
-        Self { epoch: Some(epoch), previous_epoch: None, held_since: held.into_iter().map(|at| (at, epoch)).collect() }
+        Self { epoch: Some(epoch), held_since: held.into_iter().map(|at| (at, epoch)).collect(), ..Self::default() }
     }
 }

@@ -104,7 +104,7 @@ pub(super) fn continue_without(group: &mut LiveGroup, step: &mut Step<'_>, remov
 pub(super) fn fence(group: &mut LiveGroup, step: &mut Step<'_>) {
     group.advance();
     for LiveMember { member, .. } in group.members.values_mut().filter(|entry| !entry.member.is_away()) {
-        member.progress = Progress::starting_at(group.generation, member.may_own());
+        member.progress = Progress { is_fenced: true, ..Progress::starting_at(group.generation, member.may_own()) };
     }
     rebalance::record_generation(group, step, true);
 }

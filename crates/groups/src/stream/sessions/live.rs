@@ -266,7 +266,11 @@ impl LiveGroup {
         let (group, current, given) = (self.id.clone(), epoch.unwrap_or(self.generation), by.generation);
         match entry {
             Some(entry) if current == given => Ok(entry),
-            Some(entry) if !entry.member.is_classic() => Err(MemberError::StaleEpoch { group, current, given }),
+            Some(entry) if !entry.member.is_classic() => Err(match entry.member.progress.is_fenced {
+                // librdkafka repeats a commit with a stale epoch until it succeeds, and does not join again before.
+                true => super::member::unknown(&group, by),
+                false => MemberError::StaleEpoch { group, current, given },
+            }),
             _ => Err(MemberError::IllegalGeneration { group, current, given }),
         }
     }

@@ -31,7 +31,7 @@ pub(super) fn admit(
     }
     // A static member that was away has no epoch in which it could stay.
     member.progress.epoch.take_if(|epoch| *epoch == GenerationId::AWAY);
-    member.progress.previous_epoch = None;
+    (member.progress.previous_epoch, member.progress.is_fenced) = (None, false);
     member.assignment = Assignment::Partitions(member.progress.held_since.keys().copied().collect());
     let id = member.id.clone();
     let entry = group.add(member, step.now());
