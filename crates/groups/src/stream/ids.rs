@@ -89,7 +89,7 @@ checked_text! {
 }
 
 checked_text! {
-    /// The id of a member, valid as long as it is in the stream group. Only in the consumer protocol does a client choose it.
+    /// The id of a member, valid as long as it is in the stream group. A member of the consumer protocol chooses it.
     MemberId, "member id", 1..=limits::MEMBER_ID_BYTES_MAX
 }
 
