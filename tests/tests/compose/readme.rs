@@ -62,8 +62,9 @@ fn follow(heading: &str, proof: &str) {
         let _ = writeln!(std::io::stderr(), "SKIPPED: 1 test, '{heading}' of deploy/README.md: {why}");
         return;
     }
-    highwater_tests::turn::wait();
+    // The lock comes first, so that a test that waits for it leaves its turn to another.
     let _one_at_a_time = ONE_AT_A_TIME.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+    highwater_tests::turn::wait();
     let project = Project(format!("highwater-readme-{}", std::process::id()));
     let mut shell = Command::new("bash");
     shell
