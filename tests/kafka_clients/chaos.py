@@ -1,19 +1,24 @@
-"""librdkafka as a client in a chaos run: chaos.py BOOTSTRAP ROLE TOPIC, where ROLE is produce, transact or consume.
+"""librdkafka as a client in a chaos run: chaos.py BOOTSTRAP produce|transact|consume|rebalance TOPIC.
 
 The harness records the history and judges it. So it chooses every record, and sends its commands to standard input, one
 JSON object per line; the results go to standard output in the same form. The script ends with its standard input, or
 after a fatal error. Timeouts and back-offs are librdkafka's defaults, as in most programs.
 """
 
+import itertools
 import json
 import os
+import random
 import sys
 import threading
+import time
 import traceback
 from collections.abc import Callable, Iterator
 from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
+
+from members import Member
 
 BOOTSTRAP, ROLE, TOPIC = sys.argv[1:]
 # The transactional id, and the name of the consumer group.
@@ -21,15 +26,17 @@ NAME = "librdkafka"
 
 
 def say(**result: object) -> None:
+    """Send a result to the harness."""
     print(json.dumps(result), flush=True)
 
 
 def commands() -> Iterator[dict[str, Any]]:
+    """Return the commands of the harness."""
     return (json.loads(line) for line in sys.stdin)
 
 
 def in_background(step: Callable[[], object]) -> None:
-    """Repeats a step in a thread. An exception ends the script."""
+    """Repeat a step in a thread. An exception ends the script."""
 
     def repeat() -> None:
         try:
@@ -43,6 +50,7 @@ def in_background(step: Callable[[], object]) -> None:
 
 
 def produce() -> None:
+    """Send the records of the commands, and report the fate of each."""
     producer = Producer({"bootstrap.servers": BOOTSTRAP, "enable.idempotence": True})
     in_background(lambda: producer.poll(1))
     for command in commands():
@@ -54,15 +62,16 @@ def produce() -> None:
 
 
 def transact() -> None:
+    """Begin and end transactions as the commands say."""
     producer = Producer({"bootstrap.servers": BOOTSTRAP, "transactional.id": NAME})
     producer.init_transactions()
     say(state="ready")
     for command in commands():
-        say(state=begin(producer, command["values"]) if "values" in command else end(producer, command["commits"]))
+        say(state=(begin if "values" in command else end)(producer, **command))
 
 
 def begin(producer: Producer, values: list[str]) -> str:
-    """Begins a transaction, and writes one value to each partition."""
+    """Begin a transaction, and write one value to each partition."""
     producer.begin_transaction()
     try:
         for partition, value in enumerate(values):
@@ -74,15 +83,14 @@ def begin(producer: Producer, values: list[str]) -> str:
     return "open"
 
 
-def end(producer: Producer, commits: bool) -> str:
-    """Ends the transaction, and handles errors as librdkafka's manual prescribes."""
+def end(producer: Producer, *, commits: bool) -> str:
+    """End the transaction, and handle errors as librdkafka's manual prescribes."""
     while True:
         try:
             if commits:
                 producer.commit_transaction()
-                return "committed"
-            producer.abort_transaction()
-            return "aborted"
+            else:
+                producer.abort_transaction()
         except KafkaException as exception:
             error = exception.args[0]
             print(f"ending the transaction: {error}", file=sys.stderr, flush=True)
@@ -90,9 +98,13 @@ def end(producer: Producer, commits: bool) -> str:
                 commits = False
             elif not error.retriable():
                 raise
+        else:
+            return "committed" if commits else "aborted"
 
 
 def consume() -> None:
+    """Read committed records as the only member of a classic group."""
+
     def committed(error: KafkaError | None, offsets: list[TopicPartition]) -> None:
         if not error and not all(offset.error for offset in offsets):
             say(committed=True)
@@ -122,8 +134,27 @@ def consume() -> None:
     sys.stdin.read()
 
 
+def rebalance() -> None:
+    """Keep three members with `group.protocol=consumer` in a group. Each is replaced after a few heartbeats."""
+    numbers, output = itertools.count(), threading.Lock()
+
+    def live() -> None:
+        number, end = next(numbers), time.monotonic() + random.uniform(6, 16)
+
+        def report(event: str, partition: int | None = None, offset: int | None = None) -> None:
+            with output:
+                say(member={event: {"member": number, "partition": partition, "offset": offset}})
+
+        report("started")
+        Member(BOOTSTRAP, "rebalancing", TOPIC, report, lambda: time.monotonic() < end).read("consumer")
+
+    for _ in range(3):
+        in_background(live)
+    sys.stdin.read()
+
+
 try:
-    {"produce": produce, "transact": transact, "consume": consume}[ROLE]()
+    {"produce": produce, "transact": transact, "consume": consume, "rebalance": rebalance}[ROLE]()
 except KafkaException:
     traceback.print_exc()
     os._exit(1)

@@ -9,6 +9,8 @@ import contextlib
 import faulthandler
 import json
 import os
+import socket
+import struct
 import subprocess
 import sys
 import time
@@ -56,6 +58,20 @@ def highwater(*arguments, lines=()):
     )
     assert ran.returncode == 0, f"highwater {arguments}: {ran.stderr}"
     return ran.stdout.splitlines()
+
+
+def find_coordinator(address: str, group: str) -> tuple[int, int]:
+    """Returns the error code and the node with which a node answers FindCoordinator."""
+    host, port = address.rsplit(":", 1)
+    with socket.create_connection((host, int(port)), 30) as connection, connection.makefile("rb") as answers:
+        request = struct.pack(">hhihh", 10, 0, 1, -1, len(group)) + group.encode()
+        connection.sendall(struct.pack(">i", len(request)) + request)
+        (length,) = struct.unpack(">i", answers.read(4))
+        return struct.unpack_from(">ihi", answers.read(length))[1:]
+
+
+def kill_node(node: int) -> None:
+    equal(input(f"KILL NODE {node}\n"), "DONE", "the answer of the harness")
 
 
 def kill_leader(topic, partition):

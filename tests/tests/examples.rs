@@ -226,9 +226,10 @@ fn node_works_with_confluents_client() {
 #[test]
 fn the_python_client_passes_its_own_checks() {
     let Some(setting) = setting(Kit::Python) else { return };
+    let folders = [".", "../../examples/python", "../../tests/amqp_clients", "../../tests/kafka_clients"];
     let checks: [&[&str]; 4] = [
-        &["-m", "ruff", "format", "--no-cache", "--check", ".", "../../examples/python", "../../tests/amqp_clients"],
-        &["-m", "ruff", "check", "--no-cache", ".", "../../examples/python", "../../tests/amqp_clients"],
+        &[&["-m", "ruff", "format", "--no-cache", "--check"], &folders[..]].concat(),
+        &[&["-m", "ruff", "check", "--no-cache"], &folders[..]].concat(),
         &["-m", "mypy", "--cache-dir", "/dev/null"],
         &["-m", "pytest", "-q", "-p", "no:cacheprovider", "--durations", "5"],
     ];

@@ -95,6 +95,11 @@ async fn four_clients_process_exactly_once_through_kills() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn both_kinds_of_group_count_exactly_through_kills() {
+    works("groups.py", Tool::Java, 3).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_search_for_a_coordinator_outlasts_its_election() {
     works("coordinator.py", Tool::Python, 3).await;
 }
