@@ -29,6 +29,7 @@ mod keys;
 mod load;
 mod locks;
 mod operate;
+mod pages;
 mod purge;
 mod ready;
 mod scan;
@@ -53,6 +54,7 @@ use backlog::Backlog;
 use breaker::Breaker;
 use handover::Handed;
 use keys::Keys;
+use pages::OffsetSet;
 use ready::ReadyMessages;
 use slots::Slots;
 use step::{Step, View};
@@ -77,7 +79,7 @@ pub struct LeaseTable {
     /// The keys that are held, and the messages that wait for them.
     keys: Keys,
     /// The ends of leases and back-offs.
-    deadlines: BTreeSet<(Moment, Offset)>,
+    deadlines: OffsetSet<Moment>,
     /// The delivery times of delayed messages.
     delivery_times: BTreeSet<(Timestamp, Offset)>,
     /// The ends of the times to live of messages that no worker has.
@@ -112,7 +114,7 @@ impl LeaseTable {
             slots: Slots::default(),
             ready: ReadyMessages::default(),
             keys: Keys::default(),
-            deadlines: BTreeSet::new(),
+            deadlines: OffsetSet::default(),
             delivery_times: BTreeSet::new(),
             expiries: BTreeSet::new(),
             workers: Workers::default(),

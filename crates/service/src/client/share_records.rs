@@ -109,6 +109,8 @@ impl<'a> Exchange<'a> {
             }
         }
         self.answer.lock_ms = locks_ms.into_iter().min().unwrap_or(self.answer.lock_ms);
+        // Lets the sync begin first, so that the next records are locked while the disk works.
+        tokio::task::yield_now().await;
         replies
     }
 

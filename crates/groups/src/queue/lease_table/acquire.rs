@@ -149,7 +149,7 @@ impl LeaseTable {
             }
             self.slots.set(offset, State::Leased { serial, worker: index, since, deadline });
             if deadline != NEVER {
-                self.deadlines.insert((deadline, offset));
+                self.deadlines.insert(deadline, offset);
             }
             let attempt = self.attempts.count(view.queue, offset).saturating_add(1);
             Lease { offset, token: AckToken { offset, nonce: self.nonce, serial }, attempt, was_released, deadline }

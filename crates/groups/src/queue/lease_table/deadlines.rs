@@ -24,7 +24,7 @@ impl LeaseTable {
         let dates = self.delivery_times.first().into_iter();
         let dates = dates.chain(self.expiries.first().filter(|_| can_expire(view))).map(|(at, _)| *at).min();
         let next_date = dates.map(|at| context.now.plus_ms(at.ms_since(context.wall)));
-        let due = self.deadlines.first().map(|(due, _)| *due);
+        let due = self.deadlines.first().map(|(due, _)| due);
         let probe = self.breaker.probe_at().filter(|at| *at > context.now);
         let dropping = self.has_surplus_dead(view).then_some(context.now);
         [next_date, due, probe, dropping].into_iter().flatten().min()
@@ -35,7 +35,7 @@ impl LeaseTable {
         let view = step.view;
         self.drop_surplus_dead(step);
         for _ in 0..limits::TICK_EVENTS_MAX {
-            if let Some((_, offset)) = self.deadlines.first().filter(|(due, _)| *due <= view.now()).copied() {
+            if let Some((_, offset)) = self.deadlines.first().filter(|(due, _)| *due <= view.now()) {
                 self.end_lease_or_backoff(step, offset);
             } else if let Some((at, offset)) = self.delivery_times.first().filter(|(at, _)| *at <= view.wall()).copied()
             {

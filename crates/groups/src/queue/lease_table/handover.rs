@@ -100,7 +100,7 @@ impl LeaseTable {
         let (worker, deadline) = (self.workers.add(worker, 1), now.plus_ms(lease.left_ms - passed_ms));
         self.slots.insert(slot);
         self.slots.set(offset, State::Leased { serial, worker, since, deadline });
-        self.deadlines.insert((deadline, offset));
+        self.deadlines.insert(deadline, offset);
         self.handed.nonces.insert(offset, nonce);
         self.handed.unconfirmed.insert(offset);
         if let Some(key) = self.key_of(&slot) {

@@ -53,7 +53,7 @@ impl LeaseTable {
             self.keys.wait(key, offset);
         } else if let Some(until) = backoff_until.filter(|until| *until > view.now()) {
             self.slots.set(offset, State::BackingOff { until });
-            self.deadlines.insert((until, offset));
+            self.deadlines.insert(until, offset);
         } else {
             self.slots.set(offset, State::Ready);
             self.ready.insert(&slot);
@@ -71,9 +71,9 @@ impl LeaseTable {
                 }
             }
             State::Delayed { until } => drop(self.delivery_times.remove(&(until, offset))),
-            State::BackingOff { until } => drop(self.deadlines.remove(&(until, offset))),
+            State::BackingOff { until } => drop(self.deadlines.remove(until, offset)),
             State::Leased { worker, deadline, .. } => {
-                self.deadlines.remove(&(deadline, offset));
+                self.deadlines.remove(deadline, offset);
                 self.workers.release(worker, 1);
                 self.handed.unconfirmed.remove(&offset);
             }

@@ -55,7 +55,7 @@ impl LeaseTable {
 
     pub(super) fn end_locks(&mut self, step: &mut Step<'_>, ticket: Ticket, worker: &WorkerId) {
         if let Some(index) = self.locking_index(worker) {
-            let leases = self.deadlines.iter().filter_map(|(_, offset)| self.lock_at(step.view, index, *offset));
+            let leases = self.deadlines.offsets().filter_map(|offset| self.lock_at(step.view, index, offset));
             let reason = Reason::new("the consumer's share session ended");
             for lease in leases.collect::<Vec<_>>() {
                 self.fail(step, &lease, reason.clone(), Failure::WorkerLost);

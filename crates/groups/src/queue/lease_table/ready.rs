@@ -6,39 +6,41 @@
 //! - A higher priority goes first. Within a priority, tenant lanes take turns, each with its oldest message.
 //! - [`ReadyMessages::take_oldest`] returns the oldest message of all lanes, so that no priority and no tenant starves.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use highwater_types::Offset;
 
+use super::pages::OffsetSet;
 use super::slots::Slot;
 use crate::queue::ids::Priority;
 
 #[derive(Debug, Default)]
 struct Tenants {
-    lanes: BTreeMap<u16, BTreeSet<Offset>>,
+    lanes: BTreeMap<u16, OffsetSet<()>>,
     /// The lane that was served last.
     served: u16,
     count: usize,
 }
 
 impl Tenants {
-    /// Returns the lane that is next.
-    fn next(&self) -> Option<u16> {
-        let behind = self.served.checked_add(1).and_then(|from| self.lanes.range(from..).next());
-        behind.or_else(|| self.lanes.first_key_value()).map(|(lane, _)| *lane)
+    /// Returns the lane that is next, with its oldest message.
+    fn next(&self) -> Option<(Offset, u16)> {
+        let from = self.served.checked_add(1).filter(|_| self.lanes.len() > 1);
+        from.and_then(|from| self.lanes.range(from..).next()).or_else(|| self.lanes.first_key_value()).and_then(head)
     }
 
     /// Removes a message from a lane, and the lane with its last one.
-    fn remove<T>(&mut self, lane: u16, remove: impl FnOnce(&mut BTreeSet<Offset>) -> T) -> Option<T> {
-        let offsets = self.lanes.get_mut(&lane)?;
-        let before = offsets.len();
-        let removed = remove(offsets);
-        self.count -= before - offsets.len();
+    fn remove(&mut self, lane: u16, offset: Offset) {
+        let Some(offsets) = self.lanes.get_mut(&lane) else { return };
+        self.count -= usize::from(offsets.remove((), offset));
         if offsets.is_empty() {
             self.lanes.remove(&lane);
         }
-        Some(removed)
     }
+}
+
+fn head((lane, offsets): (&u16, &OffsetSet<()>)) -> Option<(Offset, u16)> {
+    Some((offsets.first()?.1, *lane))
 }
 
 #[derive(Debug, Default)]
@@ -52,13 +54,13 @@ impl ReadyMessages {
         let levels = self.by_priority.len().max(usize::from(slot.priority.get()) + 1);
         self.by_priority.resize_with(levels, Tenants::default);
         if let Some(tenants) = self.by_priority.get_mut(usize::from(slot.priority.get())) {
-            tenants.count += usize::from(tenants.lanes.entry(slot.lane).or_default().insert(slot.offset));
+            tenants.count += usize::from(tenants.lanes.entry(slot.lane).or_default().insert((), slot.offset));
         }
     }
 
     pub(super) fn remove(&mut self, slot: &Slot) {
         if let Some(tenants) = self.by_priority.get_mut(usize::from(slot.priority.get())) {
-            tenants.remove(slot.lane, |offsets| offsets.remove(&slot.offset));
+            tenants.remove(slot.lane, slot.offset);
         }
     }
 
@@ -69,20 +71,21 @@ impl ReadyMessages {
     /// Takes the message that is next in order.
     pub(super) fn take_next(&mut self) -> Option<Offset> {
         let tenants = self.by_priority.iter_mut().rev().find(|tenants| !tenants.lanes.is_empty())?;
-        let lane = tenants.next()?;
+        let (offset, lane) = tenants.next()?;
         tenants.served = lane;
-        tenants.remove(lane, BTreeSet::pop_first)?
+        tenants.remove(lane, offset);
+        Some(offset)
     }
 
     /// Takes the oldest message. It compares the heads of all lanes that have messages.
     pub(super) fn take_oldest(&mut self) -> Option<Offset> {
         let heads = self.by_priority.iter_mut().filter_map(|tenants| {
-            let head = |(lane, offsets): (&u16, &BTreeSet<Offset>)| Some((*offsets.first()?, *lane));
             let (offset, lane) = tenants.lanes.iter().filter_map(head).min()?;
             Some((offset, lane, tenants))
         });
-        let (_, lane, tenants) = heads.min_by_key(|(offset, _, _)| *offset)?;
-        tenants.remove(lane, BTreeSet::pop_first)?
+        let (offset, lane, tenants) = heads.min_by_key(|(offset, _, _)| *offset)?;
+        tenants.remove(lane, offset);
+        Some(offset)
     }
 }
 

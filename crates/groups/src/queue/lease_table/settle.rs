@@ -249,8 +249,8 @@ impl LeaseTable {
         };
         let (offset, deadline) = (lease.slot.offset, now.plus_ms(lease_ms));
         self.handed.unconfirmed.remove(&offset);
-        self.deadlines.remove(&(was, offset));
-        self.deadlines.insert((deadline, offset));
+        self.deadlines.remove(was, offset);
+        self.deadlines.insert(deadline, offset);
         self.slots.set(offset, State::Leased { serial, worker, since, deadline });
         Ok(Settled::Extended { deadline })
     }

@@ -1,14 +1,12 @@
-//! Slots: one for each scanned message that is not done. They are grouped into pages, so that neighbours share the cost
-//! of an index entry.
+//! Slots: one for each scanned message that is not done.
 //!
 //! Owns: the state of each message, and the number of messages in each state.
 //!
 //! Invariant: a slot has 64 bytes, so a million messages that are in flight or delayed take 64 MB.
 
-use std::collections::BTreeMap;
-
 use highwater_types::{Offset, OffsetRange, Timestamp};
 
+use super::pages::OffsetMap;
 use crate::queue::ids::{KeyHash, Priority, Serial};
 use crate::stream::ids::Moment;
 
@@ -94,11 +92,9 @@ impl Slot {
     }
 }
 
-const PAGE_OFFSETS: u64 = 64;
-
 #[derive(Debug, Default)]
 pub(super) struct Slots {
-    pages: BTreeMap<u64, Vec<Slot>>,
+    by_offset: OffsetMap<Slot>,
     pub(super) counts: Counts,
 }
 
@@ -113,19 +109,12 @@ impl Slots {
     }
 
     pub(super) fn get(&self, offset: Offset) -> Option<&Slot> {
-        let page = self.pages.get(&(offset.get() / PAGE_OFFSETS))?;
-        page.get(page.binary_search_by_key(&offset, |slot| slot.offset).ok()?)
-    }
-
-    fn get_mut(&mut self, offset: Offset) -> Option<&mut Slot> {
-        let page = self.pages.get_mut(&(offset.get() / PAGE_OFFSETS))?;
-        let place = page.binary_search_by_key(&offset, |slot| slot.offset).ok()?;
-        page.get_mut(place)
+        self.by_offset.get(offset)
     }
 
     /// Counts a release of a message. Returns how many times in a row workers have released it.
     pub(super) fn count_release(&mut self, offset: Offset) -> u8 {
-        self.get_mut(offset).map_or(0, |slot| {
+        self.by_offset.get_mut(offset).map_or(0, |slot| {
             slot.releases = slot.releases.saturating_add(1);
             slot.releases
         })
@@ -133,14 +122,14 @@ impl Slots {
 
     /// Resets the count of consecutive releases.
     pub(super) fn forget_releases(&mut self, offset: Offset) {
-        if let Some(slot) = self.get_mut(offset) {
+        if let Some(slot) = self.by_offset.get_mut(offset) {
             slot.releases = 0;
         }
     }
 
     /// Sets the state of a message. The caller updates the indexes.
     pub(super) fn set(&mut self, offset: Offset, state: State) {
-        let Some(slot) = self.get_mut(offset) else { return };
+        let Some(slot) = self.by_offset.get_mut(offset) else { return };
         let was = std::mem::replace(&mut slot.state, state);
         self.count(was, false);
         self.count(state, true);
@@ -148,34 +137,20 @@ impl Slots {
 
     /// Adds a message unless it has a slot already.
     pub(super) fn insert(&mut self, slot: Slot) {
-        let page = self.pages.entry(slot.offset.get() / PAGE_OFFSETS).or_default();
-        if let Err(place) = page.binary_search_by_key(&slot.offset, |slot| slot.offset) {
-            page.insert(place, slot);
+        if self.by_offset.insert(slot.offset, slot) {
             self.count(slot.state, true);
         }
     }
 
     pub(super) fn remove(&mut self, offset: Offset) -> Option<Slot> {
-        let number = offset.get() / PAGE_OFFSETS;
-        let page = self.pages.get_mut(&number)?;
-        let slot = page.remove(page.binary_search_by_key(&offset, |slot| slot.offset).ok()?);
-        if page.is_empty() {
-            self.pages.remove(&number);
-        } else if page.len() * 4 <= page.capacity() {
-            // A page with a single message left must not keep the memory of a full one.
-            page.shrink_to(page.len() * 2);
-        }
+        let slot = self.by_offset.remove(offset)?;
         self.count(slot.state, false);
         Some(slot)
     }
 
     /// Returns the slots in a range, by offset.
     pub(super) fn range(&self, range: OffsetRange) -> impl Iterator<Item = &Slot> {
-        let (first, last) = (range.start.get() / PAGE_OFFSETS, range.end.get() / PAGE_OFFSETS);
-        self.pages.range(first..=last).flat_map(move |(_, page)| {
-            let start = page.partition_point(|slot| slot.offset < range.start);
-            page.iter().skip(start).take_while(move |slot| slot.offset < range.end)
-        })
+        self.by_offset.range(range)
     }
 
     fn count(&mut self, state: State, is_more: bool) {
