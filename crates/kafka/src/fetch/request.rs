@@ -27,7 +27,7 @@ pub(super) fn read(
     if version < 15 {
         let _replica = body.i32()?;
     }
-    let (wait_ms, bytes_min, bytes_max) = (body.i32()?, body.i32()?, body.i32()?);
+    let (wait_ms, bytes_min, bytes_max) = (body.i32()?, body.size()?, body.size()?);
     let reads_committed = body.bool()?;
     let (session_id, session_epoch) =
         if version >= 7 { (body.i32()?, body.i32()?) } else { (NO_SESSION, CLOSING_EPOCH) };
@@ -44,7 +44,6 @@ pub(super) fn read(
     }
     body.tags()?;
     let wait = Duration::from_millis(u64::try_from(wait_ms).unwrap_or(0));
-    let (bytes_max, bytes_min) = (size(bytes_max), size(bytes_min));
     let fetch = Fetch { topics, bytes_max, bytes_min, wait, reads_committed, turn, rack: rack.clone() };
     Ok(Request { fetch, session_id, session_epoch, forgotten, has_topic_ids })
 }
@@ -59,9 +58,5 @@ fn partition(body: &mut Reader, version: i16) -> Result<FetchPartition, Malforme
     if version >= 5 {
         let _log_start = body.i64()?;
     }
-    Ok(FetchPartition { partition, leader_epoch, offset, bytes_max: size(body.i32()?) })
-}
-
-fn size(bytes: i32) -> usize {
-    usize::try_from(bytes).unwrap_or(0)
+    Ok(FetchPartition { partition, leader_epoch, offset, bytes_max: body.size()? })
 }

@@ -23,7 +23,7 @@ pub const ARGUMENTS_BYTES_MAX: usize = 16 << 10;
 /// The most routing keys in each of the headers `CC` and `BCC`.
 pub const EXTRA_KEYS_MAX: usize = 1_000;
 /// The highest `x-max-priority`.
-pub const PRIORITY_MAX: u8 = 31;
+pub const PRIORITY_MAX: u8 = highwater_types::queue::PRIORITY_LEVEL_MAX;
 /// The highest `x-delivery-limit`.
 pub const DELIVERY_LIMIT_MAX: u32 = 999;
 
