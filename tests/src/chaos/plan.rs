@@ -220,6 +220,8 @@ impl Plan {
             ("acks with a publication", 2 * faults),
             ("effects of changes seen", 2 * faults),
             ("transactions committed", with_librdkafka * faults),
+            ("partitions taken by heartbeat", with_librdkafka * (u64::from(self.partitions) + 1)),
+            ("records read between rebalances", with_librdkafka * 20 * faults),
             ("complete reads of transactions", 2 + 2 * with_librdkafka),
             ("final states of queues", u64::from(self.partitions)),
         ]

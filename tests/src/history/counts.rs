@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::amqp::Amqp;
 use super::event::{Answer, Call, Fate, Kind, Partition};
+use super::member::Member;
 use super::moment::{Moment, Step};
 use super::queue::{Operation, Settled};
 use super::value::Value;
@@ -124,6 +125,8 @@ fn name(step: &Step<'_>) -> &'static str {
         Step::Seen(Kind::Amqp(Amqp::Delivered { is_redelivered: true, .. })) => "AMQP messages redelivered",
         Step::Seen(Kind::Amqp(Amqp::Delivered { .. })) => "AMQP messages delivered as new",
         Step::Seen(Kind::Amqp(Amqp::Ended { .. })) => "final states of AMQP queues",
+        Step::Seen(Kind::Member(Member::Took { .. })) => "partitions taken by heartbeat",
+        Step::Seen(Kind::Member(Member::Read { .. })) => "records read between rebalances",
         _ => "other events",
     }
 }

@@ -8,9 +8,9 @@ use std::fmt;
 use highwater_types::ErrorCode;
 use serde::{Deserialize, Serialize};
 
-use super::amqp::Amqp;
 use super::queue::{Lease, Message, Operation, Outcome, Queue, Settings, Settled, Token};
 use super::value::Value;
+use super::{Amqp, Member};
 
 /// The number of a request: a call and its answer have the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -145,6 +145,8 @@ pub enum Kind {
     },
     /// A client of an AMQP queue saw something.
     Amqp(Amqp),
+    /// A member with `group.protocol=consumer` did something.
+    Member(Member),
     /// The cluster showed the effect of a [`Call::Change`].
     EffectSeen {
         /// The effect, in the words of the call.

@@ -1,5 +1,6 @@
-//! librdkafka as an idempotent producer, a transactional producer, and a member of a group that reads committed records.
-//! Each is a process of `tests/kafka_clients/chaos.py`; a producer is started again after a fatal error.
+//! librdkafka as an idempotent producer, a transactional producer, a member of a group that reads committed records, and
+//! members with `group.protocol=consumer` that come and go. Each role is a process of `tests/kafka_clients/chaos.py`; a
+//! producer is started again after a fatal error.
 //!
 //! Invariant: a call is recorded before the script is told to make it.
 
@@ -22,7 +23,7 @@ use super::{LIBRDKAFKA, PERMANENT, Phase, Positions, Shared, TRANSACTIONS, Topic
 use crate::Dice;
 use crate::chaos::finish::TIMEOUT;
 use crate::chaos::progress::ByPartition;
-use crate::history::{Answer, Call, Fate, Kind, OpId, Seen, Value};
+use crate::history::{Answer, Call, Fate, Kind, Member, OpId, Seen, Value};
 
 /// The pause between two records, between two transactions, and before a script is started again.
 const PAUSE: Duration = Duration::from_millis(330);
@@ -49,6 +50,7 @@ struct Line {
     error: Option<String>,
     state: String,
     committed: bool,
+    member: Option<Member>,
 }
 
 /// A running script, which is killed when it is dropped.
@@ -94,7 +96,7 @@ impl Clients {
         std::thread::spawn(move || {
             // Only the last line of a script that was killed can be incomplete.
             let lines = BufReader::new(output).lines().map_while(|line| serde_json::from_str(&line.ok()?).ok());
-            lines.into_iter().try_for_each(|line| sender.blocking_send(line)).is_ok()
+            lines.into_iter().all(|line| sender.blocking_send(line).is_ok())
         });
         self.shared.setting.history.remark(format!("librdkafka is started to {role}"));
         Script { child, lines, _bootstrap: bootstrap }
@@ -204,6 +206,19 @@ impl Clients {
             _ => history.failed(op, &"it was aborted"),
         }
         state.is_some()
+    }
+
+    /// Reads the permanent topic with a group whose members keep changing. They share a process and its output, so their
+    /// events arrive in the order in which they happened.
+    pub(super) async fn rebalance(self) {
+        let mut script = self.start("rebalance", PERMANENT);
+        loop {
+            let event = script.lines.recv().await.and_then(|line| line.member);
+            self.shared
+                .setting
+                .history
+                .note(Kind::Member(event.expect("no member fails; see librdkafka-rebalance.log")));
+        }
     }
 
     /// Reads the transactions as the only member of a group.

@@ -1,7 +1,7 @@
 //! Clients of every front and of every kind of work, whose progress and whose refusals are judged.
 //!
 //! ```text
-//!   gRPC, HTTP and librdkafka producers ──► the permanent topic ──► gRPC and HTTP readers
+//!   gRPC, HTTP and librdkafka producers ──► the permanent topic ──► gRPC and HTTP readers; a group that rebalances
 //!   Rust producer ──► jobs ──► Rust reader; gRPC, HTTP and Rust workers ──ack and publish──► results ──► Rust group
 //!   librdkafka transactions ──► transactions ──► librdkafka group
 //!   operator ──► offsets and queue groups of the topic `operated`
@@ -194,6 +194,7 @@ impl Fronts {
         self.writers.spawn(clients.clone().transact(dice));
         let positions = watch::Sender::default();
         self.groups.push((Via::Librdkafka, TRANSACTIONS, positions.subscribe()));
+        self.readers.spawn(clients.clone().rebalance());
         self.readers.spawn(clients.consume(positions));
     }
 

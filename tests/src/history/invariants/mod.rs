@@ -20,6 +20,7 @@ mod old_generations_are_refused;
 mod old_tokens_do_nothing;
 mod one_holder_a_partition;
 mod one_leader_a_term;
+mod one_reader_a_partition;
 mod one_value_an_offset;
 mod one_worker_a_message;
 mod polls_are_whole;
@@ -41,6 +42,7 @@ use serde::Serialize;
 
 use super::amqp::Amqp;
 use super::counts::{Counter, Counts};
+use super::member::Member;
 // The files of the invariants import these names from here, because they share one vocabulary.
 use super::event::{Answer, Call, Event, Fate, Kind, Partition, Replica, ReplicaEntry, Seen};
 use super::moment::{Moment, Past, Rising, Step};
@@ -115,6 +117,7 @@ impl Default for Checker {
             old_tokens_do_nothing::OldTokensDoNothing,
             one_holder_a_partition::OneHolderAPartition,
             one_leader_a_term::OneLeaderATerm,
+            one_reader_a_partition::OneReaderAPartition,
             one_value_an_offset::OneValueAnOffset,
             one_worker_a_message::OneWorkerAMessage,
             polls_are_whole::PollsAreWhole,

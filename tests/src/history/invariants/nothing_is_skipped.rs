@@ -8,6 +8,8 @@ pub(super) struct NothingIsSkipped {
     group_of: BTreeMap<u32, u32>,
     read: BTreeMap<(u32, Partition), Read>,
     drained: BTreeMap<u32, BTreeMap<Partition, Option<u64>>>,
+    /// The first offset of each partition that no [`Member`] has read.
+    unread: BTreeMap<u32, u64>,
 }
 
 /// The records that a group has read: everything below `whole`, and those in `beyond`.
@@ -45,6 +47,18 @@ impl Invariant for NothingIsSkipped {
                     found.add([], text);
                 }
             }
+            Step::Seen(Kind::Member(Member::Read { member, partition, offset })) => {
+                let unread = self.unread.entry(*partition).or_default();
+                if *offset > *unread {
+                    found.add(
+                        [],
+                        format!(
+                            "member {member} reads partition {partition} at {offset}, but its group is at {unread}"
+                        ),
+                    );
+                }
+                *unread = (offset + 1).max(*unread);
+            }
             Step::Seen(Kind::Drained { group, offsets }) => {
                 self.drained.insert(*group, offsets.iter().copied().collect());
             }
@@ -76,6 +90,9 @@ mod tests {
     #[test]
     fn a_member_that_starts_too_late_is_reported() {
         Story::default().stored(2).join(1, 1, true).assign(1, 1).expect(NAME);
+        let read = |member, offset| Kind::Member(Member::Read { member, partition: 0, offset });
+        Story::default().note(read(1, 0)).note(read(2, 0)).note(read(2, 1)).expect(&[]);
+        Story::default().note(read(1, 0)).note(read(2, 2)).expect(NAME);
     }
 
     #[test]
