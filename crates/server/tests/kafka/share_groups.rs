@@ -1,7 +1,10 @@
 //! The members and the offsets of share groups.
 
-use highwater_client::{AccessRule, Operation, ResourceKind};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use highwater_client::{AccessRule, Operation, QueueSettings, QueueStart, ResourceKind};
 use highwater_kafka::api::Api;
+use highwater_proto::v1::queue_service_client::QueueServiceClient;
+use highwater_proto::{PROXIED_METADATA_KEY, v1};
 use kafka_protocol::messages::alter_share_group_offsets_request::{
     AlterShareGroupOffsetsRequestPartition as Start, AlterShareGroupOffsetsRequestTopic as Starts,
 };
@@ -253,4 +256,51 @@ async fn a_rule_for_the_group_does_not_open_its_topics() {
         assert!(refused.groups[0].error_code == 29 && !format!("{refused:?}").contains(TOPIC), "{refused:?}");
     };
     fixture.client(test).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_queue_group_that_the_share_group_never_used_is_neither_deleted_nor_reset() {
+    const OTHER: &str = "other";
+    let fixture = Fixture::new().await;
+    let prepare = |mut client: Client| {
+        client.create(OTHER, 1);
+        SHARE.prepare(&mut client);
+        assert_eq!(SHARE.alter(&mut client, &[0, 0]), [0; 3]);
+    };
+    fixture.client(prepare).await;
+    let admin = users::create(fixture.server.address()).await;
+    admin.set_queue(OTHER, GROUP, QueueSettings::default(), QueueStart::End).await.unwrap();
+    let delete = |mut client: Client| {
+        log_in(&mut client, "admin");
+        assert_eq!(SHARE.errors(&mut client, Api::DeleteGroups), [0; 0]);
+    };
+    fixture.client(delete).await;
+    let left = admin.list_queues(None).await.unwrap();
+    assert_eq!(left.iter().map(|queue| queue.topic.as_str()).collect::<Vec<_>>(), [OTHER]);
+
+    // The coordinator's request is not open to clients, and the header of nodes gives a worker no more rights.
+    let reads = [(ResourceKind::Group, GROUP), (ResourceKind::Topic, OTHER)];
+    admin
+        .add_rules(reads.map(|(kind, name)| AccessRule::allow("no-rule", Operation::Read, kind, name)).to_vec())
+        .await
+        .unwrap();
+    let node = tonic::transport::Channel::from_shared(format!("http://{}", fixture.server.address())).unwrap();
+    let mut queues = QueueServiceClient::new(node.connect().await.unwrap());
+    for (user, is_proxied, words) in [("admin", false, "only for nodes"), ("no-rule", true, "no permission")] {
+        let mut request = tonic::Request::new(v1::SetQueueRequest {
+            topic: OTHER.to_owned(),
+            group: GROUP.to_owned(),
+            partition: Some(0),
+            if_missing: true,
+            share_start_offset: Some(0),
+            ..Default::default()
+        });
+        let login = format!("Basic {}", BASE64_STANDARD.encode(format!("{user}:{user}")));
+        request.metadata_mut().insert("authorization", login.parse().unwrap());
+        if is_proxied {
+            request.metadata_mut().insert(PROXIED_METADATA_KEY, 1.into());
+        }
+        let refused = queues.set_queue(request).await.unwrap_err();
+        assert!(refused.message().contains(words), "{refused:?}");
+    }
 }
