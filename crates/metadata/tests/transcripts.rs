@@ -225,18 +225,7 @@ fn parse(image: &MetadataImage, verb: &str, words: &str) -> Command {
         }),
         "set-replicas" => Command::SetReplicas { name: words.name(), replicas: words.number("replicas").unwrap() },
         "allocate-producer-ids" => Command::AllocateProducerIds { count: words.number("count").unwrap() },
-        "set-user" => {
-            let mode = match (words.take("replace"), words.take("first"), words.take("ordinary")) {
-                (Some(_), _, _) => SetUserMode::Replace,
-                (_, Some(_), _) => SetUserMode::First,
-                (_, _, Some(_)) => SetUserMode::CreateOrdinary,
-                _ => SetUserMode::Create,
-            };
-            let (sha256, sha512) = (Verifier { iterations: 4_096, ..Verifier::default() }, Verifier::default());
-            let is_admin = words.take("admin").is_some();
-            let user = User { name: words.name.unwrap(), password_id: 7, sha256, sha512, is_admin, roles: Vec::new() };
-            Command::SetUser { user, mode, node_secret: b"secret".to_vec().into() }
-        }
+        "set-user" => set_user(words),
         "allow" => Command::AddRules { rules: vec![words.rule(false)] },
         "deny" => Command::AddRules { rules: vec![words.rule(true)] },
         "remove-rule" => Command::RemoveRules { rules: vec![words.rule(false)] },
@@ -274,6 +263,19 @@ fn parse(image: &MetadataImage, verb: &str, words: &str) -> Command {
         "raise-feature-level" => Command::RaiseFeatureLevel,
         verb => parse_about_nodes(verb, &mut words).unwrap_or_else(|| parse_about_moves(image, verb, &mut words)),
     }
+}
+
+fn set_user(mut words: Words) -> Command {
+    let mode = match (words.take("replace"), words.take("first"), words.take("ordinary")) {
+        (Some(_), _, _) => SetUserMode::Replace,
+        (_, Some(_), _) => SetUserMode::First,
+        (_, _, Some(_)) => SetUserMode::CreateOrdinary,
+        _ => SetUserMode::Create,
+    };
+    let (sha256, sha512) = (Verifier { iterations: 4_096, ..Verifier::default() }, Verifier::default());
+    let is_admin = words.take("admin").is_some();
+    let user = User { name: words.name.unwrap(), password_id: 7, sha256, sha512, is_admin, roles: Vec::new() };
+    Command::SetUser { user, mode, node_secret: b"secret".to_vec().into() }
 }
 
 fn webhook(mut words: Words) -> Webhook {

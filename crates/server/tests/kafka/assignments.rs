@@ -80,7 +80,7 @@ async fn new_partitions_are_where_the_client_wants_them() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_move_changes_the_number_of_replicas_and_keeps_the_records() {
     let nodes = Fixture::three().await;
-    let ([first, second, third], last) = (nodes.each_ref().map(id_of), nodes[2].address());
+    let ([first, second, third], addresses) = (nodes.each_ref().map(id_of), nodes.each_ref().map(Fixture::address));
     let run = move |mut client: Client| {
         assert_eq!(client.call(7, &creation("t", &[(0, &[first]), (1, &[first])])).topics[0].error_code, 0);
         until("it takes a record", || client.produce("t", 0, batch(&[b"kept"])).0 == 0);
@@ -91,11 +91,12 @@ async fn a_move_changes_the_number_of_replicas_and_keeps_the_records() {
         }
         assert_eq!(moving(&mut client, None), []);
         assert_eq!(grow(&mut client, 3, &[&[1, 2]], true), 0, "now it has two");
-        let mut reader = Client::connect(last);
-        until("the new leader has the record", || {
+        let has_record = |reader: &mut Client| {
             let answer = reader.call(12, &fetch_request("t", 0, 1_000, &[(0, 0)]));
             answer.responses[0].partitions[0].records.as_ref().is_some_and(|records| records.ends_with(b"kept\0"))
-        });
+        };
+        let mut readers = addresses.map(Client::connect);
+        until("the new leader has the record", || readers[1..].iter_mut().any(has_record));
     };
     nodes[0].client(run).await;
 }
