@@ -22,6 +22,9 @@ async fn works(script: &str, tool: Tool, nodes: u64) {
         return;
     }
     let mut cluster = Cluster::new(&highwater_binary(), nodes, &[]).await;
+    for id in cluster.ids() {
+        cluster.add_settings(id, "cluster", &format!("rack = 'rack-{id}'"));
+    }
     cluster.start().await;
     let script = Script { name: script, tool, tools, bootstrap: None, is_session: false };
     run(script, &mut cluster).await.expect("it is installed");
@@ -97,6 +100,11 @@ async fn four_clients_process_exactly_once_through_kills() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn both_kinds_of_group_count_exactly_through_kills() {
     works("groups.py", Tool::Java, 3).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_consumer_reads_at_the_follower_in_its_rack() {
+    works("nearest.py", Tool::Python, 3).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
