@@ -110,7 +110,7 @@ impl GroupSetting {
         Self {
             name: "share.delivery.count.limit",
             description: "The most deliveries of one record.",
-            place: Place::Number(2..=10, |config| &mut config.share_delivery_limit, GroupConfig::share_delivery_limit),
+            place: Place::Number(2..=25, |config| &mut config.share_delivery_limit, GroupConfig::share_delivery_limit),
         },
         Self {
             name: "share.heartbeat.interval.ms",
@@ -129,12 +129,12 @@ impl GroupSetting {
         Self {
             name: "share.partition.max.record.locks",
             description: "The most records of one partition that are acquired at a time.",
-            place: Place::Number(100..=4_000, |config| &mut config.share_locks_max, GroupConfig::share_locks_max),
+            place: Place::Number(100..=10_000, |config| &mut config.share_locks_max, GroupConfig::share_locks_max),
         },
         Self {
             name: "share.record.lock.duration.ms",
             description: "The time for which an acquired record belongs to its consumer.",
-            place: Place::Number(15_000..=60_000, |config| &mut config.share_lock_ms, GroupConfig::share_lock_ms),
+            place: Place::Number(1_000..=3_600_000, |config| &mut config.share_lock_ms, GroupConfig::share_lock_ms),
         },
         Self {
             name: "share.renew.acknowledge.enable",

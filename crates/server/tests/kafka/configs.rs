@@ -306,7 +306,7 @@ async fn a_group_keeps_its_settings_until_they_are_reset() {
     let set = move |mut client: Client| {
         assert!(settings_from(&mut client, GROUP, "mail", 5).contains(&(RESET.to_owned(), "latest".to_owned())));
         for (group, step, code, words) in [
-            ("mail", (LIMIT, SET, Some("1")), 40, "between 2 and 10"),
+            ("mail", (LIMIT, SET, Some("1")), 40, "between 2 and 25"),
             ("mail", ("retention.ms", SET, Some("1")), 40, "no group setting"),
             ("mail", ("cleanup.policy", APPEND, Some("delete")), 40, "list"),
             ("mail", ("streams.num.standby.replicas", SET, Some("1")), 40, "not supported"),
