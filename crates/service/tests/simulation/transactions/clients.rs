@@ -11,7 +11,7 @@ use highwater_groups::transaction::{Answer, Command, Ending, Producer, QueueAck,
 use highwater_metadata::CreateTopic;
 use highwater_proto::v1::Acks;
 use highwater_runtime::admission::ByteBudget;
-use highwater_service::{Append, GroupCommit, GroupOffset, InTransaction, PartitionResults, Received};
+use highwater_service::{Append, FetchTopic, GroupCommit, GroupOffset, InTransaction, PartitionResults, Received};
 use highwater_tests::Dice;
 use highwater_types::batch::{BatchBuilder, Compression, NO_HEADERS, ProducerStamp, ValidBatch};
 use highwater_types::{PartitionId, Sequence, TopicName, TopicPartition};
@@ -66,7 +66,7 @@ pub fn located(node: &Entrance, (topic, partition): Place) -> Option<TopicPartit
     Some(TopicPartition { topic, partition: PartitionId::new(partition) })
 }
 
-fn succeeded(results: PartitionResults<()>) -> Option<()> {
+fn succeeded<Topic>(results: PartitionResults<(), Topic>) -> Option<()> {
     results.into_iter().flat_map(|(_, partitions)| partitions).try_for_each(|(_, result)| result.ok())
 }
 
@@ -154,7 +154,7 @@ impl Clients {
             let within = Some(InTransaction { id: id.to_owned(), producer, adds_group: true });
             let commit = GroupCommit { group: id.to_owned(), within, ..GroupCommit::default() };
             let offset = GroupOffset { offset: number.cast_signed(), ..GroupOffset::default() };
-            let offsets = vec![(TABLE.0.to_owned(), vec![(TABLE.1.cast_signed(), offset)])];
+            let offsets = vec![(FetchTopic::Name(TABLE.0.to_owned()), vec![(TABLE.1.cast_signed(), offset)])];
             succeeded(node.client.commit_group_offsets(commit, offsets).await)
         };
         // In version 1, a late request would count for the next transaction, as it does in Kafka.
