@@ -70,7 +70,13 @@ mod tests {
     /// Returns an assignment of this generation, to which node 4 was added in generation 3.
     fn assignment(replicas: &[u64], target: Option<&[u64]>, generation: u32) -> Assignment {
         let nodes = |numbers: &[u64]| numbers.iter().copied().map(NodeId::new).collect();
-        Assignment { replicas: nodes(replicas), target: target.map(nodes), generation, added_in: [(NODE, 3)].into() }
+        Assignment {
+            replicas: nodes(replicas),
+            target: target.map(nodes),
+            generation,
+            has_own_count: false,
+            added_in: [(NODE, 3)].into(),
+        }
     }
 
     fn admitted(number: u32) -> Generation {
