@@ -47,7 +47,8 @@ class Member:
 
             return callback
 
-        settings = {"group.protocol": protocol, "auto.offset.reset": "earliest", "auto.commit.interval.ms": 500}
+        # An automatic commit that waits for a coordinator can arrive after a newer one, and set the offset back.
+        settings = {"group.protocol": protocol, "auto.offset.reset": "earliest", "enable.auto.commit": False}
         if protocol == "classic":
             settings["heartbeat.interval.ms"] = 300
         with contextlib.closing(Consumer(self._settings() | settings)) as consumer:

@@ -43,7 +43,7 @@ public class Members {
 
     record Member(String name, String topic, Map<String, Object> settings) {
         void read(String protocol) {
-            settings.putAll(Map.of("group.protocol", protocol, "auto.offset.reset", "earliest", "auto.commit.interval.ms", 500));
+            settings.putAll(Map.of("group.protocol", protocol, "auto.offset.reset", "earliest", "enable.auto.commit", false));
             if (protocol.equals("classic")) settings.put("heartbeat.interval.ms", 300);
             try (var consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer())) {
                 consumer.subscribe(List.of(topic), new ConsumerRebalanceListener() {
