@@ -17,6 +17,7 @@ import org.apache.kafka.clients.consumer.ConsumerRebalanceListener;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.consumer.KafkaShareConsumer;
+import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.StringDeserializer;
 
@@ -45,6 +46,7 @@ public class Members {
         void read(String protocol) {
             settings.putAll(Map.of("group.protocol", protocol, "auto.offset.reset", "earliest", "enable.auto.commit", false));
             if (protocol.equals("classic")) settings.put("heartbeat.interval.ms", 300);
+            var uncommitted = new HashMap<TopicPartition, OffsetAndMetadata>();
             try (var consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer())) {
                 consumer.subscribe(List.of(topic), new ConsumerRebalanceListener() {
                     public void onPartitionsAssigned(Collection<TopicPartition> partitions) {
@@ -52,7 +54,9 @@ public class Members {
                     }
 
                     public void onPartitionsRevoked(Collection<TopicPartition> partitions) {
-                        consumer.commitSync();
+                        // Without an argument, it would skip a partition whose new leader has not validated the position yet.
+                        consumer.commitSync(Map.copyOf(uncommitted));
+                        uncommitted.clear();
                         partitions.forEach(one -> report("gave_up", one.partition(), -1));
                     }
 
@@ -61,7 +65,10 @@ public class Members {
                     }
                 });
                 while (!STOPPED.contains(name)) {
-                    consumer.poll(POLL).forEach(record -> report("read", record.partition(), record.offset()));
+                    for (var record : consumer.poll(POLL)) {
+                        report("read", record.partition(), record.offset());
+                        uncommitted.put(new TopicPartition(topic, record.partition()), new OffsetAndMetadata(record.offset() + 1));
+                    }
                 }
             }
             report("left", -1, -1);
