@@ -59,6 +59,7 @@ fn config() -> QueueConfig {
         on_expiry: OnExpiry::Drop,
         ttl_ms: None,
         share: None,
+        retries_without_limit: false,
         breaker: Some(BreakerConfig {
             failures_percent: 80,
             outcomes_min: 20,

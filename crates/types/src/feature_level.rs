@@ -13,6 +13,7 @@
 //! | 8 | the journal of a data directory |
 //! | 9 | exchanges, bindings and named queues; batches above 8 MiB |
 //! | 10 | Kafka's consumer protocol and share groups, settings of groups, manual placement of replicas |
+//! | 11 | SQS queues, SNS topics, access keys |
 //!
 //! The level of a cluster is the highest one that all of its nodes support. It never decreases, because data of that
 //! level may already be stored. Code that writes or sends something new must check the level first, and use the old
@@ -49,7 +50,9 @@ impl FeatureLevel {
     pub const NINE: Self = Self::new(9);
     /// Level with Kafka's consumer protocol and share groups, settings of groups, and manual placement of replicas.
     pub const TEN: Self = Self::new(10);
+    /// Level with SQS queues, SNS topics and access keys.
+    pub const ELEVEN: Self = Self::new(11);
 
     /// Highest level that this version supports.
-    pub const NEWEST: Self = Self::TEN;
+    pub const NEWEST: Self = Self::ELEVEN;
 }

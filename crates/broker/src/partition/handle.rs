@@ -145,7 +145,7 @@ impl PartitionHandle {
         self.append_from(Conditions::default(), batch, Acks::Quorum, None).await?.await.map(drop)
     }
 
-    /// Returns the records at the `requested` offsets (sorted), in that order, until they add up to `bytes_max`, and
+    /// Returns the queue messages at the `requested` offsets (sorted), in order, until they add up to `bytes_max`, and
     /// the number of offsets covered. Records that retention removed are missing.
     pub async fn records_within(
         &self,
@@ -153,6 +153,11 @@ impl PartitionHandle {
         bytes_max: usize,
     ) -> Result<(Vec<Record>, usize), RecordsError> {
         self.reader.records_within(requested, bytes_max, self.queues.may_have_uncommitted()).await
+    }
+
+    /// Returns the record at an offset, unless its transaction is open or aborted.
+    pub async fn committed_record(&self, offset: Offset) -> Result<Option<Record>, RecordsError> {
+        Ok(self.reader.records_within(&[offset], usize::MAX, false).await?.0.pop())
     }
 
     /// Finds the offset of a position, regardless of transactions; readers start at [`PartitionHandle::start_of`]. A lookup

@@ -17,6 +17,10 @@ const HOUR_MS: u64 = 60 * 60 * 1_000;
 const KEPT_MS: u64 = 24 * HOUR_MS;
 /// The age from which a key gives way to a new one in a full table. Until then new keys are refused.
 const KEPT_MS_MIN: u64 = 2 * HOUR_MS;
+/// The time for which a brief key counts: the deduplication interval of SQS.
+const BRIEF_MS: u64 = 5 * 60 * 1_000;
+/// The fingerprint that marks a key as brief.
+const BRIEF: u64 = u64::from_le_bytes(*b"5minutes");
 /// The size of a full table. Keys in flight may come on top.
 pub(super) const KEYS_MAX: usize = if cfg!(test) { 100 } else { 1_000_000 };
 
@@ -34,6 +38,18 @@ pub struct IdempotencyKey {
     pub digest: [u8; 16],
     /// A checksum of the records, which tells a retry from another request with the same key.
     pub fingerprint: u64,
+}
+
+impl IdempotencyKey {
+    /// Returns a key that counts for exactly five minutes, whatever the records are. Needs feature level 11.
+    #[must_use]
+    pub const fn brief(digest: [u8; 16]) -> Self {
+        Self { digest, fingerprint: BRIEF }
+    }
+
+    const fn is_brief(self) -> bool {
+        self.fingerprint == BRIEF
+    }
 }
 
 /// The entry that precedes the batch of a key.
@@ -72,41 +88,65 @@ pub(super) struct StoredKey {
 /// The table of keys.
 #[derive(Clone, Debug, Default)]
 pub(super) struct IdempotencyKeys {
-    /// Oldest first.
-    stored: VecDeque<StoredKey>,
-    /// The place of each key in `stored`, plus `forgotten`.
-    places: HashMap<Digest, usize>,
-    forgotten: usize,
+    lasting: Expiring,
+    brief: Expiring,
     /// The key whose batch has not followed yet.
     waiting: Option<(Term, KeyEntry)>,
 }
 
-impl IdempotencyKeys {
-    pub(super) fn is_empty(&self) -> bool {
-        self.stored.is_empty() && self.waiting.is_none()
-    }
+/// Keys of one kind, which are forgotten in the order of their entries.
+#[derive(Clone, Debug, Default)]
+struct Expiring {
+    /// Oldest first.
+    stored: VecDeque<StoredKey>,
+    /// The newest place of each key in `stored`, plus `forgotten`.
+    places: HashMap<Digest, usize>,
+    forgotten: usize,
+}
 
-    pub(super) fn get(&self, digest: &Digest) -> Option<&StoredKey> {
+impl Expiring {
+    fn get(&self, digest: &Digest) -> Option<&StoredKey> {
         self.stored.get(self.places.get(digest)? - self.forgotten)
-    }
-
-    /// Returns whether a new key may be proposed.
-    pub(super) fn has_room(&self, now: Timestamp) -> bool {
-        self.stored.len() < KEYS_MAX || self.may_forget_oldest(now)
     }
 
     fn may_forget_oldest(&self, now: Timestamp) -> bool {
         let kept_ms = if self.stored.len() < KEYS_MAX { KEPT_MS } else { KEPT_MS_MIN };
-        self.stored.front().is_some_and(|oldest| oldest.at.plus_ms(kept_ms) <= now)
+        self.stored
+            .front()
+            .is_some_and(|oldest| oldest.at.plus_ms(if oldest.key.is_brief() { BRIEF_MS } else { kept_ms }) <= now)
+    }
+
+    fn forget(&mut self, now: Timestamp) {
+        while self.may_forget_oldest(now)
+            && let Some(oldest) = self.stored.pop_front()
+        {
+            // If the clocks of two leaders differ, a brief key can be stored again before it is forgotten.
+            if self.places.get(&oldest.key.digest) == Some(&self.forgotten) {
+                self.places.remove(&oldest.key.digest);
+            }
+            self.forgotten += 1;
+        }
+    }
+}
+
+impl IdempotencyKeys {
+    pub(super) fn is_empty(&self) -> bool {
+        self.lasting.stored.is_empty() && self.brief.stored.is_empty() && self.waiting.is_none()
+    }
+
+    pub(super) fn get(&self, digest: &Digest, now: Timestamp) -> Option<&StoredKey> {
+        self.lasting.get(digest).or_else(|| self.brief.get(digest).filter(|stored| now < stored.at.plus_ms(BRIEF_MS)))
+    }
+
+    /// Returns whether a new key may be proposed.
+    pub(super) fn has_room(&self, key: IdempotencyKey, now: Timestamp) -> bool {
+        let keys = if key.is_brief() { &self.brief } else { &self.lasting };
+        keys.stored.len() < KEYS_MAX || keys.may_forget_oldest(now)
     }
 
     pub(super) fn apply_key(&mut self, term: Term, entry: KeyEntry) {
-        while self.may_forget_oldest(entry.at)
-            && let Some(oldest) = self.stored.pop_front()
-        {
-            self.places.remove(&oldest.key.digest);
-            self.forgotten += 1;
-        }
+        self.lasting.forget(entry.at);
+        self.brief.forget(entry.at);
         self.waiting = Some((term, entry));
     }
 
@@ -120,8 +160,9 @@ impl IdempotencyKeys {
     }
 
     fn push(&mut self, stored: StoredKey) {
-        self.places.insert(stored.key.digest, self.forgotten + self.stored.len());
-        self.stored.push_back(stored);
+        let keys = if stored.key.is_brief() { &mut self.brief } else { &mut self.lasting };
+        keys.places.insert(stored.key.digest, keys.forgotten + keys.stored.len());
+        keys.stored.push_back(stored);
     }
 
     pub(super) fn encode(&self, out: &mut BytesMut) {
@@ -130,8 +171,8 @@ impl IdempotencyKeys {
             out.put_u64_le(term.get());
             out.put_slice(&entry.encode());
         }
-        out.put_u64_le(self.stored.len() as u64);
-        for stored in &self.stored {
+        out.put_u64_le((self.lasting.stored.len() + self.brief.stored.len()) as u64);
+        for stored in self.lasting.stored.iter().chain(&self.brief.stored) {
             put_key(out, stored.key, stored.at);
             out.put_u64_le(stored.base_offset.get());
         }
@@ -183,7 +224,7 @@ mod tests {
     }
 
     fn offset(table: &IdempotencyKeys, number: u8) -> Option<u64> {
-        table.get(&[number; 16]).map(|stored| stored.base_offset.get())
+        table.get(&[number; 16], hour(0)).map(|stored| stored.base_offset.get())
     }
 
     #[test]
@@ -205,9 +246,25 @@ mod tests {
         assert_eq!(offset(&table, 0), Some(0));
         (2..=100).for_each(|number| store(&mut table, number, hour(24)));
         assert_eq!([0, 1, 100].map(|number| offset(&table, number)), [None, Some(1), Some(100)]);
-        assert!(!table.has_room(hour(24)) && table.has_room(hour(25)));
+        let key = entry(101, hour(24)).key;
+        assert!(!table.has_room(key, hour(24)) && table.has_room(key, hour(25)));
         store(&mut table, 101, hour(30));
         assert_eq!([1, 2, 101].map(|number| offset(&table, number)), [None, Some(2), Some(101)]);
+    }
+
+    #[test]
+    fn a_brief_key_counts_for_five_minutes_behind_a_lasting_one() {
+        let (mut table, key) = (IdempotencyKeys::default(), IdempotencyKey::brief([1; 16]));
+        store(&mut table, 0, hour(0));
+        for at in [hour(1), hour(2)] {
+            table.apply_key(TERM, KeyEntry { key, at, batch_crc: 7 });
+            table.apply_batch(TERM, Some(7), Offset::ZERO);
+            let mut bytes = BytesMut::new();
+            table.encode(&mut bytes);
+            table = IdempotencyKeys::decode(&mut &bytes[..]).unwrap();
+            assert_eq!([299_999, 300_000].map(|ms| table.get(&key.digest, at.plus_ms(ms)).is_some()), [true, false]);
+            assert_eq!((table.lasting.stored.len(), table.brief.stored.len()), (1, 1));
+        }
     }
 
     #[test]

@@ -227,6 +227,12 @@ impl QueueHandle {
         self.image.lock().queues().any(|(_, queue)| queue.config().share.is_some())
     }
 
+    /// Returns the number of dead messages of a queue group.
+    #[must_use]
+    pub fn dead_count(&self, group: &GroupId) -> usize {
+        self.image.lock().queue(group).map_or(0, Queue::dead_count)
+    }
+
     /// Returns whether a queue group has finished the message at this offset.
     pub fn is_done(&self, group: &GroupId, offset: Offset) -> bool {
         self.image.lock().queue(group).is_some_and(|queue| queue.is_done(offset))

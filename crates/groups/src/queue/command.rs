@@ -73,6 +73,20 @@ pub enum Command {
         /// The worker, which is gone.
         worker: WorkerId,
     },
+    /// Asks for messages as SQS delivers them: with a lease of its own length, and each with those that wait for its key.
+    Receive {
+        /// The worker that acquires.
+        worker: WorkerId,
+        /// The most messages to lease.
+        max: usize,
+        /// The length of the leases, in milliseconds.
+        lease_ms: u64,
+    },
+    /// Acks messages even if their leases have ended. In an ordered queue, a message that is leased again is refused.
+    Remove {
+        /// The tokens of the leases.
+        tokens: Vec<AckToken>,
+    },
     /// Reports the outcomes of leased messages.
     Settle {
         /// The worker that reports.
@@ -99,6 +113,8 @@ pub enum Command {
         /// The offsets of the partition that hold no message.
         holes: Holes,
     },
+    /// Cancels all messages that workers have.
+    PurgeLeased,
     /// Records the leases, so that they stay valid under the next leader. Any later command withdraws the record.
     HandOver,
     /// Makes dead messages deliverable again, with a new budget of attempts.
@@ -277,11 +293,15 @@ pub enum Answer {
     Settle(Result<Vec<Result<Settled, SettleError>>, TooLarge>),
     /// To [`Command::SettleRanges`]; an error names the first message that was refused.
     SettleRanges(Result<(), (Offset, SettleError)>),
+    /// To [`Command::Receive`]: each lease, with the start of the first attempt on its message.
+    Receive(Vec<(Lease, Timestamp)>, Option<Stall>),
+    /// To [`Command::Remove`], in the order of the tokens.
+    Remove(Vec<Result<(), MoveError>>),
     /// To [`Command::Reschedule`] and [`Command::Cancel`].
     Move(Result<(), MoveError>),
     /// To [`Command::Redrive`] and [`Command::DropDead`].
     Dead(Result<Moved, TooLarge>),
-    /// To [`Command::Purge`].
+    /// To [`Command::Purge`] and [`Command::PurgeLeased`].
     Purge(Moved),
     /// To [`Command::Configure`].
     Configure(Result<(), ConfigError>),

@@ -179,10 +179,13 @@ pub struct QueueConfig {
     pub on_expiry: OnExpiry,
     /// The conditions under which the queue group pauses by itself; `None` disables the breaker.
     pub breaker: Option<BreakerConfig>,
-    /// The time to live of messages without one, in milliseconds. Only named queues set it; needs feature level 9.
+    /// The time to live of messages without one, in milliseconds. Only named queues and SQS queues set it;
+    /// needs feature level 9.
     pub ttl_ms: Option<u64>,
     /// Only share groups set it; needs feature level 10.
     pub share: Option<ShareConfig>,
+    /// True if `attempts_max` does not apply. Only SQS queues set it; needs feature level 11.
+    pub retries_without_limit: bool,
 }
 
 // A later version that allows more than today's bounds has to increment the format.
@@ -190,7 +193,7 @@ message! {
     QueueConfig {
         lease_ms = 1, lease_total_ms_max = 2, attempts_max = 3, backoff, order = 7, in_flight_max = 8,
         worker_in_flight_max = 9, oldest_every = 10, look_ahead = 11, entries_max = 12, dead_max = 13,
-        on_expiry = 14, breaker = 15, ttl_ms = 16, share = 17,
+        on_expiry = 14, breaker = 15, ttl_ms = 16, share = 17, retries_without_limit = 18,
     }.check()
 }
 
@@ -207,6 +210,7 @@ macro_rules! derive_numbers {
                     breaker: Some(BreakerConfig::default()),
                     ttl_ms: None,
                     share: None,
+                    retries_without_limit: false,
                 }
             }
         }

@@ -32,13 +32,14 @@ mod operate;
 mod pages;
 mod purge;
 mod ready;
+mod receipts;
 mod scan;
 mod settle;
 mod slots;
 mod step;
 mod workers;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_types::{Offset, Timestamp};
 
@@ -49,6 +50,7 @@ use super::image::Queue;
 use super::ranges::RangeSet;
 use super::record::Change;
 use crate::stream::ids::{GroupId, Moment, Ticket};
+use acquire::Batching;
 use attempts::FailedAttempts;
 use backlog::Backlog;
 use breaker::Breaker;
@@ -71,8 +73,8 @@ pub struct LeaseTable {
     serial: Serial,
     /// The order by which keys are held now; the settings may be newer by one commit.
     order: Order,
-    /// The isolation with which the slots were scanned.
-    reads_uncommitted: bool,
+    /// The isolation and the time to live with which the slots were scanned.
+    scanned_with: (bool, Option<u64>),
     slots: Slots,
     /// The deliverable messages.
     ready: ReadyMessages,
@@ -95,6 +97,8 @@ pub struct LeaseTable {
     locked: BTreeSet<Offset>,
     /// The number of messages leased since the last one that went first because of its age.
     leased_since_oldest: u32,
+    /// The start of the first attempt on each message that [`Command::Receive`] has leased.
+    first_attempts: BTreeMap<Offset, Timestamp>,
     backlog: Backlog,
     handed: Handed,
 }
@@ -110,7 +114,7 @@ impl LeaseTable {
             nonce,
             serial: Serial::default(),
             order: queue.config().order,
-            reads_uncommitted: queue.config().reads_uncommitted(),
+            scanned_with: scan::settings_of(queue.config()),
             slots: Slots::default(),
             ready: ReadyMessages::default(),
             keys: Keys::default(),
@@ -124,6 +128,7 @@ impl LeaseTable {
             rescans: RangeSet::default(),
             locked: BTreeSet::new(),
             leased_since_oldest: 0,
+            first_attempts: BTreeMap::new(),
             backlog: Backlog::new(queue),
             handed: Handed::default(),
         };
@@ -139,7 +144,7 @@ impl LeaseTable {
         match command {
             Command::Acquire { worker, max } => {
                 let deadline = context.now.plus_ms(queue.config().lease_ms);
-                let acquired = self.acquire(&mut step, &worker, max, deadline, |_| max);
+                let acquired = self.acquire(&mut step, &worker, max, deadline, Batching::Any);
                 step.answer_now(ticket, Answer::Acquire(acquired));
             }
             Command::Hold { worker, max } => self.hold(&mut step, ticket, &worker, max),
@@ -148,6 +153,9 @@ impl LeaseTable {
             Command::Lock { worker, max } => self.acquire_locks(&mut step, ticket, &worker, max),
             Command::SettleRanges { worker, outcomes } => self.settle_ranges(&mut step, ticket, &worker, &outcomes),
             Command::EndLocks { worker } => self.end_locks(&mut step, ticket, &worker),
+            Command::Receive { worker, max, lease_ms } => self.receive(&mut step, ticket, &worker, max, lease_ms),
+            Command::Remove { tokens } => self.remove_received(&mut step, ticket, tokens),
+            Command::PurgeLeased => self.purge_leased(&mut step, ticket),
             Command::Settle { worker, outcomes } => self.settle(&mut step, ticket, &worker, outcomes),
             Command::Reschedule { offset, deliver_at } => self.reschedule(&mut step, ticket, offset, deliver_at),
             Command::Cancel { offset } => self.cancel(&mut step, ticket, offset),

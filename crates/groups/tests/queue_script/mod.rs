@@ -197,6 +197,13 @@ impl Script {
             },
             "lock" => Command::Lock { worker: words.worker(), max: words.plain[1].parse().unwrap() },
             "end-locks" => Command::EndLocks { worker: words.worker() },
+            "receive" => Command::Receive {
+                worker: words.worker(),
+                max: words.plain[1].parse().unwrap(),
+                lease_ms: words.number("ms").unwrap_or(1_000),
+            },
+            "remove" => Command::Remove { tokens: self.tokens(words) },
+            "purge-leased" => Command::PurgeLeased,
             "end-holds" => Command::EndHolds,
             "reschedule" => Command::Reschedule {
                 offset: words.offset(),
@@ -222,8 +229,11 @@ impl Script {
 
     fn decide(&mut self, command: Command) -> String {
         let mut text = String::new();
-        if let Command::Acquire { .. } | Command::Hold { .. } | Command::HoldAgain { .. } | Command::Lock { .. } =
-            command
+        if let Command::Acquire { .. }
+        | Command::Hold { .. }
+        | Command::HoldAgain { .. }
+        | Command::Lock { .. }
+        | Command::Receive { .. } = command
         {
             // The caller reads the parts of the log that the queue wants before an acquisition.
             loop {
@@ -250,6 +260,9 @@ impl Script {
 
     fn tell(&mut self, replies: &[Reply]) -> String {
         for reply in replies {
+            if let Answer::Receive(leases, _) = &reply.answer {
+                self.leases.extend(leases.iter().map(|(lease, _)| (lease.offset.get(), lease.token)));
+            }
             if let Answer::Acquire(acquired) = &reply.answer {
                 self.leases.extend(acquired.leases.iter().map(|lease| (lease.offset.get(), lease.token)));
             }
@@ -316,6 +329,7 @@ fn config(words: &Words<'_>) -> QueueConfig {
     config.dead_max = words.number("dead").unwrap_or(config.dead_max);
     config.share =
         words.plain.contains(&"share").then(|| ShareConfig { first_partitions: Some(1), ..ShareConfig::default() });
+    config.retries_without_limit = words.plain.contains(&"unlimited");
     config.order = match words.pairs.get("order").copied() {
         Some("key") => Order::Key,
         Some("partition") => Order::Partition,

@@ -10,13 +10,13 @@ use crate::partition::producers::Place;
 impl Writer {
     /// Returns the place of the earlier batch with this key; `None` if the key is new.
     pub(super) fn check_key(&self, key: IdempotencyKey) -> Result<Option<Place>, AppendError> {
-        let table = self.keys.lock();
-        let stored = table.get(&key.digest).map(|stored| (stored.key, Place::Stored(stored.base_offset)));
+        let (table, now) = (self.keys.lock(), self.clock.trusted());
+        let stored = table.get(&key.digest, now).map(|stored| (stored.key, Place::Stored(stored.base_offset)));
         let in_flight = || self.in_flight_keys.get(&key.digest).map(|(key, number)| (*key, Place::InFlight(*number)));
         match stored.or_else(in_flight) {
             Some((earlier, place)) if earlier == key => Ok(Some(place)),
             Some(_) => Err(AppendError::KeyReused),
-            None if table.has_room(self.clock.trusted()) => Ok(None),
+            None if table.has_room(key, now) => Ok(None),
             None => Err(AppendError::TooManyKeys),
         }
     }

@@ -14,6 +14,17 @@ use crate::queue::image::Queue;
 use crate::queue::limits;
 use crate::queue::record::PausedBy;
 
+/// Which messages are leased together.
+#[derive(Clone, Copy)]
+pub(super) enum Batching<'a> {
+    /// Any deliverable ones.
+    Any,
+    /// No more than the function returns for each of them.
+    Limited(&'a dyn Fn(Offset) -> usize),
+    /// Each deliverable one is followed by those that wait for its key.
+    WithFollowers,
+}
+
 impl LeaseTable {
     /// Returns the number of deliverable messages among those scanned.
     #[must_use]
@@ -41,14 +52,14 @@ impl LeaseTable {
     }
 
     /// Leases messages. This needs no record: it depends on committed state only, because messages with a record in
-    /// flight are locked. `max_with` returns the most messages of an answer that includes a given one.
+    /// flight are locked.
     pub(super) fn acquire(
         &mut self,
         step: &mut Step<'_>,
         worker: &WorkerId,
         max: usize,
         deadline: Moment,
-        max_with: impl Fn(Offset) -> usize,
+        batching: Batching<'_>,
     ) -> Acquired {
         let view = step.view;
         let mut max = max.min(limits::ACQUIRE_MAX);
@@ -67,11 +78,16 @@ impl LeaseTable {
                 expired += 1;
                 continue;
             }
-            max = max.min(max_with(offset)).max(offsets.len());
+            if let Batching::Limited(max_with) = batching {
+                max = max.min(max_with(offset)).max(offsets.len());
+            }
             if offsets.len() < max {
                 offsets.push(offset);
             } else if let Some(slot) = self.slots.get(offset) {
                 self.ready.insert(slot);
+            }
+            if let Batching::WithFollowers = batching {
+                offsets.extend(self.followers(offset).take(max.min(room) - offsets.len()));
             }
         }
         if let Some(offset) = offsets.first().filter(|_| is_probe) {

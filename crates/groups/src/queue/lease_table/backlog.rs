@@ -121,7 +121,7 @@ impl LeaseTable {
         }
     }
 
-    /// Forgets all messages that no worker has, and scans the log again, because other records are messages from now on.
+    /// Forgets all messages that no worker has, and scans the log again, because a scan has other results from now on.
     pub(super) fn scan_again(&mut self, view: View<'_>) {
         self.cursor = view.queue.start();
         self.forget_scanned_ahead(view);

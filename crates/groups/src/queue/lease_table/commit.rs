@@ -4,6 +4,7 @@ use highwater_types::{Offset, OffsetRange};
 
 use super::LeaseTable;
 use super::keys::Keys;
+use super::scan::settings_of;
 use super::slots::State;
 use super::step::View;
 use crate::queue::command::Context;
@@ -66,8 +67,8 @@ impl LeaseTable {
                 if config.order != self.order {
                     self.reorder(view, config.order);
                 }
-                if config.reads_uncommitted() != self.reads_uncommitted {
-                    self.reads_uncommitted = config.reads_uncommitted();
+                if settings_of(config) != self.scanned_with {
+                    self.scanned_with = settings_of(config);
                     self.scan_again(view);
                 }
             }

@@ -55,7 +55,7 @@ impl LeaseTable {
 
     fn lease_of(&self, slot: &Slot, now: Moment) -> Option<(&WorkerId, HandedLease)> {
         let State::Leased { serial, worker, since, deadline } = slot.state else { return None };
-        if deadline == super::holds::NEVER || self.workers.locking.contains(&worker) {
+        if deadline == super::holds::NEVER || self.workers.locking.contains(&worker) || self.follows_unleased(slot) {
             return None;
         }
         let lease = HandedLease {
@@ -103,8 +103,8 @@ impl LeaseTable {
         self.deadlines.insert(deadline, offset);
         self.handed.nonces.insert(offset, nonce);
         self.handed.unconfirmed.insert(offset);
-        if let Some(key) = self.key_of(&slot) {
-            self.keys.hold(key, offset);
+        if let Some(key) = self.key_of(&slot).filter(|key| !self.keys.hold(*key, offset)) {
+            self.keys.wait(key, offset);
         }
     }
 

@@ -5,6 +5,7 @@
 use highwater_types::{Offset, OffsetRange};
 
 use super::LeaseTable;
+use super::acquire::Batching;
 use super::slots::State;
 use super::step::Step;
 use crate::queue::{Acquired, Answer, Moment, Settled, Ticket, WorkerId};
@@ -14,7 +15,7 @@ pub(super) const NEVER: Moment = Moment::new(u64::MAX);
 
 impl LeaseTable {
     pub(super) fn hold(&mut self, step: &mut Step<'_>, ticket: Ticket, worker: &WorkerId, max: usize) {
-        let acquired = self.acquire(step, worker, max, NEVER, |_| max);
+        let acquired = self.acquire(step, worker, max, NEVER, Batching::Any);
         step.answer_now(ticket, Answer::Acquire(acquired));
     }
 

@@ -90,6 +90,7 @@ impl LeaseTable {
         self.unindex(offset, State::LOCKED);
         if let Some(slot) = self.slots.remove(offset) {
             self.handed.nonces.remove(&offset);
+            self.first_attempts.remove(&offset);
             self.breaker.released(offset, view.now());
             self.free_key(view, &slot);
         }
@@ -99,12 +100,17 @@ impl LeaseTable {
     pub(super) fn free_key(&mut self, view: View<'_>, slot: &Slot) {
         let Some(key) = self.key_of(slot) else { return };
         if !self.keys.free(key, slot.offset) {
-            return;
+            return self.keys.stop_waiting(key, slot.offset);
         }
         // The first one that waits may be rescheduled by now and not take the key; then the next one gets it.
         while let Some(next) = self.keys.next(key).filter(|_| !self.keys.is_held(key)) {
-            self.unindex(next, State::LOCKED);
-            self.index(view, next, None, None);
+            if self.slots.get(next).is_some_and(|slot| slot.state == State::Blocked) {
+                self.unindex(next, State::LOCKED);
+                self.index(view, next, None, None);
+            } else {
+                self.keys.stop_waiting(key, next);
+                self.keys.hold(key, next);
+            }
         }
     }
 }

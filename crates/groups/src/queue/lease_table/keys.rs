@@ -2,6 +2,7 @@
 //! may get its next message.
 //!
 //! Invariant: a key is held by at most one message; the messages that wait for it follow in the order of their offsets.
+//! One that was leased together with the holder keeps its place among them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -42,9 +43,20 @@ impl Keys {
         self.waiting.remove(&(key, offset));
     }
 
-    /// Returns the first message that waits for a key.
+    /// Returns the messages that wait for a key, in order.
+    pub(super) fn waiting(&self, key: KeyHash) -> impl Iterator<Item = Offset> {
+        self.waiting.range((key, Offset::ZERO)..=(key, Offset::MAX)).map(|(_, offset)| *offset)
+    }
+
+    /// Returns the first of them.
     pub(super) fn next(&self, key: KeyHash) -> Option<Offset> {
-        let (found, offset) = self.waiting.range((key, Offset::ZERO)..).next()?;
-        (*found == key).then_some(*offset)
+        self.waiting(key).next()
+    }
+
+    /// Returns the messages that come before one in the line for a key; none unless it waits there.
+    pub(super) fn before(&self, key: KeyHash, offset: Offset) -> impl Iterator<Item = Offset> {
+        let line = self.held.get(&key).copied().into_iter().chain(self.waiting(key));
+        let waits = self.waiting.contains(&(key, offset));
+        line.take_while(move |other| waits && *other != offset)
     }
 }

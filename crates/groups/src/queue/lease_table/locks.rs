@@ -7,6 +7,7 @@
 use highwater_types::{Offset, OffsetRange};
 
 use super::LeaseTable;
+use super::acquire::Batching;
 use super::settle::{ActiveLease, Failure};
 use super::slots::{State, WorkerIndex};
 use super::step::{Step, View};
@@ -24,7 +25,7 @@ impl LeaseTable {
         let max_with =
             |offset| queue.entry(offset).map_or(max, |entry| batch_max(max, entry.attempts, config.attempts_max));
         let deadline = step.view.now().plus_ms(config.lease_ms);
-        let mut acquired = self.acquire(step, worker, max.min(room), deadline, max_with);
+        let mut acquired = self.acquire(step, worker, max.min(room), deadline, Batching::Limited(&max_with));
         if room < max && acquired.leases.len() == room {
             acquired.stall = Some(Stall::WorkerCap);
         }

@@ -73,7 +73,7 @@ impl LeaseTable {
     }
 
     /// Locks a message that no worker has, scanned or not.
-    fn lock_unleased(&mut self, step: &Step<'_>, offset: Offset, needs_room: bool) -> Result<(), MoveError> {
+    pub(super) fn lock_unleased(&mut self, step: &Step<'_>, offset: Offset, needs_room: bool) -> Result<(), MoveError> {
         let queue = step.view.queue;
         if queue.is_done(offset) {
             return Err(MoveError::Done);

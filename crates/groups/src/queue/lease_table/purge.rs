@@ -45,6 +45,17 @@ impl LeaseTable {
         step.answer(ticket, Answer::Purge(purged));
     }
 
+    pub(super) fn purge_leased(&mut self, step: &mut Step<'_>, ticket: Ticket) {
+        let slots = self.slots.range(OffsetRange::new(Offset::ZERO, Offset::MAX));
+        let leased = slots.filter(|slot| matches!(slot.state, State::Leased { .. })).map(|slot| slot.offset);
+        let offsets: Vec<Offset> = leased.take(limits::PURGE_RANGES_MAX).collect();
+        for offset in &offsets {
+            self.unindex(*offset, State::LOCKED);
+            step.drop_message(DropCause::Cancelled, *offset);
+        }
+        step.answer(ticket, Answer::Purge(Moved { messages: offsets.len(), has_more: self.slots.leased() > 0 }));
+    }
+
     /// Returns the offsets before `end` that are not finished, dead, leased, or locked by a record in flight.
     fn waiting(&self, queue: &Queue, end: Offset) -> RangeSet {
         let (all, mut waiting) = (OffsetRange::new(queue.start(), end), RangeSet::default());

@@ -6,6 +6,7 @@ use super::LeaseTable;
 use super::slots::Slot;
 use super::step::{Step, View};
 use crate::queue::command::{Context, Decision};
+use crate::queue::config::QueueConfig;
 use crate::queue::entry::{Attempt, DeathCause, DropCause, Entry};
 use crate::queue::ids::{Reason, WorkerId};
 use crate::queue::image::Queue;
@@ -172,4 +173,9 @@ fn add_open(set: &mut RangeSet, queue: &Queue, start: Offset, end: Offset) {
     if start < end {
         queue.unfinished(OffsetRange::new(start, end)).for_each(|range| _ = set.insert(range));
     }
+}
+
+/// Returns the settings on which the result of a scan depends.
+pub(super) fn settings_of(config: &QueueConfig) -> (bool, Option<u64>) {
+    (config.reads_uncommitted(), config.ttl_ms)
 }

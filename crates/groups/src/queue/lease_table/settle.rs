@@ -109,7 +109,7 @@ impl LeaseTable {
         }
     }
 
-    fn ack(&mut self, step: &mut Step<'_>, lease: &ActiveLease) -> Settled {
+    pub(super) fn ack(&mut self, step: &mut Step<'_>, lease: &ActiveLease) -> Settled {
         self.lock(lease, true, Moment::default());
         step.acked.push(lease.slot.offset);
         self.report_to_breaker(step, &lease.slot, false);
@@ -186,7 +186,7 @@ impl LeaseTable {
         // A probe is expected to fail while the outage lasts, which says nothing about its message.
         let is_probe = self.breaker.is_probe(offset);
         let attempts = self.attempts.count(view.queue, offset).saturating_add(u32::from(!is_probe));
-        let may_retry = is_probe || attempts < view.config().attempts_max;
+        let may_retry = is_probe || view.config().retries_without_limit || attempts < view.config().attempts_max;
         let attempt = self.attempt(step, lease, entry.map_or(1, Entry::next_number), reason);
         let after_ms = match failure {
             Failure::Retry { after_ms } if may_retry => {
@@ -221,6 +221,9 @@ impl LeaseTable {
             _ => None,
         };
         let started_at = Timestamp::from_ms(step.view.wall().as_ms().saturating_sub_unsigned(duration_ms));
+        // A new leader must report the same time, and the two clocks round differently.
+        let started_at =
+            self.first_attempts.get(&lease.slot.offset).filter(|_| number == 1).copied().unwrap_or(started_at);
         Attempt { number, worker: worker.unwrap_or_else(WorkerId::unknown), started_at, duration_ms, reason }
     }
 
