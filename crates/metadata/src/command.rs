@@ -16,10 +16,12 @@ use highwater_types::{
     TopicPartition, codes, message, oneof,
 };
 
+use crate::access_key::AccessKey;
 use crate::group_config::GroupConfigChange;
 use crate::node::{NodeRegistration, NodeState};
 use crate::quota::QuotaChange;
 use crate::record::{DecodeError, MetadataRecord};
+use crate::sqs::SqsCommand;
 use crate::token::Token;
 use crate::topic::Topic;
 use crate::user::User;
@@ -172,6 +174,13 @@ pub enum Command {
         /// The rules.
         rules: Vec<AccessRule>,
     },
+    /// Creates an access key.
+    CreateAccessKey(AccessKey),
+    /// Withdraws an access key.
+    RemoveAccessKey {
+        /// Its name.
+        name: String,
+    },
     /// Creates a token.
     CreateToken(Token),
     /// Withdraws a token.
@@ -209,6 +218,8 @@ pub enum Command {
     },
     /// Changes virtual hosts, exchanges, named queues or bindings.
     Topology(Request),
+    /// Creates, changes or deletes an SQS queue.
+    Sqs(SqsCommand),
     /// Changes some settings of a group, and leaves the others.
     ConfigureGroup {
         /// The group, which need not exist.
@@ -256,6 +267,9 @@ oneof! {
         AlterTopicOn(topic) = 34,
         ResizePartition { partition, target = 3 } = 35,
         ConfigureGroup { group = 1, change = 2 } = 40,
+        Sqs(command) = 50,
+        CreateAccessKey(key) = 55,
+        RemoveAccessKey { name = 1 } = 56,
     }
 }
 
@@ -376,6 +390,8 @@ pub enum Reply {
     },
     /// A [`Command::Topology`] was refused, for a reason that no error code expresses.
     Refused(Refusal),
+    /// A [`Command::Sqs`] has changed nothing, because the metadata is no longer as its sender saw it.
+    Outdated,
 }
 
 impl Command {
@@ -393,6 +409,8 @@ impl Command {
                 | Self::FormCluster { .. }
                 | Self::SetUser { mode: SetUserMode::Create | SetUserMode::CreateOrdinary, .. }
                 | Self::RemoveUser { .. }
+                | Self::CreateAccessKey(_)
+                | Self::RemoveAccessKey { .. }
                 | Self::CreateToken(_)
                 | Self::RemoveToken { .. }
         )
@@ -429,7 +447,7 @@ impl Reply {
     }
 }
 
-/// Not by [`oneof!`], because two of the variants are plain values instead of messages.
+/// Not by [`oneof!`], because some of the variants are plain values instead of messages.
 impl Value for Reply {
     fn encode(&self, out: &mut Vec<u8>) {
         match self {
@@ -439,17 +457,19 @@ impl Value for Reply {
             Self::Node { node } => put(4, node, out),
             Self::Queue { queue, is_new } => put(5, &(Arc::clone(queue), *is_new), out),
             Self::Refused(refusal) => put(6, refusal, out),
+            Self::Outdated => put(7, &true, out),
         }
     }
 
     fn decode(raw: Raw<'_>) -> Result<Self, DecodeError> {
-        match Fields::of(raw)?.last_of(&[1, 2, 3, 4, 5, 6]) {
+        match Fields::of(raw)?.last_of(&[1, 2, 3, 4, 5, 6, 7]) {
             Some((1, _)) => Ok(Self::Done),
             Some((2, topic)) => Value::decode(topic).map(Self::Topic),
             Some((3, ids)) => Value::decode(ids).map(|(first, count)| Self::ProducerIds { first, count }),
             Some((4, node)) => Value::decode(node).map(|node| Self::Node { node }),
             Some((5, queue)) => Value::decode(queue).map(|(queue, is_new)| Self::Queue { queue, is_new }),
-            Some((_, refusal)) => Value::decode(refusal).map(Self::Refused),
+            Some((6, refusal)) => Value::decode(refusal).map(Self::Refused),
+            Some(_) => Ok(Self::Outdated),
             None => Err(DecodeError::UnknownRecord),
         }
     }

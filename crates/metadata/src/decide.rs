@@ -5,12 +5,14 @@
 //! Invariant: the reply describes the image after the records are replayed.
 
 mod access;
+mod access_keys;
 mod groups;
 mod levels;
 mod manual;
 mod moves;
 mod nodes;
 mod quotas;
+mod sqs;
 mod tokens;
 mod topics;
 mod topology;
@@ -74,11 +76,14 @@ pub fn decide(image: &MetadataImage, command: &Command, context: &Context) -> Re
             webhooks::rotate(image, name, secret, *overlap_ms, context)
         }
         Command::RemoveWebhook { name } => webhooks::remove(image, name),
+        Command::CreateAccessKey(key) => access_keys::create(image, key, context),
+        Command::RemoveAccessKey { name } => access_keys::remove(image, name),
         Command::CreateToken(token) => tokens::create(image, token, context),
         Command::RemoveToken { name } => tokens::remove(image, name),
         Command::AlterQuota { entity, changes } => quotas::alter(image, entity, changes, context),
         Command::ConfigureGroup { group, change } => groups::configure(image, group, change, context),
         Command::Topology(request) => topology::decide(image, request, context),
+        Command::Sqs(command) => sqs::decide(image, command, context),
         Command::AllocateProducerIds { count } => allocate_producer_ids(image, *count),
     }
 }

@@ -14,6 +14,7 @@
 mod creations;
 mod holdings;
 mod snapshot;
+mod sqs;
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,11 +30,13 @@ use rpds::RedBlackTreeMapSync;
 
 use self::creations::Creations;
 pub(crate) use self::holdings::Holdings;
+use crate::access_key::AccessKey;
 use crate::assignment::Assignment;
 use crate::group_config::{GroupConfig, GroupOverrides};
 use crate::node::{Member, NodeRegistration};
 use crate::quota::{Limits, Quota};
 use crate::record::MetadataRecord;
+use crate::sqs::SqsQueue;
 use crate::token::Token;
 use crate::topic::Topic;
 use crate::user::User;
@@ -60,8 +63,11 @@ pub struct MetadataImage {
     rules: Arc<BTreeSet<AccessRule>>,
     tokens: Arc<BTreeMap<Bytes, Token>>,
     webhooks: Arc<BTreeMap<String, Webhook>>,
+    /// By id.
+    access_keys: Arc<BTreeMap<String, AccessKey>>,
     quotas: Arc<BTreeMap<QuotaEntity, Limits>>,
     topology: Topology,
+    sqs_queues: RedBlackTreeMapSync<String, Arc<SqsQueue>>,
     groups: RedBlackTreeMapSync<String, GroupOverrides>,
 }
 
@@ -194,6 +200,17 @@ impl MetadataImage {
         self.webhooks.values()
     }
 
+    /// Returns the access keys.
+    pub fn access_keys(&self) -> impl ExactSizeIterator<Item = &AccessKey> {
+        self.access_keys.values()
+    }
+
+    /// Returns the access key with this id.
+    #[must_use]
+    pub fn access_key(&self, id: &str) -> Option<&AccessKey> {
+        self.access_keys.get(id)
+    }
+
     /// Returns the tokens.
     pub fn tokens(&self) -> impl ExactSizeIterator<Item = &Token> {
         self.tokens.values()
@@ -322,6 +339,10 @@ impl MetadataImage {
                 Arc::make_mut(&mut self.webhooks).insert(webhook.name.clone(), webhook.clone());
             }
             MetadataRecord::WebhookRemoved { name } => drop(Arc::make_mut(&mut self.webhooks).remove(name)),
+            MetadataRecord::AccessKeySet(key) => {
+                Arc::make_mut(&mut self.access_keys).insert(key.id.clone(), key.clone());
+            }
+            MetadataRecord::AccessKeyRemoved { id } => drop(Arc::make_mut(&mut self.access_keys).remove(id)),
             MetadataRecord::TokenSet(token) => {
                 Arc::make_mut(&mut self.tokens).insert(token.digest.clone(), token.clone());
             }
@@ -331,13 +352,18 @@ impl MetadataImage {
                 false => self.groups.insert_mut(group.clone(), settings.clone()),
             },
             MetadataRecord::Topology(change) => self.topology.apply(change),
-            MetadataRecord::QuotaSet(Quota { entity, limits }) => {
-                let quotas = Arc::make_mut(&mut self.quotas);
-                match limits.is_empty() {
-                    true => drop(quotas.remove(entity)),
-                    false => drop(quotas.insert(entity.clone(), limits.clone())),
-                }
-            }
+            MetadataRecord::SqsQueueSet(queue) => self.set_sqs_queue(queue),
+            MetadataRecord::SqsQueueDeleted { name } => drop(self.sqs_queues.remove_mut(name.as_str())),
+            MetadataRecord::SqsMoveAdvanced(progress) => self.advance_sqs_move(progress),
+            MetadataRecord::QuotaSet(quota) => self.set_quota(quota),
+        }
+    }
+
+    fn set_quota(&mut self, Quota { entity, limits }: &Quota) {
+        let quotas = Arc::make_mut(&mut self.quotas);
+        match limits.is_empty() {
+            true => drop(quotas.remove(entity)),
+            false => drop(quotas.insert(entity.clone(), limits.clone())),
         }
     }
 
@@ -372,6 +398,7 @@ impl MetadataImage {
             self.topics.remove_mut(&topic.name);
             self.holdings.remove(&topic);
             self.topology.remove_topic(topic.id, &topic.name);
+            self.sqs_queues.remove_mut(topic.name.as_str());
         }
     }
 

@@ -1,5 +1,5 @@
 //! The metadata of a Highwater cluster: its nodes, its topics with their settings and replicas, its producer ids, its
-//! webhooks, its exchanges and named queues, and its users with their permissions and quotas.
+//! webhooks, its exchanges and named queues, its SQS queues, and its users with their permissions and quotas.
 //!
 //! Owns: the persisted records ([`record`]), the image that the replayed records build ([`image`]), the decisions that
 //! produce records ([`decide()`]), placement, planning ([`plan`]), and the table of topic settings.
@@ -13,6 +13,7 @@
 //! ```
 
 pub mod access;
+pub mod access_key;
 pub mod assignment;
 pub mod command;
 pub mod decide;
@@ -27,6 +28,7 @@ pub mod quota;
 mod racks;
 pub mod record;
 pub mod settings;
+pub mod sqs;
 pub mod token;
 pub mod topic;
 pub mod units;
@@ -34,6 +36,7 @@ pub mod user;
 pub mod webhook;
 
 pub use access::Access;
+pub use access_key::AccessKey;
 pub use assignment::Assignment;
 pub use command::{
     AlterTopic, Command, CommandError, Context, CreateTopic, Decision, JoinNode, OnNodes, Policy, Reply, SetUserMode,
@@ -50,6 +53,7 @@ pub use record::{DecodeError, MetadataRecord};
 pub use settings::{
     CompactionPolicy, QueueRetention, Setting, SettingError, SettingValue, TimestampRules, TimestampType, TopicSettings,
 };
+pub use sqs::{MoveProgress, MoveStatus, MoveTask, Redrive, SQS_GROUP, SqsCommand, SqsQueue};
 pub use token::Token;
 pub use topic::{GROUPS_TOPIC, Topic, is_internal};
 pub use user::{User, Verifier};

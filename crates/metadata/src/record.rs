@@ -9,18 +9,22 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use highwater_routing::topology::Change;
 use highwater_types::{
-    AccessRule, ClusterId, FeatureLevel, NodeId, PartitionId, ProducerId, TopicId, TopicPartition, oneof, wire,
+    AccessRule, ClusterId, FeatureLevel, NodeId, PartitionId, ProducerId, TopicId, TopicName, TopicPartition, oneof,
+    wire,
 };
 
+use crate::access_key::AccessKey;
 use crate::assignment::Assignment;
 use crate::group_config::GroupOverrides;
 use crate::node::{NodeRegistration, NodeState};
 use crate::quota::Quota;
 use crate::settings::TopicSettings;
+use crate::sqs::{MoveProgress, SqsQueue};
 use crate::token::Token;
 use crate::topic::Topic;
 use crate::user::User;
@@ -40,7 +44,7 @@ pub enum MetadataRecord {
     NodeRegistered(NodeRegistration),
     /// A topic is created.
     TopicCreated(Topic),
-    /// A topic is deleted with all its records, its named queue, and the bindings to both.
+    /// A topic is deleted with all its records, its named queue or SQS queue, and the bindings to them.
     TopicDeleted {
         /// The topic.
         topic: TopicId,
@@ -130,6 +134,13 @@ pub enum MetadataRecord {
     RuleAdded(AccessRule),
     /// This rule about permissions does not exist any more.
     RuleRemoved(AccessRule),
+    /// This access key exists.
+    AccessKeySet(AccessKey),
+    /// An access key is withdrawn.
+    AccessKeyRemoved {
+        /// Its id.
+        id: String,
+    },
     /// This token exists.
     TokenSet(Token),
     /// A token is withdrawn.
@@ -148,6 +159,15 @@ pub enum MetadataRecord {
     },
     /// A virtual host, an exchange, a named queue or a binding is created or deleted.
     Topology(Change),
+    /// An SQS queue exists with this definition.
+    SqsQueueSet(Arc<SqsQueue>),
+    /// An SQS queue is deleted, and its topic stays.
+    SqsQueueDeleted {
+        /// Its name.
+        name: TopicName,
+    },
+    /// A move task has moved more messages.
+    SqsMoveAdvanced(MoveProgress),
     /// A group has exactly these settings of its own.
     GroupConfigured {
         /// The group.
@@ -158,11 +178,12 @@ pub enum MetadataRecord {
 }
 
 impl MetadataRecord {
-    /// Returns whether the record is about an exchange, a named queue or a binding. Clients may cause thousands of these in a
-    /// second, and they concern neither nodes, nor topics, nor logins.
+    /// Returns whether the record is about an exchange, a named queue, a binding, or the progress of a move task. These
+    /// are frequent, and they concern neither nodes, nor topics, nor logins.
     #[must_use]
     pub const fn is_declaration(&self) -> bool {
-        matches!(self, Self::Topology(change) if !matches!(change, Change::VhostCreated(_) | Change::VhostDeleted(_)))
+        matches!(self, Self::SqsMoveAdvanced(_))
+            || matches!(self, Self::Topology(change) if !matches!(change, Change::VhostCreated(_) | Change::VhostDeleted(_)))
     }
 }
 
@@ -195,6 +216,11 @@ oneof! {
         WebhookRemoved { name = 1 } = 25,
         Topology(change) = 26,
         GroupConfigured { group = 1, settings = 2 } = 30,
+        SqsQueueSet(queue) = 40,
+        SqsQueueDeleted { name = 1 } = 41,
+        SqsMoveAdvanced(progress) = 42,
+        AccessKeySet(key) = 45,
+        AccessKeyRemoved { id = 1 } = 46,
     }
 }
 
@@ -241,15 +267,7 @@ impl fmt::Display for MetadataRecord {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::ClusterFormed { cluster } => write!(f, "cluster-formed cluster={cluster}"),
-            Self::NodeRegistered(registration) => {
-                let NodeRegistration { node, uuid, address, peer_address, rack, .. } = registration;
-                write!(f, "node-registered node={node} uuid={uuid} address={address}")?;
-                write_given(f, "peer", peer_address)?;
-                write_given(f, "rack", rack)?;
-                write_given(f, "kafka", &registration.kafka_address)?;
-                write_listeners(f, "kafka", &registration.kafka_listeners)?;
-                write_listeners(f, "grpc", &registration.grpc_listeners)
-            }
+            Self::NodeRegistered(registration) => write_registration(f, registration),
             Self::TopicCreated(Topic { id, name, created_at, replicas, partitions, settings }) => {
                 write!(f, "topic-created topic={id} name={name} created_at={created_at} replicas={replicas}")?;
                 write_assignments(f, partitions)?;
@@ -294,6 +312,8 @@ impl fmt::Display for MetadataRecord {
             Self::NodeSecretSet { .. } => write!(f, "node-secret-set"),
             Self::RuleAdded(rule) => write!(f, "rule-added {rule}"),
             Self::RuleRemoved(rule) => write!(f, "rule-removed {rule}"),
+            Self::AccessKeySet(key) => write!(f, "access-key-set name={} user={} id={}", key.name, key.user, key.id),
+            Self::AccessKeyRemoved { id } => write!(f, "access-key-removed id={id}"),
             Self::TokenSet(Token { name, user, expires_at, .. }) => {
                 write!(f, "token-set name={name} user={user}")?;
                 expires_at.map_or(Ok(()), |end| write!(f, " expires_at={end}"))
@@ -303,12 +323,25 @@ impl fmt::Display for MetadataRecord {
             Self::WebhookRemoved { name } => write!(f, "webhook-removed name={name}"),
             Self::GroupConfigured { group, settings } => write!(f, "group-configured group={group} {settings:?}"),
             Self::Topology(change) => change.fmt(f),
+            Self::SqsQueueSet(queue) => write!(f, "sqs-queue-set name={} version={}", queue.name, queue.version),
+            Self::SqsQueueDeleted { name } => write!(f, "sqs-queue-deleted name={name}"),
+            Self::SqsMoveAdvanced(it) => write!(f, "sqs-move-advanced name={} moved={}", it.queue, it.moved),
             Self::QuotaSet(Quota { entity, limits }) => {
                 write!(f, "quota-set {entity}")?;
                 limits.iter().try_for_each(|(kind, limit)| write!(f, " {kind}={limit}"))
             }
         }
     }
+}
+
+fn write_registration(f: &mut fmt::Formatter<'_>, registration: &NodeRegistration) -> fmt::Result {
+    let NodeRegistration { node, uuid, address, peer_address, rack, .. } = registration;
+    write!(f, "node-registered node={node} uuid={uuid} address={address}")?;
+    write_given(f, "peer", peer_address)?;
+    write_given(f, "rack", rack)?;
+    write_given(f, "kafka", &registration.kafka_address)?;
+    write_listeners(f, "kafka", &registration.kafka_listeners)?;
+    write_listeners(f, "grpc", &registration.grpc_listeners)
 }
 
 fn write_assignments(f: &mut fmt::Formatter<'_>, assignments: &[Assignment]) -> fmt::Result {

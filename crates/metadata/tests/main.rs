@@ -8,6 +8,7 @@
 )]
 
 mod formats;
+mod sqs;
 mod topics_doc;
 mod topology;
 mod transcripts;

@@ -13,15 +13,15 @@ use crate::formats::{check_bytes, check_list, registration};
 
 /// Three nodes, with everything that was decided since they formed a cluster.
 #[derive(Default)]
-struct Cluster {
-    image: MetadataImage,
-    commands: Vec<Command>,
-    replies: Vec<Reply>,
-    records: Vec<MetadataRecord>,
+pub(super) struct Cluster {
+    pub(super) image: MetadataImage,
+    pub(super) commands: Vec<Command>,
+    pub(super) replies: Vec<Reply>,
+    pub(super) records: Vec<MetadataRecord>,
 }
 
 impl Cluster {
-    fn at(feature_level: FeatureLevel) -> Self {
+    pub(super) fn at(feature_level: FeatureLevel) -> Self {
         let (mut new, nodes) = (Self::default(), (1..=3).map(registration).collect());
         new.run(Command::FormCluster { cluster: ClusterId::from_bytes([1; 16]), nodes, feature_level }).unwrap();
         Self { image: new.image, ..Self::default() }
@@ -33,7 +33,7 @@ impl Cluster {
         cluster
     }
 
-    fn run(&mut self, command: Command) -> Result<(), String> {
+    pub(super) fn run(&mut self, command: Command) -> Result<(), String> {
         let (index, (policy, levels)) =
             (self.image.revision().map_or(LogIndex::new(1), LogIndex::next), Default::default());
         let topic_id = TopicId::from_bytes([index.get() as u8; 16]);
@@ -44,11 +44,15 @@ impl Cluster {
         self.commands.push(command);
         self.records.extend(decision.records);
         self.replies.push(decision.reply.clone());
-        if let Reply::Refused(refusal) = decision.reply { Err(refusal.text) } else { Ok(()) }
+        match decision.reply {
+            Reply::Refused(refusal) => Err(refusal.text),
+            Reply::Outdated => Err("outdated".to_owned()),
+            _ => Ok(()),
+        }
     }
 
     #[track_caller]
-    fn refuses(&mut self, command: Command, words: &str) {
+    pub(super) fn refuses(&mut self, command: Command, words: &str) {
         let text = self.run(command).unwrap_err();
         assert!(text.contains(words), "{text}");
     }
@@ -58,7 +62,7 @@ impl Cluster {
         self.run(Command::Topology(Request::DeleteQueues { ids })).unwrap();
     }
 
-    fn settings(&self, topic: &str) -> String {
+    pub(super) fn settings(&self, topic: &str) -> String {
         let settings = self.image.topic(&topic.parse().unwrap()).unwrap().settings.overrides();
         settings.map(|(setting, value)| format!("{setting}={value}")).collect::<Vec<_>>().join(" ")
     }
@@ -79,7 +83,7 @@ fn durable(name: &str) -> DeclareQueue {
     DeclareQueue { name: name.into(), is_durable: true, ..Default::default() }
 }
 
-fn queue(name: &str) -> Command {
+pub(super) fn queue(name: &str) -> Command {
     declare("/", durable(name), true)
 }
 
@@ -88,12 +92,12 @@ fn of_type(kind: &str, name: &str, mut arguments: Table) -> Command {
     declare("/", DeclareQueue { arguments, ..durable(name) }, true)
 }
 
-fn topic(name: &str, partitions: u32) -> Command {
+pub(super) fn topic(name: &str, partitions: u32) -> Command {
     let name = name.parse().unwrap();
     Command::CreateTopic(CreateTopic { name, partitions, replicas: 0, settings: Vec::new(), is_validate_only: false })
 }
 
-fn grow(name: &str) -> Command {
+pub(super) fn grow(name: &str) -> Command {
     Command::AlterTopic(AlterTopic {
         name: name.parse().unwrap(),
         set: Vec::new(),

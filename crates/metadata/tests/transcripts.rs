@@ -9,9 +9,9 @@ use std::fmt::Write as _;
 
 use highwater_golden::script::replay_all;
 use highwater_metadata::{
-    AlterTopic, Command, Context, CreateTopic, GroupConfigChange, JoinNode, MetadataImage, NodeRegistration, NodeState,
-    OnNodes, PlanLimits, Policy, QuotaChange, Reply, SetUserMode, Setting, Token, Topic, User, Verifier, Webhook,
-    decide, next_steps, record,
+    AccessKey, AlterTopic, Command, Context, CreateTopic, GroupConfigChange, JoinNode, MetadataImage, NodeRegistration,
+    NodeState, OnNodes, PlanLimits, Policy, QuotaChange, Reply, SetUserMode, Setting, Token, Topic, User, Verifier,
+    Webhook, decide, next_steps, record,
 };
 use highwater_types::{
     AccessRule, ClusterId, FeatureLevel, LogIndex, NodeId, NodeUuid, Operation, PartitionId, QuotaEntity, QuotaKind,
@@ -82,7 +82,7 @@ impl Controller {
             Reply::Topic(topic) => writeln!(text, "reply {}", describe(&topic)).unwrap(),
             Reply::ProducerIds { first, count } => writeln!(text, "reply producer-ids {first} x {count}").unwrap(),
             Reply::Node { node } => writeln!(text, "reply node {node}").unwrap(),
-            Reply::Queue { .. } | Reply::Refused(_) => panic!("no script declares anything"),
+            Reply::Queue { .. } | Reply::Refused(_) | Reply::Outdated => panic!("no script declares anything"),
         }
         text
     }
@@ -234,6 +234,14 @@ fn parse(image: &MetadataImage, verb: &str, words: &str) -> Command {
             let roles = roles.split(',').filter(|role| !role.is_empty()).map(str::to_owned).collect();
             Command::SetRoles { name: words.name.unwrap(), roles }
         }
+        "create-access-key" => Command::CreateAccessKey(AccessKey {
+            user: words.take("user").unwrap(),
+            id: words.take("id").unwrap(),
+            secret: "secret".to_owned(),
+            expires_at: words.number("expires").map(|ms| Timestamp::from_ms(ms.into())),
+            name: words.name.unwrap(),
+        }),
+        "remove-access-key" => Command::RemoveAccessKey { name: words.name.unwrap() },
         "create-token" => {
             let expires_at = words.number("expires").map(|ms| Timestamp::from_ms(ms.into()));
             let (name, user) = (words.name.clone().unwrap(), words.take("user").unwrap());

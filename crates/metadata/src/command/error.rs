@@ -3,6 +3,7 @@
 use highwater_types::{ClusterId, ErrorCode, FeatureLevel, NodeId, TopicName, TopicPartition, limits};
 
 use crate::access::RULES_MAX;
+use crate::access_key::ACCESS_KEYS_MAX;
 use crate::group_config::{CONFIGURED_GROUPS_MAX, GroupSettingError};
 use crate::node::NodeState;
 use crate::placement::PlacementError;
@@ -282,6 +283,29 @@ pub enum CommandError {
     /// The cluster has its maximum number of users.
     #[error("the cluster already has its maximum of {} users", USERS_MAX)]
     TooManyUsers,
+    /// There is an access key with this name already.
+    #[error("there is already an access key '{name}'")]
+    AccessKeyExists {
+        /// The name.
+        name: String,
+    },
+    /// No access key has this name.
+    #[error("there is no access key '{name}'")]
+    UnknownAccessKey {
+        /// The name.
+        name: String,
+    },
+    /// The name of an access key is invalid.
+    #[error("{name:?} is not a valid name for an access key: {reason}")]
+    InvalidAccessKey {
+        /// The name.
+        name: String,
+        /// The reason.
+        reason: &'static str,
+    },
+    /// The cluster has its maximum number of access keys.
+    #[error("the cluster has reached the limit of {ACCESS_KEYS_MAX} access keys; delete unused ones")]
+    TooManyAccessKeys,
     /// There is a token with this name already.
     #[error("there is already a token '{name}'")]
     TokenExists {
@@ -312,6 +336,20 @@ pub enum CommandError {
         name: TopicName,
         /// The name of the queue.
         queue: String,
+    },
+    /// The topic of an SQS queue cannot get a second partition.
+    #[error("topic '{name}' holds an SQS queue, which needs exactly one partition; use another topic")]
+    TopicOfSqsQueue {
+        /// The topic.
+        name: TopicName,
+    },
+    /// The topic with the name of a new SQS queue cannot hold it.
+    #[error("cannot create the SQS queue '{name}': the topic of that name {reason}; choose another name")]
+    TopicUnfitForSqs {
+        /// The name.
+        name: TopicName,
+        /// The reason.
+        reason: &'static str,
     },
     /// A webhook is invalid.
     #[error("the webhook {name:?} is invalid: {reason}")]

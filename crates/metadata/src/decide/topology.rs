@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// The size of a queue's segments. Acked messages free their space a segment at a time.
-const SEGMENT_BYTES: u64 = 16 << 20;
+pub(super) const SEGMENT_BYTES: u64 = 16 << 20;
 
 pub(super) fn decide(image: &MetadataImage, request: &Request, context: &Context) -> Result<Decision, CommandError> {
     context.require(image, FeatureLevel::NINE, "a virtual host, exchange or named queue")?;
@@ -85,6 +85,8 @@ fn check_adoption(image: &MetadataImage, queue: &Queue, topic: &Topic, may_adopt
     }
     let reason = if image.topology().queue_of_topic(topic.id).is_some() {
         format!("topic '{name}' belongs to another queue; choose another name")
+    } else if queue.options.kind != QueueKind::Stream && image.sqs_queue_of_topic(topic.id).is_some() {
+        format!("topic '{name}' holds an SQS queue; use x-queue-type=stream or another name")
     } else if queue.options.kind != QueueKind::Stream && partitions > 1 {
         format!(
             "topic '{name}' has {partitions} partitions, and a queue needs one; use x-queue-type=stream or another name"
@@ -159,6 +161,9 @@ pub(super) fn lost_with(image: &MetadataImage, node: NodeId) -> impl Iterator<It
 pub(super) fn check_may_grow(image: &MetadataImage, topic: &Topic) -> Result<(), CommandError> {
     match image.topology().queue_of_topic(topic.id).filter(|queue| queue.options.kind != QueueKind::Stream) {
         Some(queue) => Err(CommandError::TopicOfQueue { name: topic.name.clone(), queue: queue.name.clone() }),
+        None if image.sqs_queue_of_topic(topic.id).is_some() => {
+            Err(CommandError::TopicOfSqsQueue { name: topic.name.clone() })
+        }
         None => Ok(()),
     }
 }

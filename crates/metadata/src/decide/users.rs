@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use highwater_types::FeatureLevel;
 
-use super::{done, tokens, unchanged};
+use super::{access_keys, done, tokens, unchanged};
 use crate::command::{CommandError, Context, Decision, SetUserMode};
 use crate::image::MetadataImage;
 use crate::record::MetadataRecord;
@@ -77,6 +77,7 @@ pub(super) fn remove(image: &MetadataImage, name: &str) -> Result<Decision, Comm
         }
         Some(_) => {
             let mut records: Vec<_> = tokens::removed_with(image, &name).collect();
+            records.extend(access_keys::removed_with(image, &name));
             records.push(MetadataRecord::UserRemoved { name });
             done(records)
         }

@@ -10,10 +10,12 @@ use highwater_types::{
 };
 
 use super::MetadataImage;
+use crate::access_key::AccessKey;
 use crate::group_config::GroupOverrides;
 use crate::node::{Member, NodeRegistration, NodeState};
 use crate::quota::{Limits, Quota};
 use crate::record::{self, DecodeError, MetadataRecord};
+use crate::sqs::SqsQueue;
 use crate::token::Token;
 use crate::topic::Topic;
 use crate::user::User;
@@ -33,10 +35,12 @@ struct Snapshot {
     users: Vec<Arc<User>>,
     node_secret: Bytes,
     rules: Vec<AccessRule>,
+    access_keys: Vec<AccessKey>,
     tokens: Vec<Token>,
     quotas: Vec<Quota>,
     webhooks: Vec<Webhook>,
     topology: Vec<Change>,
+    sqs_queues: Vec<Arc<SqsQueue>>,
     groups: BTreeMap<String, GroupOverrides>,
 }
 
@@ -44,7 +48,7 @@ message! {
     Snapshot {
         cluster = 1, revision = 2, producer_id_next = 3, nodes = 4, topics = 5, statuses = 6, removed = 7,
         is_balancing = 8, feature_level = 9, users = 10, node_secret = 11, rules = 12, tokens = 13, quotas = 14,
-        webhooks = 15, topology = 16, groups = 17,
+        webhooks = 15, topology = 16, groups = 17, sqs_queues = 20, access_keys = 21,
     }
 }
 
@@ -74,10 +78,12 @@ impl MetadataImage {
             users: self.users().cloned().collect(),
             node_secret: self.node_secret.clone(),
             rules: self.rules().iter().cloned().collect(),
+            access_keys: self.access_keys().cloned().collect(),
             tokens: self.tokens().cloned().collect(),
             quotas: self.quotas().iter().map(quota).collect(),
             webhooks: self.webhooks().cloned().collect(),
             topology: self.topology.to_changes(),
+            sqs_queues: self.sqs_queues().cloned().collect(),
             groups: self.groups.iter().map(|(group, settings)| (group.clone(), settings.clone())).collect(),
         };
         wire::encode(record::format_at(self.feature_level), &snapshot)
@@ -101,6 +107,7 @@ impl MetadataImage {
             users: Arc::new(snapshot.users.into_iter().map(|user| (user.name.clone(), user)).collect()),
             node_secret: snapshot.node_secret,
             rules: Arc::new(snapshot.rules.into_iter().collect()),
+            access_keys: Arc::new(snapshot.access_keys.into_iter().map(|key| (key.id.clone(), key)).collect()),
             tokens: Arc::new(snapshot.tokens.into_iter().map(|token| (token.digest.clone(), token)).collect()),
             quotas: Arc::new(snapshot.quotas.into_iter().map(|Quota { entity, limits }| (entity, limits)).collect()),
             webhooks: Arc::new(snapshot.webhooks.into_iter().map(|webhook| (webhook.name.clone(), webhook)).collect()),
@@ -119,6 +126,7 @@ impl MetadataImage {
             image.insert(topic);
         }
         snapshot.topology.iter().for_each(|change| image.topology.apply(change));
+        snapshot.sqs_queues.iter().for_each(|queue| image.set_sqs_queue(queue));
         Ok(image)
     }
 }

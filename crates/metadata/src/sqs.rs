@@ -1,0 +1,182 @@
+//! The definitions of SQS queues. The service checks their attributes, and the controller orders their changes.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use highwater_types::{Timestamp, TopicId, TopicName, codes, message, oneof};
+
+/// The queue group of an SQS queue's topic.
+pub const SQS_GROUP: &str = "sqs";
+
+/// An SQS queue.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SqsQueue {
+    /// The topic with its messages, which has one partition.
+    pub topic: TopicId,
+    /// The name of both the queue and the topic.
+    pub name: TopicName,
+    /// `true` if the topic existed before the queue, and so outlives it.
+    pub is_adopted: bool,
+    /// The number of changes since its creation.
+    pub version: u64,
+    /// The time of its creation.
+    pub created_at: Timestamp,
+    /// The time at which its attributes last changed.
+    pub modified_at: Timestamp,
+    /// `FifoQueue`.
+    pub is_fifo: bool,
+    /// `VisibilityTimeout`.
+    pub visibility_s: u32,
+    /// `DelaySeconds`.
+    pub delay_s: u32,
+    /// `ReceiveMessageWaitTimeSeconds`.
+    pub wait_s: u32,
+    /// `MessageRetentionPeriod`.
+    pub retention_s: u32,
+    /// `MaximumMessageSize`.
+    pub message_bytes_max: u32,
+    /// `ContentBasedDeduplication`.
+    pub deduplicates_content: bool,
+    /// `true` if `DeduplicationScope` is `messageGroup`.
+    pub deduplicates_by_group: bool,
+    /// `RedrivePolicy`.
+    pub redrive: Option<Redrive>,
+    /// The attributes that have no effect on messages, such as `Policy`.
+    pub other_attributes: BTreeMap<String, String>,
+    /// Its tags.
+    pub tags: BTreeMap<String, String>,
+    /// The last tasks that have moved its messages, the newest first. All but the first have ended.
+    pub move_tasks: Vec<MoveTask>,
+}
+
+message! {
+    SqsQueue {
+        topic = 1, name = 2, is_adopted = 3, version = 4, created_at = 5, modified_at = 6, is_fifo = 7,
+        visibility_s = 8, delay_s = 9, wait_s = 10, retention_s = 11, message_bytes_max = 12, deduplicates_content = 13,
+        deduplicates_by_group = 14, redrive = 15, other_attributes = 16, tags = 17, move_tasks = 18,
+    }
+}
+
+impl SqsQueue {
+    /// Returns a standard queue with Amazon's defaults. The controller gives it its topic.
+    #[must_use]
+    pub fn new(name: TopicName, now: Timestamp) -> Self {
+        Self {
+            topic: TopicId::from_bytes([0; 16]),
+            name,
+            is_adopted: false,
+            version: 0,
+            created_at: now,
+            modified_at: now,
+            is_fifo: false,
+            visibility_s: 30,
+            delay_s: 0,
+            wait_s: 0,
+            retention_s: 4 * 86_400,
+            message_bytes_max: 1 << 20,
+            deduplicates_content: false,
+            deduplicates_by_group: false,
+            redrive: None,
+            other_attributes: BTreeMap::new(),
+            tags: BTreeMap::new(),
+            move_tasks: Vec::new(),
+        }
+    }
+
+    /// Returns the move task that has not ended.
+    #[must_use]
+    pub fn active_move_task(&self) -> Option<&MoveTask> {
+        self.move_tasks.first().filter(|task| matches!(task.status, MoveStatus::Running | MoveStatus::Cancelling))
+    }
+
+    /// Returns the move task with this id.
+    pub fn move_task_mut(&mut self, id: &str) -> Option<&mut MoveTask> {
+        self.move_tasks.iter_mut().find(|task| task.id == id)
+    }
+}
+
+/// Where a message goes after it was received too often.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Redrive {
+    /// The name of the dead-letter queue, which may have been deleted since.
+    pub target: String,
+    /// `maxReceiveCount`.
+    pub receives_max: u32,
+}
+
+message! { Redrive { target = 1, receives_max = 2 } }
+
+/// A task that moves the messages of a dead-letter queue to other queues.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MoveTask {
+    /// Its id.
+    pub id: String,
+    /// The queue that gets all messages; `None` if each returns to the queue that it came from.
+    pub destination: Option<String>,
+    /// The queues to which it may move messages, by the permissions of the user who started it.
+    pub targets: Vec<String>,
+    /// The most messages a second.
+    pub rate: Option<u32>,
+    /// The time of its start.
+    pub started_at: Timestamp,
+    /// The number of messages that were visible at its start.
+    pub to_move: u64,
+    /// The number of messages that it is known to have moved.
+    pub moved: u64,
+    /// Its status.
+    pub status: MoveStatus,
+    /// The reason why it has failed.
+    pub failure: Option<String>,
+}
+
+message! {
+    MoveTask {
+        id = 1, destination = 2, targets = 3, rate = 4, started_at = 5, to_move = 6, moved = 7, status = 8, failure = 9,
+    }
+}
+
+/// The status of a move task.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MoveStatus {
+    /// It moves messages.
+    Running,
+    /// It is to stop, and may still be in its last step.
+    Cancelling,
+    /// It was stopped.
+    Cancelled,
+    /// It has nothing left to move.
+    Completed,
+    /// It has met a message that it cannot move.
+    Failed,
+}
+
+codes! { MoveStatus { Running = 0, Cancelling = 1, Cancelled = 2, Completed = 3, Failed = 4 } }
+
+/// The progress of a move task.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MoveProgress {
+    /// The queue whose messages it moves.
+    pub queue: TopicName,
+    /// Its id.
+    pub task: String,
+    /// The number of messages that it has moved since its start.
+    pub moved: u64,
+}
+
+message! { MoveProgress { queue = 1, task = 2, moved = 3 } }
+
+/// A command about an SQS queue. One that rests on an earlier state of the queue or of its topic changes nothing, and is
+/// answered with [`Reply::Outdated`](crate::Reply::Outdated).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SqsCommand {
+    /// Creates a queue, and also its topic unless that is adopted.
+    Create(Arc<SqsQueue>),
+    /// Replaces a queue with its next version.
+    Replace(Arc<SqsQueue>),
+    /// Deletes the queue of a topic, and also the topic unless that is adopted.
+    Delete(TopicId),
+    /// Records the progress of a move task.
+    Advance(MoveProgress),
+}
+
+oneof! { SqsCommand { Create(queue) = 1, Replace(queue) = 2, Delete(topic) = 3, Advance(progress) = 4 } }
