@@ -78,6 +78,8 @@ impl Host {
         }
         shared.shutdown.spawn(service.clone().sweep_queues());
         shared.shutdown.spawn(service.clone().supervise_hosts());
+        shared.shutdown.spawn(service.clone().sweep_sqs_dead_letters());
+        shared.shutdown.spawn(service.clone().run_sqs_move_tasks());
         let (router, metadata, readers) = (node.router().clone(), node.controller_leadership(), reader_memory.budget());
         self.add_metrics(Arc::new(QueueSource::new(router.clone())));
         self.add_metrics(Arc::new(NodeSource::new(node.identity(), router, metadata, produce_budget, readers.clone())));

@@ -147,7 +147,7 @@ impl Service {
     }
 
     async fn set_in_partitions(&self, request: &v1::SetQueueRequest) -> Result<v1::SetQueueResponse> {
-        let set = |led: LedPartition| async move { set_in(&led, request).await };
+        let set = |led: LedPartition| async move { set_in(self, &led, request).await };
         let first = |answers: Vec<_>| answers.into_iter().next().unwrap_or_default();
         self.at_partitions(methods::SET_QUEUE, request, set, first).await
     }
@@ -177,10 +177,11 @@ async fn purge_in(led: &LedPartition, group: &GroupId, validate_only: bool) -> R
 }
 
 /// Creates a queue group in one partition, or changes its settings there.
-async fn set_in(led: &LedPartition, request: &v1::SetQueueRequest) -> Result<v1::SetQueueResponse> {
+async fn set_in(service: &Service, led: &LedPartition, request: &v1::SetQueueRequest) -> Result<v1::SetQueueResponse> {
     let (group, queues) = (GroupId::new(&request.group)?, led.handle.queues());
     let now = queues.config(&group);
     let config = settings::changed(now.unwrap_or_default(), &request.settings.unwrap_or_default())?;
+    service.check_sqs_group(request, &now.unwrap_or_default(), &config)?;
     let is_new = now.is_none() && queues.create(&group, config, request.from_end).await?;
     if !is_new && !request.if_missing {
         match queues.ask(&group, Command::Configure { config: Box::new(config) }).await? {
