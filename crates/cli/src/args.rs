@@ -12,8 +12,8 @@ use highwater_types::{TopicName, text_file};
 use crate::console::remark;
 use crate::error::{CliError, explained};
 use crate::{
-    acl, amqp, bench, cert, cluster, completions, config, consume, dev, dlq, dump, group, health, man, message,
-    produce, profile, queue, quota, restore, server, token, topic, transaction, user, webhook,
+    access_key, acl, amqp, bench, cert, cluster, completions, config, consume, dev, dlq, dump, group, health, man,
+    message, produce, profile, queue, quota, restore, server, token, topic, transaction, user, webhook,
 };
 
 const FOOTER: &str = "\
@@ -102,6 +102,9 @@ pub(crate) enum Verb {
     /// Create, list and delete login tokens for programs
     #[command(alias = "tokens")]
     Token(OnCluster<token::TokenVerb>),
+    /// Create, list and delete access keys for SQS and SNS
+    #[command(alias = "access-keys")]
+    AccessKey(OnCluster<access_key::AccessKeyVerb>),
     /// Manage the ACL rules that say what users may do
     #[command(alias = "acls")]
     Acl(OnCluster<acl::AclVerb>),

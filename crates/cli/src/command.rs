@@ -22,7 +22,7 @@ const SECTIONS: [(&str, &[&str]); 6] = [
     ("Topics, groups and queues", &["topic", "group", "queue", "dlq", "webhook", "message", "transaction"]),
     ("RabbitMQ's clients", &["vhost", "exchange", "amqp"]),
     ("Nodes and clusters", &["dev", "server", "cluster", "health", "config", "dump", "restore"]),
-    ("Security", &["cert", "user", "token", "acl", "quota"]),
+    ("Security", &["cert", "user", "token", "access-key", "acl", "quota"]),
     ("Tools", &["bench", "profile", "completions", "man", "help"]),
 ];
 

@@ -5,6 +5,7 @@
 //!
 //! Never: contains logic that other programs would need too; that belongs to the client library.
 
+mod access_key;
 mod acl;
 mod amqp;
 mod args;
@@ -110,6 +111,7 @@ fn run(verb: Verb) -> Result<(), CliError> {
         Verb::Quota(args) => on_cluster(args.connect.clone(), Box::pin(quota::run(args))),
         Verb::Transaction(args) => on_cluster(args.connect.clone(), Box::pin(transaction::run(args))),
         Verb::Token(args) => on_cluster(args.connect.clone(), Box::pin(token::run(args))),
+        Verb::AccessKey(args) => on_cluster(args.connect.clone(), Box::pin(access_key::run(args))),
         Verb::User(args) => on_cluster(args.connect.clone(), Box::pin(user::run(args))),
         Verb::Webhook(args) => on_cluster(args.connect.clone(), Box::pin(webhook::run(args))),
         Verb::Vhost(args) => on_cluster(args.connect.clone(), Box::pin(amqp::vhost::run(args))),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use clap::Subcommand;
+use clap::{Args, Subcommand};
 use highwater_client::{Timestamp, Token};
 use serde::Serialize;
 use serde_json::json;
@@ -20,12 +20,8 @@ pub(crate) enum TokenVerb {
         /// The name of the token
         #[arg(value_name = "TOKEN")]
         name: String,
-        /// The user who logs in with it
-        #[arg(value_name = "USER")]
-        owner: String,
-        /// The time until it expires, such as 90d [default: never]
-        #[arg(long, value_name = "TIME", value_parser = parse_duration)]
-        expires: Option<Duration>,
+        #[command(flatten)]
+        terms: Terms,
         #[command(flatten)]
         output: OutputArgs,
     },
@@ -46,6 +42,17 @@ pub(crate) enum TokenVerb {
     },
 }
 
+/// For whom and for how long a token or an access key is valid.
+#[derive(Debug, Args)]
+pub(crate) struct Terms {
+    /// The user who logs in with it
+    #[arg(value_name = "USER")]
+    pub(crate) owner: String,
+    /// The time until it expires, such as 90d [default: never]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    pub(crate) expires: Option<Duration>,
+}
+
 #[derive(Debug, Serialize)]
 struct TokenRow {
     token: String,
@@ -64,11 +71,14 @@ impl Report for Vec<TokenRow> {
         if self.is_empty() {
             return "there are no tokens\n".to_owned();
         }
-        let expires =
-            |row: &TokenRow| row.expires_at_ms.map_or_else(|| "never".to_owned(), |end| time(Timestamp::from_ms(end)));
-        let cells = self.iter().map(|row| (&row.token, &row.user, expires(row)));
+        let cells = self.iter().map(|row| (&row.token, &row.user, expiry(row.expires_at_ms)));
         Table::new(["TOKEN", "USER", "EXPIRES"]).rows(cells).render(page)
     }
+}
+
+/// Returns the text for the column `EXPIRES`.
+pub(crate) fn expiry(at_ms: Option<i64>) -> String {
+    at_ms.map_or_else(|| "never".to_owned(), |end| time(Timestamp::from_ms(end)))
 }
 
 /// Runs a subcommand of `highwater token`.
@@ -80,7 +90,7 @@ pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<TokenVerb>) -> Re
     }
     let admin = connect.admin().await?;
     match verb {
-        TokenVerb::Create { name, owner, expires, output } => {
+        TokenVerb::Create { name, terms: Terms { owner, expires }, output } => {
             let secret = admin.create_token(&name, &owner, expires).await?;
             let text = format_args!("{owner} can log in with {secret}, which is shown only now");
             output.done(text, &json!({"token": name, "user": owner, "secret": secret}))

@@ -3,6 +3,7 @@
 //! Never: holds state. An answer is a snapshot from the server.
 
 mod access;
+mod access_keys;
 mod cluster;
 mod groups;
 mod model;
@@ -27,7 +28,7 @@ use crate::wire::{FromWire, Required};
 // `lib.rs` lists the names that programs see.
 pub use {cluster::*, groups::*, model::*, queues::*, quotas::Quota, tokens::Token, transactions::*, users::User};
 
-pub use self::{routing::*, webhooks::*};
+pub use self::{access_keys::*, routing::*, webhooks::*};
 
 /// Manages topics, offsets, consumer groups, queue groups and the cluster. Created by [`Client::admin`]; cheap to
 /// clone.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use highwater_proto::internal::SQS_STORE;
 use highwater_proto::{PROXIED_METADATA_KEY, REDIRECT_METADATA_KEY, methods, v1};
 use highwater_service::{ApiError, Client, Guest, Origin, ProduceCall, RequestHead, Result, TRACEPARENT};
 use prost::Message as _;
@@ -40,6 +41,10 @@ async fn call(grpc: &Grpc, guest: &Guest, request: http::Request<Body>) -> Resul
     let answer = if path == PRODUCE {
         let call = produce_call(one_message(body, grpc.data_messages.clone()).await?)?;
         encode(client.produce(call).await?.into())
+    } else if path == SQS_STORE.path() {
+        // Holds the permit for the records until they are stored.
+        let message = one_message(body, grpc.data_messages.clone()).await?;
+        encode(client.call_sqs_leader(decode(message.bytes.clone())?).await?.into())
     } else if let Some(stream) = stream_of(path) {
         return Ok(stream(grpc, client, body));
     } else {
@@ -93,6 +98,7 @@ macro_rules! calls {
 
 calls! {
     "/highwater.v1.ProduceService/InitProducer" => init_producer,
+    "/highwater.internal.v1.Sqs/Receive" => call_sqs_leader,
     "/highwater.v1.ReadService/LookupOffsets" => lookup_offsets,
     "/highwater.v1.GroupService/CommitOffsets" => commit_offsets,
     "/highwater.v1.GroupService/ListGroups" => list_groups,
@@ -143,6 +149,9 @@ calls! {
     "/highwater.v1.AdminService/CreateToken" => create_token,
     "/highwater.v1.AdminService/DeleteToken" => delete_token,
     "/highwater.v1.AdminService/ListTokens" => list_tokens,
+    "/highwater.v1.AdminService/CreateAccessKey" => create_access_key,
+    "/highwater.v1.AdminService/DeleteAccessKey" => delete_access_key,
+    "/highwater.v1.AdminService/ListAccessKeys" => list_access_keys,
     "/highwater.v1.AdminService/ListTransactions" => list_transactions,
     "/highwater.v1.AdminService/DescribeTransaction" => describe_transaction,
     "/highwater.v1.AdminService/AbortTransaction" => abort_transaction,

@@ -25,6 +25,11 @@ pub mod internal {
     /// The stream, on the port for clients, that carries the links of a node's channels to named queues on another node.
     pub const LINK_QUEUES: crate::Method<Bytes, Bytes> = crate::Method::new("/highwater.internal.v1.NamedQueues/Link");
 
+    /// Stores messages at the leader of an SQS queue.
+    pub const SQS_STORE: crate::Method<Bytes, Bytes> = crate::Method::new("/highwater.internal.v1.Sqs/Store");
+    /// Any other call to that leader. All of them may be repeated, which the name tells [`crate::is_read_only`].
+    pub const SQS_RECEIVE: crate::Method<Bytes, Bytes> = crate::Method::new("/highwater.internal.v1.Sqs/Receive");
+
     /// Version 1 of the internal API.
     pub mod v1 {
         #![allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]

@@ -19,6 +19,7 @@ mod management;
 mod messages;
 mod share_groups;
 mod share_records;
+mod sqs;
 mod streams;
 #[cfg(test)]
 mod tests;

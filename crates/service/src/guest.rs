@@ -9,7 +9,7 @@ use highwater_metadata::Access;
 use highwater_types::{ErrorCode, FeatureLevel, Operation};
 use tonic::codegen::http::HeaderMap;
 
-use crate::login::{Expulsion, Login, Mechanism, PendingLogin, ScramExchange};
+use crate::login::{Expulsion, Login, Mechanism, PendingLogin, ScramExchange, Signature, SignatureError};
 use crate::metrics::Scrape;
 use crate::service::{Service, Shared};
 use crate::session::Identity;
@@ -163,6 +163,23 @@ impl Guest {
         Box::pin(async move {
             let service = self.service()?;
             Ok(self.session(&service, service.login_with_token(token).await?))
+        })
+    }
+
+    /// Returns whether there is an access key with this id, which is known before the body of a request is read.
+    #[must_use]
+    pub fn has_access_key(&self, id: &str) -> bool {
+        self.state.host.shared().is_some_and(|shared| shared.router.image().access_key(id).is_some())
+    }
+
+    /// Logs in with the signature of an access key.
+    pub fn login_with_signature<'a>(
+        &'a self,
+        signature: &'a Signature<'a>,
+    ) -> BoxFuture<'a, std::result::Result<Session, SignatureError>> {
+        Box::pin(async move {
+            let service = self.service().map_err(SignatureError::Unavailable)?;
+            Ok(self.session(&service, service.login_with_signature(signature).await?))
         })
     }
 

@@ -51,6 +51,7 @@ mod rejection;
 mod service;
 mod session;
 mod share;
+pub mod sqs;
 pub mod summary;
 mod timestamps;
 pub mod topics;

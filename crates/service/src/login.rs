@@ -7,6 +7,7 @@
 //!
 //! Bounded: the hashes that run at the same time, and the remembered logins and failures.
 
+mod access_keys;
 mod certificates;
 mod credentials;
 mod failures;
@@ -16,6 +17,7 @@ mod node_secret;
 mod pending;
 mod scram;
 mod sessions;
+mod signatures;
 mod tokens;
 mod users;
 
@@ -40,6 +42,7 @@ pub use self::pending::Expulsion;
 pub(crate) use self::pending::PendingLogin;
 pub(crate) use self::scram::ScramExchange;
 pub use self::sessions::SESSION_LIFETIME;
+pub use self::signatures::{CLOCK_SKEW_MAX, Signature, SignatureError};
 pub(crate) use self::tokens::looks_like_token;
 use super::Service;
 use super::error::{ApiError, Result};
@@ -92,6 +95,8 @@ pub(crate) enum Proof {
     Password(u64),
     /// The token with this hash.
     Token(Digest),
+    /// A signature of the access key with this id.
+    AccessKey(Arc<str>),
     /// A certificate, or a token of the identity provider, which is valid until this time.
     External(Option<Timestamp>),
 }
@@ -215,6 +220,10 @@ impl Shared {
                 Some(token) => token.expires_at,
                 None => return Some(Duration::ZERO),
             },
+            Proof::AccessKey(id) => match image.access_key(id) {
+                Some(key) => key.expires_at,
+                None => return Some(Duration::ZERO),
+            },
             Proof::External(end) => *end,
         };
         end.map(|end| Duration::from_millis(u64::try_from(end.as_ms() - self.clock.now().as_ms()).unwrap_or(0)))
@@ -306,6 +315,14 @@ impl Service {
             Err(_) => self.note_failed_login(exchange.name()),
         }
         answered
+    }
+
+    /// Notes a failed login with a token or an access key, and delays its answer. Nobody guesses these, so a valid one
+    /// need not wait for the failures of others from its address.
+    async fn delay_failed_login(&self, name: &str) {
+        let pause = self.logins.failures.pause(self.address());
+        self.note_failed_login(name);
+        tokio::time::sleep(pause).await;
     }
 
     fn note_failed_login(&self, name: &str) {

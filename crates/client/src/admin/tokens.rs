@@ -45,7 +45,7 @@ impl Admin {
         user: &str,
         lifetime: Option<Duration>,
     ) -> Result<String, RequestError> {
-        let lifetime_ms = lifetime.map(|lifetime| i64::try_from(lifetime.as_millis()).unwrap_or(i64::MAX));
+        let lifetime_ms = lifetime.map(lifetime_ms);
         let message = v1::CreateTokenRequest { name: name.to_owned(), user: user.to_owned(), lifetime_ms };
         self.call(RetryPolicy::OnlyIfNotDone, message, |answer| answer.secret).await
     }
@@ -66,4 +66,8 @@ impl Admin {
     pub async fn list_tokens(&self) -> Result<Vec<Token>, RequestError> {
         self.call(RetryPolicy::Idempotent, v1::ListTokensRequest {}, |answer| answer.tokens).await
     }
+}
+
+pub(super) fn lifetime_ms(lifetime: Duration) -> i64 {
+    i64::try_from(lifetime.as_millis()).unwrap_or(i64::MAX)
 }

@@ -58,6 +58,9 @@ methods! {
     create_token, CREATE_TOKEN(CreateTokenRequest) -> CreateTokenResponse;
     delete_token, DELETE_TOKEN(DeleteTokenRequest) -> DeleteTokenResponse;
     list_tokens, LIST_TOKENS(ListTokensRequest) -> ListTokensResponse;
+    create_access_key, CREATE_ACCESS_KEY(CreateAccessKeyRequest) -> CreateAccessKeyResponse;
+    delete_access_key, DELETE_ACCESS_KEY(DeleteAccessKeyRequest) -> DeleteAccessKeyResponse;
+    list_access_keys, LIST_ACCESS_KEYS(ListAccessKeysRequest) -> ListAccessKeysResponse;
     set_webhook, SET_WEBHOOK(SetWebhookRequest) -> SetWebhookResponse;
     delete_webhook, DELETE_WEBHOOK(DeleteWebhookRequest) -> DeleteWebhookResponse;
     list_webhooks, LIST_WEBHOOKS(ListWebhooksRequest) -> ListWebhooksResponse;

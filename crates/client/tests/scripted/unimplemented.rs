@@ -44,6 +44,9 @@ macro_rules! unimplemented_operator_methods {
             create_token(CreateTokenRequest) -> CreateTokenResponse;
             delete_token(DeleteTokenRequest) -> DeleteTokenResponse;
             list_tokens(ListTokensRequest) -> ListTokensResponse;
+            create_access_key(CreateAccessKeyRequest) -> CreateAccessKeyResponse;
+            delete_access_key(DeleteAccessKeyRequest) -> DeleteAccessKeyResponse;
+            list_access_keys(ListAccessKeysRequest) -> ListAccessKeysResponse;
             list_transactions(ListTransactionsRequest) -> ListTransactionsResponse;
             describe_transaction(DescribeTransactionRequest) -> DescribeTransactionResponse;
             abort_transaction(AbortTransactionRequest) -> AbortTransactionResponse;

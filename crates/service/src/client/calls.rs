@@ -162,6 +162,12 @@ calls! {
     delete_token(DeleteTokenRequest) -> DeleteTokenResponse;
     /// Lists the tokens, sorted by name.
     list_tokens(ListTokensRequest) -> ListTokensResponse;
+    /// Creates an access key, and returns it with its secret.
+    create_access_key(CreateAccessKeyRequest) -> CreateAccessKeyResponse;
+    /// Withdraws an access key.
+    delete_access_key(DeleteAccessKeyRequest) -> DeleteAccessKeyResponse;
+    /// Lists the access keys, sorted by name.
+    list_access_keys(ListAccessKeysRequest) -> ListAccessKeysResponse;
     /// Creates or replaces a webhook, and creates its queue group if that is missing.
     set_webhook(SetWebhookRequest) -> SetWebhookResponse;
     /// Deletes a webhook. Its queue group stays.

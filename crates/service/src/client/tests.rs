@@ -59,7 +59,8 @@ const FOR_EVERYBODY: [&str; 22] = [
     "virtual_hosts",
 ];
 /// The methods of [`Client`] that are about the request itself.
-const NO_OPERATIONS: [&str; 6] = ["address", "clock", "has_lost_login", "is_turned_away", "throttle_time", "user"];
+const NO_OPERATIONS: [&str; 7] =
+    ["address", "clock", "has_lost_login", "is_turned_away", "sqs", "throttle_time", "user"];
 
 /// The name of an operation, and a call of it that returns its whole result as text.
 pub(super) type Row = (&'static str, fn(Client, TopicId) -> BoxFuture<'static, String>);
@@ -76,7 +77,7 @@ macro_rules! rows {
     (@ $call:expr) => { $call.await };
 }
 
-const RECORDS: [Row; 15] = rows! { id;
+const RECORDS: [Row; 16] = rows! { id;
     produce(produce_call());
     publish(publish());
     publish_one(publish());
@@ -97,6 +98,7 @@ const RECORDS: [Row; 15] = rows! { id;
         acks: Default::default(),
         fetch: Some(crate::ShareFetch { added: vec![(id, 0)], records_max: 1, ..Default::default() }),
     });
+    call_sqs_leader(Bytes::new());
     readable_topic(TOPIC) sync;
     find_offset(PARTITION, OffsetSpec::Latest, false);
     end_of_epoch(PARTITION, LeaderEpoch::new(0));

@@ -32,6 +32,8 @@ impl Shared {
             Proof::Password(id) => (Some(*id), None),
             Proof::Token(digest) => (None, Some(*digest)),
             Proof::External(_) => (None, None),
+            // A signature is for one request.
+            Proof::AccessKey(_) => return None,
         };
         let lifetime = self.lifetime(login).unwrap_or(SESSION_LIFETIME).min(SESSION_LIFETIME);
         let expires_at_ms = self.clock.now().plus_ms(u64::try_from(lifetime.as_millis()).ok()?).as_ms();

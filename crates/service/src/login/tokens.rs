@@ -33,6 +33,11 @@ pub(crate) fn looks_like_token(text: &str) -> bool {
         .any(|prefix| text.split_once(prefix).is_some_and(|(_, rest)| rest.len() >= SECRET_BYTES))
 }
 
+/// Returns a new token, or the secret of a new access key.
+pub(super) fn new_secret() -> String {
+    format!("{PREFIX}{}", BASE64_URL_SAFE_NO_PAD.encode(random::<SECRET_BYTES>()))
+}
+
 fn refused_token() -> ApiError {
     ApiError::new(ErrorCode::Unauthenticated, "the token is unknown, has expired or was revoked")
 }
@@ -47,11 +52,8 @@ impl Service {
             Some(login) => Ok(login),
             None => self.login_with_provider(token).await.unwrap_or_else(|| Err(refused_token())),
         };
-        // Nobody guesses a token, so a valid one need not wait for the failures of others from its address.
         if login.as_ref().is_err_and(|error| error.code == ErrorCode::Unauthenticated) {
-            let pause = self.logins.failures.pause(self.address());
-            self.note_failed_login("");
-            tokio::time::sleep(pause).await;
+            self.delay_failed_login("").await;
         }
         login
     }
@@ -83,16 +85,19 @@ impl Service {
         Some(Login::User { name: token.user.as_str().into(), by: Proof::Token(digest) })
     }
 
+    /// Returns the end of a lifetime that begins now. `kind` names what has it.
+    pub(super) fn expiry(&self, kind: &str, lifetime_ms: Option<i64>) -> Result<Option<Timestamp>> {
+        match lifetime_ms.map(u64::try_from) {
+            Some(Ok(lifetime)) if lifetime > 0 => Ok(Some(self.clock.now().plus_ms(lifetime))),
+            Some(_) => Err(ApiError::invalid(format!("{kind} lifetime must be at least 1 ms"))),
+            None => Ok(None),
+        }
+    }
+
     /// Creates a token, and returns it. The cluster keeps only its hash.
     pub(crate) async fn create_token(&self, request: v1::CreateTokenRequest) -> Result<v1::CreateTokenResponse> {
         let v1::CreateTokenRequest { name, user, lifetime_ms } = request;
-        let lifetime = match lifetime_ms.map(u64::try_from) {
-            Some(Ok(lifetime)) if lifetime > 0 => Some(lifetime),
-            Some(_) => return Err(ApiError::invalid("token lifetime must be at least 1 ms")),
-            None => None,
-        };
-        let secret = format!("{PREFIX}{}", BASE64_URL_SAFE_NO_PAD.encode(random::<SECRET_BYTES>()));
-        let expires_at = lifetime.map(|lifetime| self.clock.now().plus_ms(lifetime));
+        let (secret, expires_at) = (new_secret(), self.expiry("token", lifetime_ms)?);
         let token = Token { name, user, digest: Bytes::copy_from_slice(&digest(&secret)), expires_at };
         self.controller.submit(Command::CreateToken(token)).await?;
         Ok(v1::CreateTokenResponse { secret })

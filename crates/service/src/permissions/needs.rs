@@ -145,6 +145,9 @@ needs! {
     CreateTokenRequest(_) about(it) format!("token:{}", it.name) => [Access::cluster(Alter)];
     DeleteTokenRequest(_) about(it) format!("token:{}", it.name) => [Access::cluster(Alter)];
     ListTokensRequest(_) => [Access::cluster(Describe)];
+    CreateAccessKeyRequest(_) about(it) format!("access-key:{} user:{}", it.name, it.user) => [Access::cluster(Alter)];
+    DeleteAccessKeyRequest(_) about(it) format!("access-key:{}", it.name) => [Access::cluster(Alter)];
+    ListAccessKeysRequest(_) => [Access::cluster(Describe)];
 
     SetWebhookRequest(it) about(it) format!("webhook:{}", it.name) => [
         Access::cluster(Alter),
