@@ -23,8 +23,9 @@ use super::{ApiError, ProduceCall, Result, Service};
 const WAITING_MAX: usize = 1_000;
 /// The pause after a record, which bounds their rate to 200 a second and node.
 const PAUSE: Duration = Duration::from_millis(5);
-/// The pause after the topic could not be written.
-const RETRY: Duration = Duration::from_secs(5);
+/// The first pause after the topic could not be written; it doubles with each further failure.
+const RETRY: Duration = Duration::from_millis(100);
+const RETRY_MAX: Duration = Duration::from_secs(5);
 /// The longest text in a field. Clients choose the texts, also those without any permission.
 const FIELD_BYTES_MAX: usize = 4_096;
 
@@ -218,6 +219,7 @@ impl Service {
         'events: while let Some(mut event) = events.recv().await {
             event.skipped = Some(sender.skipped.swap(0, Ordering::Relaxed)).filter(|skipped| *skipped > 0);
             let Ok(value) = serde_json::to_string(&event) else { continue };
+            let mut retry = RETRY;
             while let Err(error) = self.store(&topic, &event, &value).await {
                 self.note_audit_failure(&topic, &error);
                 if error.code == ErrorCode::BatchTooLarge {
@@ -225,7 +227,8 @@ impl Service {
                     tokio::time::sleep(PAUSE).await;
                     continue 'events;
                 }
-                tokio::time::sleep(RETRY).await;
+                tokio::time::sleep(retry).await;
+                retry = (retry * 2).min(RETRY_MAX);
             }
             self.cluster_description.set_audit_failure(None);
             tokio::time::sleep(PAUSE).await;
