@@ -186,6 +186,8 @@ pub struct QueueConfig {
     pub share: Option<ShareConfig>,
     /// True if `attempts_max` does not apply. Only SQS queues set it; needs feature level 11.
     pub retries_without_limit: bool,
+    /// True if the later messages of a key wait for a delayed one. Only FIFO queues of SQS set it; needs feature level 11.
+    pub delays_keep_order: bool,
 }
 
 // A later version that allows more than today's bounds has to increment the format.
@@ -193,7 +195,7 @@ message! {
     QueueConfig {
         lease_ms = 1, lease_total_ms_max = 2, attempts_max = 3, backoff, order = 7, in_flight_max = 8,
         worker_in_flight_max = 9, oldest_every = 10, look_ahead = 11, entries_max = 12, dead_max = 13,
-        on_expiry = 14, breaker = 15, ttl_ms = 16, share = 17, retries_without_limit = 18,
+        on_expiry = 14, breaker = 15, ttl_ms = 16, share = 17, retries_without_limit = 18, delays_keep_order = 19,
     }.check()
 }
 
@@ -211,6 +213,7 @@ macro_rules! derive_numbers {
                     ttl_ms: None,
                     share: None,
                     retries_without_limit: false,
+                    delays_keep_order: false,
                 }
             }
         }

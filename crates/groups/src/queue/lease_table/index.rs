@@ -45,7 +45,11 @@ impl LeaseTable {
         if let Some(until) = deliver_at.filter(|at| *at > view.wall()) {
             self.slots.set(offset, State::Delayed { until });
             self.delivery_times.insert((until, offset));
-            self.free_key(view, &slot);
+            if !view.config().delays_keep_order {
+                self.free_key(view, &slot);
+            } else if let Some(key) = self.key_of(&slot).filter(|key| !self.keys.hold(*key, offset)) {
+                self.keys.wait(key, offset);
+            }
             return;
         }
         if let Some(key) = self.key_of(&slot).filter(|key| !self.keys.hold(*key, offset)) {

@@ -2,7 +2,7 @@
 //! may get its next message.
 //!
 //! Invariant: a key is held by at most one message; the messages that wait for it follow in the order of their offsets.
-//! One that was leased together with the holder keeps its place among them.
+//! One that was leased together with the holder keeps its place among them, as does a delayed one if delays keep order.
 
 use std::collections::{BTreeMap, BTreeSet};
 
