@@ -12,7 +12,7 @@
 mod forward;
 mod idempotency;
 mod lanes;
-mod plain;
+pub(crate) mod plain;
 mod publications;
 mod publish;
 mod singles;

@@ -15,7 +15,7 @@ mod operate;
 mod outcomes;
 mod partitions;
 mod receive;
-mod records;
+pub(crate) mod records;
 mod redrive;
 mod restart;
 mod settings;

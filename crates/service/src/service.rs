@@ -100,6 +100,7 @@ pub(crate) struct Shared {
     pub(crate) transaction_timeout_max: Duration,
     pub(crate) own_producers: transactions::OwnProducers,
     pub(crate) share_sessions: Arc<crate::share::sessions::Registry>,
+    pub(crate) sqs_polls: crate::sqs::Polls,
     pub(crate) singles: produce::Singles,
     pub(crate) forwarded_streams: produce::ForwardedStreams,
     pub(crate) queue_owners: crate::topology::Owners,
@@ -138,6 +139,7 @@ impl Shared {
             transaction_timeout_max: options.transaction_timeout_max,
             own_producers: transactions::OwnProducers::default(),
             share_sessions: Arc::default(),
+            sqs_polls: crate::sqs::Polls::default(),
             singles: produce::Singles::default(),
             forwarded_streams: produce::ForwardedStreams::default(),
         }

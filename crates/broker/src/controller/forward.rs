@@ -106,8 +106,8 @@ impl ControllerHandle {
             Some(Answer::CommandSubmitted(CommandSubmitted { reply, revision })) => {
                 // The command is done in any case; this node only does not see it yet.
                 let seen = tokio::time::timeout(IMAGE_TIMEOUT, self.wait_for_image(revision)).await;
-                if seen != Ok(true) && matches!(command, Command::Topology(_)) {
-                    // Its client would publish by the old bindings. The repetition waits again.
+                if seen != Ok(true) && matches!(command, Command::Topology(_) | Command::Sqs(_)) {
+                    // Its client would publish by the old bindings, or miss its queue. The repetition waits again.
                     return Err(ControllerError::OutcomeUnknown);
                 }
                 Reply::from_bytes(&reply).map_err(|_| ControllerError::WrongReply)

@@ -11,6 +11,16 @@ use crate::topics::check_name;
 use crate::{ApiError, ByTopic, PartitionResults, Rejection, Result, Subject};
 
 impl Client {
+    /// Refuses a call that is only for nodes.
+    pub(super) fn check_node(&self) -> Result<()> {
+        match self.user() {
+            Some(_) => {
+                Err(ApiError::new(ErrorCode::PermissionDenied, "this call is only for the nodes of the cluster"))
+            }
+            None => Ok(()),
+        }
+    }
+
     /// Returns the name of a topic, whether it exists or not.
     pub(super) fn permitted_name(&self, action: &'static str, operation: Operation, topic: &str) -> Result<TopicName> {
         let topic = check_name(topic)?;

@@ -5,7 +5,6 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::{StreamExt, TryStreamExt};
 use highwater_proto::v1;
-use highwater_types::ErrorCode;
 use prost::Message;
 use tokio::sync::mpsc::Sender;
 
@@ -80,10 +79,8 @@ impl Client {
         requests: Requests<Bytes>,
         answers: Sender<Answer<Bytes>>,
     ) -> BoxFuture<'static, Result<()>> {
-        if self.user().is_some() {
-            return Box::pin(async {
-                Err(ApiError::new(ErrorCode::PermissionDenied, "this call is only for the nodes of the cluster"))
-            });
+        if let Err(error) = self.check_node() {
+            return Box::pin(async { Err(error) });
         }
         let served = self.0.clone().serve_links(requests, answers);
         self.stream(Box::pin(served))

@@ -16,14 +16,14 @@ const RECORD_OVERHEAD_BYTES: usize = 32;
 const HEADER_OVERHEAD_BYTES: usize = 8;
 
 /// Returns a size that a record does not exceed in a batch.
-pub(super) fn bytes_at_most(record: &v1::Record) -> usize {
+pub(crate) fn bytes_at_most(record: &v1::Record) -> usize {
     let bytes = |part: &Option<Bytes>| part.as_ref().map_or(0, Bytes::len);
     let headers = record.headers.iter().map(|header| header.name.len() + bytes(&header.value) + HEADER_OVERHEAD_BYTES);
     bytes(&record.key) + bytes(&record.value) + headers.sum::<usize>() + RECORD_OVERHEAD_BYTES
 }
 
 /// Encodes records as a batch; records without a timestamp get `now`.
-pub(super) fn batch_of(records: &[v1::Record], now: Timestamp) -> Result<Bytes> {
+pub(crate) fn batch_of(records: &[v1::Record], now: Timestamp) -> Result<Bytes> {
     if records.is_empty() {
         return Err(ApiError::invalid("the request contains no records"));
     }

@@ -84,7 +84,7 @@ async fn read_within(
 }
 
 /// Returns as many records as fit into an answer, by offset, and how many of the offsets were read.
-pub(super) async fn read_by_offset(
+pub(crate) async fn read_by_offset(
     handle: &PartitionHandle,
     wanted: &[Offset],
 ) -> Result<(BTreeMap<Offset, v1::Record>, usize)> {
