@@ -43,7 +43,9 @@ fn setting(kit: Kit) -> Option<Setting> {
     let data = TempDir::new().expect("a temporary folder");
     let (folder, program) = match kit {
         Kit::Python => (root().join("examples/python"), found),
-        Kit::Node | Kit::Confluent | Kit::Browser => (beside_packages(&found, data.path()), PathBuf::from("node")),
+        Kit::Node | Kit::Confluent | Kit::Browser | Kit::Sqs => {
+            (beside_packages(&found, data.path()), PathBuf::from("node"))
+        }
     };
     let binary = highwater_binary().to_string_lossy().into_owned();
     let node = Node::start(&binary, &data.path().join("node"));
@@ -226,7 +228,13 @@ fn node_works_with_confluents_client() {
 #[test]
 fn the_python_client_passes_its_own_checks() {
     let Some(setting) = setting(Kit::Python) else { return };
-    let folders = [".", "../../examples/python", "../../tests/amqp_clients", "../../tests/kafka_clients"];
+    let folders = [
+        ".",
+        "../../examples/python",
+        "../../tests/amqp_clients",
+        "../../tests/kafka_clients",
+        "../../tests/sqs_clients",
+    ];
     let checks: [&[&str]; 4] = [
         &[&["-m", "ruff", "format", "--no-cache", "--check"], &folders[..]].concat(),
         &[&["-m", "ruff", "check", "--no-cache"], &folders[..]].concat(),

@@ -17,6 +17,7 @@ mod listeners;
 mod login;
 mod packages;
 mod restore;
+mod sqs_clients;
 mod tidy;
 mod tls;
 mod traces;

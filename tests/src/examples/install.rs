@@ -7,7 +7,7 @@ use std::process::Command;
 /// What an example needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kit {
-    /// Python with our client, Kafka's, RabbitMQ's, and the tools that check ours.
+    /// Python with our client, Kafka's, RabbitMQ's, Amazon's, and the tools that check ours.
     Python,
     /// The packages for Node.js, but for Confluent's.
     Node,
@@ -15,6 +15,8 @@ pub enum Kit {
     Confluent,
     /// The packages that drive Chromium, which has to be installed.
     Browser,
+    /// Amazon's SDK for JavaScript.
+    Sqs,
 }
 
 /// Returns Python, or the folder with the packages for Node.js, and installs them below `folder` first if needed.
@@ -30,6 +32,7 @@ pub fn installed(kit: Kit, folder: &Path) -> Result<PathBuf, String> {
         Kit::Node => "node",
         Kit::Confluent => "confluent",
         Kit::Browser => "browser",
+        Kit::Sqs => "sqs",
     };
     std::fs::create_dir_all(folder).expect("the build folder can be written");
     // Several tests and test processes may get here at the same time.

@@ -1,0 +1,49 @@
+//! Amazon's SDKs against real nodes: the checks in `tests/sqs_clients`, which start the nodes themselves. If an SDK
+//! cannot be installed, its tests print SKIPPED. `tests/sqs_clients/run` runs some of the checks by hand.
+#![allow(clippy::expect_used, reason = "a test fails by panicking")]
+
+use std::io::Write as _;
+use std::path::Path;
+use std::process::Command;
+
+use highwater_tests::binary::highwater_binary;
+use highwater_tests::compose::root;
+use highwater_tests::examples::{Kit, installed};
+use highwater_tests::turn;
+
+fn pytest(arguments: &[&str]) {
+    let install = |kit| {
+        let skipped = |why: &String| {
+            // Written directly to standard error, because the test runner captures `println`.
+            let _ = writeln!(std::io::stderr(), "SKIPPED: Amazon's SDK of the kit {kit:?} in 1 test: {why}");
+        };
+        installed(kit, Path::new(env!("CARGO_TARGET_TMPDIR"))).inspect_err(skipped).ok()
+    };
+    let Some(python) = install(Kit::Python) else { return };
+    let mut command = Command::new(python);
+    command.args(["-B", "-m", "pytest"]).args(arguments).current_dir(root().join("tests/sqs_clients"));
+    match install(Kit::Sqs) {
+        Some(packages) => command.env("NODE_PATH", packages.join("node_modules")),
+        None => command.arg("--ignore=test_javascript.py"),
+    };
+    turn::wait();
+    let ran = command.env("HIGHWATER_BINARY", highwater_binary()).output().expect("python starts");
+    let said = String::from_utf8_lossy(&ran.stdout) + String::from_utf8_lossy(&ran.stderr);
+    assert!(ran.status.success(), "{}\n{said}", ran.status);
+    let _ = writeln!(std::io::stdout(), "Amazon's SDKs, {arguments:?}:\n{said}");
+}
+
+#[test]
+fn the_sdks_work_with_one_node() {
+    pytest(&["-m", "not own_nodes", "--nodes=1"]);
+}
+
+#[test]
+fn the_sdks_work_with_three_nodes() {
+    pytest(&["-m", "not own_nodes", "--nodes=3"]);
+}
+
+#[test]
+fn the_sdks_work_with_logins_and_through_kills() {
+    pytest(&["-m", "own_nodes"]);
+}
