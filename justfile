@@ -123,6 +123,10 @@ perftest *OPTIONS:
 bench-groups *OPTIONS:
     bench/groups {{ OPTIONS }}
 
+# measure SQS beside ElasticMQ and the HTTP API for 3 minutes, and write docs/sqs-performance.md
+bench-sqs *OPTIONS:
+    bench/sqs {{ OPTIONS }}
+
 # compare binaries of Highwater on produce, consume and queues, in three minutes: just compare OLD NEW [THIRD]
 compare OLD NEW *MORE:
     bench/compare {{ OLD }} {{ NEW }} {{ MORE }}

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from . import cells, install, machine, markers, options, systems
+from . import cells, install, machine, options, pages, systems
 from .commands import REPOSITORY, RunError, log, run
 from .driver import Driver
 from .performance import build_release
@@ -123,9 +123,7 @@ def main() -> int:
     results = measure(arguments)
     results.save(arguments.cache / "groups.json")
     made = {name: block for name, block in blocks(results).items() if name == "setup" or arguments.only in {None, name}}
-    print("\n\n".join(made.values()))
-    if not arguments.smoke:
-        PAGE.write_text(markers.replace_blocks(PAGE.read_text(encoding="utf-8"), made), encoding="utf-8")
+    pages.report(PAGE, made, is_smoke=arguments.smoke)
     return int(results.has_failures())
 
 

@@ -20,6 +20,13 @@ def write_pages(repository: Path, results: Results) -> None:
         log(f"SKIPPED: {README} has no markers for the headline figures")
 
 
+def report(page: Path, blocks: dict[str, str], *, is_smoke: bool) -> None:
+    """Print the blocks of a page, and write them into it unless the run was only a check."""
+    print("\n\n".join(blocks.values()))
+    if not is_smoke:
+        _write(page, blocks)
+
+
 def _write(page: Path, blocks: dict[str, str]) -> None:
     page.write_text(markers.replace_blocks(page.read_text(encoding="utf-8"), blocks), encoding="utf-8")
     log(f"wrote {page}")

@@ -37,7 +37,7 @@ class Server:
         """Create the data directory below `parent`."""
         self.directory = Path(tempfile.mkdtemp(dir=parent))
         self.addresses: dict[str, list[str]] = {}
-        """The client address of each node, by protocol: kafka, grpc, nats or amqp."""
+        """The client address of each node, by protocol: kafka, grpc, http, sqs, nats or amqp."""
         self._output = self.directory / "output.log"
         self._processes: list[subprocess.Popen[bytes]] = []
         self._commands: list[tuple[Command, Mapping[str, str] | None]] = []

@@ -21,20 +21,20 @@ KAFKA_JVM_OPTIONS = [
 ]
 
 
-def highwater(server: Server, binary: Path, nodes: int = 1, *, with_amqp: bool = False) -> None:
+def highwater(server: Server, binary: Path, nodes: int = 1, *, with_amqp: bool = False, settings: str = "") -> None:
     """Start one process for each node. AMQP is optional, because earlier releases do not know its option."""
     addresses = free_addresses(5 * nodes)
     grpc, kafka_addresses, http, cluster, amqp = (addresses[kind::5] for kind in range(5))
     voters = ["--set", f"cluster.first_voters={','.join(cluster)}"] if nodes > 1 else []
     env = {name: value for name, value in os.environ.items() if not name.startswith("HIGHWATER_")}
-    config = server.directory / "defaults.toml"
-    config.touch()
+    config = server.directory / "highwater.toml"
+    config.write_text(settings)
     for node in range(nodes):
         clients = ["--listen", grpc[node], "--kafka-listen", kafka_addresses[node], "--http-listen", http[node]]
         clients += ["--amqp-listen", amqp[node]] if with_amqp else []
         options = ["--data", f"node-{node}", "--peer-listen", cluster[node], *clients, *voters]
         server.spawn([binary, "server", "--config", config, *options], env)
-    server.addresses = {"kafka": kafka_addresses, "grpc": grpc, "amqp": amqp if with_amqp else []}
+    server.addresses = {"kafka": kafka_addresses, "grpc": grpc, "http": http, "amqp": amqp if with_amqp else []}
     server.wait_for(*kafka_addresses, *grpc)
 
 
@@ -108,3 +108,20 @@ def rabbitmq(server: Server, programs: Path) -> None:
     server.spawn([programs / "rabbitmq-server"], env)
     server.addresses = {"amqp": [amqp]}
     server.wait_for(amqp)
+
+
+def elasticmq(server: Server, jars: Path) -> None:
+    """Start ElasticMQ, which keeps its queues in memory."""
+    (address,) = free_addresses(1)
+    config = server.directory / "elasticmq.conf"
+    settings = {
+        "node-address.host": HOST,
+        "node-address.port": port_of(address),
+        "rest-sqs.bind-hostname": HOST,
+        "rest-sqs.bind-port": port_of(address),
+    }
+    lines = ['include classpath("application.conf")', *(f'{name} = "{value}"' for name, value in settings.items())]
+    config.write_text("\n".join(lines))
+    server.spawn(["java", f"-Dconfig.file={config}", "-cp", f"{jars}/*", "org.elasticmq.server.Main"])
+    server.addresses = {"sqs": [address]}
+    server.wait_for(address)

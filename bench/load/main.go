@@ -1,6 +1,6 @@
 // Command load puts one load on one server, and prints its figures as a line of JSON:
 //
-//	load -protocol kafka|nats|amqp -servers ADDRESSES [OPTIONS] first|produce|consume|queue
+//	load -protocol kafka|nats|amqp|sqs|http -servers ADDRESSES [OPTIONS] first|produce|consume|queue|batches|polls
 //
 // Any error ends it with a status other than 0, so that a run with errors never counts as a result.
 package main
@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	protocol   = flag.String("protocol", "kafka", "kafka, nats or amqp")
+	protocol   = flag.String("protocol", "kafka", "kafka, nats, amqp, sqs or http")
 	servers    = flag.String("servers", "", "addresses of the servers, separated by commas")
 	pids       = flag.String("pids", "", "process ids of the servers, separated by commas, to report their CPU time")
 	partitions = flag.Int("partitions", 1, "partitions of the topic")
@@ -45,6 +45,9 @@ var loads = map[string]func(context.Context) figures{
 	"nats queue":    func(ctx context.Context) figures { return publishAndWork(ctx, newStream(ctx)) },
 	"amqp first":    func(ctx context.Context) figures { return firstMessage(ctx, newQuorumQueue()) },
 	"amqp queue":    func(ctx context.Context) figures { return publishAndWork(ctx, newQuorumQueue()) },
+	"sqs batches":   func(context.Context) figures { return batches(newSQSQueue()) },
+	"sqs polls":     func(context.Context) figures { return longPolls() },
+	"http batches":  func(context.Context) figures { return batches(newHTTPQueue()) },
 }
 
 func main() {
