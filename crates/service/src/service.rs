@@ -101,6 +101,7 @@ pub(crate) struct Shared {
     pub(crate) own_producers: transactions::OwnProducers,
     pub(crate) share_sessions: Arc<crate::share::sessions::Registry>,
     pub(crate) sqs_polls: crate::sqs::Polls,
+    pub(crate) sns_sequence: crate::sqs::sns::Sequence,
     pub(crate) singles: produce::Singles,
     pub(crate) forwarded_streams: produce::ForwardedStreams,
     pub(crate) queue_owners: crate::topology::Owners,
@@ -140,6 +141,7 @@ impl Shared {
             own_producers: transactions::OwnProducers::default(),
             share_sessions: Arc::default(),
             sqs_polls: crate::sqs::Polls::default(),
+            sns_sequence: crate::sqs::sns::Sequence::default(),
             singles: produce::Singles::default(),
             forwarded_streams: produce::ForwardedStreams::default(),
         }

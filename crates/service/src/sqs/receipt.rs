@@ -9,7 +9,7 @@ use highwater_types::TopicId;
 use super::{ErrorKind, Result, Sent, SqsError};
 
 /// Amazon's sequence numbers have 20 digits, and programs compare them as text.
-const FIRST_SEQUENCE: u64 = 10_u64.pow(19);
+pub(super) const FIRST_SEQUENCE: u64 = 10_u64.pow(19);
 
 pub(super) fn sent(queue: &SqsQueue, offset: u64) -> Sent {
     // An odd factor keeps the ids of a queue distinct, and makes those of neighbours look unlike.

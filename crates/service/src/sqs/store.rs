@@ -17,6 +17,9 @@ use crate::append::{Acks, AppendOptions, FirstSequence};
 use crate::produce::plain::{batch_of, bytes_at_most};
 use crate::{ApiError, Publish, Result, Service};
 
+/// Returns a name for the messages among which the deduplication id of this one counts.
+pub(super) type Scope<'a> = &'a (dyn Fn(&Message) -> String + Sync);
+
 /// Returns the id with which a body is deduplicated by its content.
 pub(super) fn content_id(body: &str) -> String {
     digest(&SHA256, body.as_bytes()).as_ref().iter().fold(String::new(), |mut text, byte| {
@@ -40,15 +43,26 @@ impl Service {
         queue: &'a SqsQueue,
         messages: Vec<NewMessage>,
     ) -> BoxFuture<'a, Result<Vec<Sent>>> {
+        self.sqs_store_within(queue, messages, None)
+    }
+
+    /// Does the same. With a scope, any queue deduplicates the messages, and does so within that scope.
+    pub(super) fn sqs_store_within<'a>(
+        &'a self,
+        queue: &'a SqsQueue,
+        messages: Vec<NewMessage>,
+        scope: Option<Scope<'a>>,
+    ) -> BoxFuture<'a, Result<Vec<Sent>>> {
         Box::pin(async move {
             let to_record = |message: Message, delay_s: Option<i64>| {
                 record::to_record(queue, message, delay_s.unwrap_or(queue.delay_s.into()), self.login().name())
             };
-            let offsets = if queue.is_fifo {
+            let offsets = if queue.is_fifo || scope.is_some() {
                 let keyed = |NewMessage { mut message, .. }| {
-                    let scope = message.group.as_deref().filter(|_| queue.deduplicates_by_group).unwrap_or_default();
+                    let of_queue = || message.group.clone().filter(|_| queue.deduplicates_by_group).unwrap_or_default();
+                    let scope = scope.map_or_else(of_queue, |scope| scope(&message));
                     (
-                        key_of(scope, message.deduplication_id.get_or_insert_with(|| content_id(&message.body))),
+                        key_of(&scope, message.deduplication_id.get_or_insert_with(|| content_id(&message.body))),
                         Record(to_record(message, None)),
                     )
                 };
