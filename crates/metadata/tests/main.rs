@@ -7,6 +7,7 @@
     reason = "tests"
 )]
 
+mod access_keys;
 mod formats;
 mod sqs;
 mod topics_doc;

@@ -2,6 +2,7 @@
 //!
 //! Never: reads a clock, touches a disk, or awaits.
 
+pub mod filter;
 pub mod message;
 pub mod refusal;
 pub mod table;

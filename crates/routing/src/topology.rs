@@ -18,6 +18,7 @@ pub mod limits;
 mod queue;
 mod request;
 mod route;
+mod subscription;
 #[cfg(test)]
 mod tests;
 mod trie;
@@ -35,6 +36,7 @@ pub use self::exchange::{DeclareExchange, Exchange, ExchangeKind};
 pub use self::queue::{ConnectionId, DeclareQueue, Home, Queue, QueueId};
 pub use self::request::Request;
 pub use self::route::{Routed, Target, routing_keys};
+pub use self::subscription::{FIFO_SUFFIX, SNS_VHOST, no_subscription};
 use self::vhost::Vhost;
 use crate::refusal::{Refusal, RefusalKind};
 

@@ -20,6 +20,7 @@ mod queues;
 mod receipt;
 mod record;
 mod redrive;
+pub mod sns;
 mod store;
 mod tags;
 

@@ -10,9 +10,9 @@ use std::sync::Arc;
 
 use highwater_routing::refusal::{Refusal, RefusalKind};
 use highwater_routing::topology::{
-    Binding, Change, Destination, Home, QUEUE_GROUP, Queue, QueueId, QueueKind, Request, TopicOptions,
+    Binding, Change, Destination, Home, QUEUE_GROUP, Queue, QueueId, QueueKind, Request, SNS_VHOST, TopicOptions,
 };
-use highwater_types::{FeatureLevel, NodeId, TopicName, limits};
+use highwater_types::{NodeId, TopicName, limits};
 
 use super::topics;
 use crate::{
@@ -24,7 +24,8 @@ use crate::{
 pub(super) const SEGMENT_BYTES: u64 = 16 << 20;
 
 pub(super) fn decide(image: &MetadataImage, request: &Request, context: &Context) -> Result<Decision, CommandError> {
-    context.require(image, FeatureLevel::NINE, "a virtual host, exchange or named queue")?;
+    let (level, what) = request.needed_level();
+    context.require(image, level, what)?;
     let refused = |refusal| Decision { records: Vec::new(), reply: Reply::Refused(refusal) };
     Ok(carry_out(image, request, context).unwrap_or_else(refused))
 }
@@ -43,6 +44,9 @@ fn carry_out(image: &MetadataImage, request: &Request, context: &Context) -> Res
         match &change {
             Change::QueueDeleted(id) => records.extend(topology.queue_by_id(*id).into_iter().flat_map(without_topic)),
             Change::VhostDeleted(name) => records.extend(topology.queues_in(name).flat_map(without_topic)),
+            Change::Bound { vhost, binding } if vhost == SNS_VHOST && topology.sns_topic(&binding.source).is_some() => {
+                check_subscriber(image, binding.destination.name())?
+            }
             Change::Bound { binding: Binding { destination: Destination::Topic(name), .. }, .. } => {
                 check_topic(image, name)?
             }
@@ -143,6 +147,11 @@ fn not_declared(kind: RefusalKind, queue: &Queue, reason: impl std::fmt::Display
 fn delete_own_topic(image: &MetadataImage, queue: &Queue) -> Vec<MetadataRecord> {
     let topic = queue.topic().filter(|_| !queue.is_adopted()).and_then(|topic| image.topic_by_id(topic));
     topic.map(|topic| topics::deletion(image, topic)).unwrap_or_default()
+}
+
+fn check_subscriber(image: &MetadataImage, name: &str) -> Result<(), Refusal> {
+    let text = || format!("Endpoint Reason: The SQS queue {name} does not exist; create it first");
+    image.sqs_queue(name).map(drop).ok_or_else(|| Refusal::new(RefusalKind::PreconditionFailed, text()))
 }
 
 fn check_topic(image: &MetadataImage, name: &str) -> Result<(), Refusal> {

@@ -6,7 +6,7 @@ use std::fmt;
 use highwater_types::{message, oneof};
 
 use super::equivalence::{is_same, type_name};
-use super::{Exchange, failed, limits};
+use super::{Exchange, ExchangeKind, failed, limits};
 use crate::refusal::Refusal;
 use crate::table::{Table, Value};
 
@@ -53,7 +53,7 @@ pub struct Binding {
     pub destination: Destination,
     /// The key or pattern that a direct or topic exchange compares.
     pub key: String,
-    /// The values that a headers exchange compares.
+    /// The values that a headers exchange compares, or the attributes of a subscription.
     pub arguments: Table,
 }
 
@@ -69,7 +69,7 @@ impl fmt::Display for Binding {
 impl Binding {
     /// Checks the binding and returns its stored form, in which neither the order of the arguments nor the width of
     /// their numbers tells it from another one.
-    pub(super) fn normalized(&self) -> Result<Self, Refusal> {
+    pub(super) fn normalized(&self, source: ExchangeKind) -> Result<Self, Refusal> {
         Exchange::check_not_default(&self.source)?;
         if let Destination::Exchange(name) = &self.destination {
             Exchange::check_not_default(name)?;
@@ -79,7 +79,7 @@ impl Binding {
         let sorted: BTreeMap<_, _> =
             self.arguments.iter().map(|(name, value)| (name.to_owned(), widened(value))).collect();
         let arguments = sorted.into_iter().collect();
-        limits::check_arguments(&arguments)?;
+        limits::check_arguments(&arguments, source.arguments_bytes_max())?;
         Ok(Self { arguments, ..self.clone() })
     }
 

@@ -9,6 +9,7 @@ use highwater_types::{TopicId, TopicName, oneof};
 
 use super::vhost::Vhost;
 use super::{Binding, DEFAULT_VHOST, Destination, Exchange, Home, Queue, QueueId, Topology};
+use crate::table::Table;
 
 /// A decided change. A deletion includes the bindings of what is deleted, and the auto-delete exchanges that lose their last
 /// binding.
@@ -24,6 +25,15 @@ pub enum Change {
         vhost: String,
         /// The exchange.
         exchange: Exchange,
+    },
+    /// An exchange has other arguments, and keeps its bindings.
+    ExchangeAltered {
+        /// Its virtual host.
+        vhost: String,
+        /// Its name.
+        name: String,
+        /// All of its arguments.
+        arguments: Table,
     },
     /// An exchange is deleted.
     ExchangeDeleted {
@@ -62,6 +72,7 @@ oneof! {
         QueueDeleted(id) = 6,
         Bound { vhost = 1, binding = 2 } = 7,
         Unbound { vhost = 1, binding = 2 } = 8,
+        ExchangeAltered { vhost = 1, name = 2, arguments = 3 } = 9,
     }
 }
 
@@ -73,6 +84,7 @@ impl fmt::Display for Change {
             Self::ExchangeDeclared { vhost, exchange } => {
                 write!(f, "exchange-declared vhost={vhost:?} name={:?} type={}", exchange.name, exchange.type_name())
             }
+            Self::ExchangeAltered { vhost, name, .. } => write!(f, "exchange-altered vhost={vhost:?} name={name:?}"),
             Self::ExchangeDeleted { vhost, name } => write!(f, "exchange-deleted vhost={vhost:?} name={name:?}"),
             Self::QueueDeclared(queue) => {
                 write!(f, "queue-declared queue={} vhost={:?} name={:?}", queue.id, queue.vhost, queue.name)?;
@@ -100,6 +112,9 @@ impl Topology {
                 before.queues_in(name).for_each(|queue| self.remove_queue(queue.id));
             }
             Change::ExchangeDeclared { vhost, exchange } => self.within(vhost, |it| it.add_exchange(exchange.clone())),
+            Change::ExchangeAltered { vhost, name, arguments } => {
+                self.within(vhost, |it| it.alter_exchange(name, arguments));
+            }
             Change::ExchangeDeleted { vhost, name } => {
                 self.within(vhost, |it| it.remove(Destination::Exchange(name.clone())));
             }

@@ -24,12 +24,14 @@ pub enum ExchangeKind {
     Topic,
     /// Those whose arguments match the headers.
     Headers,
+    /// Those whose filter policy matches the message. The exchange is a topic of SNS.
+    Sns,
 }
 
-codes! { ExchangeKind { Direct = 0, Fanout = 1, Topic = 2, Headers = 3 } }
+codes! { ExchangeKind { Direct = 0, Fanout = 1, Topic = 2, Headers = 3, Sns = 4 } }
 
 impl ExchangeKind {
-    const ALL: [Self; 4] = [Self::Direct, Self::Fanout, Self::Topic, Self::Headers];
+    const OF_AMQP: [Self; 4] = [Self::Direct, Self::Fanout, Self::Topic, Self::Headers];
 
     /// Returns the name that clients declare.
     #[must_use]
@@ -39,11 +41,17 @@ impl ExchangeKind {
             Self::Fanout => "fanout",
             Self::Topic => "topic",
             Self::Headers => "headers",
+            Self::Sns => "x-sns",
         }
     }
 
+    /// Returns the limit for the arguments of such an exchange, and of each of its bindings.
+    pub(super) const fn arguments_bytes_max(self) -> usize {
+        if matches!(self, Self::Sns) { limits::SNS_ARGUMENTS_BYTES_MAX } else { limits::ARGUMENTS_BYTES_MAX }
+    }
+
     fn from_name(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|kind| kind.name() == name)
+        Self::OF_AMQP.into_iter().find(|kind| kind.name() == name)
     }
 }
 
@@ -73,7 +81,7 @@ message! {
 impl Exchange {
     /// Returns the exchanges that every virtual host has.
     pub(super) fn built_in() -> impl Iterator<Item = Self> {
-        let of_kinds = ExchangeKind::ALL.map(|kind| (format!("{RESERVED_PREFIX}{}", kind.name()), kind));
+        let of_kinds = ExchangeKind::OF_AMQP.map(|kind| (format!("{RESERVED_PREFIX}{}", kind.name()), kind));
         let others = [(String::new(), ExchangeKind::Direct), ("amq.match".to_owned(), ExchangeKind::Headers)];
         of_kinds.into_iter().chain(others).map(|(name, kind)| Self { name, kind, is_durable: true, ..Self::default() })
     }
@@ -146,15 +154,17 @@ impl DeclareExchange {
     pub fn into_exchange(self, vhost: &str) -> Result<Exchange, Refusal> {
         let Self { name, kind, is_durable, is_auto_delete, is_internal, arguments, .. } = self;
         limits::check_name("name of the exchange", &name)?;
-        limits::check_arguments(&arguments)?;
         Arguments { table: &arguments, of: &named("exchange", vhost, &name) }.exchange(ALTERNATE)?;
         let is_delayed = kind == DELAYED;
         let kind = if is_delayed {
             let kind = arguments.get(DELAYED_TYPE).and_then(Value::as_str).and_then(ExchangeKind::from_name);
             kind.ok_or_else(|| failed(format!("Invalid argument, '{DELAYED_TYPE}' must be an existing exchange type")))?
+        } else if kind == ExchangeKind::Sns.name() {
+            ExchangeKind::Sns
         } else {
             ExchangeKind::from_name(&kind).ok_or_else(|| failed(format!("unknown exchange type '{kind}'")))?
         };
+        limits::check_arguments(&arguments, kind.arguments_bytes_max())?;
         Ok(Exchange { name, kind, is_delayed, is_durable, is_auto_delete, is_internal, arguments })
     }
 }

@@ -20,6 +20,8 @@ pub const DEFINITIONS_BYTES_MAX: usize = 32 << 20;
 pub const NAME_BYTES_MAX: usize = 255;
 /// The largest size of the encoded arguments of one definition.
 pub const ARGUMENTS_BYTES_MAX: usize = 16 << 10;
+/// The same for a topic or a subscription of SNS, whose filter policy alone may have 256 KiB.
+pub const SNS_ARGUMENTS_BYTES_MAX: usize = (256 << 10) + ARGUMENTS_BYTES_MAX;
 /// The most routing keys in each of the headers `CC` and `BCC`.
 pub const EXTRA_KEYS_MAX: usize = 1_000;
 /// The highest `x-max-priority`.
@@ -37,11 +39,11 @@ pub(super) fn check_name(what: &str, name: &str) -> Result<(), Refusal> {
     check_size(what, name.len(), NAME_BYTES_MAX)
 }
 
-pub(super) fn check_arguments(arguments: &Table) -> Result<(), Refusal> {
+pub(super) fn check_arguments(arguments: &Table, bytes_max: usize) -> Result<(), Refusal> {
     if !arguments.is_encodable() {
         return Err(failed("the arguments are nested too deeply, or have a name of more than 255 bytes"));
     }
-    check_size("table of arguments", encoded_bytes(arguments), ARGUMENTS_BYTES_MAX)
+    check_size("table of arguments", encoded_bytes(arguments), bytes_max)
 }
 
 fn check_size(what: &str, bytes: usize, max: usize) -> Result<(), Refusal> {

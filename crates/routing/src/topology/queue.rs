@@ -191,7 +191,7 @@ impl DeclareQueue {
     /// When the name, an argument, or a combination of properties is invalid.
     pub fn into_queue(self, vhost: &str, id: QueueId, by: ConnectionId) -> Result<Queue, Refusal> {
         limits::check_name("name of the queue", &self.name)?;
-        limits::check_arguments(&self.arguments)?;
+        limits::check_arguments(&self.arguments, limits::ARGUMENTS_BYTES_MAX)?;
         check_unreserved("queue", &self.name)?;
         let name = match self.name.as_str() {
             "" => format!("{RESERVED_PREFIX}gen-{:032x}", u128::from_be_bytes(id.0)),

@@ -4,13 +4,14 @@
 
 use std::sync::Arc;
 
-use highwater_types::oneof;
+use highwater_types::{FeatureLevel, oneof};
 
 use super::limits::{self, check_room};
 use super::vhost::Vhost;
 use super::{Binding, Change, Destination, Exchange, ExchangeKind, Queue, QueueId, Topology};
 use super::{DEFAULT_VHOST, RESERVED_PREFIX, check_unreserved, failed, named, no_exchange, no_queue, no_vhost};
 use crate::refusal::{Refusal, RefusalKind};
+use crate::table::Table;
 
 /// A request to change a topology. Creating what exists and deleting what does not both succeed without a change.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,6 +57,15 @@ pub enum Request {
         /// `true` creates it.
         is_bound: bool,
     },
+    /// Sets some arguments of an SNS topic or of one of its subscriptions, and keeps the others.
+    SetArguments {
+        /// The name of the topic's exchange.
+        exchange: String,
+        /// The destination of the subscription; `None` for the topic itself.
+        destination: Option<Destination>,
+        /// The arguments. One without a value is removed.
+        values: Table,
+    },
 }
 
 oneof! {
@@ -67,6 +77,19 @@ oneof! {
         DeclareQueue { queue = 1, may_adopt = 2 } = 5,
         DeleteQueues { ids = 1 } = 6,
         SetBinding { vhost = 1, binding = 2, is_bound = 3 } = 7,
+        SetArguments { exchange = 1, destination = 2, values = 3 } = 8,
+    }
+}
+
+impl Request {
+    /// Returns the feature level from which all nodes know the request, and what needs that level.
+    #[must_use]
+    pub const fn needed_level(&self) -> (FeatureLevel, &'static str) {
+        match self {
+            Self::DeclareExchange { exchange: Exchange { kind: ExchangeKind::Sns, .. }, .. }
+            | Self::SetArguments { .. } => (FeatureLevel::ELEVEN, "an SNS topic"),
+            _ => (FeatureLevel::NINE, "a virtual host, exchange or named queue"),
+        }
     }
 }
 
@@ -84,6 +107,9 @@ impl Topology {
                 return Err(failed("the vhost '/' cannot be deleted; delete its queues and exchanges instead"));
             }
             Request::DeleteVhost(name) => self.has_vhost(name).then(|| Change::VhostDeleted(name.clone())),
+            Request::DeclareExchange { vhost, exchange } if exchange.kind == ExchangeKind::Sns => {
+                return self.declare_sns_topic(vhost, exchange);
+            }
             Request::DeclareExchange { vhost, exchange } => self.declare_exchange(vhost, exchange)?,
             Request::DeleteExchange { vhost, name, if_unused } => self.delete_exchange(vhost, name, *if_unused)?,
             Request::DeclareQueue { queue, .. } => self.declare_queue(queue)?,
@@ -92,9 +118,9 @@ impl Topology {
                 return Ok(existing.copied().map(Change::QueueDeleted).collect());
             }
             Request::SetBinding { vhost, binding, is_bound: true } => self.bind(vhost, binding)?,
-            Request::SetBinding { vhost, binding, is_bound: false } => {
-                let binding = binding.normalized()?;
-                self.vhost(vhost)?.has_binding(&binding).then(|| Change::Unbound { vhost: vhost.clone(), binding })
+            Request::SetBinding { vhost, binding, is_bound: false } => self.unbind(vhost, binding)?,
+            Request::SetArguments { exchange, destination, values } => {
+                return self.set_arguments(exchange, destination.as_ref(), values);
             }
         };
         Ok(change.into_iter().collect())
@@ -104,7 +130,7 @@ impl Topology {
         self.vhosts.get(name).ok_or_else(|| no_vhost(name))
     }
 
-    fn create_vhost(&self, name: &str) -> Decided {
+    pub(super) fn create_vhost(&self, name: &str) -> Decided {
         if self.has_vhost(name) {
             return Ok(None);
         }
@@ -116,7 +142,7 @@ impl Topology {
         self.if_room(Change::VhostCreated(name.to_owned()))
     }
 
-    fn declare_exchange(&self, vhost: &str, exchange: &Exchange) -> Decided {
+    pub(super) fn declare_exchange(&self, vhost: &str, exchange: &Exchange) -> Decided {
         Exchange::check_not_default(&exchange.name)?;
         if let Some(current) = self.vhost(vhost)?.source(&exchange.name) {
             return current.exchange.check_equivalent(vhost, exchange).map(|()| None);
@@ -148,7 +174,7 @@ impl Topology {
     }
 
     fn bind(&self, vhost: &str, received: &Binding) -> Decided {
-        let (contents, binding) = (self.vhost(vhost)?, received.normalized()?);
+        let (contents, binding) = (self.vhost(vhost)?, self.normalized(vhost, received)?);
         let source = contents.source(&binding.source).ok_or_else(|| no_exchange(vhost, &binding.source))?;
         match &binding.destination {
             Destination::Queue(name) if contents.queue(name).is_none() => return Err(no_queue(vhost, name)),
@@ -156,19 +182,35 @@ impl Topology {
             _ if contents.has_binding(&binding) => return Ok(None),
             _ => {}
         }
-        if source.exchange.kind == ExchangeKind::Headers {
-            received.check_match()?;
+        match source.exchange.kind {
+            ExchangeKind::Headers => received.check_match()?,
+            ExchangeKind::Sns => source.check_subscription(&binding)?,
+            _ => {}
         }
         check_room("bindings", self.vhosts.values().map(Vhost::binding_count).sum(), limits::BINDINGS_MAX)?;
         self.if_room(Change::Bound { vhost: vhost.to_owned(), binding })
     }
 
+    fn unbind(&self, vhost: &str, received: &Binding) -> Decided {
+        let (named, contents) = (self.normalized(vhost, received)?, self.vhost(vhost)?);
+        let subscription = contents.source(&named.source).and_then(|source| source.subscription(&named.destination));
+        let binding = subscription.map_or(named, |binding| Binding::clone(binding));
+        Ok(contents.has_binding(&binding).then(|| Change::Unbound { vhost: vhost.to_owned(), binding }))
+    }
+
+    fn normalized(&self, vhost: &str, binding: &Binding) -> Result<Binding, Refusal> {
+        binding.normalized(self.exchange(vhost, &binding.source).map(|source| source.kind).unwrap_or_default())
+    }
+
     fn if_room(&self, change: Change) -> Decided {
+        self.check_bytes().map(|()| Some(change))
+    }
+
+    pub(super) fn check_bytes(&self) -> Result<(), Refusal> {
         // The stored form of exchanges and bindings repeats the name of their virtual host.
         let stored =
             |(name, it): (&String, &Vhost)| it.bytes() + name.len() * (it.exchange_count() + it.binding_count());
         let used = self.vhosts.iter().map(stored).sum();
-        check_room("bytes of exchanges, queues and bindings", used, limits::DEFINITIONS_BYTES_MAX)?;
-        Ok(Some(change))
+        check_room("bytes of exchanges, queues and bindings", used, limits::DEFINITIONS_BYTES_MAX)
     }
 }

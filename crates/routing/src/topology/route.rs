@@ -12,6 +12,7 @@ use super::limits::{self, EXTRA_KEYS_MAX};
 use super::trie::Trie;
 use super::vhost::{Source, Vhost};
 use super::{Destination, ExchangeKind, Queue, Topology, failed, no_exchange};
+use crate::filter::Content;
 use crate::refusal::Refusal;
 use crate::table::{Table, Value};
 
@@ -111,20 +112,30 @@ impl<'a> Walk<'a> {
             ExchangeKind::Direct => keys.filter_map(|key| trie.exact(key)).collect(),
             ExchangeKind::Topic => keys.flat_map(|key| trie.matching(key)).collect(),
             ExchangeKind::Fanout | ExchangeKind::Headers => vec![trie],
+            ExchangeKind::Sns => {
+                return source
+                    .selected(&Content::of_headers(headers))
+                    .into_iter()
+                    .for_each(|binding| self.reach(&binding.destination));
+            }
         };
         Trie::dedup(&mut nodes);
         let bindings = nodes.into_iter().flat_map(Trie::bindings);
         let mut alternate = exchange.alternate();
         for binding in bindings.filter(|binding| exchange.kind != ExchangeKind::Headers || binding.matches(headers)) {
             alternate = None;
-            match &binding.destination {
-                Destination::Queue(name) => self.reach_queue(name),
-                Destination::Exchange(name) => self.reach_exchange(name),
-                Destination::Topic(name) => self.routed.targets.extend(TopicName::new(name).map(Target::Topic)),
-            }
+            self.reach(&binding.destination);
         }
         if let Some(name) = alternate {
             self.reach_exchange(name);
+        }
+    }
+
+    fn reach(&mut self, destination: &'a Destination) {
+        match destination {
+            Destination::Queue(name) => self.reach_queue(name),
+            Destination::Exchange(name) => self.reach_exchange(name),
+            Destination::Topic(name) => self.routed.targets.extend(TopicName::new(name).map(Target::Topic)),
         }
     }
 

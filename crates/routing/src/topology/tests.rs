@@ -1,6 +1,7 @@
 //! Declarations, their refusals, and routing by example. `model` compares routing with a naive implementation.
 
 mod model;
+mod subscriptions;
 
 use super::*;
 use crate::table::{Table, Value};

@@ -27,7 +27,7 @@ pub(super) struct Trie {
 /// Returns the path to the bindings with a key.
 pub(super) fn path(kind: ExchangeKind, key: &str) -> Vec<&str> {
     match kind {
-        ExchangeKind::Fanout | ExchangeKind::Headers => Vec::new(),
+        ExchangeKind::Fanout | ExchangeKind::Headers | ExchangeKind::Sns => Vec::new(),
         ExchangeKind::Direct => vec![key],
         ExchangeKind::Topic => {
             let mut path: Vec<_> = words(key).collect();

@@ -3,8 +3,10 @@
 use std::sync::Arc;
 
 use super::limits::encoded_bytes;
+use super::subscription::Subscription;
 use super::trie::{self, Bindings, Trie};
-use super::{Binding, Destination, Exchange, Map, Queue};
+use super::{Binding, Destination, Exchange, ExchangeKind, Map, Queue};
+use crate::table::Table;
 
 /// What each node of the trie adds to the size of a binding. A word takes far more memory than its encoding.
 const WORD_BYTES: usize = 24;
@@ -25,6 +27,8 @@ pub(super) struct Source {
     pub(super) exchange: Arc<Exchange>,
     pub(super) bindings: Bindings,
     pub(super) trie: Trie,
+    /// The same bindings, if the exchange is a topic of SNS.
+    pub(super) subscriptions: Map<Destination, Subscription>,
 }
 
 impl Vhost {
@@ -76,6 +80,14 @@ impl Vhost {
             self.bytes += encoded_bytes(&exchange);
             self.sources
                 .insert_mut(exchange.name.clone(), Source { exchange: Arc::new(exchange), ..Source::default() });
+        }
+    }
+
+    pub(super) fn alter_exchange(&mut self, name: &str, arguments: &Table) {
+        if let Some(Source { exchange, .. }) = self.sources.get_mut(name) {
+            self.bytes -= encoded_bytes(exchange);
+            Arc::make_mut(exchange).arguments.clone_from(arguments);
+            self.bytes += encoded_bytes(exchange);
         }
     }
 
@@ -145,6 +157,12 @@ impl Vhost {
         let path = trie::path(source.exchange.kind, &binding.key);
         change(&mut source.bindings);
         source.trie.change(&path, change);
+        if source.exchange.kind == ExchangeKind::Sns {
+            match source.bindings.get(binding).cloned().map(Subscription::new) {
+                Some(added) => source.subscriptions.insert_mut(binding.destination.clone(), added),
+                None => _ = source.subscriptions.remove_mut(&binding.destination),
+            }
+        }
         let mut incoming = self.by_destination.get(&binding.destination).cloned().unwrap_or_default();
         change(&mut incoming);
         if incoming.is_empty() {

@@ -10,7 +10,7 @@ use super::changes::names_in;
 use super::checks::check_text;
 use super::{ErrorKind, Result, Sqs, SqsError};
 
-const TAGS_MAX: usize = 50;
+pub(super) const TAGS_MAX: usize = 50;
 const KEY_CHARACTERS_MAX: usize = 128;
 const VALUE_CHARACTERS_MAX: usize = 256;
 

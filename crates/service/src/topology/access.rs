@@ -10,9 +10,9 @@ use highwater_metadata::{Access, MetadataImage, queue_names};
 use highwater_routing::refusal::{Refusal, RefusalKind};
 use highwater_routing::table::Table;
 use highwater_routing::topology::{
-    DEFAULT_VHOST, Destination, Queue, QueueKind, RESERVED_PREFIX, Request, named, routing_keys,
+    Binding, DEFAULT_VHOST, Destination, Queue, QueueKind, RESERVED_PREFIX, Request, named, routing_keys,
 };
-use highwater_types::Operation::{self, Alter, Create, Delete, Describe, Read, Write};
+use highwater_types::Operation::{self, Alter, AlterConfigs, Create, Delete, Describe, Read, Write};
 use highwater_types::{ErrorCode, TopicName};
 
 use super::{Result, VirtualHost};
@@ -116,9 +116,11 @@ impl VirtualHost {
                 let queues = ids.iter().filter_map(|id| topology.queue_by_id(*id));
                 queues.map(|queue| self.of_known_queue(Delete, &queue.name, Some(queue))).collect()
             }
-            Request::SetBinding { binding, .. } => {
-                vec![self.of_destination(Write, &binding.destination), self.of_exchange(Read, &binding.source)]
+            Request::SetBinding { binding: Binding { source: exchange, destination, .. }, .. }
+            | Request::SetArguments { exchange, destination: Some(destination), .. } => {
+                vec![self.of_destination(Write, destination), self.of_exchange(Read, exchange)]
             }
+            Request::SetArguments { exchange, destination: None, .. } => vec![self.of_exchange(AlterConfigs, exchange)],
         };
         needs.into_iter().flatten().collect()
     }

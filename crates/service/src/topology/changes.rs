@@ -9,7 +9,7 @@ use futures_util::future::BoxFuture;
 use highwater_metadata::{Access, Command, Context, MetadataImage, Reply, decide};
 use highwater_routing::refusal::{Refusal, RefusalKind};
 use highwater_routing::topology::{Binding, Destination, Request};
-use highwater_types::{ErrorCode, TopicId};
+use highwater_types::{ErrorCode, FeatureLevel, TopicId};
 
 use super::{Result, VirtualHost};
 use crate::ApiError;
@@ -23,6 +23,14 @@ impl VirtualHost {
 
     /// Does the same, and returns the queue of a declaration.
     pub(crate) async fn submit(&self, request: Request) -> Result<Reply> {
+        self.submit_as(request).await
+    }
+
+    /// Does the same for a protocol that has other errors than AMQP.
+    pub(crate) async fn submit_as<E: From<Refusal> + From<ApiError>>(
+        &self,
+        request: Request,
+    ) -> std::result::Result<Reply, E> {
         let image = self.service.router.image();
         let allowed = self.authorize(&image, &request)?;
         let decided = image.topology().decide(&request);
@@ -40,7 +48,7 @@ impl VirtualHost {
         };
         if let Ok(Reply::Refused(refusal)) = answer {
             let _recorded = grant.end::<()>(Err(ApiError::invalid(&refusal.text)));
-            return Err(refusal);
+            return Err(refusal.into());
         }
         Ok(grant.end(answer)?)
     }
@@ -77,6 +85,11 @@ impl Service {
         Box::pin(async move {
             let action = action_of(&request);
             let work = async {
+                // A controller of an earlier release could not decode the request.
+                let (level, what) = request.needed_level();
+                if level > FeatureLevel::NINE {
+                    self.require(level, what)?;
+                }
                 if let Request::DeclareQueue { queue, .. } = &request {
                     self.prepare_home(queue).await;
                 }
@@ -98,7 +111,8 @@ const fn action_of(request: &Request) -> &'static str {
         Request::DeleteExchange { .. } => "delete_exchange",
         Request::DeclareQueue { .. } => "declare_queue",
         Request::DeleteQueues { .. } => "remove_queue",
-        Request::SetBinding { is_bound: true, .. } => "bind",
+        Request::SetBinding { is_bound: true, .. } | Request::SetArguments { destination: Some(_), .. } => "bind",
+        Request::SetArguments { destination: None, .. } => "alter_exchange",
         Request::SetBinding { is_bound: false, .. } => "unbind",
     }
 }
@@ -108,6 +122,7 @@ fn about(request: &Request) -> String {
     match request {
         Request::CreateVhost(name) | Request::DeleteVhost(name) => format!("vhost:{name}"),
         Request::SetBinding { binding, .. } => binding.to_string(),
+        Request::SetArguments { values, .. } => values.iter().map(|(name, _)| name).collect::<Vec<_>>().join(","),
         _ => String::new(),
     }
 }

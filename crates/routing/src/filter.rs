@@ -1,0 +1,188 @@
+//! The filter policies of Amazon SNS, which select messages by their attributes or by a body in JSON.
+//!
+//! Invariant: a policy that was accepted once stays valid, because stored policies are parsed again at each start.
+
+mod condition;
+#[cfg(test)]
+mod tests;
+
+use std::cell::OnceCell;
+
+use serde_json::{Map, Value as Json};
+
+use self::condition::{Condition, OPERATORS};
+use crate::table::{Table, Value};
+
+/// The argument of a binding that has its policy, as JSON text.
+pub const POLICY: &str = "FilterPolicy";
+/// The argument that says which part of a message the policy reads.
+pub const SCOPE: &str = "FilterPolicyScope";
+/// The scope of a binding without that argument.
+pub const DEFAULT_SCOPE: &str = "MessageAttributes";
+
+const POLICY_BYTES_MAX: usize = 256 << 10;
+const KEYS_MAX: usize = 5;
+const COMBINATIONS_MAX: usize = 150;
+
+/// The error is the reason for which a policy is invalid.
+type Parsed<T> = Result<T, String>;
+
+/// The parts of a message that policies read.
+#[derive(Debug)]
+pub struct Content<'a> {
+    attributes: Json,
+    text: &'a str,
+    /// Parsed for the first policy that reads it.
+    body: OnceCell<Json>,
+}
+
+impl<'a> Content<'a> {
+    /// Creates the content of a message. The attributes are an object.
+    #[must_use]
+    pub const fn new(attributes: Json, body: &'a str) -> Self {
+        Self { attributes, text: body, body: OnceCell::new() }
+    }
+
+    /// Returns the content of a message of which only the headers are known.
+    pub(crate) fn of_headers(headers: Option<&Table>) -> Self {
+        Self::new(headers.and_then(|headers| headers.to_string().parse().ok()).unwrap_or_default(), "")
+    }
+}
+
+/// A valid policy. An empty one selects every message.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Filter {
+    reads_body: bool,
+    rule: Rule,
+}
+
+impl Filter {
+    /// Reads the policy in the arguments of a binding.
+    pub(crate) fn of(arguments: &Table) -> Parsed<Self> {
+        let text = |name, default: &str| arguments.get(name).map_or_else(|| default.to_owned(), Value::to_string);
+        let reads_body = match text(SCOPE, DEFAULT_SCOPE).as_str() {
+            DEFAULT_SCOPE => false,
+            "MessageBody" => true,
+            other => {
+                return Err(format!(
+                    "{SCOPE}: Invalid value [{other}]. Please use either MessageBody or {DEFAULT_SCOPE}"
+                ));
+            }
+        };
+        let rule = Rule::of_policy(&text(POLICY, "{}"), reads_body).map_err(|reason| format!("{POLICY}: {reason}"))?;
+        Ok(Self { reads_body, rule })
+    }
+
+    pub(crate) fn matches(&self, content: &Content<'_>) -> bool {
+        if self.rule.0.is_empty() {
+            return true;
+        }
+        let read = match self.reads_body {
+            true => content.body.get_or_init(|| content.text.parse().unwrap_or_default()),
+            false => &content.attributes,
+        };
+        // At Amazon, not even `"exists": false` selects a message without any key.
+        read.as_object().is_some_and(|keys| !keys.is_empty()) && self.rule.matches(read)
+    }
+}
+
+/// An object of a policy. All of its terms have to match.
+#[derive(Debug, PartialEq, Eq)]
+struct Rule(Vec<Term>);
+
+#[derive(Debug, PartialEq, Eq)]
+enum Term {
+    /// A key whose value has to meet one of the conditions.
+    Leaf(String, Vec<Condition>),
+    Nested(String, Rule),
+    Or(Vec<Rule>),
+}
+
+impl Rule {
+    fn of_policy(text: &str, may_nest: bool) -> Parsed<Self> {
+        if text.len() > POLICY_BYTES_MAX {
+            return Err(format!("Filter policy can not be larger than {POLICY_BYTES_MAX} bytes"));
+        }
+        let rule = match text.parse().map_err(|error| format!("failed to parse JSON. {error}"))? {
+            Json::Object(object) if object.is_empty() => Self(Vec::new()),
+            Json::Object(object) => Self::parse(&object, may_nest)?,
+            _ => return Err("Filter is not an object".to_owned()),
+        };
+        if rule.keys() > KEYS_MAX {
+            return Err(format!("Filter policy can not have more than {KEYS_MAX} keys"));
+        }
+        if rule.combinations(1) > COMBINATIONS_MAX {
+            return Err("Filter policy is too complex".to_owned());
+        }
+        Ok(rule)
+    }
+
+    fn parse(object: &Map<String, Json>, may_nest: bool) -> Parsed<Self> {
+        if object.is_empty() {
+            return Err("Empty objects are not allowed".to_owned());
+        }
+        object.iter().map(|(key, value)| Term::parse(key, value, may_nest)).collect::<Parsed<_>>().map(Self)
+    }
+
+    /// Returns the number of keys with conditions in the longest alternative.
+    fn keys(&self) -> usize {
+        let of_term = |term: &Term| match term {
+            Term::Leaf(..) => 1,
+            Term::Nested(_, rule) => rule.keys(),
+            Term::Or(rules) => rules.iter().map(Self::keys).max().unwrap_or(0),
+        };
+        self.0.iter().map(of_term).sum()
+    }
+
+    /// Returns Amazon's measure of complexity, in which each list counts with its length times its depth.
+    fn combinations(&self, depth: usize) -> usize {
+        let of_term = |term: &Term| match term {
+            Term::Leaf(_, conditions) => conditions.iter().map(Condition::weight).sum::<usize>() * depth,
+            Term::Nested(_, rule) => rule.combinations(depth + 1),
+            Term::Or(rules) => rules.iter().map(|rule| rule.combinations(depth)).fold(0, usize::saturating_add),
+        };
+        self.0.iter().map(of_term).fold(1, usize::saturating_mul)
+    }
+
+    fn matches(&self, object: &Json) -> bool {
+        self.0.iter().all(|term| match term {
+            Term::Leaf(key, conditions) => conditions.iter().any(|condition| condition.is_met(object.get(key))),
+            Term::Nested(key, rule) => {
+                let nested = object.get(key).filter(|value| !value.as_array().is_some_and(Vec::is_empty));
+                any_item(nested.unwrap_or(&Json::Null), &|item| rule.matches(item))
+            }
+            Term::Or(rules) => rules.iter().any(|rule| rule.matches(object)),
+        })
+    }
+}
+
+impl Term {
+    fn parse(key: &str, value: &Json, may_nest: bool) -> Parsed<Self> {
+        let is_rule =
+            |item: &Json| item.as_object().is_some_and(|rule| !OPERATORS.iter().any(|it| rule.contains_key(*it)));
+        match value {
+            Json::Array(items) if items.is_empty() => Err("Empty arrays are not allowed".to_owned()),
+            // With any other value, `$or` is an ordinary key.
+            Json::Array(items) if key == "$or" && items.len() > 1 && items.iter().all(is_rule) => {
+                let rules = items.iter().filter_map(Json::as_object).map(|rule| Rule::parse(rule, may_nest));
+                rules.collect::<Parsed<_>>().map(Self::Or)
+            }
+            Json::Array(items) => {
+                Ok(Self::Leaf(key.to_owned(), items.iter().map(Condition::parse).collect::<Parsed<_>>()?))
+            }
+            Json::Object(object) if may_nest => Ok(Self::Nested(key.to_owned(), Rule::parse(object, may_nest)?)),
+            Json::Object(_) => {
+                Err(format!("Filter policy scope {DEFAULT_SCOPE} does not support nested filter policy"))
+            }
+            _ => Err(format!("\"{key}\" must be an object or an array")),
+        }
+    }
+}
+
+/// Returns whether a value passes a test. An array does if one of its items does.
+fn any_item(value: &Json, test: &dyn Fn(&Json) -> bool) -> bool {
+    match value {
+        Json::Array(items) => items.iter().any(|item| any_item(item, test)),
+        _ => test(value),
+    }
+}
