@@ -24,6 +24,8 @@ pub(crate) use self::coding::decoded;
 pub(crate) const MESSAGES_BYTES_MAX: usize = highwater_types::limits::BATCH_BYTES_MAX;
 /// The largest other body. Its request has to fit into a call between nodes.
 const CONTROL_BYTES_MAX: usize = 240 << 10;
+/// The most bytes of a body that a connection holds outside the budgets.
+const BEFORE_LOGIN_BYTES_MAX: usize = 32 << 10;
 /// Answers up to this size fit into the buffer of a socket, so they hold no memory for long.
 const UNCOUNTED_BYTES_MAX: usize = 16 << 10;
 
@@ -39,8 +41,26 @@ pub(crate) async fn small(context: &Context, body: Body) -> Result<Bytes> {
 
 /// Reads the body of somebody who has not logged in, and who may take nothing from the budgets of those who have.
 pub(crate) async fn before_login(body: Body) -> Result<Bytes> {
-    const BYTES_MAX: usize = 32 << 10;
-    Ok(read(body, &ByteBudget::new(2 * BYTES_MAX), BYTES_MAX, Duration::from_secs(5)).await?.0)
+    Ok(read(body, &ByteBudget::new(2 * BEFORE_LOGIN_BYTES_MAX), BEFORE_LOGIN_BYTES_MAX, Duration::from_secs(5))
+        .await?
+        .0)
+}
+
+/// Reads a body that is needed to verify its sender's signature. Strangers who use up their budget hold up neither
+/// small requests nor those of users.
+pub(crate) async fn signed(
+    context: &Context,
+    body: Body,
+    names_known_key: impl FnOnce() -> bool,
+) -> Result<(Bytes, BytePermit)> {
+    // 1 MiB of messages, each byte of which may be escaped as six.
+    const BYTES_MAX: usize = 7 << 20;
+    let budget = match body.size_hint().exact() {
+        Some(_) if size_of(&body) <= BEFORE_LOGIN_BYTES_MAX => &ByteBudget::new(2 * BEFORE_LOGIN_BYTES_MAX),
+        _ if names_known_key() => &context.known_keys_budget,
+        _ => &context.strangers_budget,
+    };
+    read(body, budget, BYTES_MAX, context.resources.client_timeout).await
 }
 
 async fn read(mut body: Body, budget: &ByteBudget, bytes_max: usize, limit: Duration) -> Result<(Bytes, BytePermit)> {

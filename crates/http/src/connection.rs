@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use highwater_runtime::shutdown::Shutdown;
 use highwater_service::front::Connection;
 use hyper::server::conn::http1::Builder;
@@ -48,8 +49,8 @@ pub(crate) async fn serve(gate: Arc<Gate>, connection: Connection) {
 
 /// Answers the requests of a connection.
 async fn answer(stream: WriteTimeout, visitor: &Visitor, gate: &Gate, stop: &Shutdown) -> hyper::Result<()> {
-    let service = service_fn(|request: hyper::Request<_>| async {
-        Ok::<_, Infallible>(gate.answer(visitor, request.map(axum::body::Body::new)).await)
+    let service = service_fn(|request: hyper::Request<_>| {
+        gate.answer(visitor, request.map(axum::body::Body::new)).map(Ok::<_, Infallible>)
     });
     let serving = Builder::new()
         .timer(TokioTimer::new())

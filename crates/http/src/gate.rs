@@ -3,6 +3,7 @@
 
 mod browsers;
 mod cors;
+mod signed;
 mod site;
 
 use std::fmt;
@@ -13,8 +14,9 @@ use axum::Router;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::request::Parts;
-use axum::http::{HeaderValue, Method, StatusCode, header};
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use futures_util::future::BoxFuture;
 use highwater_service::{ApiError, Guest, RequestHead, Session, TRACEPARENT};
 use highwater_types::ErrorCode;
 use hyper::body::Body as _;
@@ -59,6 +61,41 @@ pub(crate) struct Visitor {
     pub(crate) has_asked: AtomicBool,
     /// Set once a request to the API or the console was let in. Only then does the connection stay open.
     pub(crate) is_admitted: AtomicBool,
+}
+
+impl Visitor {
+    fn check_certificate(&self) -> Result<()> {
+        if self.needs_certificate && !self.has_certificate {
+            let text = "this page requires a client certificate; without one, only /healthz and /readyz are available";
+            return Err(Problem::new(StatusCode::FORBIDDEN, "certificate-needed", text));
+        }
+        Ok(())
+    }
+
+    fn check_place(&self) -> Result<()> {
+        if self.is_reserve {
+            return Err(ApiError::new(ErrorCode::Overloaded, "the node has too many connections; retry later").into());
+        }
+        Ok(())
+    }
+
+    /// Begins a request that has passed all checks.
+    async fn admit(&self, session: &Session, head: &Parts) -> Result<highwater_service::Client> {
+        self.is_admitted.store(true, Ordering::Relaxed);
+        let traceparent = head.headers.get(TRACEPARENT).map(HeaderValue::as_bytes);
+        Ok(session.request(RequestHead { traceparent, ..RequestHead::default() }).await?)
+    }
+
+    /// Adds the headers that every answer has.
+    fn finish(&self, mut response: Response) -> Response {
+        let headers = response.headers_mut();
+        headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+        headers.entry(header::CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
+        if !self.is_admitted.load(Ordering::Relaxed) {
+            headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
+        }
+        response
+    }
 }
 
 /// The client of one request. Behind a proxy, a connection has the requests of many.
@@ -107,9 +144,19 @@ impl Gate {
         Self { context, state, monitoring, api: api::routes(), console: console::routes() }
     }
 
-    pub(crate) async fn answer(&self, visitor: &Visitor, request: Request) -> Response {
+    /// Answers a request. The future is on the heap, because each connection would otherwise keep room for the largest.
+    pub(crate) fn answer<'a>(&'a self, visitor: &'a Visitor, request: Request) -> BoxFuture<'a, Response> {
         visitor.has_asked.store(true, Ordering::Relaxed);
-        let ((mut head, body), options) = (request.into_parts(), &self.context.options);
+        let (head, body) = request.into_parts();
+        let inner = site::without(&self.context.options.path_prefix, &head.uri);
+        match self.context.signed.claims(&head, inner.as_ref().unwrap_or(&head.uri).path()) {
+            true => self.answer_signed(visitor, head, body),
+            false => Box::pin(self.answer_own(visitor, head, body)),
+        }
+    }
+
+    async fn answer_own(&self, visitor: &Visitor, mut head: Parts, body: Body) -> Response {
+        let options = &self.context.options;
         let sent = head.headers.clone();
         let (guest, proxied) = visitor.guest.of_request(&sent);
         let site = match Site::of(&mut head, &options.path_prefix, visitor.is_encrypted, proxied) {
@@ -129,16 +176,11 @@ impl Gate {
         };
         let mut response = caller.site.adapt(api::keep_event_source(&uri, &sent, response).await).await;
         let headers = response.headers_mut();
-        headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
-        headers.entry(header::CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
         origin.into_iter().for_each(|origin| origin.grant(headers));
         if area == Area::Console {
             headers.insert(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(browsers::CONTENT_POLICY));
         }
-        if !visitor.is_admitted.load(Ordering::Relaxed) {
-            headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
-        }
-        response
+        visitor.finish(response)
     }
 
     async fn pass(&self, area: Area, caller: &Caller<'_>, mut head: Parts, body: Body) -> Result<Response> {
@@ -150,9 +192,8 @@ impl Gate {
         if let Some(answer) = cors::preflight(&head, caller.is_origin_allowed).filter(|_| area == Area::Api) {
             return answer;
         }
-        if area != Area::Health && visitor.needs_certificate && !visitor.has_certificate {
-            let text = "this page requires a client certificate; without one, only /healthz and /readyz are available";
-            return Err(Problem::new(StatusCode::FORBIDDEN, "certificate-needed", text));
+        if area != Area::Health {
+            visitor.check_certificate()?;
         }
         if matches!(area, Area::Health | Area::Metrics) {
             return self.monitor(area, guest, head, body).await;
@@ -160,18 +201,13 @@ impl Gate {
         if !caller.is_origin_allowed {
             browsers::check_origin(&head, caller.forwarded_host)?;
         }
-        if visitor.is_reserve {
-            return Err(ApiError::new(ErrorCode::Overloaded, "the node has too many connections; retry later").into());
-        }
+        visitor.check_place()?;
         let context = Arc::clone(&self.context);
         if area == Area::Console && console::is_public(head.uri.path()) {
             head.extensions.insert(console::Browser { guest: guest.clone() });
             return Ok(call(&self.console, head, body).await);
         }
-        let session = self.login(area, caller, &head).await?;
-        visitor.is_admitted.store(true, Ordering::Relaxed);
-        let traceparent = head.headers.get(TRACEPARENT).map(HeaderValue::as_bytes);
-        let service = session.request(RequestHead { traceparent, ..RequestHead::default() }).await?;
+        let service = visitor.admit(&self.login(area, caller, &head).await?, &head).await?;
         head.extensions.insert(Client { service, context, path_prefix: Arc::clone(&caller.site.prefix) });
         let body = body::decoded(&head.headers, body)?;
         let response = match area {
@@ -202,6 +238,11 @@ impl Gate {
             return Ok(session);
         }
         let login = caller.guest.login_by_header(authorization(head)).await?;
+        self.check_anonymous(&login, caller, &head.headers)?;
+        Ok(login)
+    }
+
+    fn check_anonymous(&self, login: &Session, caller: &Caller<'_>, headers: &HeaderMap) -> Result<()> {
         if login.is_anonymous() && !caller.visitor.has_certificate {
             if !self.context.options.is_api_open {
                 let text = "on this address the API and the console need a login: create one with 'highwater user create \
@@ -209,9 +250,9 @@ impl Gate {
                 return Err(Problem::new(StatusCode::UNAUTHORIZED, "login-needed", text));
             }
             // Through the published port of a container, a browser on this machine has another address.
-            browsers::check_host(&head.headers, caller.forwarded_host, &self.context.options.hosts)?;
+            browsers::check_host(headers, caller.forwarded_host, &self.context.options.hosts)?;
         }
-        Ok(login)
+        Ok(())
     }
 }
 

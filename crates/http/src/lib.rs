@@ -4,7 +4,8 @@
 //!   connection ──► gate ──┬──► api ─────────┬──► the service ◄── webhooks ──► receivers
 //!                         ├──► management ──┤
 //!                         ├──► console ─────┘
-//!                         └──► monitoring
+//!                         ├──► monitoring
+//!                         └──► the front for signed requests
 //! ```
 //!
 //! Never: decides about a message or a permission, or keeps the state of a client. So any node answers any request.
@@ -33,12 +34,14 @@ pub use gate::{is_own_path, path_prefix};
 use highwater_net::{Port, Trust};
 use highwater_runtime::admission::ByteBudget;
 use highwater_service::Client;
-use highwater_service::front::{Connection, Front, Protocol, Resources, Stage, Throttling};
+use highwater_service::front::{Connection, Front, Protocol, Resources, SignedFront, Stage, Throttling};
 
 /// The time limit for a client to send the head of its first request.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(5);
 /// The budget for all bodies without messages together.
 const CONTROL_BYTES: usize = 16 << 20;
+/// The size of each of the two budgets for bodies whose signatures are not verified yet.
+const UNVERIFIED_BYTES: usize = 16 << 20;
 const SEARCHES_MAX: usize = 2;
 
 const PROTOCOL: Protocol = Protocol {
@@ -72,18 +75,26 @@ pub struct Options {
 struct Context {
     options: Options,
     resources: Resources,
+    signed: Box<dyn SignedFront>,
     control_budget: ByteBudget,
+    /// For unverified bodies that name an existing access key.
+    known_keys_budget: ByteBudget,
+    /// For all other unverified bodies.
+    strangers_budget: ByteBudget,
     history: console::History,
     /// The turns of the console's searches, each of which holds megabytes.
     searches: tokio::sync::Semaphore,
 }
 
-/// Returns the front.
+/// Returns the front, which shares its port with `signed`.
 #[must_use]
-pub fn front(options: Options, resources: &Resources) -> Arc<dyn Front> {
+pub fn front(options: Options, signed: Box<dyn SignedFront>, resources: &Resources) -> Arc<dyn Front> {
     Arc::new(Gate::new(Arc::new(Context {
         resources: resources.clone(),
+        signed,
         control_budget: ByteBudget::new(CONTROL_BYTES),
+        known_keys_budget: ByteBudget::new(UNVERIFIED_BYTES),
+        strangers_budget: ByteBudget::new(UNVERIFIED_BYTES),
         history: console::History::default(),
         searches: tokio::sync::Semaphore::new(SEARCHES_MAX),
         options,

@@ -10,7 +10,7 @@ use crate::config::Config;
 pub(crate) fn all(config: &Config, resources: &Resources) -> Vec<Arc<dyn Front>> {
     vec![
         highwater_grpc::front(config.grpc_options(), resources),
-        highwater_http::front(config.http_options(), resources),
+        highwater_http::front(config.http_options(), highwater_sqs::front(config.sqs.clone()), resources),
         highwater_kafka::front(config.kafka_options(), resources),
         highwater_amqp::front(resources),
     ]

@@ -8,12 +8,15 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use highwater_net::{Port, Stream};
-use highwater_runtime::admission::ByteBudget;
+use highwater_runtime::admission::{ByteBudget, BytePermit};
 use highwater_runtime::shutdown::Shutdown;
+use tonic::codegen::http::request::Parts;
+use tonic::codegen::http::{Response, StatusCode};
 
-use crate::{Client, Guest, ReaderMemory};
+use crate::{Client, Guest, ReaderMemory, Session};
 
 /// The server side of one protocol.
 pub trait Front: Debug + Send + Sync + 'static {
@@ -31,6 +34,36 @@ pub trait Front: Debug + Send + Sync + 'static {
     fn enter(&self, _stage: Stage) -> BoxFuture<'_, ()> {
         Box::pin(async {})
     }
+}
+
+/// A front without a port of its own, whose clients sign each HTTP request. The HTTP front has the connections, checks
+/// hosts and origins, and reads the bodies.
+pub trait SignedFront: Debug + Send + Sync + 'static {
+    /// Returns whether a request is for this front. `path` is its path without the prefix of a proxy.
+    fn claims(&self, head: &Parts, path: &str) -> bool;
+
+    /// Returns whether the head of a request names an access key that exists.
+    fn names_known_key(&self, guest: &Guest, head: &Parts) -> bool;
+
+    /// Logs in by the signature of a request, or returns the refusal.
+    fn log_in<'a>(&'a self, guest: &'a Guest, head: &'a Parts, body: &'a [u8])
+    -> BoxFuture<'a, Result<Session, Reply>>;
+
+    /// Answers a request. `base_url` is the port's address for this client. The future borrows nothing, so that a request
+    /// that waits does not keep the buffers that it was read into.
+    fn answer(&self, client: Client, head: &Parts, body: &[u8], base_url: String) -> BoxFuture<'static, Reply>;
+
+    /// Puts a refusal by the HTTP front into the form that the client understands.
+    fn refusal(&self, head: &Parts, status: StatusCode, text: String) -> Reply;
+}
+
+/// The answer of a [`SignedFront`].
+#[derive(Debug)]
+pub struct Reply {
+    /// What the client gets.
+    pub response: Response<Bytes>,
+    /// The permit for the messages in it, which is held until the client has taken them.
+    pub permit: Option<BytePermit>,
 }
 
 /// The properties of a protocol that the listener and the service act on.

@@ -31,17 +31,33 @@ pub(super) fn check_host(headers: &HeaderMap, forwarded: Option<&str>, hosts: &[
     Err(Problem::new(StatusCode::MISDIRECTED_REQUEST, "unknown-host", text))
 }
 
-/// Refuses changes that a page of another origin asks for. Programs other than browsers send neither header.
-pub(super) fn check_origin(head: &Parts, forwarded_host: Option<&str>) -> Result<()> {
+/// Returns whether a request is from a page of this port; `None` if it does not say, as with programs other than browsers.
+fn is_own_page(head: &Parts, forwarded_host: Option<&str>) -> Option<bool> {
     let text = |name| head.headers.get(name).map(|value| value.to_str().unwrap_or_default());
-    let is_own = match (text("sec-fetch-site"), text("origin")) {
-        (Some(site), _) => matches!(site, "same-origin" | "none"),
-        (None, Some(origin)) => {
-            origin.split_once("://").is_some_and(|(_, host)| [text("host"), forwarded_host].contains(&Some(host)))
-        }
-        (None, None) => true,
+    let is_own = |origin: &str| {
+        origin.split_once("://").is_some_and(|(_, host)| [text("host"), forwarded_host].contains(&Some(host)))
     };
-    if is_own || head.method.is_safe() {
+    text("sec-fetch-site").map(|site| matches!(site, "same-origin" | "none")).or_else(|| text("origin").map(is_own))
+}
+
+/// Refuses all that a page of another origin may have asked for, in a protocol in which a GET changes things, too.
+pub(super) fn check_origin_of_any(head: &Parts, forwarded_host: Option<&str>) -> Result<()> {
+    // Without TLS, a browser does not say which page wants an image.
+    let is_browser =
+        || head.headers.get(header::USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"Mozilla/"));
+    if is_own_page(head, forwarded_host).unwrap_or_else(|| !(head.method.is_safe() && is_browser())) {
+        return Ok(());
+    }
+    Err(Problem::new(
+        StatusCode::FORBIDDEN,
+        "other-origin",
+        "cross-site requests are not allowed; web pages can use the HTTP API",
+    ))
+}
+
+/// Refuses changes that a page of another origin asks for.
+pub(super) fn check_origin(head: &Parts, forwarded_host: Option<&str>) -> Result<()> {
+    if head.method.is_safe() || is_own_page(head, forwarded_host).unwrap_or(true) {
         return Ok(());
     }
     Err(Problem::new(

@@ -53,6 +53,11 @@ impl Site {
         Ok(site)
     }
 
+    /// Returns the address of the port for a client that has asked for this host.
+    pub(super) fn url(&self, host: &str) -> String {
+        [if self.is_https { "https://" } else { "http://" }, host, &self.prefix].concat()
+    }
+
     /// Makes the redirect, the cookies and the links of an answer fit this site.
     pub(super) async fn adapt(&self, response: Response) -> Response {
         let (mut head, body) = response.into_parts();
@@ -81,7 +86,7 @@ impl Site {
 }
 
 /// Returns an address without the prefix; `None` if it does not have it.
-fn without(prefix: &str, uri: &Uri) -> Option<Uri> {
+pub(super) fn without(prefix: &str, uri: &Uri) -> Option<Uri> {
     let rest = uri.path_and_query().filter(|_| !prefix.is_empty())?.as_str().strip_prefix(prefix)?;
     match rest.chars().next() {
         Some('/') => rest.parse().ok(),

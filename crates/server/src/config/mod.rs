@@ -34,6 +34,7 @@ pub use fronts::ClientPort;
 use highwater_net::TlsFiles;
 use highwater_service::TrustedProxies;
 use highwater_service::login::{CertificateRule, ProviderOptions};
+use highwater_service::sqs::Account;
 use highwater_storage::SyncFilesystem;
 pub use layer::{Flag, Sources};
 pub use rabbitmq::Password;
@@ -56,6 +57,8 @@ pub struct Config {
     pub kafka: KafkaConfig,
     /// The AMQP front.
     pub amqp: AmqpConfig,
+    /// The account of the SQS front, and its region for requests that name none.
+    pub sqs: Account,
     /// The node's place in the cluster.
     pub cluster: ClusterConfig,
     /// The encryption of connections; `None` if there is none.

@@ -173,6 +173,13 @@ options! {
         /// `RABBITMQ_DEFAULT_PASS` and `RABBITMQ_DEFAULT_VHOST`, unless settings name them. The image turns this on.
         read_rabbitmq_variables: bool = "false";
     }
+    sqs: Sqs {
+        /// The account in the queue URLs and ARNs of SQS and SNS, which are served on the HTTP port: twelve digits, the
+        /// same on all nodes.
+        account: String = "\"123456789012\"";
+        /// The region in ARNs if a request has no signature, which names the client's own region.
+        region: String = "\"us-east-1\"";
+    }
     cluster: Cluster {
         /// The address for connections from other nodes, as IP:PORT; port 0 chooses a free port. Keep clients away from
         /// this port.

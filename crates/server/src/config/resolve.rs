@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use figment::Figment;
 use highwater_broker::usage;
+use highwater_service::sqs::Account;
 use highwater_storage::SyncFilesystem;
 use highwater_types::limits;
 
@@ -63,6 +64,7 @@ pub(super) fn resolve(layers: Vec<Layer>) -> Result<Config, ConfigError> {
         http: check.http(&raw.http)?,
         kafka: check.kafka(&raw.kafka)?,
         amqp: check.amqp(&raw.amqp, grpc_ip)?,
+        sqs: check.sqs(raw.sqs)?,
         cluster,
         tls: check.tls.clone(),
         auth: check.auth.clone(),
@@ -134,6 +136,16 @@ impl Check {
         let lists = [&raw.listeners, &raw.advertised_listeners];
         let listeners = self.listeners("kafka", listeners::KAFKA, lists, raw.allow_insecure_network)?;
         Ok(KafkaConfig { listen: Some(listen), advertised, listeners, auto_create_topics })
+    }
+
+    fn sqs(&self, raw::Sqs { account, region }: raw::Sqs) -> Result<Account, ConfigError> {
+        if !highwater_sqs::is_account(&account) {
+            return Err(self.not_allowed("sqs.account", "twelve digits".to_owned()));
+        }
+        if !highwater_sqs::is_region(&region) {
+            return Err(self.not_allowed("sqs.region", "from 1 to 63 letters, digits and hyphens".to_owned()));
+        }
+        Ok(Account { id: account.into(), region: region.into() })
     }
 
     fn amqp(&mut self, raw: &raw::Amqp, grpc_ip: IpAddr) -> Result<AmqpConfig, ConfigError> {

@@ -1,0 +1,84 @@
+//! The way through the gate for the front that shares this port. Its signatures cover the body, which is therefore read
+//! before the login.
+
+use axum::body::Body;
+use axum::http::header;
+use axum::http::request::Parts;
+use axum::response::Response;
+use futures_util::future::BoxFuture;
+use highwater_runtime::admission::BytePermit;
+use highwater_service::front::Reply;
+
+use super::{Caller, Gate, Site, Visitor, browsers};
+use crate::body;
+use crate::problem::{Problem, Result};
+
+/// Bodies up to this size are smaller than their connection's buffer. They do not wait for the budget of producers, so
+/// receives and deletes go on while that is used up.
+const UNCOUNTED_BYTES_MAX: usize = 4 << 10;
+
+/// The coming answer, and the permit for the request's bytes.
+type Running = (BoxFuture<'static, Reply>, Option<BytePermit>);
+
+impl Gate {
+    pub(super) fn answer_signed<'a>(
+        &'a self,
+        visitor: &'a Visitor,
+        mut head: Parts,
+        body: Body,
+    ) -> BoxFuture<'a, Response> {
+        // In a box of its own, which is freed before a long poll waits.
+        let starting = Box::pin(async move {
+            let started = self.start_signed(visitor, &mut head, body).await;
+            started
+                .unwrap_or_else(|problem| refused(self.context.signed.refusal(&head, problem.status(), problem.detail)))
+        });
+        Box::pin(async move {
+            let (running, _request_permit) = starting.await;
+            let Reply { response, permit } = running.await;
+            visitor.finish(match permit {
+                Some(permit) => response.map(|bytes| body::holding(bytes, permit).into()),
+                None => Box::pin(body::within_budget(&self.context, response.map(Body::from)))
+                    .await
+                    .unwrap_or_else(Problem::into_text),
+            })
+        })
+    }
+
+    async fn start_signed(&self, visitor: &Visitor, head: &mut Parts, body: Body) -> Result<Running> {
+        let (context, sent, uri) = (&*self.context, head.headers.clone(), head.uri.clone());
+        let (guest, proxied) = visitor.guest.of_request(&sent);
+        let site = Site::of(head, &context.options.path_prefix, visitor.is_encrypted, proxied)?;
+        let forwarded_host = proxied.and_then(|proxied| proxied.host);
+        let caller = Caller { visitor, guest, site, forwarded_host, is_origin_allowed: false };
+        if visitor.is_on_this_machine {
+            browsers::check_host(&sent, forwarded_host, &context.options.hosts)?;
+        }
+        visitor.check_certificate()?;
+        browsers::check_origin_of_any(head, forwarded_host)?;
+        visitor.check_place()?;
+
+        // The client has signed the path with its prefix.
+        head.uri = uri;
+        let host = forwarded_host.or_else(|| sent.get(header::HOST)?.to_str().ok());
+        let base_url = caller.site.url(host.ok_or_else(|| Problem::invalid("the request has no Host header"))?);
+
+        let names_known_key = || context.signed.names_known_key(&caller.guest, head);
+        let (bytes, unverified) = body::signed(context, body::decoded(&sent, body)?, names_known_key).await?;
+        let session = match context.signed.log_in(&caller.guest, head, &bytes).await {
+            Ok(session) => session,
+            Err(refusal) => return Ok(refused(refusal)),
+        };
+        self.check_anonymous(&session, &caller, &sent)?;
+        let permit = match bytes.len() {
+            ..=UNCOUNTED_BYTES_MAX => None,
+            size => Some(context.resources.produce_budget.acquire(size).await?),
+        };
+        drop(unverified);
+        Ok((context.signed.answer(visitor.admit(&session, head).await?, head, &bytes, base_url), permit))
+    }
+}
+
+fn refused(refusal: Reply) -> Running {
+    (Box::pin(std::future::ready(refusal)), None)
+}

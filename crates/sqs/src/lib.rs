@@ -1,0 +1,130 @@
+//! The front for the clients of Amazon SQS and SNS, which shares the HTTP port.
+//!
+//! ```text
+//!   signature ──► tree ──► request ──┬──► messages ──┬──► answer, error
+//!           (JSON or Query)          ├──► queues ────┤    (JSON or XML)
+//!                                    ├──► sns ───────┤
+//!                                    └──► sts ───────┘
+//! ```
+//!
+//! Owns: the two protocols, the URLs of queues, and the checksums of messages.
+//!
+//! Never: decides about a message or a permission, or keeps the state of a client. So any node answers any request.
+
+mod answer;
+mod attributes;
+mod batch;
+mod dialect;
+mod error;
+mod escape;
+mod messages;
+mod names;
+mod params;
+mod queues;
+mod request;
+mod signature;
+mod sns;
+mod sts;
+mod tree;
+
+use std::future::ready;
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use highwater_runtime::clock::Clock;
+use highwater_service::front::{Reply, SignedFront};
+use highwater_service::sqs::{Account, ErrorKind, SqsError};
+use highwater_service::{Client, Guest, Session};
+use http::StatusCode;
+use http::request::Parts;
+use uuid::Uuid;
+
+use self::answer::Answer;
+use self::dialect::Dialect;
+use self::request::Request;
+
+#[derive(Debug)]
+struct Front {
+    account: Account,
+    clock: Clock,
+}
+
+/// Returns the front. The region of the account is for requests that name none.
+#[must_use]
+pub fn front(account: Account) -> Box<dyn SignedFront> {
+    Box::new(Front { account, clock: Clock::system() })
+}
+
+/// Returns whether a text can be the id of an account.
+#[must_use]
+pub fn is_account(text: &str) -> bool {
+    text.len() == 12 && text.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+/// Returns whether a text can be the region in an ARN.
+#[must_use]
+pub fn is_region(text: &str) -> bool {
+    (1..=63).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
+}
+
+impl Front {
+    /// Answers with an error before the parameters are known.
+    fn refuse(&self, head: &Parts, error: &SqsError) -> Reply {
+        error::reply(Dialect::of(head), self.clock.unique_id(), error)
+    }
+}
+
+impl SignedFront for Front {
+    fn claims(&self, head: &Parts, path: &str) -> bool {
+        request::is_one(head, path)
+    }
+
+    fn names_known_key(&self, guest: &Guest, head: &Parts) -> bool {
+        signature::names_known_key(guest, head)
+    }
+
+    fn log_in<'a>(
+        &'a self,
+        guest: &'a Guest,
+        head: &'a Parts,
+        body: &'a [u8],
+    ) -> BoxFuture<'a, Result<Session, Reply>> {
+        Box::pin(async move { signature::log_in(guest, head, body).await.map_err(|error| self.refuse(head, &error)) })
+    }
+
+    fn answer(&self, client: Client, head: &Parts, body: &[u8], base_url: String) -> BoxFuture<'static, Reply> {
+        let region = signature::region_of(head).filter(|region| is_region(region));
+        let region = region.map_or_else(|| Arc::clone(&self.account.region), Arc::from);
+        match Request::read(&client, Account { id: Arc::clone(&self.account.id), region }, head, body, base_url) {
+            Ok(request) => run(request, self.clock.unique_id()),
+            Err(error) => Box::pin(ready(self.refuse(head, &error))),
+        }
+    }
+
+    fn refusal(&self, head: &Parts, status: StatusCode, text: String) -> Reply {
+        self.refuse(head, &SqsError::new(error::kind_of(status), text))
+    }
+}
+
+fn run(request: Request, id: Uuid) -> BoxFuture<'static, Reply> {
+    Box::pin(async move {
+        let mut out = Answer::to(request.dialect, &request.action);
+        match act(&request, &mut out).await {
+            Ok(()) => out.finish(&request.action, id),
+            Err(error) => error::reply(request.dialect, id, &error),
+        }
+    })
+}
+
+async fn act(request: &Request, out: &mut Answer) -> Result<(), SqsError> {
+    let running = match request.dialect {
+        Dialect::SqsJson | Dialect::SqsQuery => match messages::action(&request.action) {
+            Some(action) => Some(action(request, out)),
+            None => queues::run(request, out),
+        },
+        Dialect::Sns => sns::run(request, out),
+        Dialect::Sts => sts::run(request, out),
+    };
+    let text = || format!("The action {} is not valid for this endpoint.", request.action);
+    running.ok_or_else(|| SqsError::new(ErrorKind::InvalidAction, text()))?.await
+}

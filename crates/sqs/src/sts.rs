@@ -1,0 +1,20 @@
+//! The one action of Amazon STS with which programs find the account for their ARNs.
+
+use futures_util::future::BoxFuture;
+use highwater_service::sqs::Result;
+
+use crate::answer::Answer;
+use crate::request::Request;
+
+/// Starts the request's action; `None` if there is no such action.
+pub(crate) fn run<'a>(request: &'a Request, out: &'a mut Answer) -> Option<BoxFuture<'a, Result<()>>> {
+    if request.action != "GetCallerIdentity" {
+        return None;
+    }
+    let (account, user) = (&*request.sqs.account().id, request.user.as_deref());
+    let resource = user.map_or_else(|| "root".to_owned(), |user| format!("user/{user}"));
+    out.text("Arn", &format!("arn:aws:iam::{account}:{resource}"));
+    out.text("UserId", user.unwrap_or(account));
+    out.text("Account", account);
+    Some(Box::pin(async { Ok(()) }))
+}
