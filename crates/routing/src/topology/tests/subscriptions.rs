@@ -66,6 +66,10 @@ fn the_encoding_is_fixed() {
     let altered = Change::ExchangeAltered { vhost: "v".into(), name: "n".into(), arguments: table("a") };
     let found =
         [wire::encode(1, &altered), wire::encode(1, &setting(Some(queue()), "a")), wire::encode(1, &declaration("v"))];
-    let expected: [&[u8]; 3] = [b"\x01J\x0b\n\x01v\x12\x01n\x1a\x03\x01aV", b"FIX", b"FIX"];
+    let expected: [&[u8]; 3] = [
+        b"\x01J\x0b\n\x01v\x12\x01n\x1a\x03\x01aV",
+        b"\x01B\x10\n\x04news\x12\x03\x1a\x01q\x1a\x03\x01aV",
+        b"\x01\x1a\x18\n\x01v\x12\x13\n\x04news\x10\x040\x01:\x07\x01aI\0\0\0\x01",
+    ];
     assert_eq!(found, expected);
 }
