@@ -3,6 +3,7 @@
 import json
 import re
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pytest
 
@@ -132,6 +133,32 @@ def test_deduplication_by_content_reads_the_message_and_not_its_envelope(sns, cr
     sns.set_topic_attributes(TopicArn=topic, AttributeName="ContentBasedDeduplication", AttributeValue="true")
     numbers = [sns.publish(TopicArn=topic, Message=it, MessageGroupId="g")["SequenceNumber"] for it in "aab"]
     assert [json.loads(it)["SequenceNumber"] for it in bodies(queue.take(2))] == numbers[::2]
+
+
+def test_a_retry_completes_a_publish_that_one_queue_has_refused(start):
+    node = start()
+    sns, sqs = client("sns", node.url()), client("sqs", node.url())
+    topic, small, other = fifo_topic(sns), Queue.create(sqs, fifo=True), Queue.create(sqs)
+    subscribe(sns, topic, small, **RAW)
+    subscribe(sns, topic, other, **RAW)
+    message = {"TopicArn": topic, "Message": "a" * 9_000, "MessageGroupId": "g", "MessageDeduplicationId": "1"}
+    node.command(f"topic alter {small.name} -c max.message.bytes=4096")
+    with refused(INVALID, f"queue {small.name} has not confirmed"):
+        sns.publish(**message)
+    holds(other, [message["Message"]])
+    node.command(f"topic alter {small.name} -c max.message.bytes=65536")
+    sns.publish(**message)
+    holds(small, [message["Message"]])
+    assert other.receive() == []
+
+
+def test_the_example_of_the_manual_runs_and_the_command_line_lists_its_topic(start, capsys):
+    node, page = start(), (Path(__file__).parents[2] / "docs/sns.md").read_text()
+    example, replaced = re.subn(r"http://127\.0\.0\.1:7480", node.url(), page.split("```")[1].removeprefix("python"))
+    assert replaced == 1
+    exec(example, {})
+    assert json.loads(capsys.readouterr().out)["Message"] == "hello"
+    assert "x-sns" in node.command("exchange list --vhost sns")
 
 
 def test_programs_that_start_together_share_a_topic_and_a_subscription(nodes, sns, create):
