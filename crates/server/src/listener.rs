@@ -20,7 +20,7 @@ use highwater_service::front::{Connection, Front};
 use highwater_service::login::Expulsion;
 use highwater_service::{Guest, Host};
 use tokio::io::DuplexStream;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -30,6 +30,9 @@ use crate::config::ClientPort;
 
 /// The pause after the system had no file descriptor or memory left for a connection.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// The most connections that wait to be accepted, unless the system allows fewer. A client beyond it waits for seconds.
+const BACKLOG: u32 = 8_192;
 
 /// An address is in use, or does not belong to this machine.
 #[derive(Debug, thiserror::Error)]
@@ -81,13 +84,20 @@ enum Socket {
     Tunnels(mpsc::Receiver<DuplexStream>),
 }
 
+fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(BACKLOG)
+}
+
 /// Binds the addresses of a front.
 pub(crate) async fn bind(port: &ClientPort, entrance: Entrance) -> Result<(Vec<Listener>, BoundAddresses), BindError> {
     let (mut listeners, mut bound, entrance) = (Vec::new(), BoundAddresses::default(), Arc::new(entrance));
     let named = port.listeners.iter().map(|listener| ("listeners", Some(&listener.name), listener.listen));
     for (setting, name, address) in port.listen.map(|main| ("listen", None, main)).into_iter().chain(named) {
         let failed = |source| BindError { key: format!("{}.{setting}", port.section), address, source };
-        let socket = TcpListener::bind(address).await.map_err(failed)?;
+        let socket = listen(address).map_err(failed)?;
         let address = socket.local_addr().map_err(failed)?;
         match name {
             Some(name) => drop(bound.named.insert(name.clone(), address)),
@@ -97,7 +107,7 @@ pub(crate) async fn bind(port: &ClientPort, entrance: Entrance) -> Result<(Vec<L
         listeners.push(Listener { socket, entrance: Arc::clone(&entrance) });
     }
     if let Some((main, second)) = bound.main.zip(port.second_port).filter(|(main, second)| main.port() != *second) {
-        match TcpListener::bind((main.ip(), second)).await {
+        match listen((main.ip(), second).into()) {
             Ok(socket) => listeners.push(Listener { socket: Socket::Tcp { socket, name: None }, entrance }),
             Err(error) => tracing::warn!(
                 "cannot listen on {}.second_port = {second}: {error}; the node runs without this port",
@@ -218,5 +228,21 @@ async fn unless_expelled(expulsion: Option<Expulsion>, peer: SocketAddr, served:
         Some(()) = OptionFuture::from(expulsion.map(|expulsion| Box::pin(expulsion.due()))) => {
             tracing::debug!(%peer, "closed a connection that did not log in in time, or was the oldest of too many");
         }
+    }
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_burst_of_connections_waits_to_be_accepted() -> io::Result<()> {
+        let listener = listen(([127, 0, 0, 1], 0).into())?;
+        let allowed =
+            std::fs::read_to_string("/proc/sys/net/core/somaxconn")?.trim().parse().map_err(io::Error::other)?;
+        for _ in 0..usize::min(allowed, 500) {
+            std::net::TcpStream::connect_timeout(&listener.local_addr()?, Duration::from_secs(10))?;
+        }
+        Ok(())
     }
 }
