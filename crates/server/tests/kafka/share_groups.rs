@@ -286,7 +286,9 @@ async fn a_queue_group_that_the_share_group_never_used_is_neither_deleted_nor_re
         .unwrap();
     let node = tonic::transport::Channel::from_shared(format!("http://{}", fixture.server.address())).unwrap();
     let mut queues = QueueServiceClient::new(node.connect().await.unwrap());
-    for (user, is_proxied, words) in [("admin", false, "only for nodes"), ("no-rule", true, "no permission")] {
+    for (user, is_proxied, words) in
+        [("admin", false, "only for nodes"), ("admin", true, "only for nodes"), ("no-rule", true, "no permission")]
+    {
         let mut request = tonic::Request::new(v1::SetQueueRequest {
             topic: OTHER.to_owned(),
             group: GROUP.to_owned(),

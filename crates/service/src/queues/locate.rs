@@ -54,7 +54,7 @@ impl Service {
 impl LedPartition {
     async fn locate(&self, request: &v1::LocateRequest) -> Result<v1::LocateResponse> {
         let records = match request.offset {
-            Some(offset) => read(&self.handle, &[offset_of(offset)?]).await?,
+            Some(offset) => self.record_at(offset_of(offset)?).await?,
             None if request.key.is_some() || !request.message_id.is_empty() => search(request, &self.handle).await?,
             None => {
                 return Err(ApiError::invalid("name the message by partition and offset, by key, or by message id"));
@@ -67,6 +67,18 @@ impl LedPartition {
         }
         let Part { messages, has_more } = Part::of(messages, found_max(request), false);
         Ok(v1::LocateResponse { messages, has_more })
+    }
+
+    /// Returns the record at an offset if it is committed, or a queue has failed it or keeps a copy.
+    async fn record_at(&self, offset: Offset) -> Result<Vec<v1::Record>> {
+        let is_kept = || {
+            let image = self.handle.queues().image();
+            image.retained(offset).is_some() || image.queues().any(|(_, queue)| queue.entry(offset).is_some())
+        };
+        match self.handle.committed_record(offset).await? {
+            None if is_kept() => read(&self.handle, &[offset]).await,
+            found => Ok(found.into_iter().map(message_of).collect()),
+        }
     }
 
     /// Returns the message's status in each queue group.

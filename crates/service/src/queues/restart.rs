@@ -32,7 +32,8 @@ impl Service {
         request: &v1::SetQueueRequest,
         start: i64,
     ) -> Result<v1::SetQueueResponse> {
-        let Some(partition) = request.partition.filter(|_| !self.may_ask_others()) else {
+        let Some(partition) = request.partition.filter(|_| !self.may_ask_others() && self.login().name().is_none())
+        else {
             return Err(ApiError::invalid("share_start_offset is only for nodes; use kafka-share-groups.sh"));
         };
         self.restart_queue(&request.topic, partition, &GroupId::new(&request.group)?, start).await?;

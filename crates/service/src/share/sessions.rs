@@ -11,6 +11,7 @@ use futures_util::future::join_all;
 use highwater_broker::queues::OpenStream;
 use highwater_broker::router::Router;
 use highwater_groups::queue::{Command, GroupId, WorkerId};
+use highwater_groups::share::MEMBER_ID_BYTES_MAX;
 use highwater_runtime::shutdown::Shutdown;
 use highwater_types::{ErrorCode, TopicPartition};
 
@@ -23,8 +24,6 @@ const CONNECTION_SESSIONS_MAX: usize = 8;
 /// The most partitions in all sessions of a node, and in one.
 const PARTITIONS_MAX: usize = 1_000_000;
 const SESSION_PARTITIONS_MAX: usize = 12_000;
-/// The length of a UUID as text, which is Kafka's limit.
-const MEMBER_BYTES_MAX: usize = 36;
 
 /// The group, the member and the user, so that no user can act in the session of another.
 type Key = (GroupId, String, Option<String>);
@@ -83,9 +82,9 @@ impl ShareSessions {
         group: GroupId,
         request: &ShareRequest,
     ) -> Result<Entered, Rejection> {
-        if !(1..=MEMBER_BYTES_MAX).contains(&request.member.len()) {
+        if !(1..=MEMBER_ID_BYTES_MAX).contains(&request.member.len()) {
             return Err(
-                ApiError::invalid(format!("a member id must have between 1 and {MEMBER_BYTES_MAX} bytes")).into()
+                ApiError::invalid(format!("a member id must have between 1 and {MEMBER_ID_BYTES_MAX} bytes")).into()
             );
         }
         let key = (group, request.member.clone(), service.login().name().map(str::to_owned));

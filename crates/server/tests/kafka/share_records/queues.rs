@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use highwater_client::{Admin, DeadFilter, QueueBackoff, QueuePartition, QueueSettings, QueueStart};
+use highwater_client::{Admin, DeadFilter, LocateBy, QueueBackoff, QueuePartition, QueueSettings, QueueStart};
 use highwater_runtime::clock::Clock;
 use highwater_tests::http::Http;
 use highwater_types::batch::{BatchBuilder, Compression};
+use highwater_types::{Offset, PartitionId};
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::{CreatePartitionsRequest, IncrementalAlterConfigsRequest};
@@ -150,6 +151,11 @@ async fn transactions_count_only_with_read_committed() {
         assert_eq!(consumer.poll(), [(2, 2, 1)]);
         assert_eq!(consumer.ack(&[(2, 2, &[ACCEPT])]), 0);
         assert_eq!(node.stats().waiting, 0);
+        // Of the two aborted records, the first is a dead letter.
+        for (offset, found) in [(0, 1), (1, 0), (2, 1)] {
+            let by = LocateBy::Offset(PartitionId::new(0), Offset::new(offset).unwrap());
+            assert_eq!(wait(node.admin.locate(TOPIC, by, 0, 0)).unwrap().len(), found, "at {offset}");
+        }
     })
     .await;
 }
