@@ -2,6 +2,9 @@
 
 #![allow(clippy::expect_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
+mod from_bucket;
+mod minio;
+
 use std::path::{Path, PathBuf};
 
 use highwater_tests::binary::highwater_binary;

@@ -205,3 +205,8 @@ pub fn of_name(image: &MetadataImage, name: &str) -> Option<TopicPartition> {
     let topic = image.topic(&TopicName::new(GROUPS_TOPIC).ok()?)?;
     Some(TopicPartition { topic: topic.id, partition: partition_of(name.as_bytes(), topic.partition_count()) })
 }
+
+/// Returns the state of a coordinator before its first entry.
+pub(crate) fn empty_state() -> Box<dyn crate::raft::GroupState> {
+    Box::new(CoordinatorState::new(Default::default()))
+}

@@ -15,7 +15,10 @@ pub mod node;
 mod pace;
 pub mod partition;
 pub mod queues;
+pub mod recover;
+pub mod restore;
 pub mod router;
+pub mod scrub;
 #[cfg(test)]
 #[path = "../../replication/src/raft/tests/rig.rs"]
 mod test_rig;

@@ -18,6 +18,7 @@
 
 mod address_book;
 mod background_tasks;
+mod bucket;
 mod compaction;
 mod conditions;
 mod contact;
@@ -35,12 +36,15 @@ mod long_wait;
 mod membership;
 mod metadata;
 mod network;
+mod offload;
 mod options;
 mod partition_lifecycle;
 mod partitions;
 mod peer_requests;
 mod reassignment;
 mod replica_generation;
+mod restore;
+mod scrub;
 mod start;
 mod supervise;
 
@@ -105,6 +109,7 @@ pub struct Node {
     partitions: Arc<Partitions>,
     replicas: LocalReplicas,
     reassignment: Arc<ReassignmentExecutor>,
+    scrub_counts: watch::Sender<crate::scrub::ScrubCounts>,
     failures: Failures,
     /// The tasks of the node, which end before its partitions are closed.
     tasks: Shutdown,

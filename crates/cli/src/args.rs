@@ -91,8 +91,11 @@ pub(crate) enum Verb {
     Config(config::ConfigArgs),
     /// Show and check the log files of a node, even while it runs
     Dump(dump::DumpArgs),
-    /// Restore a cluster from copies of its data directories
+    /// Restore a cluster from backups or from its bucket
     Restore(restore::RestoreArgs),
+    /// Continue after damage, or after most nodes are lost
+    #[command(subcommand)]
+    Recover(crate::recover::RecoverVerb),
     /// Create TLS certificates for nodes and clients
     #[command(subcommand, alias = "certs")]
     Cert(cert::CertVerb),
@@ -133,6 +136,7 @@ impl Verb {
                 | Self::Config(_)
                 | Self::Dump(_)
                 | Self::Restore(_)
+                | Self::Recover(_)
                 | Self::Cert(_)
                 | Self::Profile(_)
                 | Self::Completions(_)

@@ -64,16 +64,24 @@ fn presets() -> Sources {
     Sources::of_process(None).with_preset("dev", "http.webhook_networks", "127.0.0.0/8,::1/128")
 }
 
+/// Gives all nodes one bucket, in the directory of `--data`.
+fn with_bucket(sources: Sources, single: &Config) -> Sources {
+    let bucket = Path::new(".").join(&single.data.dir).join("bucket");
+    sources.with_preset("dev", "bucket.url", bucket.to_string_lossy())
+}
+
 /// Loads the settings of one node. Its ports do not collide with those of other nodes on this machine.
 fn load(args: &NodeArgs, nodes: u16) -> Result<Config, CliError> {
     // No other node joins a dev node, and the default cluster port may be in use on this machine.
     let sources = || presets().with_preset("dev", "cluster.listen", "127.0.0.1:0");
-    let port = args.load(sources())?.grpc.listen.port();
+    // The place of the bucket is not known yet, but other settings may require one.
+    let given = args.load(sources().with_preset("dev", "bucket.url", "bucket"))?;
+    let port = given.grpc.listen.port();
     let above = |ports: u16| match port {
         0 => "127.0.0.1:0".to_owned(),
         port => format!("127.0.0.1:{}", port.checked_add(ports).unwrap_or(0)),
     };
-    let sources = sources().with_preset("dev", "http.listen", above(HTTP_ABOVE));
+    let sources = with_bucket(sources(), &given).with_preset("dev", "http.listen", above(HTTP_ABOVE));
     // RabbitMQ may run on this machine.
     let amqp = port.checked_sub(AMQP_BELOW).filter(|first| is_free_for(nodes, *first)).unwrap_or(0);
     let sources = sources.with_preset("dev", "amqp.listen", format!("127.0.0.1:{amqp}"));
@@ -83,7 +91,7 @@ fn load(args: &NodeArgs, nodes: u16) -> Result<Config, CliError> {
 /// Loads the settings of several nodes, which differ from those of a single node only where they must.
 fn load_several(args: &NodeArgs, single: &Config, count: u16) -> Result<Vec<Config>, CliError> {
     let load = |settings: Vec<(String, String)>| {
-        let sources = args.apply(presets());
+        let sources = args.apply(with_bucket(presets(), single));
         node_args::load(
             &settings.iter().fold(sources, |sources, (key, value)| sources.with_flag("--nodes", key, value)),
         )

@@ -117,6 +117,12 @@ pub(crate) enum CliError {
     /// The copy of a data directory is unusable.
     #[error(transparent)]
     Backup(#[from] BackupError),
+    /// A recovery stopped.
+    #[error(transparent)]
+    Recover(#[from] highwater_broker::recover::RecoverError),
+    /// A restore from the bucket stopped.
+    #[error(transparent)]
+    Restore(#[from] highwater_broker::restore::RestoreError),
     /// The node did not start.
     #[error(transparent)]
     Start(Box<StartError>),

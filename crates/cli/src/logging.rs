@@ -13,7 +13,8 @@ use crate::output::Page;
 
 /// openraft logs every step of each election at "info", warns about their normal consequences, and logs an error for
 /// every request or answer to a core that has stopped. The node itself reports Raft groups that fail.
-const QUIET_PARTS: &str = ",openraft=error,openraft::raft::raft_inner=off,openraft::core::heartbeat=off";
+const QUIET_PARTS: &str =
+    ",object_store=warn,openraft=error,openraft::raft::raft_inner=off,openraft::core::heartbeat=off";
 /// Libraries with a single word as their name, so that these names are not taken for misspelt levels.
 const LIBRARIES: [&str; 11] =
     ["highwater", "openraft", "tokio", "tonic", "tower", "hyper", "h2", "axum", "mio", "opentelemetry", "tracing"];

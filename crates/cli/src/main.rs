@@ -43,6 +43,7 @@ mod queue;
 mod quota;
 mod record_format;
 mod record_json;
+mod recover;
 mod restore;
 mod server;
 mod serving;
@@ -100,6 +101,7 @@ fn run(verb: Verb) -> Result<(), CliError> {
         Verb::Config(args) => config::run(args),
         Verb::Dump(args) => dump::run(args),
         Verb::Restore(args) => restore::run(args),
+        Verb::Recover(verb) => recover::run(verb),
         Verb::Dev(args) => dev::run(args),
         Verb::Server(args) => server::run(args),
         Verb::Cert(verb) => cert::run(verb),

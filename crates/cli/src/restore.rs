@@ -1,6 +1,10 @@
-//! `highwater restore`: prepares copies of the data directories of all nodes, so that the cluster can start from them.
+//! `highwater restore`: prepares copies of the data directories of all nodes, so that the cluster can start from them,
+//! or (in `bucket`) a new cluster from a bucket.
 //!
 //! Never: contacts a server. The nodes must be stopped; a running node keeps its directory locked.
+
+mod bucket;
+pub(crate) mod report;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -20,16 +24,23 @@ use crate::text::time;
 #[derive(Debug, Args)]
 #[command(after_help = "Use this to restore a whole cluster from backups of all its nodes. Stop every node, put the \
                         copies in place, run this command for each of them, and only then start the first node.\n\
+                        With --from-bucket, run it once, with the settings of the first node of a new cluster.\n\
                         To replace a single node that lost its data, see 'highwater cluster replace --help'.")]
 pub(crate) struct RestoreArgs {
     /// The copies on this machine, each the data directory of one node
-    #[arg(value_name = "DIR", required = true)]
+    #[arg(value_name = "DIR", required_unless_present = "from_bucket")]
+    #[arg(conflicts_with_all = ["from_bucket", "config", "skip", "skip_damaged", "NodeArgs"])]
     directories: Vec<PathBuf>,
-    /// Prepare the copies; without this option they are only shown
+    /// Build a new cluster from the bucket in the node's settings
+    #[arg(long)]
+    from_bucket: bool,
+    /// Restore; without this option the command only shows what would come back
     #[arg(short, long)]
     yes: bool,
     #[command(flatten)]
     output: OutputArgs,
+    #[command(flatten)]
+    bucket: bucket::BucketArgs,
 }
 
 #[derive(Debug, Serialize)]
@@ -49,6 +60,9 @@ row! {
 
 /// Prints the copies and what may be missing in them, and prepares them if `--yes` was given.
 pub(crate) fn run(args: RestoreArgs) -> Result<(), CliError> {
+    if args.from_bucket {
+        return crate::on_runtime(Box::pin(bucket::run(args.bucket, args.yes, args.output)));
+    }
     let backups = args.directories.iter().map(|directory| Backup::open(directory)).collect::<Result<Vec<_>, _>>()?;
     let copies = args.directories.into_iter().zip(&backups);
     let copies = Copies { copies: copies.map(|(directory, backup)| CopyRow::new(directory, backup)).collect() };

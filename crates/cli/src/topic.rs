@@ -1,11 +1,11 @@
-//! `highwater topic create|list|describe|alter|delete`: manages topics.
+//! `highwater topic create|list|describe|alter|delete|restore`: manages topics.
 
 pub(crate) mod report;
 
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use highwater_client::{Admin, NewTopic, TopicChange, TopicDescription};
+use highwater_client::{Admin, NewTopic, RestoreTopic, TopicChange, TopicDescription};
 use highwater_service::topics::{Setting, Unit};
 use highwater_types::TopicName;
 use serde_json::json;
@@ -17,6 +17,8 @@ use crate::console::remark;
 use crate::error::{About as _, CliError};
 use crate::key_value::KeyValue;
 use crate::output::{OutputArgs, OutputForm, print_line};
+use crate::restore::report::{DeletedRow, Restored};
+use crate::text::count;
 
 /// How long to wait after a change until the leaders report all replicas as in sync.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(3);
@@ -29,7 +31,13 @@ pub(crate) enum TopicVerb {
     Create(CreateArgs),
     /// List all topics
     #[command(visible_alias = "ls")]
-    List(OutputArgs),
+    List {
+        /// List the deleted topics that can be restored instead
+        #[arg(long)]
+        deleted: bool,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
     /// Show the partitions and the settings of a topic
     ///
     /// Each partition has its leader, its replicas with their lag, its offsets and its size.
@@ -48,12 +56,33 @@ pub(crate) enum TopicVerb {
     Delete {
         /// The topic
         topic: TopicName,
-        /// Confirm the deletion, which cannot be undone
+        /// Confirm the deletion, which cannot be undone without tiered storage
         #[arg(short, long)]
         yes: bool,
         #[command(flatten)]
         output: OutputArgs,
     },
+    /// Bring back a deleted topic with tiered storage
+    Restore(RestoreArgs),
+}
+
+/// Arguments of `topic restore`.
+#[derive(Debug, Args)]
+pub(crate) struct RestoreArgs {
+    /// The deleted topic; see 'highwater topic list --deleted'
+    #[arg(value_name = "NAME")]
+    deleted: TopicName,
+    /// Its id, if several had this name [default: the last deleted one]
+    #[arg(long)]
+    id: Option<String>,
+    /// Another name for the restored topic
+    #[arg(long = "as", value_name = "NAME")]
+    new_name: Option<TopicName>,
+    /// Let a partition whose manifest is damaged come back empty
+    #[arg(long)]
+    skip_damaged: bool,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 /// Arguments of `topic create`.
@@ -100,13 +129,17 @@ pub(crate) struct AlterArgs {
 /// Runs a subcommand of `highwater topic`.
 pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<TopicVerb>) -> Result<(), CliError> {
     if let TopicVerb::Delete { topic, yes: false, .. } = verb {
-        let effect = format!("deletes topic {topic} with all its records and cannot be undone");
+        let effect = format!("deletes topic {topic} with all its records and cannot be undone without tiered storage");
         return Err(CliError::NeedsYes(effect));
     }
     let admin = connect.admin().await?;
     match verb {
         TopicVerb::Create(args) => create(&admin, args).await,
-        TopicVerb::List(output) => {
+        TopicVerb::Restore(args) => restore(&admin, args).await,
+        TopicVerb::List { deleted: true, output } => {
+            output.print(&admin.list_deleted_topics().await?.into_iter().map(DeletedRow::new).collect::<Vec<_>>())
+        }
+        TopicVerb::List { deleted: false, output } => {
             output.print(&admin.list_topics().await?.iter().map(TopicRow::new).collect::<Vec<_>>())
         }
         TopicVerb::Describe { topic, output } => {
@@ -132,6 +165,15 @@ async fn create(admin: &Admin, args: CreateArgs) -> Result<(), CliError> {
         OutputForm::Table => print_line(created(&found.topic)),
         OutputForm::Json => args.output.print(&Description::new(found)),
     }
+}
+
+async fn restore(admin: &Admin, args: RestoreArgs) -> Result<(), CliError> {
+    let name = args.new_name.as_ref().unwrap_or(&args.deleted);
+    let options = RestoreTopic { id: args.id, new_name: Some(name.to_string()), skip_damaged: args.skip_damaged };
+    let (restored, mut report) = (admin.restore_topic(args.deleted.as_str(), options).await?, Restored::default());
+    report.add(name.as_str(), restored.partitions);
+    report.notes.push(format!("restored {name} with {}", count(restored.replicas, "replica")));
+    args.output.print(&report)
 }
 
 async fn alter(admin: &Admin, args: AlterArgs) -> Result<(), CliError> {

@@ -9,6 +9,7 @@ mod groups;
 mod model;
 mod queues;
 mod quotas;
+mod restore;
 mod routing;
 mod tokens;
 mod transactions;
@@ -28,7 +29,7 @@ use crate::wire::{FromWire, Required};
 // `lib.rs` lists the names that programs see.
 pub use {cluster::*, groups::*, model::*, queues::*, quotas::Quota, tokens::Token, transactions::*, users::User};
 
-pub use self::{access_keys::*, routing::*, webhooks::*};
+pub use self::{access_keys::*, restore::*, routing::*, webhooks::*};
 
 /// Manages topics, offsets, consumer groups, queue groups and the cluster. Created by [`Client::admin`]; cheap to
 /// clone.
@@ -106,7 +107,7 @@ impl Admin {
         }
     }
 
-    /// Deletes a topic with all its records. This cannot be undone.
+    /// Deletes a topic with all its records. Only with tiered storage can [`Admin::restore_topic`] undo this.
     ///
     /// # Errors
     /// Fails if the topic does not exist, or if the request fails.

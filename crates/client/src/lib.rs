@@ -70,13 +70,14 @@ pub use admin::{
     GroupState, LocateBy, LocatedMessage, MessageState, MessageStatus, MovedDead, NewTopic, Node, NodeState, NodeUsage,
     OnExpiry, Partition, PartitionOffset, PausedBy, PeekQueue, PeekedMessage, PlannedMove, Problem, QueueAttempt,
     QueueBackoff, QueueBreaker, QueueDescription, QueueListing, QueueOrder, QueuePartition, QueuePause, QueueSettings,
-    QueueStart, Quota, RefusedOffset, ReplicaRole, ReplicaStatus, SeekChange, SeekGroup, SeekTo, Severity, Token,
-    Topic, TopicChange, TopicDescription, TransactionDescription, TransactionPartition, User,
+    QueueStart, Quota, RefusedOffset, RemotePart, ReplicaRole, ReplicaStatus, SeekChange, SeekGroup, SeekTo, Severity,
+    Token, Topic, TopicChange, TopicDescription, TransactionDescription, TransactionPartition, User,
 };
 pub use admin::{
     AmqpConnection, AmqpConnections, AmqpConsumer, Binding, Exchange, ImportedDefinitions, NamedQueue,
     NamedQueueCounts, Route, SkippedDefinition, VirtualHost,
 };
+pub use admin::{DeletedTopic, RestoreTopic, RestoredPartition, RestoredTopic};
 pub use admin::{NewWebhook, RotatedSecret, SavedWebhook, Webhook, WebhookCall, WebhookDescription, WebhookQueue};
 pub use broadcast::{Broadcast, BroadcastBuilder};
 pub use client::{Client, ClientBuilder, ConnectError};

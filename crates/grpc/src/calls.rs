@@ -126,6 +126,8 @@ calls! {
     "/highwater.v1.QueueService/DescribeMessage" => describe_message,
     "/highwater.v1.AdminService/CreateTopic" => create_topic,
     "/highwater.v1.AdminService/DeleteTopic" => delete_topic,
+    "/highwater.v1.AdminService/RestoreTopic" => restore_topic,
+    "/highwater.v1.AdminService/ListDeletedTopics" => list_deleted_topics,
     "/highwater.v1.AdminService/AlterTopic" => alter_topic,
     "/highwater.v1.AdminService/ListTopics" => list_topics,
     "/highwater.v1.AdminService/DescribeTopic" => describe_topic,

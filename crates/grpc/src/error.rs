@@ -51,7 +51,7 @@ fn grpc_code(code: ErrorCode) -> Code {
         | ErrorCode::TransactionEnding
         | ErrorCode::MessageBusy
         | ErrorCode::MessageLeased => Code::Aborted,
-        ErrorCode::LeaderUnavailable | ErrorCode::ShuttingDown => Code::Unavailable,
+        ErrorCode::LeaderUnavailable | ErrorCode::ShuttingDown | ErrorCode::BucketUnavailable => Code::Unavailable,
         ErrorCode::DiskFull | ErrorCode::Overloaded | ErrorCode::GroupLimit => Code::ResourceExhausted,
         ErrorCode::OutcomeUnknown => Code::Unknown,
         ErrorCode::Unsupported => Code::Unimplemented,

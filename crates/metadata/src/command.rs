@@ -220,6 +220,15 @@ pub enum Command {
     Topology(Request),
     /// Creates, changes or deletes an SQS queue.
     Sqs(SqsCommand),
+    /// Restores a deleted topic, or gives it up.
+    Remains {
+        /// The deleted topic.
+        topic: TopicId,
+        /// What becomes of it.
+        command: crate::RemainsCommand,
+    },
+    /// Reports which bucket a node has.
+    NoteBucket(crate::BucketFound),
     /// Changes some settings of a group, and leaves the others.
     ConfigureGroup {
         /// The group, which need not exist.
@@ -270,6 +279,8 @@ oneof! {
         Sqs(command) = 50,
         CreateAccessKey(key) = 55,
         RemoveAccessKey { name = 1 } = 56,
+        Remains { topic = 1, command = 2 } = 60,
+        NoteBucket(found) = 65,
     }
 }
 
@@ -345,11 +356,21 @@ pub struct Policy {
     pub replicas_default: u32,
     /// The most replicas of one node.
     pub replicas_per_node_max: usize,
+    /// Whether the node has a bucket.
+    pub has_bucket: bool,
+    /// Whether a new topic uses tiered storage unless it says otherwise.
+    pub tiers_new_topics: bool,
 }
 
 impl Default for Policy {
     fn default() -> Self {
-        Self { partitions_default: 1, replicas_default: 3, replicas_per_node_max: 2_000 }
+        Self {
+            partitions_default: 1,
+            replicas_default: 3,
+            replicas_per_node_max: 2_000,
+            has_bucket: false,
+            tiers_new_topics: false,
+        }
     }
 }
 
@@ -406,6 +427,7 @@ impl Command {
                 | Self::CreateTopicOn(_)
                 | Self::AlterTopicOn(_)
                 | Self::DeleteTopic { .. }
+                | Self::Remains { command: crate::RemainsCommand::Restore { .. }, .. }
                 | Self::FormCluster { .. }
                 | Self::SetUser { mode: SetUserMode::Create | SetUserMode::CreateOrdinary, .. }
                 | Self::RemoveUser { .. }

@@ -12,7 +12,9 @@ mod manual;
 mod moves;
 mod nodes;
 mod quotas;
+mod restore;
 mod sqs;
+mod tiering;
 mod tokens;
 mod topics;
 mod topology;
@@ -21,6 +23,7 @@ mod webhooks;
 
 use highwater_types::{FeatureLevel, ProducerId};
 
+pub use self::nodes::removal;
 use crate::command::{Command, CommandError, Context, Decision, Reply};
 use crate::image::MetadataImage;
 use crate::record::MetadataRecord;
@@ -35,6 +38,10 @@ pub fn decide(image: &MetadataImage, command: &Command, context: &Context) -> Re
         (Command::FormCluster { .. }, None) | (_, Some(_)) => {}
         (_, None) => return Err(CommandError::NotFormed),
     }
+    carry_out(image, command, context).map(|decision| restore::with_remains(image, decision, context))
+}
+
+fn carry_out(image: &MetadataImage, command: &Command, context: &Context) -> Result<Decision, CommandError> {
     match command {
         Command::FormCluster { cluster, nodes, feature_level } => {
             let mut records = vec![MetadataRecord::ClusterFormed { cluster: *cluster }];
@@ -42,7 +49,7 @@ pub fn decide(image: &MetadataImage, command: &Command, context: &Context) -> Re
                 records.push(MetadataRecord::FeatureLevelRaised { level: *feature_level });
             }
             records.extend(nodes.iter().map(|node| MetadataRecord::NodeRegistered(node.at_level(*feature_level))));
-            done(records)
+            restore::form(image, records, context)
         }
         Command::RegisterNode(node) => nodes::register(image, node),
         Command::JoinNode(command) => nodes::join(image, command),
@@ -83,6 +90,8 @@ pub fn decide(image: &MetadataImage, command: &Command, context: &Context) -> Re
         Command::AlterQuota { entity, changes } => quotas::alter(image, entity, changes, context),
         Command::ConfigureGroup { group, change } => groups::configure(image, group, change, context),
         Command::Topology(request) => topology::decide(image, request, context),
+        Command::NoteBucket(found) => tiering::note_bucket(image, *found, context),
+        Command::Remains { topic, command } => restore::decide(image, *topic, command, context),
         Command::Sqs(command) => sqs::decide(image, command, context),
         Command::AllocateProducerIds { count } => allocate_producer_ids(image, *count),
     }

@@ -13,6 +13,7 @@
 
 mod creations;
 mod holdings;
+mod restore;
 mod snapshot;
 mod sqs;
 
@@ -51,6 +52,7 @@ pub struct MetadataImage {
     removed: Arc<BTreeMap<NodeId, NodeUuid>>,
     topics: RedBlackTreeMapSync<TopicName, Arc<Topic>>,
     by_id: RedBlackTreeMapSync<TopicId, Arc<Topic>>,
+    remains: RedBlackTreeMapSync<TopicId, crate::Remains>,
     holdings: Holdings,
     creations: Creations,
     producer_id_next: ProducerId,
@@ -60,6 +62,7 @@ pub struct MetadataImage {
     /// Follows from the users. Every new connection asks for it.
     has_admin: bool,
     node_secret: Bytes,
+    shared_bucket: Option<Arc<crate::SharedBucket>>,
     rules: Arc<BTreeSet<AccessRule>>,
     tokens: Arc<BTreeMap<Bytes, Token>>,
     webhooks: Arc<BTreeMap<String, Webhook>>,
@@ -164,6 +167,12 @@ impl MetadataImage {
     #[must_use]
     pub fn node_secret(&self) -> &Bytes {
         &self.node_secret
+    }
+
+    /// Returns the bucket of the cluster, once a node has reported one.
+    #[must_use]
+    pub fn shared_bucket(&self) -> Option<&crate::SharedBucket> {
+        self.shared_bucket.as_deref()
     }
 
     /// Returns the rules about permissions, sorted by user.
@@ -295,6 +304,8 @@ impl MetadataImage {
             MetadataRecord::NodeRegistered(node) => self.register(node),
             MetadataRecord::TopicCreated(topic) => self.insert(Arc::new(topic.clone())),
             MetadataRecord::TopicDeleted { topic } => self.remove(*topic),
+            MetadataRecord::RemainsSet(remains) => self.remains.insert_mut(remains.topic.id, remains.clone()),
+            MetadataRecord::RemainsForgotten { topic } => drop(self.remains.remove_mut(topic)),
             MetadataRecord::TopicConfigured { topic, settings } => {
                 self.change(*topic, |topic| topic.settings = settings.clone());
             }
@@ -332,6 +343,7 @@ impl MetadataImage {
                 self.has_admin |= user.is_admin;
             }
             MetadataRecord::UserRemoved { name } => drop(Arc::make_mut(&mut self.users).remove(name)),
+            MetadataRecord::BucketSet(bucket) => self.shared_bucket = Some(Arc::new(bucket.clone())),
             MetadataRecord::NodeSecretSet { secret } => self.node_secret = secret.clone(),
             MetadataRecord::RuleAdded(rule) => drop(Arc::make_mut(&mut self.rules).insert(rule.clone())),
             MetadataRecord::RuleRemoved(rule) => drop(Arc::make_mut(&mut self.rules).remove(rule)),

@@ -27,7 +27,9 @@ pub mod queue_names;
 pub mod quota;
 mod racks;
 pub mod record;
+mod restore;
 pub mod settings;
+mod shared_bucket;
 pub mod sqs;
 pub mod token;
 pub mod topic;
@@ -50,9 +52,12 @@ pub use placement::PlacementError;
 pub use plan::{Leading, PlanLimits, better_leader, metadata_voters, next_steps};
 pub use quota::{Quota, QuotaChange};
 pub use record::{DecodeError, MetadataRecord};
+pub use restore::{Origin, Remains, RemainsCommand};
 pub use settings::{
-    CompactionPolicy, QueueRetention, Setting, SettingError, SettingValue, TimestampRules, TimestampType, TopicSettings,
+    CompactionPolicy, QueueRetention, Setting, SettingError, SettingValue, Tiering, TimestampRules, TimestampType,
+    TopicSettings,
 };
+pub use shared_bucket::{BucketFound, SharedBucket};
 pub use sqs::{MoveProgress, MoveStatus, MoveTask, Redrive, SQS_GROUP, SqsCommand, SqsQueue};
 pub use token::Token;
 pub use topic::{GROUPS_TOPIC, Topic, is_internal};

@@ -168,6 +168,15 @@ pub enum MetadataRecord {
     },
     /// A move task has moved more messages.
     SqsMoveAdvanced(MoveProgress),
+    /// A deleted topic may have objects in the bucket.
+    RemainsSet(crate::Remains),
+    /// The objects of a deleted topic are removed, or belong to a restored one.
+    RemainsForgotten {
+        /// The deleted topic.
+        topic: TopicId,
+    },
+    /// The cluster has this bucket.
+    BucketSet(crate::SharedBucket),
     /// A group has exactly these settings of its own.
     GroupConfigured {
         /// The group.
@@ -221,6 +230,9 @@ oneof! {
         SqsMoveAdvanced(progress) = 42,
         AccessKeySet(key) = 45,
         AccessKeyRemoved { id = 1 } = 46,
+        RemainsSet(remains) = 50,
+        RemainsForgotten { topic = 1 } = 51,
+        BucketSet(bucket) = 55,
     }
 }
 
@@ -268,9 +280,10 @@ impl fmt::Display for MetadataRecord {
         match self {
             Self::ClusterFormed { cluster } => write!(f, "cluster-formed cluster={cluster}"),
             Self::NodeRegistered(registration) => write_registration(f, registration),
-            Self::TopicCreated(Topic { id, name, created_at, replicas, partitions, settings }) => {
+            Self::TopicCreated(Topic { id, name, created_at, replicas, partitions, settings, origin }) => {
                 write!(f, "topic-created topic={id} name={name} created_at={created_at} replicas={replicas}")?;
                 write_assignments(f, partitions)?;
+                origin.iter().try_for_each(|origin| write!(f, " restored_from={}", origin.home))?;
                 write_settings(f, settings)
             }
             Self::TopicDeleted { topic } => write!(f, "topic-deleted topic={topic}"),
@@ -309,6 +322,9 @@ impl fmt::Display for MetadataRecord {
                 write_given(f, "roles", &user.roles.join(","))
             }
             Self::UserRemoved { name } => write!(f, "user-removed name={name}"),
+            Self::BucketSet(bucket) => write!(f, "bucket-set id={} nodes={}", bucket.id, bucket.found_by.len()),
+            Self::RemainsSet(it) => write!(f, "remains-set topic={} is_expired={}", it.topic.id, it.is_expired),
+            Self::RemainsForgotten { topic } => write!(f, "remains-forgotten topic={topic}"),
             Self::NodeSecretSet { .. } => write!(f, "node-secret-set"),
             Self::RuleAdded(rule) => write!(f, "rule-added {rule}"),
             Self::RuleRemoved(rule) => write!(f, "rule-removed {rule}"),

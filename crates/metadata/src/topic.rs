@@ -1,8 +1,11 @@
 //! The metadata of a topic.
 
+use std::sync::Arc;
+
 use highwater_types::{FeatureLevel, PartitionId, Timestamp, TopicId, TopicName, message};
 
 use crate::assignment::{Assignment, count};
+use crate::restore::Origin;
 use crate::settings::{Setting, SettingValue, TopicSettings, majority};
 
 /// The topic whose partitions are the coordinators of stream groups. It holds no records.
@@ -47,15 +50,23 @@ pub struct Topic {
     pub partitions: Vec<Assignment>,
     /// The settings that it overrides.
     pub settings: TopicSettings,
+    /// Set if it was restored from the bucket.
+    pub origin: Option<Arc<Origin>>,
 }
 
-message! { Topic { id = 1, name = 2, created_at = 3, replicas = 4, partitions = 5, settings = 6 } }
+message! { Topic { id = 1, name = 2, created_at = 3, replicas = 4, partitions = 5, settings = 6, origin = 7 } }
 
 impl Topic {
     /// Returns whether the topic is internal to the server, so that clients can neither write nor read it.
     #[must_use]
     pub fn is_internal(&self) -> bool {
         is_internal(&self.name)
+    }
+
+    /// Returns the id under which the bucket has its objects: the first one that it had.
+    #[must_use]
+    pub fn home(&self) -> TopicId {
+        self.origin.as_ref().map_or(self.id, |origin| origin.home)
     }
 
     /// Returns the effective value of a setting.

@@ -39,6 +39,7 @@ fn topic(number: u128, name: &str) -> Topic {
         replicas: 2,
         partitions: vec![assignment(&[1, 2]), assignment(&[2, 1])],
         settings,
+        origin: None,
     }
 }
 

@@ -9,7 +9,9 @@
 
 mod access_keys;
 mod formats;
+mod restore;
 mod sqs;
+mod tiering;
 mod topics_doc;
 mod topology;
 mod transcripts;

@@ -15,6 +15,7 @@ use crate::formats::{check_bytes, check_list, registration};
 #[derive(Default)]
 pub(super) struct Cluster {
     pub(super) image: MetadataImage,
+    pub(super) policy: highwater_metadata::Policy,
     pub(super) commands: Vec<Command>,
     pub(super) replies: Vec<Reply>,
     pub(super) records: Vec<MetadataRecord>,
@@ -34,8 +35,8 @@ impl Cluster {
     }
 
     pub(super) fn run(&mut self, command: Command) -> Result<(), String> {
-        let (index, (policy, levels)) =
-            (self.image.revision().map_or(LogIndex::new(1), LogIndex::next), Default::default());
+        let index = self.image.revision().map_or(LogIndex::new(1), LogIndex::next);
+        let (policy, levels) = (self.policy, Default::default());
         let topic_id = TopicId::from_bytes([index.get() as u8; 16]);
         let context = Context { now: Timestamp::from_ms(0), topic_id, seed: 0, policy, levels };
         let decision = decide(&self.image, &command, &context).map_err(|error| error.to_string())?;

@@ -70,6 +70,7 @@ pub(crate) struct Shared {
     pub(crate) controller_leadership: watch::Receiver<Leadership>,
     /// Reports of the nodes about themselves and their replicas.
     pub(crate) cluster_description: ClusterDescription,
+    pub(crate) deleted_topics: highwater_broker::restore::DeletedTopics,
     /// Provides the timestamps of records.
     pub(crate) clock: Clock,
     /// Checks incoming batches.
@@ -116,6 +117,7 @@ impl Shared {
             controller: node.controller().clone(),
             controller_leadership: node.controller_leadership(),
             cluster_description: node.cluster_description(),
+            deleted_topics: node.deleted_topics(options.clock.clone()),
             traces: Traces::of_process(options.clock.clone()),
             queue_owners: crate::topology::Owners::new(&options.clock),
             messaging: crate::messaging::Messaging::default(),

@@ -6,6 +6,7 @@ mod changes;
 pub(crate) mod cluster;
 pub(crate) mod elections;
 pub(crate) mod reassignments;
+mod restore;
 mod settings;
 
 use std::sync::Arc;

@@ -15,6 +15,8 @@ pub enum Tools {
     Nginx,
     /// Helm, kubectl, and the programs of a Kubernetes cluster.
     Kubernetes,
+    /// The S3 server `minio`.
+    Minio,
 }
 
 /// Returns the folder of the programs, and installs them below `folder` first if needed.
@@ -33,6 +35,7 @@ pub fn installed(tools: Tools, folder: &Path) -> Result<PathBuf, String> {
         Tools::Prometheus => "prometheus",
         Tools::Nginx => "nginx",
         Tools::Kubernetes => "kubernetes",
+        Tools::Minio => "minio",
     };
     let mut install = Command::new(root().join("tests/deploy/install"));
     let ran = install.arg(name).arg(folder.join("deploy")).output().map_err(|error| format!("bash: {error}"))?;

@@ -230,6 +230,7 @@ async fn topics_that_go_take_their_offsets_along() {
         replicas: 1,
         partitions: Vec::new(),
         settings: highwater_metadata::TopicSettings::default(),
+        origin: None,
     };
     let mut image = MetadataImage::default();
     let index = highwater_types::LogIndex::new;

@@ -67,6 +67,7 @@ mod tests {
             replicas: 1,
             partitions: Vec::new(),
             settings: TopicSettings::default(),
+            origin: None,
         };
         let mut image = MetadataImage::default();
         image.replay_entry(LogIndex::new(1), &[MetadataRecord::TopicCreated(topic)]);

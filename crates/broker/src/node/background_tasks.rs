@@ -64,6 +64,19 @@ impl Node {
             "compaction",
             tasks.token().clone().run_until_cancelled_owned(compaction).map(drop),
         );
+        let offload = super::offload::run(
+            self.router.clone(),
+            self.partitions.tier().cloned(),
+            failures.clone(),
+            maintenance_pause,
+        );
+        failures.spawn_vital(
+            tasks,
+            "tiered storage",
+            tasks.token().clone().run_until_cancelled_owned(offload).map(drop),
+        );
+
+        self.start_archive(clock, maintenance_pause);
         let orphans = self.transactions.clone().abort_orphans(maintenance_pause);
         failures.spawn_vital(tasks, "transactions", tasks.token().clone().run_until_cancelled_owned(orphans).map(drop));
         let heartbeats = controller.clone().send_heartbeats(self.heartbeat(clock.clone()), tasks.requested());

@@ -19,6 +19,7 @@
 //! - A replica that has voted for the first one is no fallback any more, because openraft takes a vote for a bootstrap.
 //!   If the first one were lost forever between its call for votes and its election, the group would never begin;
 //!   nothing was acknowledged in it.
+//! - A restored partition has its first members in its seed (see `restore`).
 //! - A replica that was added later bootstraps nothing: it waits for a leader, which admits it and sends it the log.
 //!
 //! A replica that lost its log is none of these: it is being rebuilt, and does not bootstrap its group (see `raft`).
@@ -80,7 +81,8 @@ pub(super) fn desired_among<'a>(
             if assignment.holds(node) {
                 let id = TopicPartition { topic: topic.id, partition };
                 let (topic, assignment) = (Arc::clone(topic), assignment.clone());
-                let bootstrap = bootstrap(image, &assignment, node);
+                let is_restored = topic.origin.as_ref().is_some_and(|origin| origin.voters(partition).is_some());
+                let bootstrap = if is_restored { Bootstrap::Wait } else { bootstrap(image, &assignment, node) };
                 desired.insert(id, DesiredPartition { id, topic, assignment, bootstrap });
             }
         }
@@ -125,7 +127,8 @@ impl DesiredPartition {
             return LogOptions { segment_bytes_max: COORDINATOR_SEGMENT_BYTES, ..LogOptions::default() };
         }
         let settings = &self.topic.settings;
-        let retention_ms = settings.retention_ms().unwrap_or(u64::MAX);
+        let retention_ms =
+            settings.tiering().map_or(settings.retention_ms(), |tiering| tiering.local_ms).unwrap_or(u64::MAX);
         let lag_ms_max = settings.compaction().map_or(u64::MAX, |policy| policy.lag_ms_max);
         LogOptions {
             segment_bytes_max: settings.segment_bytes(),

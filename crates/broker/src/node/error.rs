@@ -39,6 +39,14 @@ pub enum StartError {
         /// The reason.
         cause: Box<OpenLogError>,
     },
+    /// The log of a restored partition cannot be begun.
+    #[error("{of} cannot be restored: {cause}")]
+    Restore {
+        /// The partition.
+        of: GroupName,
+        /// The reason.
+        cause: Box<crate::restore::RestoreError>,
+    },
     /// A log is missing although this node has voted with it.
     #[error(
         "the log of {of} is missing: {} is gone, although this node has voted with it; \

@@ -41,6 +41,12 @@ pub struct NodeOptions {
     pub maintenance_pause: Duration,
     /// The operator's settings about stream groups.
     pub groups: highwater_groups::stream::Config,
+    /// The bucket for tiered storage and restores.
+    pub tier: Option<highwater_tier::Tier>,
+    /// The id of a lost bucket, whose place the one of this node may take.
+    pub replaced_bucket: Option<highwater_types::BucketId>,
+    /// The pace of the background check.
+    pub scrub: crate::scrub::ScrubOptions,
     /// The clock.
     pub clock: Clock,
 }
@@ -68,6 +74,9 @@ impl NodeOptions {
                 initial_rebalance_delay_ms: 500,
                 ..highwater_groups::stream::Config::default()
             },
+            tier: None,
+            replaced_bucket: None,
+            scrub: crate::scrub::ScrubOptions::default(),
             clock: Clock::system(),
         }
     }

@@ -21,7 +21,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::{StreamExt, stream};
 use highwater_groups::stream::Config;
-use highwater_metadata::MetadataImage;
+use highwater_metadata::{MetadataImage, Topic};
 use highwater_storage::{DataDir, Log, LogKey, LogOptions, give_back_free_memory};
 use highwater_types::{NodeId, TopicPartition};
 use tokio::sync::watch;
@@ -40,6 +40,7 @@ use crate::disk_gate::DiskGate;
 use crate::partition::{ColdReads, Partition, PartitionSpec, ProducerLimits, log_key};
 use crate::peer::Peers;
 use crate::raft::{PeerNetwork, ReplicaError};
+use crate::restore;
 use crate::router::{Open, OpenPartitions};
 use crate::runtime::{blocking, is_simulated};
 use crate::shutdown::Shutdown;
@@ -94,6 +95,7 @@ pub(super) struct PartitionsSpec {
     /// The operator's settings about stream groups.
     pub(super) groups: Config,
     pub(super) transactions: Transactions,
+    pub(super) tier: Option<highwater_tier::Tier>,
 }
 
 /// The partitions of this node, which follow the image.
@@ -112,6 +114,10 @@ pub(super) struct Partitions {
 }
 
 impl Partitions {
+    pub(super) const fn tier(&self) -> Option<&highwater_tier::Tier> {
+        self.spec.tier.as_ref()
+    }
+
     pub(super) fn new(spec: PartitionsSpec) -> Self {
         let cold_reads = ColdReads::new(COLD_READS_MAX);
         Self {
@@ -235,6 +241,8 @@ impl Partitions {
         }
         stream::iter(outdated).for_each_concurrent(CONCURRENT_MAX, |id| self.close(id)).await;
         if is_current {
+            let open = |id: &TopicPartition| Some((*id, self.spec.table.borrow().get(id)?.partition()?.clone()));
+            restore::upload_last_records(image, gone.iter().filter_map(open).collect(), &self.spec.clock).await;
             stream::iter(gone).for_each_concurrent(CONCURRENT_MAX, |id| self.close(id)).await;
             let stored: BTreeSet<LogKey> = logs.iter().copied().chain(self.spec.data.keys_with_generations()).collect();
             let obsolete = stored.difference(&desired).copied();
@@ -296,6 +304,10 @@ impl Partitions {
     async fn open(&self, desired: DesiredPartition) -> Result<(), StartError> {
         let (name, key, is_alone) = (desired.name(), desired.key(), desired.is_alone());
         replica_generation::prepare(&self.spec.data, &desired, self.spec.node).await?;
+        if let Some(origin) = &desired.topic.origin {
+            let seeded = restore::seed_replica(&self.spec.data, self.tier(), origin, key, self.spec.node).await;
+            seeded.map_err(|cause| StartError::Restore { of: name.clone(), cause: Box::new(cause) })?;
+        }
         match self.try_open(desired.clone()).await {
             Err(error) if !is_alone && self.spec.data.is_marked_damaged(key) => {
                 tracing::error!(partition = %name, error = &error as &dyn Error, "its log is damaged; using a new one");
@@ -324,7 +336,7 @@ impl Partitions {
                 self.start_task(coordinator, log, &name, id, fallback, &task);
                 open
             }),
-            false => self.open_partition(&name, id, log.clone(), first_voters).await.map(|partition| {
+            false => self.open_partition(&name, &desired.topic, id, log.clone(), first_voters).await.map(|partition| {
                 let open = Open::Partition(partition.handle());
                 self.start_task(partition, log, &name, id, fallback, &task);
                 open
@@ -345,17 +357,15 @@ impl Partitions {
     async fn open_partition(
         &self,
         name: &GroupName,
+        topic: &Topic,
         id: TopicPartition,
         log: Log,
         first_voters: Vec<NodeId>,
     ) -> Result<Partition, ReplicaError> {
-        let topic = match name {
-            GroupName::Partition { topic, .. } => topic.as_str(),
-            GroupName::Metadata => "",
-        };
+        let tier = self.tier().map(|tier| tier.with_home(Some(topic.home())));
         Partition::open(PartitionSpec {
             name: name.to_string(),
-            topic: topic.into(),
+            topic: topic.name.as_str().into(),
             key: log_key(id),
             log,
             votes: Arc::clone(self.spec.data.votes()),
@@ -363,7 +373,7 @@ impl Partitions {
             first_voters,
             clock: self.spec.clock.clone(),
             producers: ProducerLimits::default(),
-            cold_reads: self.cold_reads.clone(),
+            cold_reads: self.cold_reads.clone().with_tier(tier),
             network: self.spec.network.clone(),
         })
         .await

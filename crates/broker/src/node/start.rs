@@ -95,7 +95,7 @@ impl Node {
             node: identity.node,
             has_peers: identity.node != FOUNDER || role(local.options())? != Role::Alone,
             logs,
-            policy: options.policy,
+            policy: highwater_metadata::Policy { has_bucket: options.tier.is_some(), ..options.policy },
             clock: &options.clock,
             peers,
             network: network.clone(),
@@ -108,6 +108,8 @@ impl Node {
             return Err(error);
         }
         node.start_tasks(&options.clock, options.maintenance_pause);
+        node.watch_bucket(&options);
+        node.start_scrub(&options);
         tracing::info!(node = %identity.node, cluster = %identity.cluster, "the node is up");
         Ok(node)
     }
@@ -141,6 +143,7 @@ impl Node {
             ClusterDescription::new(router.clone(), replicas.clone(), peers.clone(), clock.clone(), tls.clone());
         let transactions = Transactions::new(router.clone(), Some(peers.clone()));
         base.requests.set_running(Running {
+            router: router.clone(),
             transactions: transactions.clone(),
             replica,
             image: image.clone(),
@@ -157,6 +160,7 @@ impl Node {
             maintenance_pause: options.maintenance_pause,
             network: network.clone(),
             groups: options.groups,
+            tier: options.tier.clone(),
             transactions: transactions.clone(),
         });
         Self {
@@ -177,6 +181,7 @@ impl Node {
             replicas,
             reassignment,
             failures: base.failures.clone(),
+            scrub_counts: watch::Sender::default(),
             tasks: Shutdown::new(),
             is_ready: watch::Sender::new(false),
             grace: options.shutdown_grace,

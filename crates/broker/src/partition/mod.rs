@@ -21,13 +21,18 @@ mod handle;
 mod idempotency_keys;
 mod in_flight;
 mod locks;
+mod offload;
 mod open_since;
+mod own_entries;
 mod pending;
 pub mod producers;
 mod read;
 mod records;
+mod remote;
+pub(crate) mod restored;
 mod retention;
 mod retries;
+pub(crate) mod salvage;
 mod shift;
 mod space;
 mod start;
@@ -54,18 +59,21 @@ use tokio_util::sync::CancellationToken;
 use self::compaction::SharedProgress;
 use self::counts::SharedRecount;
 pub use self::decode_batches::decode_batches;
-use self::deletions::{DeletedBelow, Deleter};
+use self::deletions::DeletedBelow;
 pub use self::error::{AppendError, DeleteError, ReadError};
 use self::future_timestamps::FutureTimestampLimit;
 pub use self::handle::PartitionHandle;
 use self::handle::PartitionParts;
 pub use self::idempotency_keys::IdempotencyKey;
 pub use self::locks::{LockError, LockLimits, Locked};
+pub(crate) use self::offload::{Offload, OffloadError, Progress, UPLOADS_BYTES_MAX};
 use self::open_since::OpenSince;
+use self::own_entries::OwnEntries;
 pub use self::producers::{ProducerLimits, ProducerSummary, SequenceError};
 pub(crate) use self::read::Reader;
 pub use self::read::{ColdReads, Position, ReadFrom, ReadResult, ResolvedOffset};
 pub use self::records::RecordsError;
+pub use self::remote::RemotePart;
 pub(crate) use self::space::{Space, Writes};
 pub use self::start::Start;
 use self::state::{PartitionState, SharedProducers};
@@ -116,8 +124,7 @@ pub struct Partition {
     clock: Clock,
     /// The offset up to which a warning about records that are older than the retention was already logged.
     warned_below: AtomicU64,
-    /// True while queue groups keep segments that are older than the retention.
-    is_held_back: AtomicBool,
+
     stop: CancellationToken,
     writer: JoinHandle<()>,
     queues: JoinHandle<()>,
@@ -140,6 +147,7 @@ impl Partition {
         let open_since = OpenSince::new(clock.clone());
         let state = state.named(&name).timed(open_since.clone());
         let (keys, transactions, gaps) = (state.keys(), state.transactions(), state.gaps());
+        let catalog = state.catalog();
         let replica = Replica::open(ReplicaSpec {
             group: name,
             key,
@@ -159,13 +167,14 @@ impl Partition {
             committed: replica.committed(),
             deleted_below,
             transactions,
+            catalog,
             leadership: replica.leadership(),
             cold: cold_reads,
             stop: stop.clone(),
         };
         let (writer, queue) =
             Writer::new(&reader, clock.clone(), producers.clone(), keys, space.clone(), disk_gate.clone());
-        let deleter = Deleter::new(space.clone());
+        let own_entries = OwnEntries::new(space.clone());
         let (asked, questions) = mpsc::channel(REQUESTS_WAITING_MAX);
         let activity = Activity::new(clock.clone());
         let queue_task =
@@ -178,19 +187,20 @@ impl Partition {
             clock: clock.clone(),
             queues,
             producers,
-            deleter,
+            own_entries,
             disk_gate,
             future_limit,
             gaps,
             compaction: SharedProgress::default(),
             recount: SharedRecount::default(),
+            is_held_back: AtomicBool::new(false),
             open_since,
         }));
         let task_ended = CancellationToken::new();
         let writer = spawn_watched(&task_ended, writer.run());
         let queues = spawn_watched(&task_ended, queue_task.run(stop.clone().cancelled_owned()));
-        let (warned_below, is_held_back) = (AtomicU64::new(0), AtomicBool::new(false));
-        Ok(Self { handle, replica, clock, warned_below, is_held_back, stop, writer, queues, task_ended })
+
+        Ok(Self { handle, replica, clock, warned_below: AtomicU64::new(0), stop, writer, queues, task_ended })
     }
 
     /// Returns a handle for fronts.

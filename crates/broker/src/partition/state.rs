@@ -21,7 +21,7 @@
 //!
 //! With idempotency keys, the version 4 and their table precede any of these three forms. With transactions, the
 //! version 5, the length of their table in 4 bytes and the table precede all that. With gaps, the version 6 and their list
-//! come first.
+//! come before that, and with a catalog the version 7, its length in 4 bytes and the catalog come first.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -29,6 +29,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use highwater_groups::queue::{QueuesImage, record};
 use highwater_groups::transaction::Transaction;
 use highwater_storage::{Entry, EntryKind};
+use highwater_tier::Catalog;
 use highwater_types::OffsetRange;
 use highwater_types::batch::{BatchHeader, Marker};
 use highwater_types::{Offset, wire};
@@ -38,6 +39,7 @@ use super::gaps::{Gaps, SharedGaps};
 use super::idempotency_keys::{IdempotencyKeys, KeyEntry};
 use super::open_since::OpenSince;
 use super::producers::{ProducerLimits, Producers, codec};
+use super::remote::SharedCatalog;
 use super::transactions::{self, SharedTransactions, Transactions};
 use crate::decisions::SharedImage;
 use crate::queues::SharedQueues;
@@ -74,6 +76,8 @@ const VERSION_WITH_TRANSACTIONS: u8 = 5;
 
 /// The version of a state that includes gaps.
 const VERSION_WITH_GAPS: u8 = 6;
+/// The version of a state that includes a catalog.
+const VERSION_WITH_CATALOG: u8 = 7;
 
 /// A partition as a [`GroupState`].
 #[derive(Debug)]
@@ -84,6 +88,7 @@ pub(super) struct PartitionState {
     keys: SharedKeys,
     transactions: SharedTransactions,
     gaps: SharedGaps,
+    catalog: SharedCatalog,
     /// `None` where the state is only decoded.
     open_since: Option<OpenSince>,
     /// The partition's name in log messages.
@@ -105,6 +110,7 @@ impl PartitionState {
             keys: SharedKeys::default(),
             transactions: SharedTransactions::default(),
             gaps: SharedGaps::default(),
+            catalog: SharedCatalog::default(),
             open_since: None,
             name: String::new(),
             limits,
@@ -123,6 +129,10 @@ impl PartitionState {
         self.gaps.clone()
     }
 
+    pub(super) fn catalog(&self) -> SharedCatalog {
+        self.catalog.clone()
+    }
+
     pub(super) fn named(self, name: &str) -> Self {
         Self { name: name.to_owned(), ..self }
     }
@@ -139,13 +149,11 @@ impl PartitionState {
         }
     }
 
-    /// Splits off the transactions.
-    fn split_transactions(bytes: &[u8]) -> Option<(Transactions, &[u8])> {
-        let Some(rest) = bytes.strip_prefix(&[VERSION_WITH_TRANSACTIONS]) else {
-            return Some((Transactions::default(), bytes));
-        };
+    /// Splits off a table that follows its version and its length.
+    fn split_table<T: wire::Value + Default>(bytes: &[u8], version: u8, format: u8) -> Option<(T, &[u8])> {
+        let Some(rest) = bytes.strip_prefix(&[version]) else { return Some((T::default(), bytes)) };
         let (table, rest) = split_counted(rest)?;
-        Some((wire::decode(transactions::FORMAT, table).ok()?, rest))
+        Some((wire::decode(format, table).ok()?, rest))
     }
 
     /// Splits off the idempotency keys.
@@ -184,12 +192,17 @@ impl PartitionState {
         }
         let queues = queues.to_bytes();
         let mut out = BytesMut::with_capacity(5 + producers.len() + queues.len());
-        out.put_u8(VERSION_WITH_QUEUES);
-        out.put_u32_le(u32::try_from(producers.len()).unwrap_or(u32::MAX));
-        out.put_slice(&producers);
+        put_counted(&mut out, VERSION_WITH_QUEUES, &producers);
         out.put_slice(&queues);
         out.freeze()
     }
+}
+
+/// Appends a part after its version and its length.
+fn put_counted(out: &mut BytesMut, version: u8, part: &[u8]) {
+    out.put_u8(version);
+    out.put_u32_le(u32::try_from(part.len()).unwrap_or(u32::MAX));
+    out.put_slice(part);
 }
 
 /// Splits off a part that follows its length.
@@ -211,7 +224,7 @@ impl GroupState for PartitionState {
                 if header.is_gap() {
                     let gap = OffsetRange::new(entry.base_offset, entry.next_offset());
                     tracing::warn!(partition = self.name, missing_from = %gap.start, continues_at = %gap.end,
-                        "acknowledged records may be missing: too many replicas lost power before their sync");
+                        "acknowledged records may be missing after a power loss, a recovery or a restore");
                     self.gaps.lock().add(gap);
                 } else if header.is_control {
                     let unknown = || fails("unknown format of a marker; upgrade highwater".to_owned());
@@ -239,6 +252,11 @@ impl GroupState for PartitionState {
                 let unknown = || fails("unknown format of a deletion entry; upgrade highwater".to_owned());
                 self.deleted_below.advance(deletions::decode(&entry.payload).ok_or_else(unknown)?);
             }
+            EntryKind::Catalog => {
+                let change =
+                    wire::decode(highwater_tier::FORMAT, &entry.payload).map_err(|error| fails(error.to_string()))?;
+                Arc::make_mut(&mut self.catalog.lock()).apply(change);
+            }
             other => return Err(fails(format!("a partition has no {other:?} entries"))),
         }
         Ok(())
@@ -247,14 +265,15 @@ impl GroupState for PartitionState {
     fn encode(&self) -> Bytes {
         let (deleted_below, rest) = (self.deleted_below.get(), self.encode_rest());
         let (keys, mut out) = (self.keys.lock(), BytesMut::new());
+        if let Some(catalog) = Some(self.catalog.lock()).filter(|catalog| catalog.revision > 0) {
+            put_counted(&mut out, VERSION_WITH_CATALOG, &wire::encode(highwater_tier::FORMAT, &*catalog));
+        }
         if let Some(gaps) = Some(self.gaps.lock()).filter(|gaps| !gaps.all().is_empty()) {
             out.put_u8(VERSION_WITH_GAPS);
             gaps.encode(&mut out);
         }
         if let Some(table) = self.transactions.lock().to_bytes() {
-            out.put_u8(VERSION_WITH_TRANSACTIONS);
-            out.put_u32_le(u32::try_from(table.len()).unwrap_or(u32::MAX));
-            out.put_slice(&table);
+            put_counted(&mut out, VERSION_WITH_TRANSACTIONS, &table);
         }
         if !keys.is_empty() {
             out.put_u8(VERSION_WITH_KEYS);
@@ -274,8 +293,12 @@ impl GroupState for PartitionState {
     fn restore(&mut self, bytes: &[u8]) -> Result<(), RestoreError> {
         let fails = |reason: String| RestoreError { reason };
         let ends_early = || fails("the state of the partition is truncated".to_owned());
+        let (catalog, bytes) =
+            Self::split_table::<Catalog>(bytes, VERSION_WITH_CATALOG, highwater_tier::FORMAT).ok_or_else(ends_early)?;
         let (gaps, bytes) = Self::split_gaps(bytes).ok_or_else(ends_early)?;
-        let (transactions, bytes) = Self::split_transactions(bytes).ok_or_else(ends_early)?;
+        let (transactions, bytes) =
+            Self::split_table::<Transactions>(bytes, VERSION_WITH_TRANSACTIONS, transactions::FORMAT)
+                .ok_or_else(ends_early)?;
         let (keys, bytes) = Self::split_keys(bytes).ok_or_else(ends_early)?;
         let (deleted_below, bytes) = Self::split_deletions(bytes).ok_or_else(ends_early)?;
         let (producers, queues) = Self::parts(bytes).ok_or_else(ends_early)?;
@@ -288,6 +311,7 @@ impl GroupState for PartitionState {
         *self.queues.lock() = queues;
         *self.keys.lock() = keys;
         *self.gaps.lock() = gaps;
+        *self.catalog.lock() = Arc::new(catalog);
         self.open_since.iter().for_each(|since| since.restore(transactions.open().keys().copied()));
         *self.transactions.lock() = transactions;
         // The restored offset is never behind the one applied so far.

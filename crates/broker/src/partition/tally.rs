@@ -91,6 +91,11 @@ impl Tally {
         holes
     }
 
+    /// Returns the tally of a partition that is cut off at a stable offset.
+    pub(super) fn below(&self, end: Offset) -> Self {
+        Self { ended: self.ended.within(OffsetRange::new(Offset::ZERO, end)), ..Self::default() }
+    }
+
     pub(super) const fn empty_from(&self) -> Option<Offset> {
         self.empty_from
     }

@@ -136,6 +136,11 @@ impl Transactions {
         self.forgotten_below
     }
 
+    /// Returns the table of a partition that is cut off at a stable offset.
+    pub(super) fn below(self, end: Offset) -> Self {
+        Self { open: BTreeMap::new(), tally: self.tally.below(end), ..self }
+    }
+
     /// Encodes the table; `None` if the partition never had a transaction.
     pub(super) fn to_bytes(&self) -> Option<Bytes> {
         self.is_used().then(|| wire::encode(FORMAT, self))

@@ -182,6 +182,7 @@ fn kind_name(kind: EntryKind) -> &'static str {
         EntryKind::Metadata => "metadata",
         EntryKind::GroupDelta => "queue",
         EntryKind::Groups => "groups",
+        EntryKind::Catalog => "catalog",
         EntryKind::RecordsDeleted => "records deleted",
         EntryKind::TransactionBegun => "transaction begun",
         EntryKind::IdempotencyKey => "idempotency key",

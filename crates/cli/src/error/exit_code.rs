@@ -3,6 +3,8 @@
 use std::io::ErrorKind;
 
 use highwater_broker::backup::BackupError;
+use highwater_broker::recover::RecoverError;
+use highwater_broker::restore::RestoreError;
 use highwater_client::{
     ConnectError, ConsumeError, HealthError, ProduceError, ReadError, RequestError, SendError, WorkError,
 };
@@ -32,6 +34,10 @@ impl CliError {
             Self::Produce { cause, .. } => cause.exit_code(),
             Self::Interrupted => INTERRUPTED,
             Self::Usage(_) | Self::TopicName(_) | Self::NeedsYes(_) | Self::Config(_) => WRONG_USAGE,
+            Self::Recover(RecoverError::Surveys(_)) => WRONG_USAGE,
+            Self::Recover(RecoverError::Open(OpenError::NotThere(_))) => NOT_FOUND,
+            Self::Restore(RestoreError::NotEmpty(_) | RestoreError::TooManyReplicas(_)) => WRONG_USAGE,
+            Self::Restore(RestoreError::NoCluster(_)) => NOT_FOUND,
             Self::File(FileError::Io { source, .. })
             | Self::Backup(BackupError::Open(OpenError::File(FileError::Io { source, .. })))
                 if source.kind() == ErrorKind::NotFound =>

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use highwater_client::{
-    ConfigValue, Gap, NodeId, Offset, OpenTransaction, Partition, PartitionId, ReplicaRole, ReplicaStatus, Topic,
-    TopicDescription,
+    ConfigValue, Gap, NodeId, Offset, OpenTransaction, Partition, PartitionId, RemotePart, ReplicaRole, ReplicaStatus,
+    Topic, TopicDescription,
 };
 use highwater_types::{OffsetRange, open_transaction};
 
@@ -82,6 +82,16 @@ row! {
         gaps: Vec<GapRow> = partition.gaps.iter().map(GapRow::new).collect(),
         records: Option<u64> = partition.records,
         open_transaction: Option<TransactionRow> = partition.open_transaction.clone().map(TransactionRow::new),
+        remote: Option<RemoteRow> = partition.remote.map(RemoteRow::new),
+    }
+}
+
+row! {
+    struct RemoteRow(remote: RemotePart) {
+        uploaded_end: u64 = remote.uploaded_end.get(),
+        local_start: u64 = remote.local_start.get(),
+        size_bytes: u64 = remote.size_bytes,
+        waiting_records: u64 = remote.waiting_records,
     }
 }
 
@@ -95,6 +105,17 @@ row! {
 }
 
 impl Description {
+    /// Returns the table of the parts in the bucket; empty without tiered storage.
+    fn remote_table(&self, page: Page) -> String {
+        let row = |row: &PartitionRow| {
+            let part = row.remote.as_ref()?;
+            Some((row.partition, part.local_start, part.uploaded_end, size(part.size_bytes), part.waiting_records))
+        };
+        let rows: Vec<_> = self.partitions.iter().filter_map(row).collect();
+        let table = Table::new(["PARTITION", "LOCAL START", "UPLOADED END", "SIZE IN BUCKET", "RECORDS TO UPLOAD"]);
+        if rows.is_empty() { String::new() } else { table.rows(rows).render(page) + "\n" }
+    }
+
     /// Returns a line for each transaction at which readers wait.
     fn transaction_remarks(&self) -> String {
         let held = self.partitions.iter().filter_map(|row| {
@@ -170,7 +191,7 @@ impl Report for Description {
             }
             for GapRow { missing_from, continues_at } in &row.gaps {
                 remarks.push_str(&format!(
-                    "partition {} lost power: acknowledged records from offset {missing_from} on may be missing; it \
+                    "partition {} has a gap: acknowledged records from offset {missing_from} on may be missing; it \
                      continues at {continues_at}\n",
                     row.partition
                 ));
@@ -204,7 +225,7 @@ impl Report for Description {
             false => Table::new(["SETTING", "VALUE", "FROM"]).wrap(["VALUE"]).rows(settings),
         };
         let (head, partitions, settings) = (head.render(page), partitions.render(page), settings.render(page));
-        format!("{head}\n{partitions}\n{}{settings}", page.wrap(&remarks))
+        format!("{head}\n{partitions}\n{}{}{settings}", self.remote_table(page), page.wrap(&remarks))
     }
 }
 

@@ -134,6 +134,22 @@ pub struct Partition {
     pub records: Option<u64>,
     /// The transaction at which readers wait, if one is open.
     pub open_transaction: Option<OpenTransaction>,
+    /// The part in the bucket; `None` if the topic does not use tiered storage, or no replica could be reached.
+    pub remote: Option<RemotePart>,
+}
+
+/// The part of a partition that is in the bucket. It begins at the partition's first offset.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RemotePart {
+    /// The first offset that is not uploaded.
+    pub uploaded_end: Offset,
+    /// The first offset on the leader's disk. Earlier records are read from the bucket.
+    pub local_start: Offset,
+    /// The size in the bucket, in bytes.
+    pub size_bytes: u64,
+    /// The number of committed records that are not uploaded, or an upper bound of it.
+    pub waiting_records: u64,
 }
 
 /// Offsets that a partition skipped because too many of its replicas lost power before their sync. Only topics with
@@ -228,8 +244,9 @@ wire_structs! {
     Topic => Topic { name, id, replicas, partitions }
     Partition => Partition {
         partition, leader, leader_epoch, replicas, log_start, high_watermark, size_bytes, replica_status,
-        preferred_leader, target, gaps, records, open_transaction,
+        preferred_leader, target, gaps, records, open_transaction, remote,
     }
+    RemotePart => RemotePart { uploaded_end, local_start, size_bytes, waiting_records }
     Gap => Gap { missing_from, continues_at }
     ReplicaStatus => ReplicaStatus {
         node, role, is_voter, is_in_sync = in_sync, lag_entries, lag_records, size_bytes, is_recovering,

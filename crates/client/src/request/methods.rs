@@ -35,6 +35,8 @@ macro_rules! methods {
 methods! {
     create_topic, CREATE_TOPIC(CreateTopicRequest) -> CreateTopicResponse;
     delete_topic, DELETE_TOPIC(DeleteTopicRequest) -> DeleteTopicResponse;
+    restore_topic, RESTORE_TOPIC(RestoreTopicRequest) -> RestoreTopicResponse;
+    list_deleted_topics, LIST_DELETED_TOPICS(ListDeletedTopicsRequest) -> ListDeletedTopicsResponse;
     alter_topic, ALTER_TOPIC(AlterTopicRequest) -> AlterTopicResponse;
     list_topics, LIST_TOPICS(ListTopicsRequest) -> ListTopicsResponse;
     describe_topic, DESCRIBE_TOPIC(DescribeTopicRequest) -> DescribeTopicResponse;

@@ -26,6 +26,8 @@ macro_rules! unimplemented_operator_methods {
     () => {
         unimplemented_methods! {
             node_usage(NodeUsageRequest) -> NodeUsageResponse;
+            restore_topic(RestoreTopicRequest) -> RestoreTopicResponse;
+            list_deleted_topics(ListDeletedTopicsRequest) -> ListDeletedTopicsResponse;
             cluster_health(ClusterHealthRequest) -> ClusterHealthResponse;
             set_node_state(SetNodeStateRequest) -> SetNodeStateResponse;
             replace_node(ReplaceNodeRequest) -> ReplaceNodeResponse;

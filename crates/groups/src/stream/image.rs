@@ -22,7 +22,7 @@ use highwater_types::{LogIndex, Timestamp, TopicId};
 
 use super::ids::{GenerationId, GroupId, MemberId, ProtocolName, ProtocolType};
 use super::member::{Assignment, Member};
-use super::offsets::OffsetTable;
+use super::offsets::{CommittedOffset, OffsetTable};
 use super::record::{Generation, GroupRecord};
 
 /// The committed state of one stream group.
@@ -154,6 +154,22 @@ impl GroupsImage {
         known.filter(|generation| *generation > GenerationId::default()).unwrap_or(self.deleted_generation)
     }
 
+    /// Returns the image for a restored cluster, which has only some topics, and neither the members of stream groups nor
+    /// any transaction.
+    #[must_use]
+    pub fn restored(mut self, has_topic: impl Fn(TopicId) -> bool, now: Timestamp) -> Self {
+        for group in self.groups.values_mut().map(Arc::make_mut) {
+            for (at, committed) in std::mem::take(&mut group.offsets).iter().filter(|(at, _)| has_topic(at.topic)) {
+                // The epoch may be lost, and the time without a cluster must not let the offset expire.
+                group.offsets.set(at, &CommittedOffset { leader_epoch: None, committed_at: now, ..committed });
+            }
+            group.members.clear();
+            (group.protocol, group.leader, group.is_assigned) = (None, None, true);
+            group.started_at = group.started_at.map(|_| now);
+        }
+        Self { transactions: Arc::default(), ..self }
+    }
+
     /// Replays one log entry. An entry that the image includes already changes nothing, so a snapshot may be newer than
     /// the place in the log from which replay continues. Returns whether the entry was new.
     pub fn replay_entry(&mut self, index: LogIndex, records: &[GroupRecord]) -> bool {
@@ -259,7 +275,6 @@ mod tests {
     use highwater_types::{Offset, PartitionId, TopicPartition};
 
     use super::*;
-    use crate::stream::offsets::CommittedOffset;
     use crate::stream::record::{decode, encode};
 
     fn started(group: &GroupId, generation: i32) -> GroupRecord {

@@ -188,6 +188,12 @@ pub enum CommandError {
         /// The name.
         name: TopicName,
     },
+    /// The bucket has no such deleted topic.
+    #[error("topic '{name}' cannot be restored: only a deleted topic with tiered storage can, within bucket.grace")]
+    NotRestorable {
+        /// The name.
+        name: TopicName,
+    },
     /// No topic has this name.
     #[error("there is no topic '{name}'")]
     UnknownTopic {
@@ -400,6 +406,7 @@ impl CommandError {
         match self {
             Self::TopicExists { .. } => ErrorCode::TopicExists,
             Self::UnknownTopic { .. } => ErrorCode::UnknownTopic,
+            Self::NotRestorable { .. } => ErrorCode::UnknownResource,
             Self::UnknownPartition { .. } => ErrorCode::UnknownPartition,
             Self::Setting(_) | Self::GroupSetting(_) => ErrorCode::InvalidConfig,
             Self::Placement(PlacementError::TooFewNodes { .. } | PlacementError::TooFewAlive { .. })

@@ -108,7 +108,13 @@ pub(super) fn remove(image: &MetadataImage, node: NodeId) -> Result<Decision, Co
     if state != NodeState::Decommissioning {
         return Err(CommandError::NodeNotDecommissioned { node, state });
     }
-    done(lost_with(image, node).chain([MetadataRecord::NodeRemoved { node }]).collect())
+    done(removal(image, node))
+}
+
+/// Returns the records that remove a node, without any check.
+#[must_use]
+pub fn removal(image: &MetadataImage, node: NodeId) -> Vec<MetadataRecord> {
+    lost_with(image, node).chain([MetadataRecord::NodeRemoved { node }]).collect()
 }
 
 /// Refuses to remove a node without which a topic could not have all its replicas.

@@ -39,6 +39,7 @@ pub(super) fn create(
     context.require(image, level_of(&command.name), format!("the topic name '{}'", command.name))?;
     check_known(&command.settings, image, context)?;
     let settings = with_changes(TopicSettings::default(), &command.settings, &[])?;
+    let settings = super::tiering::for_new_topic(image, &command.name, settings, context)?;
     check_in_sync(&settings, replicas)?;
     let topic = Topic {
         id: context.topic_id,
@@ -50,6 +51,7 @@ pub(super) fn create(
             None => place(image, None, context).place(partitions, replicas)?,
         },
         settings,
+        origin: None,
     };
     let records = match command.is_validate_only {
         true => Vec::new(),
@@ -79,6 +81,7 @@ pub(super) fn alter(
     let mut records = Vec::new();
     check_known(&command.set, image, context)?;
     after.settings = with_changes(after.settings, &command.set, &command.unset)?;
+    super::tiering::check_change(&command.name, &before.settings, &after.settings, context)?;
     check_in_sync(&after.settings, after.replica_counts().fold(after.replicas, u32::min))?;
     if after.settings != before.settings {
         records.push(MetadataRecord::TopicConfigured { topic: after.id, settings: after.settings.clone() });
@@ -149,7 +152,7 @@ fn check_partition_count(asked: u32) -> Result<(), CommandError> {
 }
 
 /// Creates a placement that knows the current replicas of all nodes; `own` is the topic that grows.
-fn place(image: &MetadataImage, own: Option<&Topic>, context: &Context) -> Placement {
+pub(super) fn place(image: &MetadataImage, own: Option<&Topic>, context: &Context) -> Placement {
     let mut placement = Placement::new(places(image), context.policy.replicas_per_node_max, context.seed);
     let mut others = image.holdings().clone();
     if let Some(own) = own {

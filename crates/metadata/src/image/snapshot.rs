@@ -27,6 +27,7 @@ struct Snapshot {
     producer_id_next: ProducerId,
     nodes: Vec<NodeRegistration>,
     topics: Vec<Arc<Topic>>,
+    remains: Vec<crate::Remains>,
     /// The nodes that are not active, are fenced, or have a successor.
     statuses: Vec<NodeStatus>,
     removed: BTreeMap<NodeId, NodeUuid>,
@@ -34,6 +35,7 @@ struct Snapshot {
     feature_level: FeatureLevel,
     users: Vec<Arc<User>>,
     node_secret: Bytes,
+    shared_bucket: Option<Arc<crate::SharedBucket>>,
     rules: Vec<AccessRule>,
     access_keys: Vec<AccessKey>,
     tokens: Vec<Token>,
@@ -48,7 +50,7 @@ message! {
     Snapshot {
         cluster = 1, revision = 2, producer_id_next = 3, nodes = 4, topics = 5, statuses = 6, removed = 7,
         is_balancing = 8, feature_level = 9, users = 10, node_secret = 11, rules = 12, tokens = 13, quotas = 14,
-        webhooks = 15, topology = 16, groups = 17, sqs_queues = 20, access_keys = 21,
+        webhooks = 15, topology = 16, groups = 17, sqs_queues = 20, access_keys = 21, remains = 24, shared_bucket = 25,
     }
 }
 
@@ -71,12 +73,14 @@ impl MetadataImage {
             producer_id_next: self.producer_id_next,
             nodes: self.nodes().cloned().collect(),
             topics: self.topics().cloned().collect(),
+            remains: self.remains().cloned().collect(),
             statuses: self.members().filter_map(status).collect(),
             removed: self.removed().collect(),
             is_balancing: self.is_balancing,
             feature_level: self.feature_level,
             users: self.users().cloned().collect(),
             node_secret: self.node_secret.clone(),
+            shared_bucket: self.shared_bucket.clone(),
             rules: self.rules().iter().cloned().collect(),
             access_keys: self.access_keys().cloned().collect(),
             tokens: self.tokens().cloned().collect(),
@@ -106,11 +110,13 @@ impl MetadataImage {
             has_admin: snapshot.users.iter().any(|user| user.is_admin),
             users: Arc::new(snapshot.users.into_iter().map(|user| (user.name.clone(), user)).collect()),
             node_secret: snapshot.node_secret,
+            shared_bucket: snapshot.shared_bucket,
             rules: Arc::new(snapshot.rules.into_iter().collect()),
             access_keys: Arc::new(snapshot.access_keys.into_iter().map(|key| (key.id.clone(), key)).collect()),
             tokens: Arc::new(snapshot.tokens.into_iter().map(|token| (token.digest.clone(), token)).collect()),
             quotas: Arc::new(snapshot.quotas.into_iter().map(|Quota { entity, limits }| (entity, limits)).collect()),
             webhooks: Arc::new(snapshot.webhooks.into_iter().map(|webhook| (webhook.name.clone(), webhook)).collect()),
+            remains: snapshot.remains.into_iter().map(|remains| (remains.topic.id, remains)).collect(),
             groups: snapshot.groups.into_iter().collect(),
             ..Self::default()
         };

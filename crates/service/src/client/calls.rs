@@ -168,6 +168,10 @@ calls! {
     delete_access_key(DeleteAccessKeyRequest) -> DeleteAccessKeyResponse;
     /// Lists the access keys, sorted by name.
     list_access_keys(ListAccessKeysRequest) -> ListAccessKeysResponse;
+    /// Brings back a deleted topic from the bucket.
+    restore_topic(RestoreTopicRequest) -> RestoreTopicResponse;
+    /// Lists the topics that can be restored, the last deleted one first.
+    list_deleted_topics(ListDeletedTopicsRequest) -> ListDeletedTopicsResponse;
     /// Creates or replaces a webhook, and creates its queue group if that is missing.
     set_webhook(SetWebhookRequest) -> SetWebhookResponse;
     /// Deletes a webhook. Its queue group stays.

@@ -113,6 +113,12 @@ needs! {
 
     CreateTopicRequest(it) => [Access::topic(Create, &it.name)];
     DeleteTopicRequest(it) => [Access::topic(Delete, &it.name)];
+    // Under another name, other rules decide who reads the records.
+    RestoreTopicRequest(it) about(it) format!("topic:{}", it.name) => [
+        Access::cluster(Alter),
+        Access::topic(Create, it.new_name.as_ref().unwrap_or(&it.name)),
+    ];
+    ListDeletedTopicsRequest(_) => [Access::cluster(Describe)];
     AlterTopicRequest(it) => {
         let has_settings = !it.set.is_empty() || !it.unset.is_empty();
         let has_size = it.partitions.is_some() || it.replicas.is_some();

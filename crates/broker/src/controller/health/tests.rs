@@ -26,6 +26,7 @@ pub(super) fn image() -> MetadataImage {
         replicas: 3,
         partitions: vec![Assignment::new((1..=3).map(NodeId::new).collect())],
         settings: TopicSettings::default(),
+        origin: None,
     }));
     image
 }

@@ -1,0 +1,40 @@
+//! Connects a node with the restores from its bucket.
+
+use std::time::Duration;
+
+use futures_util::FutureExt;
+
+use super::Node;
+use crate::clock::Clock;
+use crate::restore::{Archive, DeletedTopics};
+
+impl Node {
+    /// Returns the deleted topics that can be restored.
+    #[must_use]
+    pub fn deleted_topics(&self, clock: Clock) -> DeletedTopics {
+        DeletedTopics { tier: self.partitions.tier().cloned(), controller: self.controller().clone(), clock }
+    }
+
+    pub(super) fn start_archive(&self, clock: &Clock, pause: Duration) {
+        let Some(bucket) = self.partitions.tier().map(|tier| tier.bucket().clone()) else { return };
+        let archive = Archive {
+            bucket: bucket.clone(),
+            node: self.identity.uuid,
+            router: self.router.clone(),
+            deleted: self.deleted_topics(clock.clone()),
+            leadership: self.controller_leadership(),
+            clock: clock.clone(),
+            pause,
+        };
+        let upkeep = self.failures.upkeep.clone();
+        let task = archive.run(move |work, error| {
+            bucket.note_failure(work, error.as_ref().map(|error| format!("{work} fails: {error}")));
+            upkeep.note(work, error.map_or(Ok(()), Err));
+        });
+        self.failures.spawn_vital(
+            &self.tasks,
+            "archive",
+            self.tasks.token().clone().run_until_cancelled_owned(task).map(drop),
+        );
+    }
+}

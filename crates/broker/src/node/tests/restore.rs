@@ -1,0 +1,118 @@
+//! Tests of restores from a bucket: of a deleted topic, and of a cluster that is lost twice.
+
+use highwater_bucket::object_store::memory::InMemory;
+use highwater_bucket::{Bucket, BucketOptions};
+use highwater_tier::Tier;
+
+use super::*;
+use crate::restore::{RestoreError, RestoreOptions, SKIPPED_OFFSETS};
+
+const DAY: Duration = Duration::from_secs(24 * 3_600);
+
+fn tier(store: &Arc<InMemory>, interval: Duration, grace: Duration) -> Tier {
+    Tier::new(Bucket::on(store.clone(), BucketOptions { interval, grace }), 64 << 20)
+}
+
+async fn start(dir: &TempDir, tier: &Tier) -> Node {
+    let node = Node::start(NodeOptions { tier: Some(tier.clone()), ..options(dir) }).await.unwrap();
+    until(async || tier.bucket().check_writable().await.is_ok()).await;
+    node
+}
+
+async fn until(mut holds: impl AsyncFnMut() -> bool) {
+    let wait = async {
+        while !holds().await {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), wait).await.unwrap();
+}
+
+fn tiered(named: &str) -> CreateTopic {
+    CreateTopic { settings: vec![("remote.storage.enable".into(), "true".into())], ..topic(named, 1) }
+}
+
+async fn send(node: &Node, topic: &str, value: &[u8]) -> u64 {
+    let partition = || node.router().partition(&name(topic), PartitionId::new(0));
+    until(async || partition().is_ok_and(|handle| handle.leadership().serves_writes)).await;
+    append(node, topic, value).await.unwrap().get()
+}
+
+#[tokio::test]
+async fn a_deleted_topic_comes_back_with_records_that_were_not_due_and_goes_after_its_grace_period() {
+    let (dir, store) = (TempDir::new().unwrap(), Arc::default());
+    let node = start(&dir, &tier(&store, DAY, DAY)).await;
+    let first = create(&node, tiered("orders")).await;
+    send(&node, "orders", b"old").await;
+    node.controller().delete_topic(name("orders")).await.unwrap();
+    create(&node, topic("orders", 1)).await;
+    let deleted = node.deleted_topics(Clock::system());
+    let (remains, _) = deleted.list().remove(0);
+    let refusal = async |named| deleted.restore(&remains, name(named), false).await.unwrap_err().to_string();
+    assert!(refusal("orders").await.contains("already exists"));
+    let back = deleted.restore(&remains, name("back"), false).await.unwrap().topic;
+    assert!(back.id != first.id && back.home() == first.id);
+    assert!(refusal("twice").await.contains("cannot be restored"));
+    assert_eq!(send(&node, "back", b"new").await, 1 + SKIPPED_OFFSETS);
+    drop(deleted);
+    node.shutdown().await.unwrap();
+
+    let tier = tier(&store, DAY, Duration::from_secs(1));
+    let node = start(&dir, &tier).await;
+    assert_eq!(send(&node, "back", b"newer").await, 2 + SKIPPED_OFFSETS, "a restart does not begin the log again");
+    assert_eq!(read(&node, "back", 0).await[0], "old");
+    node.controller().delete_topic(name("back")).await.unwrap();
+    until(async || node.router().image().remains().len() == 0).await;
+    assert_eq!(tier.bucket().list("topics").await.unwrap(), Vec::<String>::new());
+    node.shutdown().await.unwrap();
+}
+
+#[tokio::test]
+async fn no_offset_is_given_twice_by_restores_in_a_row_and_damage_is_passed_over_only_on_request() {
+    let ([old, lost, new], store) = ([(); 3].map(|()| TempDir::new().unwrap()), Arc::default());
+    let bucket = || tier(&store, Duration::ZERO, DAY);
+    let into = |dir| {
+        let NodeOptions { disk, data_dir, clock, .. } = options(dir);
+        RestoreOptions {
+            tier: bucket(),
+            disk,
+            data_dir,
+            nodes: 1,
+            replicas_per_node_max: 2,
+            skip: 10,
+            skips_damaged: false,
+            clock,
+        }
+    };
+    assert!(matches!(into(&new).restore().await, Err(RestoreError::NoCluster(_))));
+    let old_tier = bucket();
+    let node = start(&old, &old_tier).await;
+    for (named, topic) in [("kept", tiered("kept")), ("local", topic("local", 1))] {
+        create(&node, topic).await;
+        send(&node, named, b"old").await;
+    }
+    let (producer, _) = node.controller().allocate_producer_id().await.unwrap();
+    until(async || {
+        let plans = into(&new).plan().await.into_iter().flat_map(|plan| plan.topics).flat_map(|topic| topic.partitions);
+        plans.map(|plan| (plan.records.len(), plan.continues_at().get())).eq([(1, 11), (0, 11)])
+    })
+    .await;
+    node.shutdown().await.unwrap();
+    let small = RestoreOptions { replicas_per_node_max: 1, ..into(&new) };
+    assert!(matches!(small.restore().await, Err(RestoreError::TooManyReplicas(2))));
+
+    let first = into(&lost);
+    first.restore().await.unwrap();
+    assert!(matches!(first.restore().await, Err(RestoreError::NotEmpty(_))));
+    assert!(old_tier.bucket().check_writable().await.unwrap_err().to_string().contains("taken over"));
+    let damaged = format!("{}1", first.tier.bucket().list("state/metadata").await.unwrap().pop().unwrap());
+    first.tier.bucket().put(&damaged, vec![Bytes::from_static(b"damaged")]).await.unwrap();
+    assert!(matches!(into(&new).plan().await, Err(RestoreError::Damaged { key, .. }) if key == damaged));
+    assert_eq!(RestoreOptions { skips_damaged: true, ..into(&new) }.restore().await.unwrap().damaged, [damaged]);
+
+    let node = start(&new, &bucket()).await;
+    assert_eq!([send(&node, "kept", b"new").await, send(&node, "local", b"new").await], [21, 21]);
+    assert_eq!(read(&node, "kept", 0).await[0], "old");
+    assert!(node.controller().allocate_producer_id().await.unwrap().0.get() > producer.get() + (1 << 40));
+    node.shutdown().await.unwrap();
+}

@@ -1,0 +1,105 @@
+//! The state with which a restored partition begins. It has no producers, no idempotency keys and no open transaction.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use highwater_groups::queue::{Change, DropCause, QueueRecord, QueuesImage};
+use highwater_tier::{Catalog, Manifest};
+use highwater_types::wire::{self, DecodeError};
+use highwater_types::{LogIndex, Offset, OffsetRange};
+
+use super::deletions::DeletedBelow;
+use super::state::{PartitionState, SharedProducers};
+use super::transactions::{self, Transactions};
+use super::{PartitionHandle, ProducerLimits};
+use crate::queues::SharedQueues;
+use crate::raft::GroupState;
+
+impl PartitionHandle {
+    /// Returns the manifest by which the partition comes back without records: its end, and empty queues.
+    pub(crate) fn outline(&self) -> Manifest {
+        let (committed, mut queues) = (*self.reader.committed.borrow(), QueuesImage::default());
+        for (index, (group, queue)) in (1..).map(LogIndex::new).zip(self.queues.image().queues()) {
+            let changes = [
+                Change::Configured { config: *queue.config(), start: committed },
+                Change::Paused { pause: queue.pause().cloned() },
+            ];
+            queues.replay_entry(index, &changes.map(|change| QueueRecord { group: group.clone(), change }));
+        }
+        let queues = queues.revision().map_or_else(Bytes::new, |_| queues.to_bytes());
+        Manifest { term: self.leadership().term.get(), committed, queues, ..Manifest::default() }
+    }
+}
+
+/// Returns the offsets that come back.
+pub(crate) fn records(manifest: &Manifest) -> OffsetRange {
+    let readable = |offset: Option<Offset>| offset.unwrap_or_default().max(manifest.log_start);
+    OffsetRange::new(readable(manifest.catalog.start()), readable(manifest.catalog.end()))
+}
+
+/// Returns the state before the gap that ends at `continues_at`, after the index of the last entry that it includes.
+pub(crate) fn state(manifest: &Manifest, continues_at: Offset) -> Result<(u64, Bytes), DecodeError> {
+    let (limits, queues, deleted_below) = (ProducerLimits::default(), SharedQueues::default(), DeletedBelow::default());
+    let end = records(manifest).end;
+    deleted_below.advance(manifest.log_start);
+    if !manifest.queues.is_empty() {
+        *queues.lock() = without(&QueuesImage::from_bytes(&manifest.queues)?, OffsetRange::new(end, continues_at));
+    }
+    let index = queues.lock().revision().map_or(0, LogIndex::get);
+    let state = PartitionState::new(SharedProducers::new(limits), queues, deleted_below, limits);
+    *state.catalog().lock() = Arc::new(Catalog { metadata: None, ..manifest.catalog.clone() });
+    if !manifest.transactions.is_empty() {
+        *state.transactions().lock() =
+            wire::decode::<Transactions>(transactions::FORMAT, &manifest.transactions)?.below(end);
+    }
+    for (start, gap_end) in manifest.gaps.iter().filter(|(start, _)| *start < end) {
+        state.gaps().lock().add(OffsetRange::new(*start, end.min(*gap_end)));
+    }
+    Ok((index, state.encode()))
+}
+
+/// Ends the leases, and the messages whose records are lost. A retry or a redrive of one could never be delivered.
+fn without(stored: &QueuesImage, lost: OffsetRange) -> QueuesImage {
+    let mut queues = stored.clone();
+    for (group, queue) in stored.queues() {
+        let ranges =
+            queue.unfinished_in_log(lost.end).map(|range| range.intersection(lost)).filter(|range| !range.is_empty());
+        for change in [
+            Change::Dropped { cause: DropCause::Absent, ranges: ranges.collect() },
+            Change::HandedOver { handover: None },
+        ] {
+            queues.replay(&QueueRecord { group: group.clone(), change });
+        }
+    }
+    queues
+}
+
+#[cfg(test)]
+mod tests {
+    use highwater_groups::queue::{DeathCause, GroupId, QueueConfig};
+    use highwater_types::Timestamp;
+
+    use super::*;
+
+    #[test]
+    fn a_dead_letter_stays_only_with_its_record() {
+        let (group, mut stored) = (GroupId::new("mail").unwrap(), QueuesImage::default());
+        let [uploaded, lost, retained, end] = [1, 5, 6, 100].map(|value| Offset::new(value).unwrap());
+        let mut replay = |change| stored.replay(&QueueRecord { group: group.clone(), change });
+        replay(Change::Configured { config: QueueConfig::default(), start: Offset::ZERO });
+        for offset in [uploaded, lost, retained] {
+            replay(Change::Died {
+                offset,
+                attempts: 1,
+                cause: DeathCause::Rejected,
+                at: Timestamp::default(),
+                attempt: None,
+            });
+        }
+        replay(Change::Retained { offset: retained, record: Bytes::from_static(b"record") });
+        let restored = without(&stored, OffsetRange::new(lost, end));
+        let queue = restored.queue(&group).unwrap();
+        assert!(queue.dead(OffsetRange::new(Offset::ZERO, end)).map(|(offset, _)| offset).eq([uploaded, retained]));
+        assert!(!queue.is_done(Offset::ZERO) && !queue.is_done(end));
+    }
+}

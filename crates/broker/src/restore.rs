@@ -1,0 +1,35 @@
+//! Brings back a cluster or a deleted topic from the bucket.
+//!
+//! | files | |
+//! |---|---|
+//! | `archive`, `copies` | stores the metadata, the groups and the ends of partitions |
+//! | `plan` | finds how far each partition comes back |
+//! | `seed` | what the first replicas of a restored partition begin their logs with |
+//! | `cluster` | prepares the data directory of a new cluster's first node |
+//! | `deleted` | restores a deleted topic, or removes its objects after the grace period |
+//!
+//! Invariants:
+//! - A restore copies no record and deletes no object, so it may be repeated.
+//! - A restored log continues after a gap, in a term above all that the bucket knows. Keys contain the term, so a late
+//!   upload of the old leader replaces nothing.
+
+mod archive;
+mod cluster;
+mod copies;
+mod deleted;
+mod error;
+mod plan;
+mod seed;
+
+pub(crate) use self::archive::Archive;
+pub use self::cluster::{ClusterPlan, RestoreOptions};
+pub use self::deleted::DeletedTopics;
+pub(crate) use self::deleted::upload_last_records;
+pub use self::error::RestoreError;
+pub use self::plan::{PartitionPlan, SKIPPED_OFFSETS, TopicPlan};
+pub(crate) use self::seed::seed_replica;
+
+type Result<T, E = RestoreError> = std::result::Result<T, E>;
+
+/// The most partitions of a topic, or topics of a cluster, that wait for the bucket at a time.
+const CONCURRENT_MAX: usize = 16;

@@ -1,0 +1,161 @@
+//! Stores what a restore needs besides the manifests: the controller stores the metadata, the leader of a coordinator its
+//! groups, and each node the ends and the queue groups of its replicas.
+//!
+//! Never: makes a request while nothing changes.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use highwater_bucket::Bucket;
+use highwater_metadata::{MetadataImage, Topic};
+use highwater_tier::TierError;
+use highwater_types::{LogIndex, NodeUuid, wire};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+
+use super::copies::{self, StateCopy};
+use super::{DeletedTopics, RestoreError, Result};
+use crate::clock::Clock;
+use crate::raft::Leadership;
+use crate::router::Router;
+use crate::runtime::blocking;
+
+/// The task of a node with a bucket.
+pub(crate) struct Archive {
+    pub(crate) bucket: Bucket,
+    pub(crate) node: NodeUuid,
+    pub(crate) router: Router,
+    pub(crate) deleted: DeletedTopics,
+    /// The leadership of the metadata group.
+    pub(crate) leadership: watch::Receiver<Leadership>,
+    pub(crate) clock: Clock,
+    pub(crate) pause: Duration,
+}
+
+/// What this node has stored.
+#[derive(Default)]
+struct Stored {
+    /// The revision and the time of the last copy in each directory.
+    copies: BTreeMap<String, (u64, Instant)>,
+    outlines: Bytes,
+    outlined_at: Option<Instant>,
+}
+
+impl Archive {
+    /// Runs for ever, and reports the outcome of each round.
+    pub(crate) async fn run(self, report: impl Fn(&'static str, Option<RestoreError>)) {
+        self.router.until(|image| image.cluster().is_some() && image.shared_bucket().is_some()).await;
+        let image = watch::Sender::default();
+        let storing = async {
+            let (mut stored, mut has_failed) = (Stored::default(), false);
+            loop {
+                sleep(self.pause).await;
+                let metadata = self.store_metadata(&mut stored, &image).await;
+                let result =
+                    metadata.and(self.store_groups(&mut stored).await).and(self.store_outlines(&mut stored).await);
+                // A single failure is usual while the nodes agree on the bucket.
+                let is_repeated = std::mem::replace(&mut has_failed, result.is_err());
+                report("storing the metadata and the groups", result.err().filter(|_| is_repeated));
+            }
+        };
+        let removing = async {
+            loop {
+                sleep(self.pause).await;
+                let (leads, stored) = (self.leadership.borrow().serves_writes, Arc::clone(&image.borrow()));
+                let result = if leads { self.deleted.remove_expired(&self.bucket, &stored).await } else { Ok(()) };
+                report(
+                    "removing deleted topics",
+                    result.err().filter(|error| !matches!(error, RestoreError::Controller(_))),
+                );
+            }
+        };
+        let ((), ()) = tokio::join!(storing, removing);
+    }
+
+    async fn store_metadata(&self, stored: &mut Stored, last: &watch::Sender<Arc<MetadataImage>>) -> Result<()> {
+        let (led, image) = (*self.leadership.borrow(), self.router.image());
+        if !led.serves_writes || last.borrow().revision() == image.revision() {
+            return Ok(());
+        }
+        if !has_same_folders(&last.borrow(), &image) {
+            stored.copies.remove(copies::METADATA);
+        }
+        let copied = Arc::clone(&image);
+        if self
+            .store_if_due(stored, copies::METADATA.to_owned(), led, image.revision(), move || copied.to_bytes())
+            .await?
+        {
+            last.send_replace(image);
+        }
+        Ok(())
+    }
+
+    async fn store_groups(&self, stored: &mut Stored) -> Result<()> {
+        for (id, coordinator) in self.router.open_coordinators() {
+            let led = *coordinator.leadership().borrow();
+            if led.serves_writes {
+                let groups = coordinator.image();
+                self.store_if_due(stored, copies::of_coordinator(id), led, groups.revision(), move || {
+                    groups.to_bytes()
+                })
+                .await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Stores a state if it has changed and the interval has passed, and returns whether it did.
+    async fn store_if_due(
+        &self,
+        stored: &mut Stored,
+        directory: String,
+        led: Leadership,
+        revision: Option<LogIndex>,
+        encode: impl FnOnce() -> Bytes + Send + 'static,
+    ) -> Result<bool> {
+        let Some(revision) = revision.map(LogIndex::get) else { return Ok(false) };
+        if stored.copies.get(&directory).is_some_and(|(last, at)| *last == revision || self.is_recent(*at)) {
+            return Ok(false);
+        }
+        let (at, taken) = (self.clock.instant(), self.clock.now());
+        let state = blocking(encode).await.map_err(|_| TierError::Stopped)?;
+        StateCopy { term: led.term.get(), taken, state }.store(&self.bucket, &directory).await?;
+        stored.copies.insert(directory, (revision, at));
+        Ok(true)
+    }
+
+    /// Includes followers, so that no partition is left out while its leadership moves.
+    async fn store_outlines(&self, stored: &mut Stored) -> Result<()> {
+        if stored.outlined_at.is_some_and(|at| self.is_recent(at)) || self.router.open_count() == 0 {
+            return Ok(());
+        }
+        let (at, taken, open) = (self.clock.instant(), self.clock.now(), self.router.open_partitions());
+        let encode = move || {
+            let outlines: Vec<_> = open.into_iter().map(|(id, handle)| (id, handle.outline())).collect();
+            wire::encode_entry(copies::FORMAT, &outlines)
+        };
+        let state = blocking(encode).await.map_err(|_| TierError::Stopped)?;
+        if state != stored.outlines {
+            let copy = StateCopy { term: 0, taken, state };
+            copy.store(&self.bucket, &format!("{}/{}", copies::NODES, self.node)).await?;
+            stored.outlines = copy.state;
+        }
+        stored.outlined_at = Some(at);
+        Ok(())
+    }
+
+    fn is_recent(&self, at: Instant) -> bool {
+        self.clock.instant().duration_since(at) < self.bucket.options().interval
+    }
+}
+
+/// Other changes wait for the interval. Without these, a restore would miss objects, or expect some that are removed.
+fn has_same_folders(one: &MetadataImage, other: &MetadataImage) -> bool {
+    let folders = |image: &MetadataImage| {
+        let has_objects = |topic: &&Arc<Topic>| topic.is_internal() || topic.settings.tiering().is_some();
+        Vec::from_iter(image.topics().filter(has_objects).map(|topic| (topic.id, topic.partition_count())))
+    };
+    folders(one) == folders(other) && one.remains().eq(other.remains())
+}

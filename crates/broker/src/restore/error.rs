@@ -1,0 +1,65 @@
+//! The errors of restores.
+
+use std::path::PathBuf;
+
+use highwater_bucket::BucketError;
+use highwater_storage::{AppendError, FileError, LogError, OpenError, OpenLogError, SetIdentityError};
+use highwater_tier::TierError;
+use highwater_types::wire::DecodeError;
+
+use crate::controller::ControllerError;
+use crate::raft::CheckpointError;
+
+/// The reason why something was not restored, or not stored for a restore.
+#[derive(Debug, thiserror::Error)]
+pub enum RestoreError {
+    /// The bucket failed.
+    #[error(transparent)]
+    Bucket(#[from] TierError),
+    /// An object that describes the cluster or a partition cannot be used.
+    #[error(
+        "the object {key} in the bucket cannot be read ({reason}): put a copy back, or restore with --skip-damaged"
+    )]
+    Damaged {
+        /// The object.
+        key: String,
+        /// What is wrong with it.
+        reason: String,
+    },
+    /// An intact object has a content that this version does not know.
+    #[error("the state in the bucket cannot be read: {0}")]
+    Format(#[from] DecodeError),
+    /// No cluster has stored its metadata there.
+    #[error("the bucket {0} has no metadata of a cluster: check bucket.url")]
+    NoCluster(String),
+    /// The data directory is not new.
+    #[error("{} belongs to a node already: restore into an empty data directory", .0.display())]
+    NotEmpty(PathBuf),
+    /// The partitions do not fit on the new nodes.
+    #[error("each node would hold {0} replicas: add nodes, or raise limits.replicas")]
+    TooManyReplicas(usize),
+    /// The controller refused the topic, or did not answer.
+    #[error(transparent)]
+    Controller(#[from] ControllerError),
+    /// The data directory cannot be opened or written.
+    #[error(transparent)]
+    Disk(Box<dyn std::error::Error + Send + Sync>),
+}
+
+impl From<BucketError> for RestoreError {
+    fn from(error: BucketError) -> Self {
+        Self::Bucket(error.into())
+    }
+}
+
+macro_rules! of_the_disk {
+    ($($Error:ty),+) => {$(
+        impl From<$Error> for RestoreError {
+            fn from(error: $Error) -> Self {
+                Self::Disk(Box::new(error))
+            }
+        }
+    )+};
+}
+
+of_the_disk!(AppendError, CheckpointError, FileError, LogError, OpenError, OpenLogError, SetIdentityError);
