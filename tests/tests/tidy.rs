@@ -15,6 +15,8 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("net", &["types"]),
     ("oidc", &["types"]),
     ("storage", &["types"]),
+    ("bucket", &["types"]),
+    ("tier", &["types", "bucket"]),
     ("routing", &["types"]),
     ("amqp-wire", &["routing"]),
     ("metadata", &["types", "routing"]),
@@ -23,10 +25,16 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("client", &["types", "proto"]),
     ("runtime", &["types"]),
     ("replication", &["types", "runtime", "net", "storage", "proto"]),
-    ("broker", &["types", "runtime", "net", "storage", "metadata", "groups", "proto", "replication"]),
+    ("broker", &["types", "runtime", "net", "storage", "bucket", "tier", "metadata", "groups", "proto", "replication"]),
     ("service", &["types", "runtime", "net", "oidc", "storage", "routing", "metadata", "groups", "proto", "broker"]),
-    ("server", &["types", "runtime", "net", "storage", "metadata", "broker", "service"]),
-    ("cli", &["types", "notation", "runtime", "storage", "broker", "service", "server", "client"]),
+    ("server", &["types", "runtime", "net", "storage", "bucket", "tier", "metadata", "broker", "service"]),
+    (
+        "cli",
+        &[
+            "types", "notation", "runtime", "storage", "bucket", "tier", "metadata", "broker", "service", "server",
+            "client",
+        ],
+    ),
 ];
 
 /// The crates that a synchronous crate must not depend on.

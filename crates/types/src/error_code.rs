@@ -145,6 +145,8 @@ codes! {
     TransactionNotOpen = 44, "TRANSACTION_NOT_OPEN", false;
     /// There is no such virtual host, exchange, named queue or binding.
     UnknownResource = 45, "UNKNOWN_RESOURCE", false;
+    /// The records are only in the bucket of tiered storage, which is slow or fails at the moment.
+    BucketUnavailable = 46, "BUCKET_UNAVAILABLE", true;
 }
 
 impl fmt::Display for ErrorCode {

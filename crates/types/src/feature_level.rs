@@ -14,6 +14,7 @@
 //! | 9 | exchanges, bindings and named queues; batches above 8 MiB |
 //! | 10 | Kafka's consumer protocol and share groups, settings of groups, manual placement of replicas |
 //! | 11 | SQS queues, SNS topics, access keys |
+//! | 12 | tiered storage, restores from a bucket |
 //!
 //! The level of a cluster is the highest one that all of its nodes support. It never decreases, because data of that
 //! level may already be stored. Code that writes or sends something new must check the level first, and use the old
@@ -52,7 +53,9 @@ impl FeatureLevel {
     pub const TEN: Self = Self::new(10);
     /// Level with SQS queues, SNS topics and access keys.
     pub const ELEVEN: Self = Self::new(11);
+    /// Level with tiered storage, and restores from a bucket.
+    pub const TWELVE: Self = Self::new(12);
 
     /// Highest level that this version supports.
-    pub const NEWEST: Self = Self::ELEVEN;
+    pub const NEWEST: Self = Self::TWELVE;
 }

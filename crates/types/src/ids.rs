@@ -102,6 +102,11 @@ unique! {
 }
 
 unique! {
+    /// Id of a bucket, or of a prefix in it, generated when a cluster first claims it.
+    BucketId
+}
+
+unique! {
     /// Id of a data directory, generated when a node first starts on it.
     NodeUuid
 }

@@ -38,8 +38,8 @@ pub use error_code::ErrorCode;
 pub use feature_level::FeatureLevel;
 pub use holes::Holes;
 pub use ids::{
-    ClusterId, NodeId, NodeUuid, PartitionId, ProducerEpoch, ProducerId, Sequence, TopicId, TopicName, TopicNameError,
-    TopicPartition,
+    BucketId, ClusterId, NodeId, NodeUuid, PartitionId, ProducerEpoch, ProducerId, Sequence, TopicId, TopicName,
+    TopicNameError, TopicPartition,
 };
 pub use offset::{Offset, OffsetRange};
 pub use position::{EntryId, LeaderEpoch, LogIndex, Term};

@@ -9,8 +9,8 @@ use super::{
     DecodeError, Field, Fields, Raw, Value, malformed, put, put_bytes, put_key, put_number, put_value, take_number,
 };
 use crate::{
-    ClusterId, FeatureLevel, LeaderEpoch, LogIndex, NodeId, NodeUuid, Offset, PartitionId, ProducerEpoch, ProducerId,
-    Timestamp, TopicId, TopicName, TopicPartition, message, numbers,
+    BucketId, ClusterId, FeatureLevel, LeaderEpoch, LogIndex, NodeId, NodeUuid, Offset, PartitionId, ProducerEpoch,
+    ProducerId, Timestamp, TopicId, TopicName, TopicPartition, message, numbers,
 };
 
 numbers! { NodeId, ProducerEpoch, PartitionId, ProducerId, LogIndex, FeatureLevel }
@@ -82,6 +82,7 @@ byte_values! {
     Bytes: Bytes::as_ref, |raw| raw.bytes().map(Bytes::copy_from_slice);
     TopicName: TopicName::as_str, |raw| TopicName::new(raw.text()?).map_err(malformed);
     TopicId: |id: &TopicId| id.to_bytes(), |raw| id_bytes(raw).map(TopicId::from_bytes);
+    BucketId: |id: &BucketId| id.to_bytes(), |raw| id_bytes(raw).map(BucketId::from_bytes);
     ClusterId: |id: &ClusterId| id.to_bytes(), |raw| id_bytes(raw).map(ClusterId::from_bytes);
     NodeUuid: |id: &NodeUuid| id.to_bytes(), |raw| id_bytes(raw).map(NodeUuid::from_bytes);
 }

@@ -1,0 +1,165 @@
+//! The bucket of a cluster: a prefix on an S3 server, or a directory.
+//!
+//! Owns: requests with their timeouts and threads, credentials, the right to write (`owner`), and what health and metrics
+//! say about the bucket (`monitor`).
+//!
+//! Never: knows what an object contains.
+//!
+//! Invariants:
+//! - Every write and deletion follows a recent check that the bucket belongs to this cluster.
+//! - No error contains a credential.
+
+mod directory;
+mod error;
+mod location;
+mod monitor;
+mod objects;
+mod owner;
+mod s3;
+#[cfg(test)]
+mod tests;
+mod threads;
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+pub use object_store;
+use object_store::ObjectStore;
+use object_store::memory::InMemory;
+use object_store::path::Path;
+use tokio::task::JoinHandle;
+use tokio_util::task::AbortOnDropHandle;
+
+use self::directory::Directory;
+pub use self::error::BucketError;
+pub use self::location::{Location, S3Options, is_endpoint};
+use self::monitor::Monitor;
+pub use self::monitor::{Counts, Operation};
+use self::owner::Ownership;
+use self::threads::Threads;
+
+type Result<T> = std::result::Result<T, BucketError>;
+
+/// A call to the bucket. Dropping it ends the call, but a write may still take effect.
+pub type Call<T> = BoxFuture<'static, Result<T>>;
+
+/// The times that apply to everything in a bucket.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BucketOptions {
+    /// The longest time that records, positions and metadata wait for their upload.
+    pub interval: Duration,
+    /// The time for which the objects of a deleted topic are kept.
+    pub grace: Duration,
+}
+
+impl Default for BucketOptions {
+    fn default() -> Self {
+        Self { interval: Duration::from_mins(5), grace: Duration::from_hours(7 * 24) }
+    }
+}
+
+/// A bucket. Keys are relative to its prefix. Cheap to clone; clones share state.
+#[derive(Clone)]
+pub struct Bucket(Arc<Shared>);
+
+struct Shared {
+    store: Arc<dyn ObjectStore>,
+    prefix: Path,
+    name: String,
+    options: BucketOptions,
+    directory: Option<Directory>,
+    /// Without them, the work is done on the caller's runtime.
+    threads: Option<Threads>,
+    ownership: Ownership,
+    monitor: Monitor,
+}
+
+impl Shared {
+    fn new(store: Arc<dyn ObjectStore>, options: BucketOptions) -> Self {
+        let (name, prefix) = (store.to_string(), Path::default());
+        let (ownership, monitor) = (Ownership::undecided(), Monitor::default());
+        Self { store, prefix, name, options, directory: None, threads: None, ownership, monitor }
+    }
+}
+
+impl Bucket {
+    /// Finds the credentials and starts the bucket's threads. Makes no request, and creates no directory.
+    pub fn open(location: &Location, options: BucketOptions) -> Result<Self> {
+        Self::open_with(location, options, &|name| std::env::var(name).ok().filter(|value| !value.is_empty()))
+    }
+
+    fn open_with(location: &Location, options: BucketOptions, variables: s3::Variables<'_>) -> Result<Self> {
+        let open = || -> std::result::Result<Self, Box<dyn std::error::Error>> {
+            let (store, prefix, directory) = match location {
+                Location::Directory(path) => {
+                    let directory = Directory::new(path)?;
+                    (directory::store(), directory.prefix()?, Some(directory))
+                }
+                Location::S3 { bucket, prefix, options } => {
+                    (s3::store(bucket, options, variables)?, prefix.clone(), None)
+                }
+            };
+            let (name, threads) = (location.to_string(), Some(Threads::start()?));
+            Ok(Self(Arc::new(Shared { prefix, name, directory, threads, ..Shared::new(store, options) })))
+        };
+        open().map_err(|error| BucketError::new(format!("cannot use the bucket {location}: {error}")))
+    }
+
+    /// Returns a bucket that uses only the caller's runtime and its clock, as a simulation needs it.
+    #[must_use]
+    pub fn on(store: Arc<dyn ObjectStore>, options: BucketOptions) -> Self {
+        Self(Arc::new(Shared::new(store, options)))
+    }
+
+    /// Returns an empty bucket for tests, which needs no owner and has no interval.
+    #[must_use]
+    pub fn in_memory() -> Self {
+        let options = BucketOptions { interval: Duration::ZERO, ..BucketOptions::default() };
+        Self(Arc::new(Shared { ownership: Ownership::private(), ..Shared::new(Arc::new(InMemory::new()), options) }))
+    }
+
+    /// Returns its times.
+    #[must_use]
+    pub fn options(&self) -> &BucketOptions {
+        &self.0.options
+    }
+
+    /// Runs a task on the bucket's threads, where it does not delay the requests of clients.
+    pub fn spawn<T: Send + 'static>(&self, task: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
+        // Boxed, so that the code of a task is compiled once for each type of result.
+        let task: BoxFuture<'static, T> = Box::pin(task);
+        match &self.0.threads {
+            Some(threads) => threads.handle.spawn(task),
+            None => tokio::spawn(task),
+        }
+    }
+
+    fn call<T: Send + 'static, F>(&self, work: impl FnOnce(Self) -> F) -> Call<T>
+    where
+        F: Future<Output = Result<T>> + Send + 'static,
+    {
+        self.on_own_threads(Box::pin(work(self.clone())))
+    }
+
+    fn on_own_threads<T: Send + 'static>(&self, work: Call<T>) -> Call<T> {
+        let Some(handle) = self.0.threads.as_ref().map(|threads| threads.handle.clone()) else { return work };
+        let bucket = self.clone();
+        Box::pin(
+            async move { AbortOnDropHandle::new(handle.spawn(work)).await.map_err(|error| bucket.explain(&error))? },
+        )
+    }
+}
+
+impl fmt::Display for Bucket {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0.name)
+    }
+}
+
+impl fmt::Debug for Bucket {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Bucket({self})")
+    }
+}

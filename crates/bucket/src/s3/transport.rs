@@ -1,0 +1,86 @@
+//! HTTP for `object_store`.
+//!
+//! Invariant: of an error's body, only the code is passed on. The rest may repeat the key and the session token.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use http_body_util::{BodyExt, Limited};
+use hyper::header::{HeaderValue, USER_AGENT};
+use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
+use hyper_util::client::legacy::{Client, connect};
+use hyper_util::rt::{TokioExecutor, TokioTimer};
+use object_store::ClientOptions;
+use object_store::client::{
+    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody, HttpResponse, HttpResponseBody,
+    HttpService,
+};
+use rustls::{ClientConfig, RootCertStore};
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
+/// Shorter than the time after which servers close an idle connection.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
+const IDLE_CONNECTIONS_MAX: usize = 16;
+const ERROR_BYTES_MAX: usize = 64 << 10;
+const CODE_BYTES_MAX: usize = 64;
+
+#[derive(Clone, Debug)]
+pub(super) struct Transport(Client<HttpsConnector<connect::HttpConnector>, HttpRequestBody>);
+
+impl Transport {
+    /// Trusts the CA certificates in a file, or those of the system.
+    #[allow(deprecated, reason = "ring is the provider that needs no CMake")]
+    pub(super) fn new(authority: Option<&str>) -> super::Result<Self> {
+        let of_file = |path| rustls_native_certs::load_certs_from_paths(Some(Path::new(path)), None);
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(authority.map_or_else(rustls_native_certs::load_native_certs, of_file).certs);
+        if let Some(path) = authority.filter(|_| roots.is_empty()) {
+            return Err(format!("no PEM certificate can be read from {path}: correct AWS_CA_BUNDLE").into());
+        }
+        let tls = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+            .with_safe_default_protocol_versions()?
+            .with_root_certificates(roots);
+        let mut tcp = connect::HttpConnector::new();
+        tcp.enforce_http(false);
+        tcp.set_nodelay(true);
+        tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
+        let https = HttpsConnectorBuilder::new().with_tls_config(tls.with_no_client_auth()).https_or_http();
+        let mut client = Client::builder(TokioExecutor::new());
+        client
+            .pool_timer(TokioTimer::new())
+            .pool_idle_timeout(IDLE_TIMEOUT)
+            .pool_max_idle_per_host(IDLE_CONNECTIONS_MAX);
+        Ok(Self(client.build(https.enable_http1().wrap_connector(tcp))))
+    }
+}
+
+impl HttpConnector for Transport {
+    fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
+        Ok(HttpClient::new(self.clone()))
+    }
+}
+
+#[async_trait::async_trait]
+impl HttpService for Transport {
+    async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let agent = HeaderValue::from_static(concat!("Highwater/", env!("CARGO_PKG_VERSION")));
+        request.headers_mut().entry(USER_AGENT).or_insert(agent);
+        // Each of our requests may be repeated, which this kind allows.
+        let answer = self.0.request(request).await.map_err(|error| HttpError::new(HttpErrorKind::Request, error))?;
+        let (head, body) = answer.into_parts();
+        let body = if head.status.is_success() {
+            HttpResponseBody::new(body.map_err(|error| HttpError::new(HttpErrorKind::Interrupted, error)))
+        } else {
+            let text =
+                Limited::new(body, ERROR_BYTES_MAX).collect().await.map(|all| all.to_bytes()).unwrap_or_default();
+            code_of(&String::from_utf8_lossy(&text)).unwrap_or_default().to_owned().into()
+        };
+        Ok(HttpResponse::from_parts(head, body))
+    }
+}
+
+fn code_of(error: &str) -> Option<&str> {
+    let (code, _) = error.split_once("<Code>")?.1.split_once("</Code>")?;
+    (code.len() <= CODE_BYTES_MAX && crate::location::is_name(code)).then_some(code)
+}
