@@ -126,7 +126,7 @@ impl Service {
             }
         }
         let lookups = committed.into_iter().map(|(group, at, committed)| self.group_lag(group, at, committed));
-        let lags = stream::iter(lookups).buffered(LOOKUPS_MAX).filter_map(async |lag| lag).collect().await;
+        let lags = stream::iter(lookups).buffered(LOOKUPS_MAX).filter_map(std::future::ready).collect().await;
         (count, lags)
     }
 
