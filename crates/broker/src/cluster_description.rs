@@ -21,7 +21,9 @@ use futures_util::stream::{self, StreamExt};
 use highwater_metadata::{Assignment, MetadataImage};
 use highwater_proto::internal::v1::control_request::Kind as Ask;
 use highwater_proto::internal::v1::control_response::Kind as Answer;
-use highwater_proto::internal::v1::{ControlRequest, DescribeReplicas, ReplicaDescription, ReplicasDescribed};
+use highwater_proto::internal::v1::{
+    ControlRequest, DescribeReplicas, ReplicaDescription, ReplicasDescribed, ReportedProblem,
+};
 use highwater_types::{FeatureLevel, NodeId, TopicPartition};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -29,7 +31,7 @@ use tokio::time::Instant;
 use self::departure::Departure;
 use crate::clock::Clock;
 use crate::controller::METADATA_LOG;
-use crate::controller::health::{MoveAges, Moves};
+use crate::controller::health::{MoveAges, Moves, NodeProblem};
 use crate::node::LocalReplicas;
 use crate::peer::{Contact, Peers};
 use crate::raft::Members;
@@ -60,6 +62,7 @@ pub struct ClusterDescription {
     moves: Moves,
     departure: Departure,
     audit_failure: Arc<Mutex<Option<String>>>,
+    problems: watch::Sender<Vec<ReportedProblem>>,
 }
 
 /// The report of a node about itself.
@@ -93,6 +96,8 @@ pub struct NodeReport {
     pub relays: BTreeMap<NodeId, NodeId>,
     /// The reason why it could not store its latest audit event.
     pub audit_failure: Option<String>,
+    /// The problems that it has found by itself.
+    pub problems: Vec<ReportedProblem>,
     /// The time since the reporting node last received anything from it, in milliseconds.
     pub heard_ms: u64,
 }
@@ -107,7 +112,8 @@ impl ClusterDescription {
     pub(crate) fn new(router: Router, local: LocalReplicas, peers: Peers, clock: Clock, tls: Tls) -> Self {
         let started_at = clock.instant();
         let (moves, departure) = (Moves::default(), Departure::default());
-        Self { router, local, peers, clock, tls, started_at, moves, departure, audit_failure: Arc::default() }
+        let (audit_failure, problems) = (Arc::default(), watch::Sender::default());
+        Self { router, local, peers, clock, tls, started_at, moves, departure, audit_failure, problems }
     }
 
     /// Notes since when partitions have been moving, until `stop`.
@@ -148,8 +154,17 @@ impl ClusterDescription {
             is_isolated: self.peers.contact() == Contact::Isolated,
             relays: self.peers.relays(RELAY_AGE_MIN),
             audit_failure: self.audit_failure().clone(),
+            problems: self.problems.borrow().clone(),
             heard_ms: 0,
         })
+    }
+
+    /// Replaces the problems of one kind that this node reports.
+    pub(crate) fn set_problems(&self, NodeProblem { kind, .. }: &NodeProblem, texts: Vec<String>) {
+        self.problems.send_modify(|problems| {
+            problems.retain(|problem| problem.kind != *kind);
+            problems.extend(texts.into_iter().map(|text| ReportedProblem { kind: (*kind).to_owned(), text }));
+        });
     }
 
     /// Notes why this node could not store an audit event, or that it could. Returns the previous failure.

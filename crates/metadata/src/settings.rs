@@ -7,6 +7,7 @@
 
 mod compaction;
 mod table;
+mod tiering;
 mod timestamps;
 mod value;
 
@@ -19,6 +20,7 @@ use highwater_types::{FeatureLevel, limits};
 pub use self::compaction::CompactionPolicy;
 pub(crate) use self::table::majority;
 pub use self::table::{Definition, Setting, Unit};
+pub use self::tiering::{Tiering, TieringError};
 pub use self::timestamps::{TimestampRules, TimestampType};
 pub use self::value::{QueueRetention, SettingValue};
 use crate::nearest::nearest;
@@ -70,7 +72,8 @@ impl Setting {
         let is_large =
             || self.parse(text).ok().and_then(|value| value.limit()) > Some(limits::BATCH_BYTES_COMPATIBLE as u64);
         match unit {
-            Unit::Policy | Unit::OneOf(_) if !is_default => FeatureLevel::FIVE,
+            _ if self == Self::RemoteStorageEnable && !is_default => FeatureLevel::TWELVE,
+            Unit::Policy | Unit::OneOf(_) if !is_default => FeatureLevel::FIVE.max(*level),
             Unit::Records if !is_default => FeatureLevel::SIX,
             Unit::Bytes if self == Self::MaxMessageBytes && is_large() => FeatureLevel::NINE,
             _ => *level,
@@ -229,7 +232,8 @@ impl Field for TopicSettings {
     fn read(fields: &Fields<'_>, number: u32) -> Result<Self, DecodeError> {
         let mut settings = Self::default();
         for (name, value) in Vec::<(String, String)>::read(fields, number)? {
-            let known = Setting::from_name(&name).ok().and_then(|setting| Some((setting, setting.read(&value)?)));
+            let known =
+                Setting::from_name(&name).ok().and_then(|setting| Some((setting, setting.read_stored(&value)?)));
             let Some((setting, value)) = known else {
                 return Err(DecodeError::UnknownSetting { topic: Field::read(fields, 1)?, name, value });
             };
@@ -277,6 +281,9 @@ pub enum SettingError {
         /// The number of replicas for which an acknowledgement waits.
         majority: u32,
     },
+    /// The settings break a rule of tiered storage.
+    #[error(transparent)]
+    Tiering(#[from] TieringError),
     /// The same setting is named more than once.
     #[error("{setting} is given more than once")]
     GivenTwice {
@@ -360,12 +367,7 @@ mod tests {
 
     #[test]
     fn what_is_done_anyway_can_be_asked_for_and_nothing_else() {
-        let done =
-            [(Setting::RemoteStorageEnable, "false", "true"), (Setting::UncleanLeaderElectionEnable, "false", "true")];
-        for (setting, does, does_not) in done {
-            assert_eq!(setting.parse(does), Ok(setting.definition().default.clone()), "{setting}");
-            assert!(setting.parse(does_not).is_err(), "{setting}");
-        }
+        assert!(Setting::UncleanLeaderElectionEnable.parse("true").is_err());
         assert_eq!(Setting::UncleanLeaderElectionEnable.parse(" False "), Ok(SettingValue::Fixed("false")));
         assert_eq!(Setting::MinInsyncReplicas.parse("2"), Ok(SettingValue::Number(2)));
         for wrong in ["0", "6", "-1", "all"] {

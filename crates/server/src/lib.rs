@@ -43,7 +43,7 @@ use crate::config::{AuthConfig, Config};
 use crate::connections::Connections;
 pub use crate::container::Container;
 pub use crate::listener::{BindError, BoundAddresses};
-use crate::metrics::{CertificateSource, ConnectionSource, ProcessSource};
+use crate::metrics::{BucketSource, CertificateSource, ConnectionSource, ProcessSource};
 use crate::node_options::node_options;
 use crate::ports::Ports;
 
@@ -77,6 +77,9 @@ pub enum StartError {
     /// The identity provider cannot be used.
     #[error(transparent)]
     Provider(#[from] ProviderError),
+    /// The bucket has no credentials, or invalid ones.
+    #[error(transparent)]
+    Bucket(#[from] highwater_bucket::BucketError),
     /// The node did not start.
     #[error(transparent)]
     Node(#[from] highwater_broker::node::StartError),
@@ -115,6 +118,7 @@ impl Server {
         let (host, resources, mut connections) =
             (Host::new(config.auth.proxies.clone()), resources(&config), Connections::new(&config.limits));
         let tls = certificates::load(&config)?;
+        let tier = config.bucket.open_tier()?;
         let login = login_options(&config.auth)?;
         login.provider.iter().for_each(Provider::prepare);
         let mut ports = Ports::bind(&config, &host, &resources, &mut connections, &tls).await?;
@@ -123,7 +127,10 @@ impl Server {
             .map_err(|source| BindError { key: "cluster.listen".to_owned(), address: config.cluster.listen, source })?
             .with_places(connections.nodes.clone())
             .with_tls(tls.clone());
-        let options = adjust(node_options(&config, &ports.addresses, peers));
+        let options = adjust(NodeOptions { tier, ..node_options(&config, &ports.addresses, peers) });
+        if let Some(tier) = &options.tier {
+            host.add_metrics(Arc::new(BucketSource(tier.clone())));
+        }
         let clock = options.clock.clone();
         host.add_metrics(Arc::new(ProcessSource::new(clock.now())));
         host.add_metrics(Arc::new(ConnectionSource::new(connections)));

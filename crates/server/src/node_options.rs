@@ -48,9 +48,13 @@ pub(crate) fn node_options(
             partitions_default: config.topic.default_partitions,
             replicas_default: config.topic.default_replicas,
             replicas_per_node_max: config.limits.replicas,
+            tiers_new_topics: config.topic.default_remote_storage,
+            ..Policy::default()
         },
+        replaced_bucket: config.bucket.replaces,
         free_bytes_min: config.data.free_bytes_min,
         sync_filesystem: config.data.sync_filesystem,
+        scrub: config.data.scrub,
         open_segments_max: config.limits.open_segments,
         catch_up_bytes_per_second: config.limits.catch_up_bytes_per_second,
         shutdown_grace: config.node.shutdown_grace,

@@ -2,6 +2,7 @@
 //! restarts, and rejected requests.
 
 mod absence;
+mod bucket;
 mod catch_up;
 mod clients;
 mod compaction;
@@ -18,4 +19,6 @@ mod operations;
 mod queues;
 mod records;
 mod restart;
+mod scrub;
+mod tiered;
 mod transactions;

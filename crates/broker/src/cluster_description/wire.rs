@@ -45,6 +45,7 @@ pub(super) fn node(report: &NodeReport) -> NodeDescription {
         certificate_seconds_left: report.certificate_seconds_left,
         is_isolated: report.is_isolated,
         audit_failure: report.audit_failure.clone(),
+        problems: report.problems.clone(),
         relays: report.relays.iter().map(|(node, relay)| (node.get(), relay.get())).collect(),
     }
 }
@@ -68,6 +69,7 @@ pub(super) fn node_report(node: NodeId, described: NodeDescription, heard_ms: u6
         certificate_seconds_left: described.certificate_seconds_left,
         is_isolated: described.is_isolated,
         audit_failure: described.audit_failure,
+        problems: described.problems,
         relays: described.relays.into_iter().map(|(node, relay)| (NodeId::new(node), NodeId::new(relay))).collect(),
         heard_ms,
     }
@@ -101,6 +103,12 @@ pub(super) fn replica_report(described: ReplicaDescription) -> Option<(TopicPart
         records: described.records.unwrap_or_else(|| holes(&[], &described.gaps).records(held)),
         oldest_transaction: described.oldest_transaction.map(open_transaction),
         size_bytes: described.size_bytes,
+        remote: crate::partition::RemotePart {
+            offsets: OffsetRange::new(held.start, offset(described.uploaded_end).max(held.start)),
+            bytes: described.remote_bytes,
+            local_start: offset(described.local_start),
+            waiting_records: described.waiting_records,
+        },
         is_recovering: described.is_recovering,
         peers: described.peers.into_iter().map(peer).collect(),
     };

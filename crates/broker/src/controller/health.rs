@@ -8,13 +8,14 @@
 mod links;
 mod moves;
 mod racks;
+mod reported;
 mod stop;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use highwater_metadata::{Assignment, Member, MetadataImage, NodeState};
-use highwater_proto::internal::v1::{NodeHeartbeat, PeerDescription, ReplicaDescription};
+use highwater_proto::internal::v1::{NodeHeartbeat, PeerDescription, ReplicaDescription, ReportedProblem};
 use highwater_storage::LogKey;
 use highwater_types::NodeId;
 
@@ -26,6 +27,7 @@ pub use self::links::Links;
 pub use self::moves::MoveAges;
 pub(crate) use self::moves::Moves;
 pub use self::racks::problems_of_racks;
+pub(crate) use self::reported::NodeProblem;
 pub use self::stop::problems_without;
 
 /// The number of entries that a replica in sync may lack.
@@ -87,6 +89,8 @@ pub struct NodeReport {
     pub links: Links,
     /// The reason why it could not store its latest audit event.
     pub audit_failure: Option<String>,
+    /// The problems that it has found by itself.
+    pub problems: Vec<ReportedProblem>,
 }
 
 /// Returns all problems, the worst first. Nodes are named with their addresses for clients of this gRPC listener.
@@ -100,6 +104,15 @@ pub fn problems(
     let mut checks = Checks::new(image, reports, listener);
     image.members().for_each(|member| checks.node(member));
     checks.metadata_group();
+    let nodes = image.nodes().len();
+    // Only `highwater recover cluster` leaves a cluster like this.
+    for topic in image.topics().filter(|topic| topic.replicas as usize > nodes) {
+        let text = format!(
+            "topic '{}' needs {} nodes for its replicas, and the cluster has {nodes}",
+            topic.name, topic.replicas
+        );
+        checks.note(Warning, "nodes-missing", text, "let new nodes join; the replicas are then added automatically");
+    }
     for (id, topic, assignment) in image.partitions() {
         let name = format!("partition {} of topic '{}'", id.partition, topic.name);
         let leader = checks.partition(log_key(id), &name, assignment);
@@ -179,6 +192,7 @@ impl<'a> Checks<'a> {
             self.note(Critical, "node-silent", text, advice);
         }
         self.links(node);
+        self.reported(node);
         match member.state {
             NodeState::Active => {}
             NodeState::Draining => {
@@ -253,7 +267,8 @@ impl<'a> Checks<'a> {
     fn metadata_group(&mut self) {
         let Some((_, leader)) = self.leader(METADATA_LOG) else {
             let text = "the cluster's metadata has no leader: topics and nodes cannot be changed".to_owned();
-            let advice = "bring back a majority of the metadata voters";
+            let advice =
+                "bring back a majority of the metadata voters; if they are lost, see `highwater recover cluster`";
             return self.note(Critical, "controller-missing", text, advice);
         };
         let voters: BTreeSet<NodeId> = leader.voters.iter().copied().map(NodeId::new).collect();
@@ -284,7 +299,7 @@ impl<'a> Checks<'a> {
                 ),
                 false => (
                     format!("{name} has no leader: {silent} of its nodes [{assignment}] do not answer"),
-                    "bring back a majority of its nodes; until then it accepts no records",
+                    "bring back a majority of its nodes; until then it accepts no records. If they are lost, see `highwater recover cluster`",
                 ),
             };
             self.note(Critical, "leader-missing", text, advice);

@@ -57,6 +57,8 @@ pub struct Definition {
 /// clients use.
 pub(super) const NUMBER_MAX: u64 = i64::MAX as u64;
 
+const BOOLEAN: &[&str] = &["false", "true"];
+
 /// Returns the smallest majority of a number of replicas.
 pub(crate) const fn majority(replicas: u32) -> u32 {
     replicas / 2 + 1
@@ -151,11 +153,13 @@ settings! {
         Unused, Fixed(""), 0 => 0, false, FIVE,
         "Has no effect.";
     /// `local.retention.bytes`
-    LocalRetentionBytes: "local.retention.bytes", Unused, Fixed("-2"), 0 => 0, false, FIVE,
-        "Has no effect.";
+    LocalRetentionBytes: "local.retention.bytes", Bytes, Fixed("-2"), 0 => NUMBER_MAX, true, FIVE,
+        "With tiered storage, uploaded segments leave the disk while the rest still holds this many bytes. With -2, \
+         retention.bytes applies.";
     /// `local.retention.ms`
-    LocalRetentionMs: "local.retention.ms", Unused, Fixed("-2"), 0 => 0, false, FIVE,
-        "Has no effect.";
+    LocalRetentionMs: "local.retention.ms", Milliseconds, Fixed("-2"), 0 => NUMBER_MAX, true, FIVE,
+        "With tiered storage, an uploaded segment leaves the disk once all its records are older than this. With -2, \
+         retention.ms applies.";
     /// `max.compaction.lag.ms`
     MaxCompactionLagMs: "max.compaction.lag.ms", Milliseconds, Number(NUMBER_MAX), 1 => NUMBER_MAX, false, FIVE,
         "A record is compacted after at most this much time, regardless of min.cleanable.dirty.ratio.";
@@ -202,14 +206,15 @@ settings! {
     RemoteCopyLagMs: "remote.copy.lag.ms", Unused, Fixed("0"), 0 => 0, false, TEN,
         "Has no effect.";
     /// `remote.log.copy.disable`
-    RemoteLogCopyDisable: "remote.log.copy.disable", Unused, Fixed("false"), 0 => 0, false, TEN,
-        "Has no effect.";
+    RemoteLogCopyDisable: "remote.log.copy.disable", OneOf(BOOLEAN), Fixed("false"), 0 => 0, false, TEN,
+        "Stops uploads. The records in the bucket stay readable until retention deletes them.";
     /// `remote.log.delete.on.disable`
-    RemoteLogDeleteOnDisable: "remote.log.delete.on.disable", Unused, Fixed("false"), 0 => 0, false, TEN,
-        "Has no effect.";
+    RemoteLogDeleteOnDisable: "remote.log.delete.on.disable", OneOf(BOOLEAN), Fixed("false"), 0 => 0, false, TEN,
+        "Allows remote.storage.enable to be turned off, which deletes the topic's records from the bucket.";
     /// `remote.storage.enable`
-    RemoteStorageEnable: "remote.storage.enable", Fixed, Fixed("false"), 0 => 0, false, FIVE,
-        "All records are stored on the nodes' local disks.";
+    RemoteStorageEnable: "remote.storage.enable", OneOf(BOOLEAN), Fixed("false"), 0 => 0, false, FIVE,
+        "Turns tiered storage on: records are uploaded to the cluster's bucket, and read from there when they have \
+         left the disk.";
     /// `retention.bytes`
     RetentionBytes: "retention.bytes", Bytes, Unlimited, 0 => NUMBER_MAX, true, ZERO,
         "Whole old segments of a partition are deleted while the rest still holds this many bytes.";

@@ -8,6 +8,7 @@
 //!
 //! Flags override environment variables, these override the file, and the file overrides the defaults.
 
+mod bucket;
 mod error;
 mod files;
 mod fronts;
@@ -29,6 +30,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+pub use bucket::BucketConfig;
 pub use error::ConfigError;
 pub use fronts::ClientPort;
 use highwater_net::TlsFiles;
@@ -47,6 +49,8 @@ pub use units::{ByteSize, Period, UnitError};
 pub struct Config {
     /// The data directory and its disk.
     pub data: DataConfig,
+    /// The bucket for tiered storage and restores.
+    pub bucket: BucketConfig,
     /// The node's address for clients, and its shutdown.
     pub node: NodeConfig,
     /// The gRPC front.
@@ -83,6 +87,8 @@ pub struct DataConfig {
     pub free_bytes_min: Option<u64>,
     /// The permission to sync the filesystem as a whole.
     pub sync_filesystem: SyncFilesystem,
+    /// The pace of the background check.
+    pub scrub: highwater_broker::scrub::ScrubOptions,
 }
 
 /// The node's address for clients, and its shutdown.
@@ -257,6 +263,8 @@ pub struct TopicConfig {
     pub default_partitions: u32,
     /// The number of replicas, if the cluster has enough nodes.
     pub default_replicas: u32,
+    /// True if they use tiered storage.
+    pub default_remote_storage: bool,
 }
 
 /// The log output.

@@ -87,6 +87,35 @@ options! {
         /// file: choose it if other programs use the same filesystem, because a failed write by one of them would stop
         /// this node.
         sync_filesystem: SyncFilesystem = "\"auto\"";
+        /// The rate at which the background check reads closed segments from the disk to find damage, from 64KiB to 1TiB.
+        /// 0 turns the check off; damage that readers find is still repaired.
+        scrub_bytes_per_second: ByteSize = "\"8MiB\"";
+        /// The time from the beginning of one background check of all logs to that of the next, from 100ms to 365d.
+        scrub_interval: Period = "\"7d\"";
+    }
+    bucket: Bucket {
+        /// The bucket for tiered storage and restores: `s3://BUCKET/PREFIX`, or a directory that all nodes share. Each
+        /// cluster needs a prefix of its own. Empty: none. `highwater dev` uses the directory `bucket` in `data.dir`.
+        url: String = "\"\"";
+        /// The S3 server, such as `https://minio.example.com:9000`. Empty: the one in `AWS_ENDPOINT_URL` or in the AWS
+        /// profile, or else Amazon S3.
+        endpoint: String = "\"\"";
+        /// The region of the bucket. Empty: the one in `AWS_REGION` or in the AWS profile, or else "us-east-1".
+        region: String = "\"\"";
+        /// Asks the metadata service of the machine or the container for credentials if the variables and files of AWS
+        /// have none.
+        instance_role: bool = "false";
+        /// The longest time that records, the positions of groups and queues, and changes of the metadata wait before
+        /// their upload begins, from 100ms to 1d. A restore lacks what was still waiting.
+        interval: Period = "\"5m\"";
+        /// The time for which a deleted topic stays in the bucket and can be restored, up to ten years.
+        grace: Period = "\"7d\"";
+        /// The memory for records that were read from the bucket, in addition to `limits.memory_bytes`. The minimum is
+        /// 64MiB.
+        cache_bytes: ByteSize = "\"128MiB\"";
+        /// The id of a lost bucket, as `highwater cluster health` names it. The cluster then continues with the empty
+        /// bucket in `bucket.url`, without the records that only the lost one had.
+        replaces: String = "\"\"";
     }
     node: Node {
         /// The address at which clients and the other nodes reach this node's gRPC API, as HOST:PORT. "auto": the
@@ -311,6 +340,9 @@ options! {
         default_partitions: u32 = "1";
         /// The default number of replicas of a new topic, from 1 to 9; fewer while the cluster has fewer nodes.
         default_replicas: u32 = "3";
+        /// Gives `remote.storage.enable=true` to each new topic that is not compacted and does not set it, including the
+        /// topics of SQS and AMQP queues. It needs `bucket.url`.
+        default_remote_storage: bool = "false";
     }
     logging: Logging {
         /// The format of log lines on standard error: "human" or "json".

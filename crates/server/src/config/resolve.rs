@@ -1,5 +1,6 @@
 //! Merges the layers, converts every value to its final type and checks its range. No other code does this.
 
+mod bucket;
 mod proxies;
 mod security;
 
@@ -59,6 +60,7 @@ pub(super) fn resolve(layers: Vec<Layer>) -> Result<Config, ConfigError> {
     let cluster = check.cluster(raw.cluster)?;
     Ok(Config {
         data: check.data(raw.data)?,
+        bucket: check.bucket(&raw.bucket, &raw.topic)?,
         node,
         grpc,
         http: check.http(&raw.http)?,
@@ -92,7 +94,14 @@ impl Check {
             raw::SyncFilesystem::Auto => SyncFilesystem::Auto,
             raw::SyncFilesystem::Never => SyncFilesystem::Never,
         };
-        Ok(DataConfig { dir: raw.dir, free_bytes_min: free, sync_filesystem })
+        let bytes_per_second = match raw.scrub_bytes_per_second {
+            ByteSize(0) => 0,
+            rate => self.size("data.scrub_bytes_per_second", rate, 64 << 10..=1 << 40)?,
+        };
+        let intervals = Duration::from_millis(100)..=Duration::from_hours(365 * 24);
+        let interval = self.period("data.scrub_interval", raw.scrub_interval, intervals)?;
+        let scrub = highwater_broker::scrub::ScrubOptions { bytes_per_second, interval };
+        Ok(DataConfig { dir: raw.dir, free_bytes_min: free, sync_filesystem, scrub })
     }
 
     fn node(&self, raw: &raw::Node, listen: SocketAddr) -> Result<NodeConfig, ConfigError> {
@@ -342,6 +351,7 @@ impl Check {
         Ok(TopicConfig {
             default_partitions: self.number("topic.default_partitions", raw.default_partitions, partitions)?,
             default_replicas: self.number("topic.default_replicas", raw.default_replicas, 1..=limits::REPLICAS_MAX)?,
+            default_remote_storage: raw.default_remote_storage,
         })
     }
 

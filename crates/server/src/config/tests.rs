@@ -364,3 +364,23 @@ fn an_account_of_sqs_has_twelve_digits_and_keeps_its_zeros() {
     assert!(message(load("sqs.account", "123")).contains("twelve digits"));
     assert!(message(load("sqs.region", "a:b")).contains("letters, digits and hyphens"));
 }
+
+#[test]
+fn the_settings_of_a_bucket_are_checked_without_repeating_a_key() {
+    assert!(Config::load(&Sources::default()).unwrap().bucket.open().unwrap().is_none());
+    let bucket = from_file("[bucket]\nurl = 's3://history/shop'\nendpoint = 'http://127.0.0.1:1'").unwrap().bucket;
+    assert_eq!(bucket.options, highwater_bucket::BucketOptions::default());
+    assert_eq!(bucket.location.unwrap().to_string(), "s3://history/shop");
+    for (text, words) in [
+        ("url = 's3://key:hidden@history'", "s3://BUCKET/PREFIX"),
+        ("endpoint = 'https://key:hidden@s3.example'", "https://HOST:PORT"),
+        ("url = 'history'\nregion = 'eu-west-1'", "because bucket.endpoint"),
+        ("cache_bytes = '1MiB'", "64MiB"),
+        ("interval = '0s'", "100ms"),
+        ("replaces = 'old'", "cluster health"),
+        ("[topic]\ndefault_remote_storage = true", "while bucket.url is empty"),
+    ] {
+        let message = message(from_file(&format!("[bucket]\n{text}")));
+        assert!(message.contains(words) && !message.contains("hidden"), "{message}");
+    }
+}

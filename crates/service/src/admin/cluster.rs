@@ -57,6 +57,7 @@ impl Service {
             let certificate_seconds_left = described.node.as_ref().and_then(|node| node.certificate_seconds_left);
             let links = described.node.as_ref().map(Links::of).unwrap_or_default();
             let audit_failure = described.node.as_ref().and_then(|node| node.audit_failure.clone());
+            let problems = described.node.as_ref().map(|node| node.problems.clone()).unwrap_or_default();
             let disk = described.node.map(|node| NodeHeartbeat {
                 free_bytes: node.data_free_bytes,
                 total_bytes: node.data_total_bytes,
@@ -70,6 +71,7 @@ impl Service {
                 certificate_seconds_left,
                 links,
                 audit_failure,
+                problems,
             }
         };
         let reports = described.into_iter().map(|(node, described)| (node, report(described))).collect();

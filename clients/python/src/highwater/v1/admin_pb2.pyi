@@ -230,6 +230,62 @@ class DeleteTopicResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
+class RestoreTopicRequest(_message.Message):
+    __slots__ = ("name", "id", "new_name", "skip_damaged")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    ID_FIELD_NUMBER: _ClassVar[int]
+    NEW_NAME_FIELD_NUMBER: _ClassVar[int]
+    SKIP_DAMAGED_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    id: str
+    new_name: str
+    skip_damaged: bool
+    def __init__(self, name: _Optional[str] = ..., id: _Optional[str] = ..., new_name: _Optional[str] = ..., skip_damaged: bool = ...) -> None: ...
+
+class RestoreTopicResponse(_message.Message):
+    __slots__ = ("replicas", "partitions")
+    REPLICAS_FIELD_NUMBER: _ClassVar[int]
+    PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+    replicas: int
+    partitions: _containers.RepeatedCompositeFieldContainer[RestoredPartition]
+    def __init__(self, replicas: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[RestoredPartition, _Mapping]]] = ...) -> None: ...
+
+class RestoredPartition(_message.Message):
+    __slots__ = ("start", "end", "newest_ms", "continues_at")
+    START_FIELD_NUMBER: _ClassVar[int]
+    END_FIELD_NUMBER: _ClassVar[int]
+    NEWEST_MS_FIELD_NUMBER: _ClassVar[int]
+    CONTINUES_AT_FIELD_NUMBER: _ClassVar[int]
+    start: int
+    end: int
+    newest_ms: int
+    continues_at: int
+    def __init__(self, start: _Optional[int] = ..., end: _Optional[int] = ..., newest_ms: _Optional[int] = ..., continues_at: _Optional[int] = ...) -> None: ...
+
+class ListDeletedTopicsRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class ListDeletedTopicsResponse(_message.Message):
+    __slots__ = ("topics",)
+    TOPICS_FIELD_NUMBER: _ClassVar[int]
+    topics: _containers.RepeatedCompositeFieldContainer[DeletedTopic]
+    def __init__(self, topics: _Optional[_Iterable[_Union[DeletedTopic, _Mapping]]] = ...) -> None: ...
+
+class DeletedTopic(_message.Message):
+    __slots__ = ("name", "id", "partitions", "deleted_at_ms", "kept_until_ms")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    ID_FIELD_NUMBER: _ClassVar[int]
+    PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+    DELETED_AT_MS_FIELD_NUMBER: _ClassVar[int]
+    KEPT_UNTIL_MS_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    id: str
+    partitions: int
+    deleted_at_ms: int
+    kept_until_ms: int
+    def __init__(self, name: _Optional[str] = ..., id: _Optional[str] = ..., partitions: _Optional[int] = ..., deleted_at_ms: _Optional[int] = ..., kept_until_ms: _Optional[int] = ...) -> None: ...
+
 class AlterTopicRequest(_message.Message):
     __slots__ = ("name", "set", "unset", "partitions", "replicas")
     class SetEntry(_message.Message):
@@ -294,7 +350,7 @@ class Topic(_message.Message):
     def __init__(self, name: _Optional[str] = ..., id: _Optional[str] = ..., replicas: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[Partition, _Mapping]]] = ...) -> None: ...
 
 class Partition(_message.Message):
-    __slots__ = ("partition", "leader", "leader_epoch", "replicas", "log_start", "high_watermark", "size_bytes", "replica_status", "preferred_leader", "target", "gaps", "records", "open_transaction")
+    __slots__ = ("partition", "leader", "leader_epoch", "replicas", "log_start", "high_watermark", "size_bytes", "replica_status", "preferred_leader", "target", "gaps", "records", "open_transaction", "remote")
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     LEADER_FIELD_NUMBER: _ClassVar[int]
     LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
@@ -308,6 +364,7 @@ class Partition(_message.Message):
     GAPS_FIELD_NUMBER: _ClassVar[int]
     RECORDS_FIELD_NUMBER: _ClassVar[int]
     OPEN_TRANSACTION_FIELD_NUMBER: _ClassVar[int]
+    REMOTE_FIELD_NUMBER: _ClassVar[int]
     partition: int
     leader: int
     leader_epoch: int
@@ -321,7 +378,20 @@ class Partition(_message.Message):
     gaps: _containers.RepeatedCompositeFieldContainer[Gap]
     records: int
     open_transaction: OpenTransaction
-    def __init__(self, partition: _Optional[int] = ..., leader: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., replicas: _Optional[_Iterable[int]] = ..., log_start: _Optional[int] = ..., high_watermark: _Optional[int] = ..., size_bytes: _Optional[int] = ..., replica_status: _Optional[_Iterable[_Union[ReplicaStatus, _Mapping]]] = ..., preferred_leader: _Optional[int] = ..., target: _Optional[_Iterable[int]] = ..., gaps: _Optional[_Iterable[_Union[Gap, _Mapping]]] = ..., records: _Optional[int] = ..., open_transaction: _Optional[_Union[OpenTransaction, _Mapping]] = ...) -> None: ...
+    remote: RemotePart
+    def __init__(self, partition: _Optional[int] = ..., leader: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., replicas: _Optional[_Iterable[int]] = ..., log_start: _Optional[int] = ..., high_watermark: _Optional[int] = ..., size_bytes: _Optional[int] = ..., replica_status: _Optional[_Iterable[_Union[ReplicaStatus, _Mapping]]] = ..., preferred_leader: _Optional[int] = ..., target: _Optional[_Iterable[int]] = ..., gaps: _Optional[_Iterable[_Union[Gap, _Mapping]]] = ..., records: _Optional[int] = ..., open_transaction: _Optional[_Union[OpenTransaction, _Mapping]] = ..., remote: _Optional[_Union[RemotePart, _Mapping]] = ...) -> None: ...
+
+class RemotePart(_message.Message):
+    __slots__ = ("uploaded_end", "local_start", "size_bytes", "waiting_records")
+    UPLOADED_END_FIELD_NUMBER: _ClassVar[int]
+    LOCAL_START_FIELD_NUMBER: _ClassVar[int]
+    SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    WAITING_RECORDS_FIELD_NUMBER: _ClassVar[int]
+    uploaded_end: int
+    local_start: int
+    size_bytes: int
+    waiting_records: int
+    def __init__(self, uploaded_end: _Optional[int] = ..., local_start: _Optional[int] = ..., size_bytes: _Optional[int] = ..., waiting_records: _Optional[int] = ...) -> None: ...
 
 class OpenTransaction(_message.Message):
     __slots__ = ("transactional_id", "first_offset", "open_ms")

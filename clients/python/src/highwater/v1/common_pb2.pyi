@@ -61,6 +61,7 @@ class ErrorCode(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     ERROR_CODE_TRANSACTION_ENDING: _ClassVar[ErrorCode]
     ERROR_CODE_TRANSACTION_NOT_OPEN: _ClassVar[ErrorCode]
     ERROR_CODE_UNKNOWN_RESOURCE: _ClassVar[ErrorCode]
+    ERROR_CODE_BUCKET_UNAVAILABLE: _ClassVar[ErrorCode]
 ACKS_UNSPECIFIED: Acks
 ACKS_NONE: Acks
 ACKS_LEADER: Acks
@@ -111,6 +112,7 @@ ERROR_CODE_UNKNOWN_TRANSACTIONAL_ID: ErrorCode
 ERROR_CODE_TRANSACTION_ENDING: ErrorCode
 ERROR_CODE_TRANSACTION_NOT_OPEN: ErrorCode
 ERROR_CODE_UNKNOWN_RESOURCE: ErrorCode
+ERROR_CODE_BUCKET_UNAVAILABLE: ErrorCode
 
 class Error(_message.Message):
     __slots__ = ("code", "message", "retryable", "valid_start", "valid_end", "leader_node", "leader_address", "expected_sequence")
