@@ -44,6 +44,13 @@ x-environment: &environment
   HIGHWATER_KAFKA__LISTENERS: "outside://0.0.0.0:9094"
   # AMQP: one port for both, because its clients are never sent to another node.
   HIGHWATER_AMQP__LISTEN: "0.0.0.0:5672"
+  # Tiered storage is on if your shell or the file .env sets these: see docs/tiered-storage.md.
+  HIGHWATER_BUCKET__URL:
+  HIGHWATER_BUCKET__ENDPOINT:
+  HIGHWATER_BUCKET__REGION:
+  HIGHWATER_TOPIC__DEFAULT_REMOTE_STORAGE:
+  AWS_ACCESS_KEY_ID: "${HIGHWATER_S3_KEY:-}"
+  AWS_SECRET_ACCESS_KEY: "${HIGHWATER_S3_SECRET:-}"
   # The same on every node. Used only while the data directory is new.
   HIGHWATER_CLUSTER__FIRST_VOTERS: "node-1:7401,node-2:7401,node-3:7401"
 

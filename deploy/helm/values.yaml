@@ -31,6 +31,19 @@ security:
   # assigns them.
   userId: 10001
 
+# The bucket for tiered storage and restores (docs/tiered-storage.md).
+bucket:
+  # Such as s3://history/shop. Empty: none.
+  url: ""
+  # Empty: Amazon S3.
+  endpoint: ""
+  region: ""
+  # The name of a secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+  credentialsSecret: ""
+
+# An existing service account for the pods, such as one with a role that may use the bucket.
+serviceAccountName: ""
+
 # Settings of every node (docs/settings.md), such as {limits: {connections: 2000}}
 settings: {}
 # The same in TOML, as the documentation shows settings. `settings` takes precedence. This value needs Helm 3.17.

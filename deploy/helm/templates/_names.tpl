@@ -53,6 +53,9 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- with .Values.security.firstUser }}
 {{- $_ := set $all "auth" (dict "first_user" . "first_password_file" "/etc/highwater/first-user/password") }}
 {{- end }}
+{{- if (.Values.bucket).url }}
+{{- $_ := set $all "bucket" (pick .Values.bucket "url" "endpoint" "region") }}
+{{- end }}
 {{- $config := dict }}
 {{- if .Values.config }}
 {{- /* Evaluated only here, because Helm before 3.17 lacks this function. */}}

@@ -32,6 +32,9 @@ spec:
       {{- end }}
     spec:
       terminationGracePeriodSeconds: {{ add .Values.stop.waitSeconds .Values.stop.graceSeconds }}
+      {{- with .Values.serviceAccountName }}
+      serviceAccountName: {{ . }}
+      {{- end }}
       automountServiceAccountToken: false
       # Otherwise Kubernetes sets environment variables for every service of the namespace, and those of a service named
       # "highwater" would be read as settings.
@@ -69,6 +72,15 @@ spec:
             {{- range $variable, $value := include "highwater.settings" . | fromYaml }}
             - name: {{ $variable }}
               value: {{ $value | quote }}
+            {{- end }}
+            {{- with $secret := (.Values.bucket).credentialsSecret }}
+            {{- range list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY" }}
+            - name: {{ . }}
+              valueFrom:
+                secretKeyRef:
+                  name: {{ $secret }}
+                  key: {{ . }}
+            {{- end }}
             {{- end }}
             {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
           {{- with .Values.extraEnvFrom }}
