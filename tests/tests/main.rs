@@ -16,6 +16,7 @@ mod kafka_clients;
 mod listeners;
 mod login;
 mod packages;
+mod recover;
 mod restore;
 mod sqs_clients;
 mod tidy;

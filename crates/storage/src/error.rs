@@ -11,7 +11,7 @@ use thiserror::Error;
 /// Advice for a lost or damaged file. Ends an error message.
 pub const REPLACE_THE_NODE: &str = "do not replace it with an older copy, which lacks later votes and \
      acknowledgements: replace this node with a new one (operations.md, \"A node lost its data\"). In a cluster of one \
-     node, restore the last backup of the whole data directory; everything written after that backup is lost";
+     node, or for a log without replicas, `highwater recover logs` continues with what is intact";
 
 /// Returns whether a file was not opened because too many are open.
 pub(crate) fn lacks_descriptors(error: &io::Error) -> bool {

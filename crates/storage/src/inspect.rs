@@ -3,11 +3,15 @@
 //! Owns: listing the files of a log, and iterating over the frames of a segment. Never: writes, maps files, or decides
 //! which frames are valid entries. A server may be appending, so the last frame may look incomplete.
 
+mod remains;
+mod salt;
+
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use highwater_types::batch::{BatchHeader, verify_crc};
 
+pub use self::remains::{Piece, Pieces, Remains};
 use crate::disk::Disk;
 use crate::entry::EntryKind;
 use crate::error::{FileError, FileStep};

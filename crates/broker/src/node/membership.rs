@@ -23,7 +23,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// The number of consecutive checks that have to agree. A restarted node may know this one only a moment later.
 const CHECKS: u32 = 3;
 
-/// Checks until `stop`. Ends the node when other nodes refuse it and no reachable one accepts it.
+/// Checks until `stop`. Ends the node when it was removed, or other nodes refuse it and no reachable one accepts it.
 pub(super) async fn watch(
     own: NodeId,
     images: watch::Receiver<Arc<MetadataImage>>,
@@ -36,6 +36,10 @@ pub(super) async fn watch(
     loop {
         let check = async {
             tokio::time::sleep(PAUSE).await;
+            // Nodes that a recovery has given up together still accept each other, or have no image yet.
+            if let Some(node) = peers.witness_of_removal() {
+                return Some(format!("node {node} refused this node: {}", Refusal::Removed { node: own }));
+            }
             let others: Vec<NodeId> =
                 images.borrow().nodes().map(|node| node.node).filter(|node| *node != own).collect();
             refusal(&peers, others).await

@@ -1,4 +1,4 @@
-//! The offsets that a partition skipped after power losses. Records that were acknowledged with them are missing.
+//! The offsets that a partition skipped after it lost records, which may have been acknowledged with them.
 
 use bytes::{Buf, BufMut, BytesMut};
 use highwater_types::{Offset, OffsetRange};
@@ -15,8 +15,13 @@ pub(super) type SharedGaps = SharedImage<Gaps>;
 pub(crate) struct Gaps(Vec<OffsetRange>);
 
 impl Gaps {
+    /// Adds a gap, and joins it with those that it touches: a long one takes several batches.
     pub(super) fn add(&mut self, gap: OffsetRange) {
-        self.0.push(gap);
+        let first = self.0.partition_point(|other| other.end < gap.start);
+        let touched = self.0.drain(first..self.0.partition_point(|other| other.start <= gap.end));
+        let joined =
+            touched.fold(gap, |all, other| OffsetRange::new(all.start.min(other.start), all.end.max(other.end)));
+        self.0.insert(first, joined);
         self.0.drain(..self.0.len().saturating_sub(GAPS_MAX.into()));
     }
 

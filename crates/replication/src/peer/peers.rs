@@ -24,7 +24,7 @@ use super::dialer::{Dialer, State};
 use super::error::PeerError;
 use super::first_request::FirstRequest;
 use super::frame::Frame;
-use super::hello::{Hello, Known};
+use super::hello::{Hello, Known, Refusal};
 use super::levels::ClusterLevel;
 use super::link::{self, ASK_TIMEOUT, Answer, LinkHandle};
 use super::message::Kind;
@@ -183,6 +183,17 @@ impl Peers {
         let old =
             self.0.links().into_iter().filter(|(_, _, path)| now.saturating_duration_since(path.since) >= age_min);
         old.filter_map(|(node, _, path)| Some((node, *path.via.first()?))).collect()
+    }
+
+    /// Returns a node that refuses this one as removed from the cluster.
+    #[must_use]
+    pub fn witness_of_removal(&self) -> Option<NodeId> {
+        let removed = Refusal::Removed { node: self.me().node? }.to_string();
+        let says_so = |dialer: &Dialer| match &*dialer.state.borrow() {
+            State::Down(PeerError::Refused { refusal: Refusal::Theirs { words }, .. }) => *words == removed,
+            _ => false,
+        };
+        lock(&self.0.dialers).iter().find_map(|(node, dialer)| says_so(dialer).then_some(*node))
     }
 
     /// Returns the contact of this node with its cluster.

@@ -99,7 +99,8 @@ pub enum CheckpointError {
 impl CheckpointError {
     /// Returns whether the checkpoint or the log is damaged, as opposed to unreadable for the moment or written by a
     /// newer version.
-    pub(crate) const fn is_damage(&self) -> bool {
+    #[must_use]
+    pub const fn is_damage(&self) -> bool {
         match self {
             Self::Missing { .. } | Self::DoesNotFitLog { .. } | Self::PurgedTooFar { .. } | Self::BadState { .. } => {
                 true

@@ -5,14 +5,36 @@
 //! happens only after a whole cluster was restored from backups of different times, or went on without this replica
 //! after a power loss.
 
+use std::ops::Range;
+use std::time::Duration;
+
 use futures_util::future::BoxFuture;
-use highwater_storage::Log;
-use highwater_types::EntryId;
+use highwater_storage::log::RepairState;
+use highwater_storage::{Log, ReadError};
+use highwater_types::{EntryId, LogIndex};
 use tokio::sync::watch;
 
 use super::replica::Replica;
 use super::supervisor::ReplicaFailure;
 use crate::runtime::blocking;
+
+/// Replication waits for a repair for 8 s, which is less than a shutdown waits for its task.
+const REPAIR_PAUSE: Duration = Duration::from_millis(100);
+const REPAIR_PAUSES_MAX: u32 = 80;
+
+/// Gives the node time to repair entries before they are read for another replica, where damage stops this one.
+pub(super) async fn await_repair(log: &Log, indexes: Range<LogIndex>, bytes_max: usize) {
+    if log.last_sealed() < Some(indexes.start) {
+        return;
+    }
+    for _ in 0..REPAIR_PAUSES_MAX {
+        let Err(ReadError::Corrupt(damage)) = log.read_entries(indexes.start, indexes.end, bytes_max) else { return };
+        if log.note_damage(&damage) != Some(RepairState::Due) {
+            return;
+        }
+        tokio::time::sleep(REPAIR_PAUSE).await;
+    }
+}
 
 /// Stops a replica because of its log. Cheap to clone; clones share state.
 #[derive(Clone, Debug)]

@@ -351,6 +351,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<RaftEntry>> {
         // A purged entry is an error here, not a gap.
+        let indexes = LogIndex::new(start)..LogIndex::new(end.min(start + REPLICATE_ENTRIES_MAX));
+        super::damage::await_repair(&self.log, indexes, REPLICATE_BYTES_MAX).await;
         self.for_replication(start, end)
     }
 

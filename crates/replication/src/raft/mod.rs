@@ -21,6 +21,7 @@
 //! | `raft_groups`, `raft_group`, `incoming_snapshot` | the answers to their requests |
 //! | `election_timer`, `replica_timer`, `coalesced_heartbeats`, `voting` | when a replica campaigns or sends heartbeats |
 //! | `damage`, `recovery`, `power_loss` | replicas that lack what they acknowledged |
+//! | `offline`, `seed` | the files of a replica that does not run |
 //! | `types`, `config`, `runtime` | how openraft is configured |
 
 mod admission;
@@ -42,6 +43,7 @@ mod leadership_transfer;
 mod log_store;
 mod membership;
 mod network;
+pub mod offline;
 mod power_loss;
 mod proposal;
 mod proposal_guard;
@@ -52,6 +54,7 @@ mod recovery;
 mod replica;
 mod replica_timer;
 mod runtime;
+pub mod seed;
 mod state_machine;
 mod state_transfer;
 mod status;

@@ -150,6 +150,12 @@ impl Replica {
         }
     }
 
+    /// Returns the log, for work that changes none of its entries.
+    #[must_use]
+    pub fn log(&self) -> &highwater_storage::Log {
+        &self.raft_group().log
+    }
+
     /// Changes the layout options of the log while it is in use.
     pub fn set_log_options(&self, options: LogOptions) {
         self.raft_group().log.set_options(options);

@@ -29,6 +29,7 @@ use crate::locks::lock;
 use crate::log_key::LogKey;
 use crate::sealed_file::{self, FileKind};
 
+mod replacement;
 #[cfg(test)]
 mod tests;
 
@@ -138,6 +139,13 @@ impl DataDir {
     /// When the disk fails; a failed sync poisons the directory.
     pub fn quarantine_log(&self, key: LogKey, reason: &str) -> Result<Option<PathBuf>, FileError> {
         self.begin_recovery(key, reason)?;
+        let moved = self.move_to_quarantine(key)?;
+        self.clear_mark(Mark::Damaged, key)?;
+        self.clear_mark(Mark::Incomplete, key)?;
+        Ok(moved)
+    }
+
+    fn move_to_quarantine(&self, key: LogKey) -> Result<Option<PathBuf>, FileError> {
         let quarantine = self.path.join(QUARANTINE);
         self.disk.create_dir_all(&quarantine).map_err(FileError::io(FileStep::CreateDir, &quarantine))?;
         self.flusher.sync_dir(&self.path)?;
@@ -145,8 +153,6 @@ impl DataDir {
         let moved = self.move_log(key, &target)?;
         self.flusher.sync_dir(&quarantine)?;
         self.flusher.sync_dir(&self.path.join(LOGS))?;
-        self.clear_mark(Mark::Damaged, key)?;
-        self.clear_mark(Mark::Incomplete, key)?;
         Ok(moved.map(|()| target))
     }
 
