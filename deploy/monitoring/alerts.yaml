@@ -156,6 +156,29 @@ groups:
           summary: "{{ $labels.instance }} of {{ $labels.job }} refuses connections ({{ $labels.front }})"
           description: Clients open too many, or the open file limit is low (docs/operations.md, "Requirements").
 
+      - alert: HighwaterSegmentDamaged
+        expr: highwater_segments_damaged > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} of {{ $labels.job }} cannot repair a damaged segment"
+          description: Run `highwater cluster health` for the reason (docs/operations.md, "The background check").
+
+      - alert: HighwaterSegmentRepaired
+        expr: increase(highwater_segments_repaired_total[1d]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} of {{ $labels.job }} has repaired a damaged segment"
+          description: Nothing was lost, but its disk may be failing. The node's log names the file.
+
+      - alert: HighwaterBucketProblem
+        expr: highwater_bucket_problems > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} of {{ $labels.job }} has a problem with its bucket"
+          description: Records stay on its disk until they are uploaded. Run `highwater cluster health` for the reason.
+
       - alert: HighwaterMetricsMissing
         expr: highwater_metrics_source_up == 0
         for: 5m

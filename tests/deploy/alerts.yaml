@@ -171,6 +171,7 @@ tests:
       - {series: 'highwater_produce_in_flight_limit_bytes{job="highwater", instance="a"}', values: '100x20'}
       - {series: 'highwater_connections_refused_total{job="highwater", instance="a", front="kafka"}', values: '0+5x20'}
       - {series: 'highwater_metrics_source_up{job="highwater", instance="a", source="queues"}', values: '0x20'}
+      - {series: 'highwater_bucket_problems{job="highwater", instance="a"}', values: '1x20'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 10m
@@ -178,3 +179,18 @@ tests:
           - {labels: '{alertname="HighwaterProducersHeldBack"}', value: 1}
           - {labels: '{alertname="HighwaterConnectionsRefused"}', value: 1}
           - {labels: '{alertname="HighwaterMetricsMissing"}', value: 1}
+          - {labels: '{alertname="HighwaterBucketProblem"}', value: 1}
+
+  - name: one node repairs its damage, and another one cannot
+    interval: 1m
+    input_series:
+      - {series: 'highwater_segments_damaged{job="highwater", instance="a"}', values: '0x7 1 0x12'}
+      - {series: 'highwater_segments_repaired_total{job="highwater", instance="a"}', values: '0x8 1x12'}
+      - {series: 'highwater_segments_damaged{job="highwater", instance="b"}', values: '0 1x20'}
+      - {series: 'highwater_segments_repaired_total{job="highwater", instance="b"}', values: '0x20'}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="HighwaterSegmentRepaired", instance="a"}', value: 1}
+          - {labels: '{alertname="HighwaterSegmentDamaged", instance="b"}', value: 1}

@@ -11,7 +11,7 @@ use highwater_runtime::clock::Clock;
 
 use crate::front::{Protocol, Resources, Throttling};
 use crate::login::{Expulsion, Login, LoginOptions};
-use crate::metrics::{GroupSource, LinkSource, NodeSource, QueueSource, Source, Sources};
+use crate::metrics::{GroupSource, LinkSource, NodeSource, QueueSource, ScrubSource, Source, Sources};
 use crate::service::{Service, Shared};
 use crate::session::Identity;
 use crate::{Client, Guest, Result, TrustedProxies, audit, traces};
@@ -84,6 +84,7 @@ impl Host {
         self.add_metrics(Arc::new(QueueSource::new(router.clone())));
         self.add_metrics(Arc::new(NodeSource::new(node.identity(), router, metadata, produce_budget, readers.clone())));
         self.add_metrics(Arc::new(LinkSource(node.peers().clone())));
+        self.add_metrics(Arc::new(ScrubSource(node.scrub_counts())));
         self.add_metrics(Arc::new(GroupSource::new(service.clone())));
         *self.0.shared.write().unwrap_or_else(PoisonError::into_inner) = Some(shared);
         Running(service)

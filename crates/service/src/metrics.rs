@@ -13,6 +13,7 @@ mod links;
 mod node;
 mod queues;
 mod scrape;
+mod scrub;
 
 use std::sync::Arc;
 
@@ -23,6 +24,7 @@ pub(crate) use node::NodeSource;
 pub(crate) use queues::QueueSource;
 pub use scrape::Scrape;
 pub(crate) use scrape::Sources;
+pub(crate) use scrub::ScrubSource;
 
 /// A source of metrics. Every scrape queries all sources at once, each for two seconds at most. The families of a
 /// slower source are missing from that page, and `highwater_metrics_source_up` shows which source it was.

@@ -5,13 +5,14 @@
 //!
 //! Invariant: a log is queued at most once, so the queue is bounded by the number of logs.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Condvar, Mutex, PoisonError, Weak};
 use std::thread::{self, JoinHandle};
 
 use crate::locks::lock;
+use crate::log_key::LogKey;
 
 /// Work that is due soon but must not delay the caller.
 pub trait BackgroundTask: Send + Sync + 'static {
@@ -25,6 +26,7 @@ pub trait BackgroundTask: Send + Sync + 'static {
 pub struct Background {
     shared: Arc<Shared>,
     thread: Mutex<Option<JoinHandle<()>>>,
+    pub(crate) damaged_logs: Mutex<BTreeSet<LogKey>>,
 }
 
 #[derive(Default)]
@@ -47,6 +49,12 @@ impl Background {
     pub fn submit(&self, task: Weak<dyn BackgroundTask>) {
         lock(&self.shared.queue).tasks.push_back(task);
         self.shared.woken.notify_one();
+    }
+
+    /// Returns the logs in which damage was noted since the last call. Their repair is left to the caller, because it
+    /// needs other replicas.
+    pub fn take_damaged_logs(&self) -> BTreeSet<LogKey> {
+        std::mem::take(&mut lock(&self.damaged_logs))
     }
 
     /// Runs all queued tasks on the calling thread. Returns whether the queue held any.

@@ -52,6 +52,7 @@ pub(crate) mod generations;
 mod logs;
 pub(crate) mod power_loss;
 pub(crate) mod quarantine;
+pub(crate) mod scrub;
 #[cfg(test)]
 mod tests;
 
@@ -177,7 +178,8 @@ impl DataDir {
         flusher.replay_journal(&|key| log_path(path, key), &on_loss)?;
         let identity = Identity::read(&*disk, &path.join(IDENTITY))?;
         let ours = [LOCK, FORMAT, IDENTITY, JOINING, VOTES, STARTS, LOGS, RESERVE, GENERATIONS, RECOVERING, QUARANTINE];
-        let of_the_node = [LOCAL_SOCKET, FIRST_PASSWORD];
+        // `highwater dev` keeps its bucket here.
+        let of_the_node = [scrub::SCRUB, "bucket", LOCAL_SOCKET, FIRST_PASSWORD];
         let is_known = |name: &str| ours.contains(&name) || of_the_node.contains(&name);
         let foreign = foreign_names(&*disk, path, |entry| is_known(&entry.name))?;
         let mut data_dir = Self {

@@ -33,6 +33,9 @@ use bytes::Bytes;
 
 pub use self::map::give_back_free_memory;
 
+/// The unit in which a device reads, and fails to read.
+pub(crate) const BLOCK_BYTES: usize = 4096;
+
 /// A filesystem. Relative paths are relative to the current directory of the process.
 pub trait Disk: Debug + Send + Sync + 'static {
     /// Creates a folder and its parents, durably. An existing folder is not an error.
@@ -64,6 +67,14 @@ pub trait Disk: Debug + Send + Sync + 'static {
     /// # Errors
     /// [`io::ErrorKind::NotFound`] when the file does not exist.
     fn open_read_only(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>>;
+
+    /// Opens a file for reads that go to the device and leave the page cache as it is, if the filesystem allows that.
+    ///
+    /// # Errors
+    /// [`io::ErrorKind::NotFound`] when the file does not exist.
+    fn open_uncached(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        self.open_read_only(path)
+    }
 
     /// Renames a file atomically and replaces a file that has the new name. Durable after [`Disk::sync_dir`].
     ///

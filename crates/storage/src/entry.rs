@@ -29,9 +29,11 @@ pub enum EntryKind {
     RecordsDeleted = 7,
     /// The beginning of a transaction in a partition.
     TransactionBegun = 8,
-    // 9 and 11 are reserved for compaction and tiered storage.
+    // 9 is reserved for compaction.
     /// A run of entries that compaction has joined, see [`Joined`]. It takes their indexes and their offsets.
     Joined = 10,
+    /// A change of the list of a partition's objects in the bucket.
+    Catalog = 11,
     /// The idempotency key of the next batch.
     IdempotencyKey = 12,
 }
@@ -50,6 +52,7 @@ impl EntryKind {
             7 => Some(Self::RecordsDeleted),
             8 => Some(Self::TransactionBegun),
             10 => Some(Self::Joined),
+            11 => Some(Self::Catalog),
             12 => Some(Self::IdempotencyKey),
             _ => None,
         }

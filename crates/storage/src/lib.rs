@@ -32,6 +32,7 @@ mod votes;
 
 pub use background::{Background, BackgroundTask};
 pub use data_dir::generations::Generation;
+pub use data_dir::scrub::ScrubProgress;
 pub use data_dir::{DataDir, DataDirOptions, DataDirReport, FIRST_PASSWORD, LOCAL_SOCKET, OpenError};
 pub use disk::give_back_free_memory;
 pub use entry::{Boundary, Entry, EntryKind, MembershipEntry, NewEntry};

@@ -23,6 +23,7 @@
 //!   file is removed.
 
 mod append;
+mod check;
 mod checkpoint;
 pub mod conformance;
 mod cursor;
@@ -32,6 +33,7 @@ mod file_name;
 mod flushing;
 mod handle;
 pub mod index;
+mod intact;
 pub mod manifest;
 mod map_cache;
 mod options;
@@ -58,15 +60,16 @@ use std::sync::{Arc, Mutex, OnceLock, RwLock, Weak};
 use highwater_types::{EntryId, Offset, Timestamp};
 
 pub use append::{Appended, framed_bytes};
+pub use check::{CheckPlace, Checked, DamagedSegment, RepairState};
 pub use error::{AppendError, Corrupt, CorruptCause, LogError, NoSpace, OpenLogError, ReadError, ReserveError};
 pub use file_name::{FileName, SegmentNumber};
 pub(crate) use handle::LogWatch;
 pub use handle::{Log, LogState};
 pub use options::{APPEND_BYTES_MAX, DeferredSync, LogOptions, SEGMENT_BYTES_LIMIT};
-pub use read::BatchSlices;
+pub use read::{BatchSlices, first_record};
 pub use recovery::{RecoveryReport, TornTail};
 pub use retention::{RetentionPolicy, STAY_MS_MIN, SealedSegment, came_too_old, segments_to_drop};
-pub use rewrite::{Fate, Rewritable};
+pub use rewrite::{Fate, Repair, RepairStep, Rewritable};
 pub use segment_header::{EncodedHeader, SegmentHeader, SegmentHeaderError};
 pub use writer::Flushed;
 

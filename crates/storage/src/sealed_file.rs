@@ -59,6 +59,8 @@ pub enum FileKind {
     Starts = 6,
     /// Header of a file of the journal. The file begins with two copies, which are written in place.
     Journal = 7,
+    /// `scrub`: the progress of the background check.
+    Scrub = 8,
 }
 
 impl FileKind {
@@ -66,7 +68,7 @@ impl FileKind {
     #[must_use]
     pub const fn version(self) -> u16 {
         match self {
-            Self::Identity | Self::Checkpoint | Self::Mark | Self::Starts | Self::Journal => 1,
+            Self::Identity | Self::Checkpoint | Self::Mark | Self::Starts | Self::Journal | Self::Scrub => 1,
             Self::Format | Self::Manifest => 2,
         }
     }

@@ -41,7 +41,7 @@ pub(super) async fn run(router: Router, cluster: ClusterDescription, failures: F
                 Err(LogError::Closed) => {}
                 Err(error) => {
                     if let LogError::Read(ReadError::Corrupt(damage)) = &error {
-                        handle.replica().report_damage(&damage.to_string()).await;
+                        crate::scrub::report(handle.replica(), damage).await;
                     }
                     result = Err(error);
                 }

@@ -24,6 +24,8 @@ use crate::cluster_description::ClusterDescription;
 use crate::controller::{ControllerError, ControllerHandle};
 use crate::peer::{ControlService, Refusal};
 use crate::raft::Replica;
+use crate::router::Router;
+use crate::scrub::Logs;
 use crate::transactions::Transactions;
 
 /// The time in which the newest metadata has to be confirmed.
@@ -43,6 +45,7 @@ pub(super) struct PeerRequestHandler {
 #[derive(Debug)]
 pub(super) struct Running {
     pub(super) replica: Replica,
+    pub(super) router: Router,
     pub(super) image: watch::Receiver<Arc<MetadataImage>>,
     pub(super) controller: ControllerHandle,
     pub(super) cluster_description: ClusterDescription,
@@ -112,6 +115,12 @@ impl PeerRequestHandler {
             Some(Ask::Transaction(call)) => {
                 self.running(STARTING)?.transactions.answer_peer(&call).await.map(Answer::Transaction)
             }
+            Some(Ask::CopyEntries(request)) if from.is_some() => {
+                let running = self.running(STARTING)?;
+                let logs = Logs { metadata: running.replica.clone(), router: running.router.clone() };
+                Ok(Answer::EntriesCopied(logs.copy(request).await.unwrap_or_default()))
+            }
+            Some(Ask::CopyEntries(_)) => Err(error(Reason::Refused, "only the nodes of the cluster get entries")),
             Some(Ask::NodeHeartbeat(beat)) => Ok(self.running(STARTING)?.controller.answer_heartbeat(beat)),
             None => {
                 let message = "this version does not support that request; upgrade all nodes";

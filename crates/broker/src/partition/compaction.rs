@@ -50,6 +50,8 @@ pub(crate) struct Progress {
     reached: VecDeque<(Timestamp, Offset)>,
     /// Below this offset, tombstones have outlived the older records of their keys for long enough.
     expired_below: Offset,
+    /// How often the progress was forgotten. The result of a pass that began before does not count.
+    resets: u64,
 }
 
 impl Progress {
@@ -105,11 +107,20 @@ impl PartitionHandle {
             || self.reader.transactions.lock().has_aborted_below(progress.compacted_below)
     }
 
+    /// Forgets the progress before a repair, which may bring records back from a replica that is not compacted as far.
+    pub(crate) fn forget_compaction(&self) {
+        let mut progress = self.compaction.lock();
+        *progress = Progress { resets: progress.resets + 1, ..Progress::default() };
+    }
+
     /// Runs a pass if one is due, and returns whether it did. Every replica is compacted below `everywhere_below`.
     pub(crate) async fn compact(&self, policy: CompactionPolicy, everywhere_below: Offset) -> Result<bool, LogError> {
-        let (now, mut progress) = (self.clock.trusted(), self.compaction.lock().clone());
-        progress.advance_time(&policy, now);
-        self.compaction.lock().clone_from(&progress);
+        let now = self.clock.trusted();
+        self.compaction.lock().advance_time(&policy, now);
+        let progress @ Progress { resets, .. } = self.compaction.lock().clone();
+        if !self.reader.log.damaged_segments().is_empty() {
+            return Ok(false);
+        }
         self.reader.transactions.lock().forget_below(everywhere_below.min(progress.compacted_below));
 
         let everywhere_below = if is_planted(Bug::TombstoneLost) { Offset::MAX } else { everywhere_below };
@@ -136,6 +147,9 @@ impl PartitionHandle {
         let done = blocking(move || pass.run(&segments, policy.merged_bytes_max, now)).await;
         let Some(done) = done.map_err(|_| LogError::Closed)?? else { return Ok(false) };
         let mut progress = self.compaction.lock();
+        if progress.resets != resets {
+            return Ok(false);
+        }
         (progress.compacted_below, progress.first_tombstone) = (done.compacted_below, done.first_tombstone);
         (progress.abort_markers, progress.joined_through) = (done.abort_markers, done.last_index.filter(|_| joins));
         Ok(true)

@@ -17,7 +17,7 @@ use rustix::fs::{FallocateFlags, FlockOperation};
 use rustix::io::Errno;
 
 use super::residency::Residency;
-use super::{DirEntry, Disk, DiskFile, DiskLock, DiskSpace, FileView, map, sync_filesystem, write_zeros};
+use super::{BLOCK_BYTES, DirEntry, Disk, DiskFile, DiskLock, DiskSpace, FileView, map, sync_filesystem, write_zeros};
 use crate::files::if_exists;
 
 /// Maximum number of slices in one vectored write on Linux.
@@ -57,7 +57,7 @@ impl OsDisk {
     }
 
     fn open_file(&self, options: &OpenOptions, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
-        Ok(Arc::new(OsFile { file: options.open(path)?, residency: Arc::clone(&self.residency) }))
+        Ok(Arc::new(OsFile { is_direct: false, file: options.open(path)?, residency: Arc::clone(&self.residency) }))
     }
 }
 
@@ -103,6 +103,18 @@ impl Disk for OsDisk {
 
     fn open_read_only(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         self.open_file(OpenOptions::new().read(true), path)
+    }
+
+    #[cfg(target_os = "linux")]
+    fn open_uncached(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        let (file, residency) = (File::open(path)?, Arc::clone(&self.residency));
+        let is_direct = rustix::fs::fcntl_setfl(&file, rustix::fs::OFlags::DIRECT).is_ok();
+        let file = OsFile { is_direct, file, residency };
+        // Some filesystems accept the flag and refuse the reads, or need larger blocks.
+        match file.read_at(0, &mut [0]) {
+            Err(error) if error.kind() == ErrorKind::InvalidInput => self.open_read_only(path),
+            _ => Ok(Arc::new(file)),
+        }
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -169,11 +181,38 @@ fn parent_of(path: &Path) -> Option<&Path> {
 
 #[derive(Debug)]
 struct OsFile {
+    /// Set if the file was opened with `O_DIRECT`.
+    is_direct: bool,
     file: File,
     residency: Arc<Residency>,
 }
 
 impl OsFile {
+    /// Reads whole blocks into aligned memory, as `O_DIRECT` demands, and copies the part that was asked for.
+    fn read_direct(&self, position: u64, buffer: &mut [u8]) -> io::Result<usize> {
+        let skipped = usize::try_from(position % BLOCK_BYTES as u64).unwrap_or(0);
+        let (start, length) = (position - skipped as u64, (skipped + buffer.len()).next_multiple_of(BLOCK_BYTES));
+        let mut memory = vec![0_u8; length + BLOCK_BYTES];
+        let shift = memory.as_ptr().addr().wrapping_neg() % BLOCK_BYTES;
+        let blocks = memory.get_mut(shift..shift + length).unwrap_or_default();
+        let filled = self.fill(start, blocks, BLOCK_BYTES)?;
+        io::Read::read(&mut blocks.get(skipped..filled).unwrap_or_default(), buffer)
+    }
+
+    /// Reads until the buffer is full or the file ends, which a part of a `unit` shows too.
+    fn fill(&self, position: u64, buffer: &mut [u8], unit: usize) -> io::Result<usize> {
+        let mut filled = 0_usize;
+        while let Some(rest) = buffer.get_mut(filled..).filter(|rest| !rest.is_empty() && filled.is_multiple_of(unit)) {
+            match self.file.read_at(rest, position + filled as u64) {
+                Ok(0) => break,
+                Ok(read) => filled += read,
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(filled)
+    }
+
     /// Reserves space on a filesystem that has no `fallocate`, by writing zeros. Only writes beyond the end of the
     /// file, where no other thread writes yet. The sync is needed because such a filesystem may notice a full disk only
     /// then.
@@ -203,16 +242,7 @@ impl DiskFile for OsFile {
     }
 
     fn read_at(&self, position: u64, buffer: &mut [u8]) -> io::Result<usize> {
-        let mut filled = 0;
-        while let Some(rest) = buffer.get_mut(filled..).filter(|rest| !rest.is_empty()) {
-            match self.file.read_at(rest, position + filled as u64) {
-                Ok(0) => break,
-                Ok(read) => filled += read,
-                Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(filled)
+        if self.is_direct { self.read_direct(position, buffer) } else { self.fill(position, buffer, 1) }
     }
 
     fn allocate(&self, range: Range<u64>) -> io::Result<()> {
@@ -285,7 +315,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("file");
         let file = OpenOptions::new().read(true).write(true).create_new(true).open(&path).unwrap();
-        let file = OsFile { file, residency: Arc::default() };
+        let file = OsFile { is_direct: false, file, residency: Arc::default() };
         file.write_at(0, &mut [IoSlice::new(b"kept")]).unwrap();
         for end in [600_000, 10] {
             file.allocate_by_writing(end).unwrap();

@@ -44,6 +44,9 @@ pub enum CorruptCause {
         /// Length of the file.
         found: u64,
     },
+    /// The device reports an error.
+    #[error("the disk cannot read it")]
+    Unreadable,
     /// The file does not exist.
     #[error("the file is missing")]
     Missing,
@@ -145,7 +148,7 @@ impl OpenLogError {
     }
 
     /// Converts the error of an unreadable header: either damage or a newer version.
-    pub(super) fn header(file: &Path, error: SegmentHeaderError) -> Self {
+    pub(crate) fn header(file: &Path, error: SegmentHeaderError) -> Self {
         match error {
             SegmentHeaderError::Newer(found) => {
                 FileError::NewerFormat { file: file.to_owned(), found, supported: SEGMENT_VERSION }.into()

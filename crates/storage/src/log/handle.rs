@@ -157,6 +157,12 @@ impl Log {
         *read(&self.inner.state)
     }
 
+    /// Returns the latest membership entry, which may have been purged.
+    #[must_use]
+    pub fn membership(&self) -> Option<crate::MembershipEntry> {
+        lock(&self.inner.writer).membership.clone()
+    }
+
     /// Returns how far the log is durable on this node; `None` if nothing is.
     #[must_use]
     pub fn flushed(&self) -> Option<Flushed> {

@@ -36,7 +36,7 @@ pub struct BatchSlices {
 impl View {
     /// Returns the position in `segments` of the segment that holds `index`; `None` if `index` lies before the first
     /// segment.
-    fn holder_of_index(&self, index: LogIndex) -> Option<usize> {
+    pub(super) fn holder_of_index(&self, index: LogIndex) -> Option<usize> {
         self.segments.partition_point(|segment| segment.header.base_index <= index).checked_sub(1)
     }
 
@@ -123,7 +123,14 @@ impl Log {
         if let Some(known) = [purged, last].into_iter().flatten().find(|known| known.index == index) {
             return Ok(Some(known));
         }
-        Ok(self.inner.frame_at(index)?.map(|frame| EntryId { index, ..frame.header.id }))
+        match self.inner.frame_at(index) {
+            // Raft asks for some old ids at each start, and gives up the whole log if it does not get them.
+            Err(ReadError::Corrupt(damage)) => {
+                let term = self.note_damage(&damage).and_then(|_| self.inner.term_among_damage(index));
+                Ok(Some(EntryId { term: term.ok_or(damage)?, index }))
+            }
+            frame => Ok(frame?.map(|frame| EntryId { index, ..frame.header.id })),
+        }
     }
 
     /// Returns the entries from index `from` up to but not including `below`, limited to `bytes_max` bytes of payload.
@@ -241,6 +248,24 @@ impl Log {
         Ok(None)
     }
 
+    /// Returns about how many bytes the entries in a range of offsets take. May wait for the disk.
+    #[must_use]
+    pub fn bytes_within(&self, range: OffsetRange) -> u64 {
+        let view = self.inner.view();
+        let segments = view.from(view.holder_of_offset(range.start).unwrap_or(0));
+        let within = |segment: &Arc<Segment>| {
+            let end = segment.end();
+            let position = |offset: Offset| match offset {
+                _ if offset >= end.next_offset => Some(end.position),
+                _ if offset <= segment.header.base_offset => Some(segment.first_position),
+                _ => segment.find(|point| point.offset <= offset).ok().map(|point| point.position),
+            };
+            // The read of a damaged segment reports the damage.
+            position(range.end).unwrap_or(end.position).saturating_sub(position(range.start).unwrap_or(0))
+        };
+        segments.take_while(|segment| segment.header.base_offset < range.end).map(within).sum()
+    }
+
     /// Returns whether a read at `from` may have to wait for the disk. Only the two newest segments count as warm, and
     /// only if this process created them.
     #[must_use]
@@ -268,7 +293,8 @@ fn cursor_near(segment: &Segment, at_or_before: impl Fn(&Point) -> bool) -> Resu
 
 /// Returns the first record of a batch at or after `from` whose timestamp lies in `times`. Returns `None` for a batch
 /// that cannot be decoded: the broker does not check what clients compress, and the search skips such a batch.
-fn first_record(payload: Bytes, times: &RangeInclusive<Timestamp>, from: Offset) -> Option<(Offset, Timestamp)> {
+#[must_use]
+pub fn first_record(payload: Bytes, times: &RangeInclusive<Timestamp>, from: Offset) -> Option<(Offset, Timestamp)> {
     if BatchHeader::read(&payload).ok()?.is_control {
         return None;
     }

@@ -7,6 +7,7 @@
 //! Never: decides which records and entries stay, or holds the writer's lock while it copies.
 
 mod new_file;
+mod repair;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -15,6 +16,7 @@ use bytes::Bytes;
 use highwater_types::{LogIndex, Offset, Timestamp};
 
 use self::new_file::NewFile;
+pub use self::repair::{Repair, RepairStep};
 use super::cursor::Cursor;
 use super::manifest::Tail;
 use super::map_cache::Slot;
@@ -76,11 +78,10 @@ impl Log {
             return Ok(false);
         };
         let file = inner.create_like(first)?;
-        let (path, number) = (Arc::clone(&file.path), file.found.header.number);
+        let number = file.found.header.number;
         let swapped = inner.copy(old, file, decide).and_then(|new| inner.swap(run, Arc::new(new)));
-        // The manifest of a poisoned log may list the file. There, and in a closed log, the next open decides.
-        if !matches!(swapped, Ok(true)) && inner.check_open(&lock(&inner.writer)).is_ok() {
-            let _best_effort = (inner.disk.remove(&path), inner.disk.remove(&number.index_path(&inner.dir)));
+        if !matches!(swapped, Ok(true)) {
+            inner.remove_unused(number);
         }
         swapped
     }
@@ -99,6 +100,14 @@ impl Inner {
         let file = file.map_err(|error| self.refusal::<LogError>(error))?;
         let header = SegmentHeader { number, ..first.header.clone() };
         Ok(NewFile::new(path, file, header, self.options().index_interval_bytes))
+    }
+
+    /// Removes the file of a rewrite that was given up.
+    fn remove_unused(&self, number: SegmentNumber) {
+        // The manifest of a poisoned log may list the file. There, and in a closed log, the next open decides.
+        if self.check_open(&lock(&self.writer)).is_ok() {
+            let _best_effort = self.disk.remove(&number.segment_path(&self.dir));
+        }
     }
 
     /// Writes the entries of the `old` segments to the file, durably.
@@ -127,10 +136,15 @@ impl Inner {
                 }
             }
         }
+        self.complete(old, &mut file)
+    }
+
+    /// Makes the file durable, and returns it as the segment that can replace the `old` ones.
+    fn complete(&self, old: &[Arc<Segment>], file: &mut NewFile) -> Result<Segment, LogError> {
         file.end_run();
         self.while_open(|| file.write_piece().and_then(|()| files::sync_dir(&*self.disk, &self.dir)))?;
-        let NewFile { path, found, index, end, interval_bytes, .. } = file;
-        let mut new = Segment::sealed(&self.disk, &path, found, end, interval_bytes);
+        let (index, end) = (std::mem::take(&mut file.index), file.end);
+        let mut new = Segment::sealed(&self.disk, &file.path, file.found.clone(), end, file.interval_bytes);
         (new.index, new.verified_through) = (Slot::new(Some(index)), end.position.into());
         if let Some(at) = old.last().and_then(|last| last.appended_at()) {
             new.note_append(at);

@@ -58,6 +58,11 @@ impl Window {
         Ok(Self { step: HEADER_WINDOW_BYTES, ..Self::new(file, path)? })
     }
 
+    /// Sets the minimum number of bytes per read.
+    pub(super) const fn set_step(&mut self, bytes: usize) {
+        self.step = bytes;
+    }
+
     /// Reads the length of the file again, which a server may be extending.
     pub(crate) fn update_size(&mut self) -> Result<(), FileError> {
         self.size = self.file.size().map_err(FileError::io(FileStep::Read, &self.path))?;
@@ -82,7 +87,8 @@ impl Window {
             let step = usize::try_from(position).unwrap_or(usize::MAX).max(SMALL_WINDOW_BYTES).min(self.step);
             self.bytes.resize(length.max(step).min(left), 0);
             let read = self.file.read_at(position, &mut self.bytes);
-            self.bytes.truncate(read.map_err(FileError::io(FileStep::Read, &self.path))?);
+            self.bytes.truncate(*read.as_ref().unwrap_or(&0));
+            read.map_err(FileError::io(FileStep::Read, &self.path))?;
             self.start = position;
         }
         let from = usize::try_from(position.saturating_sub(self.start)).unwrap_or(usize::MAX);

@@ -19,6 +19,7 @@ use std::sync::{Arc, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWrite
 
 use highwater_types::Timestamp;
 
+use super::check::DamagedSegment;
 use super::cursor::Cursor;
 use super::error::ReadError;
 use super::index::{self, Index, IndexOwner, Point};
@@ -68,6 +69,8 @@ pub(super) struct Segment {
     /// When this process last appended to the segment, in milliseconds since 1970; [`NEVER`] if it did not.
     appended_ms: AtomicI64,
     pub(super) is_sealed: AtomicBool,
+    /// The first damage that was noted. From then on every read verifies its frames.
+    pub(super) damage: OnceLock<Box<RwLock<DamagedSegment>>>,
 }
 
 impl Mapped for Arc<dyn FileView> {
@@ -111,6 +114,7 @@ impl Segment {
             written_from: u64::MAX,
             appended_ms: NEVER.into(),
             is_sealed: true.into(),
+            damage: OnceLock::new(),
         }
     }
 
@@ -209,7 +213,8 @@ impl Segment {
 
     /// Returns whether the frame from `position` to `end` needs no checksum verification.
     pub(super) fn is_trusted(&self, position: u64, end: u64) -> bool {
-        position >= self.written_from || end <= self.verified_through.load(Ordering::Acquire)
+        self.damage.get().is_none()
+            && (position >= self.written_from || end <= self.verified_through.load(Ordering::Acquire))
     }
 
     /// Records that the frame from `position` to `end` is valid. Only has an effect if the frame follows the part that

@@ -12,6 +12,7 @@ mod model;
 mod open_files;
 mod options;
 mod recycle;
+mod repair;
 mod rewrite;
 mod threads;
 

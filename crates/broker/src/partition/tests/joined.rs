@@ -152,3 +152,23 @@ async fn batches_that_were_emptied_beside_older_nodes_are_joined_once_the_level_
     }
     three.shutdown().await;
 }
+
+#[tokio::test]
+async fn a_replica_does_not_count_as_compacted_during_a_repair() {
+    use highwater_storage::log::{Corrupt, CorruptCause, RepairStep};
+
+    let running = Running::new().await;
+    running.write("a=1 a=2", None).await.unwrap();
+    running.compact(AT_ONCE, Offset::MAX).await;
+    let log = &running.handle.reader.log;
+    let number = log.rewritable(Timestamp::MAX)[0].number;
+    let file = number.segment_path(log.checkpoint_path().parent().unwrap());
+    log.note_damage(&Corrupt { file, position: 0, cause: CorruptCause::Unreadable });
+    running.handle.forget_compaction();
+    running.compact(AT_ONCE, Offset::MAX).await;
+    assert_eq!(running.handle.compacted_below(), Offset::ZERO);
+
+    assert_eq!(log.repair(number, Timestamp::MAX).unwrap().unwrap().advance().unwrap(), RepairStep::Done);
+    running.compact(AT_ONCE, Offset::MAX).await;
+    assert_eq!(running.handle.compacted_below(), offset(2));
+}

@@ -170,8 +170,12 @@ async fn damage_that_the_start_of_a_group_meets_is_marked_and_the_log_can_be_set
     sealed.truncate(sealed.len() - 2);
     sealed.remove(0);
     assert!(sealed.len() >= 3, "{sealed:?}");
+    // Only damage where the term changes hides the term, so each batch is hit.
     for name in &sealed {
-        rig.disk.flip_bit(&folder.join(name), 200, 3).unwrap();
+        let path = folder.join(name);
+        for position in (200..rig.disk.open(&path).unwrap().size().unwrap()).step_by(5_000) {
+            rig.disk.flip_bit(&path, position, 3).unwrap();
+        }
     }
     let refused = rig.replica(Seen::default()).await.expect_err("it is damaged").to_string();
     assert!(sealed.iter().any(|name| refused.contains(name)), "{refused}");

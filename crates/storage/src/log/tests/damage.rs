@@ -51,7 +51,7 @@ fn files(disk: &SimDisk, suffix: &str) -> Vec<PathBuf> {
     names.filter(|name| name.ends_with(suffix)).map(|name| Path::new(DIR).join(name)).collect()
 }
 
-fn segments(disk: &SimDisk) -> Vec<PathBuf> {
+pub(super) fn segments(disk: &SimDisk) -> Vec<PathBuf> {
     files(disk, ".segment")
 }
 

@@ -1,0 +1,67 @@
+//! The problems that a node finds by itself, and reports by their kind and a text.
+
+use highwater_types::NodeId;
+
+use super::{Checks, Severity};
+
+/// A kind of problem that a node reports about itself.
+#[derive(Debug)]
+pub(crate) struct NodeProblem {
+    pub(crate) kind: &'static str,
+    severity: Severity,
+    advice: &'static str,
+}
+
+impl NodeProblem {
+    pub(crate) const BUCKET_FAILING: Self = Self {
+        kind: "bucket-failing",
+        severity: Severity::Critical,
+        advice: "correct this before the disks fill up: records stay there until they are uploaded, and the node retries",
+    };
+    pub(crate) const BUCKET_SLOW: Self = Self {
+        kind: "bucket-slow",
+        severity: Severity::Warning,
+        advice: "check the bucket's server and the network; uploads and readers of old records wait, producers do not",
+    };
+    pub(crate) const OBJECT_DAMAGED: Self = Self {
+        kind: "object-damaged",
+        severity: Severity::Critical,
+        advice: "find out what changes the bucket, such as a lifecycle rule; readers cannot pass this object",
+    };
+    pub(crate) const SEGMENT_DAMAGED: Self = Self {
+        kind: "segment-damaged",
+        severity: Severity::Critical,
+        advice: "check the disk, and start the nodes that are down; the node retries the repair (operations.md, \"The \
+                 background check\")",
+    };
+    pub(crate) const ONLY_COPY_DAMAGED: Self = Self {
+        kind: "only-copy-damaged",
+        severity: Severity::Critical,
+        advice: "check the disk; stop the node and run `highwater recover logs`, which shows what would be lost",
+    };
+    pub(crate) const EXPIRED_DAMAGED: Self = Self {
+        kind: "expired-segment-damaged",
+        severity: Severity::Warning,
+        advice: "check the disk; nothing is lost that retention would keep",
+    };
+    /// Stands for the kinds of newer versions.
+    const OTHER: Self = Self { kind: "node-problem", severity: Severity::Warning, advice: "check the log of the node" };
+
+    const ALL: &[Self] = &[
+        Self::BUCKET_FAILING,
+        Self::BUCKET_SLOW,
+        Self::OBJECT_DAMAGED,
+        Self::SEGMENT_DAMAGED,
+        Self::ONLY_COPY_DAMAGED,
+        Self::EXPIRED_DAMAGED,
+    ];
+}
+
+impl Checks<'_> {
+    pub(super) fn reported(&mut self, node: NodeId) {
+        for problem in self.reports.get(&node).into_iter().flat_map(|report| &report.problems) {
+            let known = NodeProblem::ALL.iter().find(|known| known.kind == problem.kind).unwrap_or(&NodeProblem::OTHER);
+            self.note(known.severity, known.kind, format!("node {node}: {}", problem.text), known.advice);
+        }
+    }
+}

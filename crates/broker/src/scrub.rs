@@ -1,0 +1,134 @@
+//! The background check of sealed segments, and the repair of damaged ones while the node runs (`docs/adr/151`).
+//!
+//! ```text
+//!   check, reader ─► damage is noted in the log ─► repair: intact frames + copies from other replicas ─► new segment
+//! ```
+//!
+//! Invariant: a repair gives up no entry, so the replica keeps its vote, and any number of replicas can be repaired at once.
+
+mod check;
+mod copies;
+mod repair;
+mod watch;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_storage::log::{Corrupt, RepairState};
+use highwater_storage::{DataDir, LogKey, ScrubProgress};
+use highwater_types::{FeatureLevel, NodeId, PartitionId, Timestamp, TopicId, TopicPartition};
+use tokio::sync::watch::Sender;
+
+use crate::clock::Clock;
+use crate::cluster_description::ClusterDescription;
+use crate::controller::METADATA_LOG;
+use crate::peer::Peers;
+use crate::raft::Replica;
+use crate::router::{Open, Router};
+use crate::runtime::blocking;
+
+/// How long a reader waits for a repair, and how often it looks.
+const READER_PATIENCE: Duration = Duration::from_secs(30);
+const READER_PAUSE: Duration = Duration::from_millis(100);
+
+/// The pace of the background check.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ScrubOptions {
+    /// The rate at which it reads; 0 turns it off.
+    pub bytes_per_second: u64,
+    /// The time between the beginnings of two passes over all logs.
+    pub interval: Duration,
+}
+
+impl Default for ScrubOptions {
+    fn default() -> Self {
+        Self { bytes_per_second: 8 << 20, interval: Duration::from_hours(7 * 24) }
+    }
+}
+
+/// What the check and the repairs have done.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ScrubCounts {
+    /// The bytes that were checked since the node started.
+    pub checked_bytes: u64,
+    /// The segments that were repaired since the node started.
+    pub repaired: u64,
+    /// The segments that are known to be damaged.
+    pub damaged: usize,
+    /// The end of the latest complete pass.
+    pub completed: Option<Timestamp>,
+}
+
+/// Finds the replicas of this node by the keys of their logs.
+pub(crate) struct Logs {
+    pub(crate) metadata: Replica,
+    pub(crate) router: Router,
+}
+
+impl Logs {
+    fn opened(&self, key: LogKey) -> Option<Open> {
+        let topic = TopicId::from_bytes(key.group());
+        self.router.opened(TopicPartition { topic, partition: PartitionId::new(key.number()) })
+    }
+
+    fn replica(&self, key: LogKey) -> Option<Replica> {
+        if key == METADATA_LOG { Some(self.metadata.clone()) } else { Some(self.opened(key)?.replica().clone()) }
+    }
+}
+
+/// The check and the repairs of one node.
+pub(crate) struct Scrub {
+    pub(crate) options: ScrubOptions,
+    pub(crate) logs: Logs,
+    pub(crate) data: Arc<DataDir>,
+    pub(crate) peers: Peers,
+    pub(crate) description: ClusterDescription,
+    pub(crate) clock: Clock,
+    pub(crate) counts: Sender<ScrubCounts>,
+    pub(crate) progress: Sender<ScrubProgress>,
+}
+
+impl Scrub {
+    /// Runs until it is dropped.
+    pub(crate) async fn run(self) {
+        let data = Arc::clone(&self.data);
+        let stored =
+            blocking(move || ScrubProgress::read(&**data.disk(), data.path())).await.ok().flatten().unwrap_or_default();
+        self.counts.send_modify(|counts| counts.completed = stored.completed);
+        for (key, place) in &stored.damaged {
+            self.check_piece(*key, *place).await;
+        }
+        self.progress.send_replace(stored);
+        futures_util::future::join3(self.keep_progress(), self.check(), self.watch()).await;
+    }
+}
+
+/// Returns the other nodes that have a replica.
+fn others(replica: &Replica) -> Vec<NodeId> {
+    replica.status().members.all().into_iter().filter(|node| *node != replica.node()).collect()
+}
+
+/// Reports damage that a read has found, and returns how far its repair has come. Where the segment cannot be repaired in
+/// place, [`Replica::report_damage`] decides about the whole log.
+pub(crate) async fn report(replica: &Replica, damage: &Corrupt) -> RepairState {
+    match replica.log().note_damage(damage).filter(|_| replica.feature_level() >= FeatureLevel::TWELVE) {
+        None | Some(RepairState::PurgedElsewhere) => {
+            replica.report_damage(&damage.to_string()).await;
+            RepairState::Stuck
+        }
+        Some(state) => state,
+    }
+}
+
+/// Reports damage, and waits for its repair. Returns whether the read can be repeated.
+pub(crate) async fn await_repair(replica: &Replica, damage: &Corrupt) -> bool {
+    let repaired = async {
+        loop {
+            match report(replica, damage).await {
+                RepairState::Due if !others(replica).is_empty() => tokio::time::sleep(READER_PAUSE).await,
+                state => return state == RepairState::Gone,
+            }
+        }
+    };
+    tokio::time::timeout(READER_PATIENCE, repaired).await.unwrap_or(false)
+}

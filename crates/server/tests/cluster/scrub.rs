@@ -1,0 +1,169 @@
+//! Damage in sealed segments of running nodes: who finds it, how it is repaired, and what health and metrics say.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use highwater_broker::scrub::ScrubCounts;
+use highwater_client::NewTopic;
+use highwater_metadata::Topic;
+use highwater_storage::disk::os::OsDisk;
+use highwater_storage::testing::read_file;
+use highwater_storage::{LogKey, ScrubProgress, inspect};
+use highwater_tests::cluster::damage::flip_bit;
+use highwater_types::TopicName;
+
+use super::harness::{Cluster, Wire, run, until};
+
+/// The first five fill a segment. The others keep a new leader, which reads from the middle of its log, away from them.
+fn values() -> Vec<Bytes> {
+    (1..=36).map(|byte| vec![byte; if byte <= 6 { 200_000 } else { 1 }].into()).collect()
+}
+
+async fn start(nodes: usize, rate: &str) -> (Cluster, Arc<Topic>) {
+    let mut cluster = Cluster::of(nodes, Wire::Grpc);
+    cluster.set("data.scrub_interval", "200ms");
+    cluster.set("data.scrub_bytes_per_second", rate);
+    cluster.start_all().await;
+    let new = NewTopic::new("orders").config("segment.bytes", "1048576");
+    cluster.client().await.admin().create_topic(new.partitions(1)).await.unwrap();
+    let name = TopicName::new("orders").unwrap();
+    cluster.until_image(1, "the topic is known", |image| image.topic(&name).is_some()).await;
+    let topic = cluster.server(1).node().router().topic(&name).unwrap();
+    (cluster, topic)
+}
+
+async fn fill(cluster: &Cluster, topic: &Topic) {
+    for value in values() {
+        cluster.append(topic, 0, &value).await;
+    }
+    until_filled(cluster, topic).await;
+}
+
+async fn until_filled(cluster: &Cluster, topic: &Topic) {
+    for number in cluster.running() {
+        let committed = || cluster.handle(number, topic, 0).map(|handle| handle.watermarks().committed.get());
+        until("the replica has everything", async || committed() >= Some(36)).await;
+    }
+}
+
+/// Returns the file and a position of the record with this byte.
+fn locate(cluster: &Cluster, number: usize, topic: &Topic, byte: u8) -> (PathBuf, u64) {
+    let folder = cluster.data_dir(number).join("logs").join(LogKey::new(topic.id.to_bytes(), 0).to_string());
+    let disk = OsDisk::new();
+    let found = inspect::log_files(&disk, &folder).unwrap().segments.into_iter().find_map(|file| {
+        let nth = read_file(&disk, &file.path).chunks(64).position(|chunk| chunk == [byte; 64])?;
+        Some((file.path, 64 * nth as u64))
+    });
+    found.unwrap()
+}
+
+fn damage(cluster: &Cluster, number: usize, topic: &Topic, byte: u8) {
+    let (file, position) = locate(cluster, number, topic, byte);
+    flip_bit(&file, position, 0);
+}
+
+/// Saves the seconds for which the last node of an orderly stop looks for a successor.
+async fn kill_all(cluster: &mut Cluster) {
+    for number in cluster.running() {
+        cluster.kill(number).await;
+    }
+}
+
+fn counts(cluster: &Cluster, number: usize) -> ScrubCounts {
+    *cluster.server(number).node().scrub_counts().borrow()
+}
+
+async fn until_health(cluster: &Cluster, words: &str, is_said: bool) {
+    let admin = cluster.client().await.admin();
+    let says = |health| format!("{health:?}").contains(words) == is_said;
+    until(words, async || admin.cluster_health().await.is_ok_and(says)).await;
+}
+
+#[test]
+fn three_damaged_replicas_keep_serving_and_are_repaired_once_each_record_has_an_intact_copy() {
+    run(async {
+        let (mut cluster, topic) = start(3, "8MiB").await;
+        fill(&cluster, &topic).await;
+        for (number, byte) in [(3, 1), (2, 2), (1, 2)] {
+            cluster.stop(number).await;
+            damage(&cluster, number, &topic, byte);
+        }
+        cluster.start_some(&[1, 2]).await;
+        until_health(&cluster, "none of the nodes [2,3] has sent an intact copy", true).await;
+        cluster.append(&topic, 0, &values()[35]).await;
+
+        cluster.start_all().await;
+        until("all are repaired", async || (1..=3).all(|number| counts(&cluster, number).repaired == 1)).await;
+        until_health(&cluster, "is damaged", false).await;
+        assert!(cluster.read_all(&topic, 0).await == values());
+        assert!((1..=3).all(|number| !cluster.data_dir(number).join("quarantine").exists()));
+        let metrics = super::http::http(&cluster, 1).get("/metrics").await;
+        assert!(metrics.text.contains("highwater_segments_repaired_total 1"));
+        kill_all(&mut cluster).await;
+        let repaired = |number| {
+            cluster.entries_on_disk(number, &topic, 0).into_iter().filter(|entry| entry.1 < 7).collect::<Vec<_>>()
+        };
+        assert!(repaired(1).len() == 7 && repaired(1) == repaired(2) && repaired(2) == repaired(3));
+    });
+}
+
+#[test]
+fn without_the_check_a_reader_of_damaged_records_waits_for_their_repair() {
+    run(async {
+        let (mut cluster, topic) = start(3, "0").await;
+        fill(&cluster, &topic).await;
+        cluster.stop_all().await;
+        for (number, byte) in [(1, 2), (2, 4), (3, 5)] {
+            damage(&cluster, number, &topic, byte);
+        }
+        cluster.start_all().await;
+        cluster.append(&topic, 0, &values()[35]).await;
+        cluster.until_caught_up(&topic, 0).await;
+        assert!(cluster.read_all(&topic, 0).await == values());
+        assert!((1..=3).all(|number| counts(&cluster, number).checked_bytes == 0));
+        kill_all(&mut cluster).await;
+    });
+}
+
+#[test]
+fn the_check_keeps_its_rate_and_damage_in_the_only_copy_is_reported_also_after_a_restart() {
+    run(async {
+        let began = Instant::now();
+        let (mut cluster, topic) = start(1, "512KiB").await;
+        fill(&cluster, &topic).await;
+        until("a segment is checked", async || counts(&cluster, 1).checked_bytes > 1_000_000).await;
+        assert!(began.elapsed() > Duration::from_secs(1));
+        damage(&cluster, 1, &topic, 1);
+        until_health(&cluster, "highwater recover logs", true).await;
+        let stored = || ScrubProgress::read(&OsDisk::new(), &cluster.data_dir(1)).unwrap_or_default();
+        until("the damage is stored", async || !stored().damaged.is_empty()).await;
+        cluster.stop_all().await;
+
+        cluster.set("data.scrub_interval", "7d");
+        cluster.start_all().await;
+        until_health(&cluster, "there is no other replica", true).await;
+        assert!(matches!(counts(&cluster, 1), ScrubCounts { checked_bytes: 0, completed: Some(_), .. }));
+        cluster.client().await.admin().delete_topic("orders").await.unwrap();
+        until_health(&cluster, "there is no other replica", false).await;
+        kill_all(&mut cluster).await;
+    });
+}
+
+#[test]
+fn a_damaged_leader_fills_a_replica_that_was_away() {
+    run(async {
+        let (mut cluster, topic) = start(3, "0").await;
+        cluster.leader(&topic, 0).await;
+        cluster.stop(3).await;
+        fill(&cluster, &topic).await;
+        cluster.stop_all().await;
+        damage(&cluster, 1, &topic, 4);
+        damage(&cluster, 2, &topic, 5);
+        cluster.start_all().await;
+        until_filled(&cluster, &topic).await;
+        assert!(cluster.read_all(&topic, 0).await == values());
+        kill_all(&mut cluster).await;
+    });
+}
