@@ -70,6 +70,8 @@ pub enum Bug {
     VoteAfterPowerLoss,
     /// The offsets of records that a power loss has taken are given again.
     OffsetsReused,
+    /// A replica deletes segments whose upload has begun, but is not committed.
+    OnlyCopyDeleted,
 }
 
 #[cfg(debug_assertions)]

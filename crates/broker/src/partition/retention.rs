@@ -9,14 +9,17 @@ use std::sync::atomic::Ordering;
 
 use highwater_groups::queue::GroupId;
 use highwater_metadata::{QueueRetention, TopicSettings};
-use highwater_storage::{ReserveError, RetentionPolicy};
+use highwater_storage::{Boundary, ReserveError, RetentionPolicy};
 use highwater_types::Offset;
 
-use super::Partition;
+use super::{Partition, PartitionHandle};
 use crate::raft::ReplicaError;
 
 /// With less free space than this, retention does not wait for copies of dead messages: it has to free space.
 const SPACE_TO_WAIT_BYTES: u64 = 8 << 20;
+
+/// The policy by which every sealed segment may be removed.
+pub(super) const KEEP_NOTHING: RetentionPolicy = RetentionPolicy { age_ms_max: None, bytes_max: Some(0) };
 
 impl Partition {
     /// Removes the records that the topic's settings no longer keep; see [`Partition::apply_retention`].
@@ -25,8 +28,11 @@ impl Partition {
     /// When the log could not be cut.
     pub async fn apply_settings(&self, settings: &TopicSettings) -> Result<(), ReplicaError> {
         self.handle.future_limit.set(&settings.timestamps());
-        let policy = RetentionPolicy { age_ms_max: settings.retention_ms(), bytes_max: settings.retention_bytes() };
+        let policy = total_retention(settings);
         self.warn_about_late_records(&policy);
+        if settings.tiering().is_some() || self.handle.reader.catalog().end().is_some() {
+            return self.trim(self.handle.end_of_local_retention(settings)).await;
+        }
         self.apply_retention(policy, &settings.retention_queues()).await
     }
 
@@ -48,41 +54,64 @@ impl Partition {
     /// When the log could not be cut.
     pub async fn apply_retention(&self, policy: RetentionPolicy, queues: &QueueRetention) -> Result<(), ReplicaError> {
         let (log, now) = (&self.handle.reader.log, self.clock.trusted());
-        let committed = *self.handle.reader.committed.borrow();
-        let end_by =
-            |policy: &RetentionPolicy, below: Offset| log.retention_boundary(policy, now, below.min(committed));
-        let all_below = |below: Offset| end_by(&RetentionPolicy { age_ms_max: None, bytes_max: Some(0) }, below);
+        let end_by = |policy: &RetentionPolicy, below: Offset| log.retention_boundary(policy, now, below);
+        self.trim(self.handle.end_of_retention(policy, queues, end_by, |boundary| boundary.next_offset).await).await
+    }
+
+    async fn trim(&self, boundary: Option<Boundary>) -> Result<(), ReplicaError> {
+        let Some(boundary) = boundary else { return Ok(()) };
+        self.replica.trim(boundary).await?;
+        let reader = &self.handle.reader;
+        reader.transactions.lock().forget_below(reader.log.state().log_start);
+        self.handle.queues.trimmed();
+        Ok(())
+    }
+}
+
+/// Returns how much of a partition is kept, on disk or in the bucket.
+pub(super) fn total_retention(settings: &TopicSettings) -> RetentionPolicy {
+    RetentionPolicy { age_ms_max: settings.retention_ms(), bytes_max: settings.retention_bytes() }
+}
+
+impl PartitionHandle {
+    /// Prepares the queues, and returns up to where records may be removed. `end_by` returns the last end of a segment or an
+    /// object, up to an offset, before which a policy keeps nothing.
+    pub(super) async fn end_of_retention<End>(
+        &self,
+        policy: RetentionPolicy,
+        queues: &QueueRetention,
+        end_by: impl Fn(&RetentionPolicy, Offset) -> Option<End>,
+        offset_of: fn(&End) -> Offset,
+    ) -> Option<End> {
+        let (log, committed) = (&self.reader.log, *self.reader.committed.borrow());
+        let end_by = |policy: &RetentionPolicy, below: Offset| end_by(policy, below.min(committed));
+        let all_below = |below: Offset| end_by(&KEEP_NOTHING, below);
+        // Uploaded records leave a full disk without being deleted.
+        let passes = |uploaded| end_by(&policy, committed).is_some_and(|end| offset_of(&end) > uploaded);
+        let frees_disk = self.reader.catalog().end().is_none_or(passes);
         // A queue group that nobody works on must not stop the node's other topics.
-        let is_full = self.handle.disk_gate.check().is_err();
-        if self.handle.leadership().serves_writes {
+        let is_full = frees_disk && self.disk_gate.check().is_err();
+        if self.leadership().serves_writes {
             let binding = RetentionPolicy { age_ms_max: policy.age_ms_max.filter(|_| is_full), ..policy };
-            let open_end = self.handle.queues.open_below(queues).and_then(all_below);
+            let open_end = self.queues.open_below(queues).and_then(all_below);
             let ends = [end_by(&policy, committed), end_by(&binding, committed), open_end];
-            self.prepare_queues(ends.map(|end| end.map(|boundary| boundary.next_offset))).await;
+            self.prepare_queues(ends.map(|end| end.as_ref().map(offset_of))).await;
         }
         // Only a lack of space justifies deleting dead letters that have no copy yet.
         let has_space = || matches!(log.reserve(SPACE_TO_WAIT_BYTES), Ok(()) | Err(ReserveError::NotOpened(_)));
-        let waits = |below| self.handle.queues.dead_in_log(below) > 0 && has_space();
-        let needed_from = self.handle.queues.done_below(&QueueRetention::Interest).filter(|_| !is_full);
-        let by_policy = end_by(&policy, needed_from.unwrap_or(committed)).filter(|end| !waits(end.next_offset));
+        let waits = |below| self.queues.dead_in_log(below) > 0 && (!frees_disk || has_space());
+        let needed_from = self.queues.done_below(&QueueRetention::Interest).filter(|_| !is_full);
+        let by_policy = end_by(&policy, needed_from.unwrap_or(committed)).filter(|end| !waits(offset_of(end)));
         // Uses this replica's own state, which holds only what is committed.
-        let by_queues = self.handle.queues.done_below(queues).and_then(all_below);
-        let by_deletion = all_below(self.handle.reader.deleted_below.get());
-        match by_policy.into_iter().chain(by_queues).chain(by_deletion).max_by_key(|boundary| boundary.next_offset) {
-            Some(boundary) => {
-                self.replica.trim(boundary).await?;
-                self.handle.reader.transactions.lock().forget_below(log.state().log_start);
-                self.handle.queues.trimmed();
-                Ok(())
-            }
-            None => Ok(()),
-        }
+        let by_queues = self.queues.done_below(queues).and_then(all_below);
+        let by_deletion = all_below(self.reader.deleted_below.get());
+        by_policy.into_iter().chain(by_queues).chain(by_deletion).max_by_key(offset_of)
     }
 
     /// Makes the queues copy their unfinished messages before the log is cut, and drop those that the binding part of the
     /// policy removes all the same. The next maintenance round retries whatever failed.
     async fn prepare_queues(&self, [policy_end, binding_end, queues_end]: [Option<Offset>; 3]) {
-        let (queues, reader) = (&self.handle.queues, &self.handle.reader);
+        let (queues, reader) = (&self.queues, &self.reader);
         if let Some(end) = policy_end.max(queues_end)
             && let Err(error) = queues.retain_dead(reader, end).await
         {
@@ -101,11 +130,11 @@ impl Partition {
 
     /// Warns when queue groups begin to keep segments before the end that the retention policy sets.
     fn warn_about_backlogs(&self, policy_end: Offset) {
-        let image = self.handle.queues.image();
+        let image = self.queues.image();
         let groups: Vec<&str> = image.behind(policy_end).map(GroupId::as_str).collect();
         if !self.is_held_back.swap(!groups.is_empty(), Ordering::Relaxed) && !groups.is_empty() {
             tracing::warn!(
-                partition = self.replica.group(),
+                partition = self.reader.replica.group(),
                 ?groups,
                 "records older than retention.ms are kept for \
                 queue groups that have not finished them; start workers, or purge or delete these groups"
@@ -115,8 +144,8 @@ impl Partition {
 
     /// Logs a failure, unless all partitions of the node have its cause, which `node::conditions` logs once.
     fn log_retry(&self, error: &dyn Display, what: &str) {
-        let partition = self.replica.group();
-        if self.replica.is_in_touch() && self.handle.disk_gate.check().is_ok() {
+        let partition = self.reader.replica.group();
+        if self.reader.replica.is_in_touch() && self.disk_gate.check().is_ok() {
             tracing::warn!(partition, %error, "{what}");
         } else {
             tracing::debug!(partition, %error, "{what}");

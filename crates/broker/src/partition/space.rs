@@ -18,8 +18,8 @@ pub(crate) enum Writes {
     Records,
     /// Changes to the state of queue messages.
     Queues,
-    /// Deletions of records.
-    Deletions,
+    /// Deletions of records, and changes of the catalog.
+    Own,
     /// In a coordinator: changes of stream groups.
     Groups,
     /// In a coordinator: changes of transactions.

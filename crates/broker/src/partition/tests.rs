@@ -20,6 +20,7 @@ mod deletions;
 mod elections;
 mod joined;
 mod order;
+mod tiered;
 mod transactions;
 mod unknown_entry;
 
@@ -48,6 +49,10 @@ impl Running {
     }
 
     async fn open(rig: Rig, log: Log) -> Self {
+        Self::open_with(rig, log, PeerNetwork::alone(), ColdReads::new(2)).await
+    }
+
+    async fn open_with(rig: Rig, log: Log, network: PeerNetwork, cold_reads: ColdReads) -> Self {
         let spec = PartitionSpec {
             name: "orders-0".to_owned(),
             topic: "orders".into(),
@@ -56,10 +61,10 @@ impl Running {
             votes: Arc::clone(rig.data.votes()),
             node: NODE,
             first_voters: vec![NODE],
-            network: PeerNetwork::alone(),
+            network,
             clock: rig.clock.clone(),
             producers: ProducerLimits::default(),
-            cold_reads: ColdReads::new(2),
+            cold_reads,
         };
         let partition = Partition::open(spec).await.unwrap();
         let handle = partition.handle();

@@ -2,11 +2,12 @@
 //! no use for.
 
 use bytes::Bytes;
+use highwater_tier::Stored;
 use highwater_types::Offset;
 use highwater_types::batch::{BatchHeader, empty_batch};
 
 use super::read::{ReadFrom, ReadResult};
-use super::transactions::Transactions;
+use super::transactions::Aborted;
 use crate::planted::{Bug, is_planted};
 
 /// After so many reads of the log without a record, [`View::Committed`] answers with an empty batch.
@@ -75,10 +76,13 @@ impl Selection {
     }
 
     /// Adds the next batches of the log, as far as they fit.
-    pub(super) fn add(&mut self, batches: Vec<(BatchHeader, Bytes)>, transactions: &Transactions) {
+    pub(super) fn add(&mut self, batches: Vec<Stored>) {
         self.reads += 1;
-        for (header, batch) in batches {
-            let aborted = transactions.aborted(&header).filter(|_| !is_planted(Bug::AbortedRead));
+        for Stored { header, batch, aborted_from } in batches {
+            let aborted = aborted_from
+                .zip(header.producer)
+                .map(|(first_offset, stamp)| Aborted { first_offset, producer: stamp.id })
+                .filter(|_| !is_planted(Bug::AbortedRead));
             let is_hidden = match self.view {
                 View::Committed => header.record_count == 0 || header.is_control || aborted.is_some(),
                 View::Records => header.record_count == 0 || header.is_control,

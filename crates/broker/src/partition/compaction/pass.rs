@@ -170,10 +170,12 @@ impl Pass {
     }
 
     fn fate(&mut self, entry: &Entry) -> Fate {
-        use EntryKind::{Data, GroupDelta, IdempotencyKey, RecordsDeleted, TransactionBegun};
+        use EntryKind::{Catalog, Data, GroupDelta, IdempotencyKey, RecordsDeleted, TransactionBegun};
         match entry.kind {
             Data => self.fate_of_batch(&entry.payload).unwrap_or(Fate::Keep),
-            GroupDelta | IdempotencyKey | RecordsDeleted | TransactionBegun if self.limits.joins_below.is_some() => {
+            Catalog | GroupDelta | IdempotencyKey | RecordsDeleted | TransactionBegun
+                if self.limits.joins_below.is_some() =>
+            {
                 Fate::Join
             }
             _ => Fate::Keep,

@@ -67,7 +67,7 @@ impl Running {
     }
 }
 
-async fn until_applied(handle: &PartitionHandle) {
+pub(super) async fn until_applied(handle: &PartitionHandle) {
     while handle.status().applied_index < handle.reader.log.state().last.map(|last| last.index) {
         tokio::task::yield_now().await;
     }

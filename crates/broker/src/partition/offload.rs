@@ -1,0 +1,121 @@
+//! The work of a leader for the bucket: uploads, retention, the manifest, and deletions of objects.
+//!
+//! Invariants:
+//! - Readers use an object, and replicas remove segments for it, only when it is verified and listed by a committed entry.
+//! - An object is deleted only when a committed entry has made it garbage or passed it, and a manifest without it is in the bucket.
+//! - Retention moves the first offset by an entry, as a client's deletion does, so all replicas agree on it.
+
+mod last;
+mod manifest;
+mod retention;
+mod upload;
+
+use std::sync::Arc;
+
+use highwater_metadata::TopicSettings;
+use highwater_storage::EntryKind;
+use highwater_tier::{Catalog, Change, Name, Step, TierError};
+use highwater_types::{LogIndex, Term, wire};
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+
+pub(crate) use self::upload::UPLOADS_BYTES_MAX;
+use super::{DeleteError, PartitionHandle, ReadError};
+
+/// With so many objects that could not be deleted, the catalog takes no further ones.
+const GARBAGE_MAX: usize = 1_024;
+
+/// The reason why a part of a round was not done. The next round tries again.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum OffloadError {
+    #[error(transparent)]
+    Bucket(#[from] TierError),
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    #[error("the batch at offset {0} is damaged on disk, so it is not uploaded")]
+    Damaged(highwater_types::Offset),
+    #[error("the list of the partition's objects cannot be changed: {0}")]
+    NotCommitted(#[from] DeleteError),
+}
+
+type Result<T> = std::result::Result<T, OffloadError>;
+
+/// What a leader remembers between its rounds.
+#[derive(Debug, Default)]
+pub(crate) struct Progress {
+    /// Since when records wait for their upload.
+    waiting_since: Option<Instant>,
+    manifest: Option<manifest::Written>,
+    /// When the bucket was last listed for objects that the catalog does not know, and those that are still to be deleted.
+    swept_at: Option<Instant>,
+    unlisted: Vec<Name>,
+}
+
+/// What a round is based on.
+#[derive(Debug)]
+pub(crate) struct Offload<'a> {
+    pub(crate) settings: &'a TopicSettings,
+    /// The revision of the metadata with these settings.
+    pub(crate) metadata: Option<LogIndex>,
+    /// The bytes of all uploads of the node.
+    pub(crate) memory: &'a Semaphore,
+    pub(crate) progress: &'a mut Progress,
+}
+
+struct Round<'a> {
+    handle: &'a PartitionHandle,
+    given: Offload<'a>,
+    term: Term,
+    /// The catalog after the last change of this round. It never has a change of a later leader.
+    catalog: Arc<Catalog>,
+    /// Set if the topic is deleted: everything is due, and nothing can be committed.
+    is_last: bool,
+}
+
+impl PartitionHandle {
+    /// Returns whether the bucket may have objects with records of this partition.
+    pub(crate) fn has_objects(&self) -> bool {
+        let catalog = self.reader.catalog.lock();
+        !catalog.spans.is_empty() || !catalog.garbage.is_empty() || catalog.pending.is_some()
+    }
+
+    /// Does one round, with at most one upload of records. Returns whether another one should follow at once.
+    pub(crate) async fn offload(&self, given: Offload<'_>) -> Result<bool> {
+        let (led, catalog) = (self.leadership(), self.reader.catalog());
+        if !led.serves_writes {
+            return Ok(false);
+        }
+        let mut round = Round { handle: self, given, term: led.term, is_last: false, catalog };
+        let work = async move {
+            // A failure of one step must not keep the others from freeing space.
+            let expired = round.expire().await;
+            let uploaded = round.upload().await;
+            let cleaned = round.store_manifest_and_clean().await;
+            Ok(uploaded? | expired? | cleaned?)
+        };
+        let mut leadership = self.leaderships();
+        tokio::select! {
+            biased;
+            () = self.reader.stop.cancelled() => Ok(false),
+            _ = leadership.wait_for(|now| now.term != led.term || !now.is_leader) => Ok(false),
+            result = work => result,
+        }
+    }
+}
+
+impl Round<'_> {
+    async fn commit(&mut self, step: Step) -> Result<()> {
+        let (reader, change) = (&self.handle.reader, Change { revision: self.catalog.revision, step });
+        if self.is_last {
+            Arc::make_mut(&mut self.catalog).apply(change);
+            return Ok(());
+        }
+        let payload = wire::encode(highwater_tier::FORMAT, &change);
+        self.handle.own_entries.commit(reader, self.term, EntryKind::Catalog, payload).await?;
+        let mut expected = Catalog::clone(&self.catalog);
+        expected.apply(change);
+        // Another change came first or has followed, so this round no longer knows the state.
+        self.catalog = Some(reader.catalog()).filter(|now| **now == expected).ok_or(DeleteError::OutcomeUnknown)?;
+        Ok(())
+    }
+}

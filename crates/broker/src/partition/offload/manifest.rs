@@ -1,0 +1,105 @@
+//! Keeps the manifest of a partition current, and then deletes the objects that it no longer lists.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use highwater_tier::{Catalog, Folder, Manifest, Name, Span, Step};
+use highwater_types::{LogIndex, Offset, Term};
+use tokio::time::Instant;
+
+use super::{Progress, Result, Round};
+use crate::partition::ReadError;
+use crate::runtime::blocking;
+
+/// The most objects that one round deletes, so that uploads do not wait long.
+const DELETIONS_MAX: usize = 64;
+/// The time between two lists of all objects of a partition.
+const SWEEP_PAUSE: Duration = Duration::from_hours(24);
+
+/// What the last manifest was made of. An idle partition writes no further one.
+#[derive(Debug)]
+pub(super) struct Written {
+    term: Term,
+    at: Instant,
+    objects: Vec<Name>,
+    /// The first offset, and the revision of the queues. These changes wait for the bucket's interval.
+    positions: (Offset, Option<LogIndex>),
+}
+
+impl Round<'_> {
+    /// Returns whether more objects are to be deleted.
+    pub(super) async fn store_manifest_and_clean(&mut self) -> Result<bool> {
+        let folder = self.handle.reader.folder()?;
+        self.store_manifest(&folder).await?;
+        let mut names = self.catalog.deletable();
+        if names.is_empty() {
+            return Ok(false);
+        }
+        let has_more = names.len() > DELETIONS_MAX;
+        // The last garbage stays until the sweep is done, so that a new leader would sweep too.
+        if !has_more && self.sweep(&folder, &names).await? {
+            return Ok(true);
+        }
+        names.truncate(DELETIONS_MAX);
+        for name in &names {
+            folder.delete(*name).await?;
+        }
+        self.commit(Step::Deleted { names }).await.map(|()| has_more)
+    }
+
+    /// Deletes old objects that the catalog does not know, now and then and with its last object. Returns whether more are
+    /// left.
+    async fn sweep(&mut self, folder: &Folder, garbage: &[Name]) -> Result<bool> {
+        let (first, Progress { swept_at, unlisted, .. }) = (self.catalog.spans.first(), &mut *self.given.progress);
+        if swept_at.is_none_or(|at| at.elapsed() >= SWEEP_PAUSE) || (first.is_none() && unlisted.is_empty()) {
+            // The next round unfolds it.
+            if first.is_some_and(Span::is_page) {
+                return Ok(true);
+            }
+            *unlisted = folder.passed(&self.catalog, self.term.get()).await?;
+            unlisted.retain(|name| !garbage.contains(name));
+            *swept_at = Some(self.handle.clock.instant());
+        }
+        for _ in 0..DELETIONS_MAX {
+            let Some(name) = unlisted.last() else { break };
+            folder.delete(*name).await?;
+            unlisted.pop();
+        }
+        unlisted.shrink_to_fit();
+        Ok(!unlisted.is_empty())
+    }
+
+    pub(super) async fn store_manifest(&mut self, folder: &Folder) -> Result<()> {
+        let (reader, queues) = (&self.handle.reader, self.handle.queues.image());
+        let objects = self.catalog.spans.iter().map(|span| span.name).collect();
+        let now = Written {
+            term: self.term,
+            at: self.handle.clock.instant(),
+            objects,
+            positions: (reader.log_start(), queues.revision()),
+        };
+        let last = self.given.progress.manifest.as_ref().filter(|last| last.term == now.term);
+        let may_wait =
+            |last: &Written| last.positions == now.positions || now.at - last.at < folder.bucket().options().interval;
+        if last.is_some_and(|last| last.objects == now.objects && may_wait(last)) {
+            return Ok(());
+        }
+        let encode = move || queues.revision().map_or_else(Bytes::new, |_| queues.to_bytes());
+        let queues = blocking(encode).await.map_err(|_| ReadError::Stopped)?;
+        let transactions = reader.transactions.lock().to_bytes().unwrap_or_default();
+        let committed = *reader.committed.borrow();
+        let manifest = Manifest {
+            term: self.term.get(),
+            taken: self.handle.clock.now(),
+            catalog: Catalog::clone(&self.catalog),
+            log_start: now.positions.0,
+            committed,
+            queues,
+            transactions,
+            gaps: self.handle.remembered_gaps().iter().map(|gap| (gap.start, gap.end)).collect(),
+        };
+        folder.store_manifest(manifest).await?;
+        self.given.progress.manifest = Some(now);
+        Ok(())
+    }
+}

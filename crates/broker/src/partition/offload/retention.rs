@@ -1,0 +1,81 @@
+//! Retention with a bucket: the leader decides where the partition begins, and each replica what stays on its disk.
+
+use highwater_metadata::TopicSettings;
+use highwater_storage::log::{SealedSegment, segments_to_drop};
+use highwater_storage::{Boundary, RetentionPolicy};
+use highwater_tier::{Span, Step};
+use highwater_types::{Offset, OffsetRange};
+
+use super::{GARBAGE_MAX, Result, Round};
+use crate::partition::PartitionHandle;
+use crate::partition::retention::{KEEP_NOTHING, total_retention};
+use crate::planted::{Bug, is_planted};
+
+impl PartitionHandle {
+    /// Returns the end of the segments that are deleted, or that the bucket has and the disk need not keep.
+    pub(in crate::partition) fn end_of_local_retention(&self, settings: &TopicSettings) -> Option<Boundary> {
+        let (catalog, committed) = (self.reader.catalog(), *self.reader.committed.borrow());
+        let uploaded =
+            if is_planted(Bug::OnlyCopyDeleted) && catalog.pending.is_some() { Some(committed) } else { catalog.end() };
+        let by_upload = uploaded.and_then(|end| self.local_boundary(settings, end.min(committed)));
+        let deleted_below = self.reader.deleted_below.get().min(committed);
+        let by_deletion = self.reader.log.retention_boundary(&KEEP_NOTHING, self.clock.trusted(), deleted_below);
+        by_upload.into_iter().chain(by_deletion).max_by_key(|boundary| boundary.id)
+    }
+
+    /// Returns the end of the segments below an offset that need not stay on disk once they are uploaded.
+    pub(super) fn local_boundary(&self, settings: &TopicSettings, below: Offset) -> Option<Boundary> {
+        let tiering = settings.tiering()?;
+        let policy = match self.disk_gate.check() {
+            Ok(()) => RetentionPolicy { age_ms_max: tiering.local_ms, bytes_max: tiering.local_bytes },
+            Err(_) => KEEP_NOTHING,
+        };
+        self.reader.log.retention_boundary(&policy, self.clock.trusted(), below)
+    }
+}
+
+impl Round<'_> {
+    /// Moves the first offset, and makes garbage of the objects before it. Returns whether the catalog has changed.
+    pub(super) async fn expire(&mut self) -> Result<bool> {
+        let (reader, settings) = (&self.handle.reader, self.given.settings);
+        let is_disabled = settings.deletes_remote() && self.given.metadata >= self.catalog.metadata;
+        let start = if is_disabled { Some(reader.log.state().log_start) } else { self.end_of_retention().await? };
+        if let Some(start) = start.filter(|start| *start > reader.log_start()) {
+            self.handle.delete_below(start).await?;
+        }
+        let below = if is_disabled { Offset::MAX } else { reader.deleted_below.get() };
+        let step = match self.catalog.spans.first() {
+            _ if self.catalog.garbage.len() >= GARBAGE_MAX => return Ok(false),
+            Some(first) if first.end <= below => Step::Expire { below },
+            Some(page) if page.is_page() => Step::Unfold { spans: reader.folder()?.unfold(page).await? },
+            _ if self.catalog.pending.is_some() => Step::Expire { below },
+            _ => return Ok(false),
+        };
+        if self.catalog.spans.iter().any(|span| span.is_page() && span.end <= below) {
+            self.given.progress.swept_at = None;
+        }
+        self.commit(step).await.map(|()| true)
+    }
+
+    /// Applies the topic's retention to the objects and then to the segments behind them, counting each record once.
+    async fn end_of_retention(&self) -> Result<Option<Offset>> {
+        let (reader, now) = (&self.handle.reader, self.handle.clock.trusted());
+        let (start, committed) = (reader.log_start(), *reader.committed.borrow());
+        let as_segment = |span: &Span| SealedSegment {
+            bytes: span.bytes,
+            next_offset: span.end,
+            newest: span.newest,
+            arrived_by: span.uploaded,
+        };
+        let objects: Vec<_> = self.catalog.spans.iter().filter(|span| span.end > start).map(as_segment).collect();
+        let waiting = OffsetRange::new(self.catalog.end().unwrap_or_default().max(start), committed);
+        let bytes = objects.iter().map(|object| object.bytes).sum::<u64>() + reader.bytes_within(waiting).await?;
+        let end_by = |policy: &RetentionPolicy, below: Offset| {
+            let (expired, kept) = objects.split_at(segments_to_drop(policy, &objects, bytes, now, below));
+            let local = kept.is_empty().then(|| reader.log.retention_boundary(policy, now, below)).flatten();
+            expired.last().map(|object| object.next_offset).max(local.map(|boundary| boundary.next_offset))
+        };
+        let (policy, queues) = (total_retention(self.given.settings), self.given.settings.retention_queues());
+        Ok(self.handle.end_of_retention(policy, &queues, end_by, |end| *end).await)
+    }
+}

@@ -1,0 +1,119 @@
+//! What retention and deletions leave in the bucket and on disk.
+
+use highwater_groups::queue::{Command, GroupId, Outcome, QueueConfig, WorkerId};
+
+use super::*;
+
+/// More messages than a queue group copies to let retention pass.
+const BACKLOG: u64 = 10_001;
+
+fn group() -> GroupId {
+    GroupId::new("mail").unwrap()
+}
+
+impl Tiered {
+    /// Creates a queue group with a backlog in one object.
+    async fn with_backlog(settings: &str) -> Self {
+        let mut tiered = Self::new(settings).await;
+        tiered.run.handle.queues().create(&group(), QueueConfig::default(), false).await.unwrap();
+        tiered.run.append(batch(BACKLOG as usize, 1, None)).await.unwrap();
+        tiered.settle().await;
+        tiered.restart().await
+    }
+
+    /// Acks the first messages one after another, and returns their number.
+    async fn work_off(&self, below: u64) -> u64 {
+        let (queues, worker, mut acked) = (self.run.handle.queues(), WorkerId::new("w").unwrap(), 0);
+        while let Some(left @ 1..) = below.checked_sub(queues.start(&group()).unwrap().get()) {
+            let leases = queues.acquire(&group(), worker.clone(), left.min(1_000) as usize).await.unwrap().leases;
+            let outcomes = leases.iter().map(|lease| (lease.token, Outcome::Ack)).collect();
+            queues.ask(&group(), Command::Settle { worker: worker.clone(), outcomes }).await.unwrap();
+            acked += leases.len() as u64;
+        }
+        acked
+    }
+}
+
+#[tokio::test]
+async fn the_bucket_keeps_a_week_and_the_disk_a_day() {
+    let mut tiered = Tiered::new("retention.ms=604800000 local.retention.ms=86400000 local.retention.bytes=-2").await;
+    for written in 1..=130_u64 {
+        tiered.fill(1, 2 * HOUR).await;
+        assert_eq!(tiered.marks(), [written.saturating_sub(7 * 12 + 1), written.saturating_sub(12 + 1), written]);
+    }
+    assert_eq!(tiered.offsets(View::Committed).await, Vec::from_iter(45..130));
+    assert_eq!(tiered.run.read(44).await.unwrap_err().code(), ErrorCode::OffsetOutOfRange);
+    tiered.run.rig.clock.advance(7 * 24 * HOUR);
+    tiered.settle().await;
+    assert_eq!((tiered.marks(), tiered.objects().await), ([130; 3], Vec::new()));
+}
+
+#[tokio::test]
+async fn retention_by_size_counts_a_record_once_wherever_it_is() {
+    for settings in ["", "local.retention.bytes=-2", "local.retention.bytes=-2 remote.log.copy.disable=true"] {
+        let mut tiered = Tiered::new("retention.bytes=45000").await;
+        for written in 1..=12_u64 {
+            tiered.run.append(batch(1, 10_000, None)).await.unwrap();
+            tiered.settle().await;
+            assert_eq!(
+                tiered.offsets(View::Committed).await,
+                Vec::from_iter(written.saturating_sub(5)..written),
+                "{settings}"
+            );
+            let [start, _, uploaded] = tiered.marks();
+            assert_eq!(tiered.objects().await.len() as u64, uploaded - start);
+            tiered.set(settings);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_queue_that_lags_keeps_objects_but_no_segments_even_on_a_full_disk() {
+    let mut tiered = Tiered::with_backlog("retention.ms=604800000 local.retention.bytes=-2").await;
+    tiered.fill(10, 24 * HOUR).await;
+    tiered.run.handle.disk_gate.observe(DiskSpace { free_bytes: 0, ..ROOM });
+    tiered.settle().await;
+    assert_eq!(tiered.marks(), [0, BACKLOG + 10, BACKLOG + 10]);
+    tiered.run.handle.disk_gate.observe(ROOM);
+    assert_eq!(tiered.work_off(BACKLOG).await, BACKLOG);
+    tiered.settle().await;
+    assert_eq!((tiered.marks()[0], tiered.objects().await.len()), (BACKLOG + 3, 7));
+    assert_eq!(tiered.work_off(BACKLOG + 10).await, 10, "the few that retention has passed were copied");
+}
+
+#[tokio::test]
+async fn objects_go_once_a_queue_has_acked_their_messages() {
+    let mut tiered = Tiered::with_backlog("retention.queues=ack:mail").await;
+    tiered.fill(2, HOUR).await;
+    for (acked, start, objects) in [(BACKLOG - 1, 0, 3), (BACKLOG + 1, BACKLOG + 1, 1)] {
+        tiered.work_off(acked).await;
+        tiered.settle().await;
+        assert_eq!((tiered.marks()[0], tiered.objects().await.len()), (start, objects));
+    }
+}
+
+#[tokio::test]
+async fn a_deletion_may_end_inside_an_object_or_beyond_the_last_one() {
+    let mut tiered = Tiered::new("").await;
+    for (below, objects) in [(0, 1), (1, 2), (4, 2), (10, 1), (15, 0), (15, 1)] {
+        let end = base(&tiered.run.append(batch(3, 20, None)).await.unwrap()) + 3;
+        tiered.run.handle.delete_below(offset(below)).await.unwrap();
+        tiered.settle().await;
+        assert_eq!((tiered.marks(), tiered.objects().await.len()), ([below, end, end], objects));
+        assert_eq!(tiered.offsets(View::Committed).await, Vec::from_iter(below..end));
+    }
+}
+
+#[tokio::test]
+async fn a_lost_page_is_reported_and_a_deletion_up_to_its_end_removes_its_objects() {
+    let mut tiered = Tiered::new("").await;
+    tiered.fill(66, HOUR).await;
+    let page = tiered.run.handle.reader.catalog().spans[32];
+    tiered.run.handle.reader.folder().unwrap().delete(page.name).await.unwrap();
+    assert!(tiered.run.read(40).await.unwrap_err().to_string().contains("is missing"));
+    assert!(tiered.bucket.damage().concat().contains("offset 64 of orders-0"), "{:?}", tiered.bucket.damage());
+    tiered.run.handle.delete_below(offset(64)).await.unwrap();
+    tiered.settle().await;
+    assert_eq!((tiered.offsets(View::Committed).await, tiered.objects().await.len()), (vec![64, 65], 2));
+    assert_eq!(tiered.bucket.damage(), [""; 0]);
+}
