@@ -12,6 +12,7 @@
     dead_code
 )]
 
+mod bucket;
 mod directed;
 mod faults;
 mod front;
@@ -22,6 +23,7 @@ mod network;
 mod panics;
 mod peers;
 mod power_loss;
+mod tiered;
 mod trace;
 mod transactions;
 mod translation;
@@ -119,6 +121,35 @@ fn a_majority_that_lost_power_goes_on_after_a_minute() {
 #[test]
 fn a_deferred_sync_comes_in_time() {
     run_seeds(ONE, power_loss::synced_in_time, 3);
+}
+
+#[test]
+fn three_nodes_with_a_bucket() {
+    run_seeds(THREE, tiered::random_faults, 2);
+}
+
+#[test]
+fn three_nodes_with_a_bucket_and_transactions() {
+    run_seeds(THREE, tiered::with_transactions, 1);
+}
+
+#[test]
+fn a_node_alone_with_a_bucket() {
+    run_seeds(ONE, tiered::random_faults, 2);
+    let [one, other] = [(); 2].map(|()| run_life(4, ONE, tiered::random_faults).fingerprint);
+    assert_eq!(one, other, "the same seed gives the same run");
+}
+
+#[test]
+fn no_fault_of_the_bucket_stops_producers_and_health_names_each() {
+    run_seeds(THREE, tiered::each_fault, 1);
+}
+
+#[test]
+fn leaders_stop_at_each_request_to_the_bucket() {
+    run_seeds(ONE, tiered::leaders_die, 1);
+    run_seeds(THREE, tiered::leaders_die, 1);
+    run_seeds(THREE, tiered::leaders_are_paused, 1);
 }
 
 /// Runs a schedule with `count` seeds, or with those that the environment names.

@@ -71,6 +71,16 @@ fn a_start_inside_a_transaction() {
 }
 
 #[test]
+fn the_only_copy_is_deleted_before_the_bucket_has_it() {
+    caught_in(
+        |seed, plan| run_life(seed, plan, tiered::random_faults),
+        Bug::Broker(InBroker::OnlyCopyDeleted),
+        THREE,
+        &["acked_is_kept"],
+    );
+}
+
+#[test]
 fn an_ack_before_the_flush() {
     caught_as_a_loss(InStorage::AckBeforeSync, WITHOUT_GROUPS);
 }

@@ -91,7 +91,7 @@ impl<'a> Run<'a> {
         run.world.local.spawn_local(async move {
             clients.create_topic(FAST.0, 1, replicas as u32, &[("flush.ms", flush_ms)]).await;
             for number in (0..).take_while(|_| !clients.is_ending.get()) {
-                let offset = clients.ask(1, |node| produce(node, number)).await;
+                let offset = clients.ask(1, |node| produce(node, FAST, number)).await;
                 acknowledged.borrow_mut().extend(offset.map(|offset| (offset, number)));
                 tokio::time::sleep(Duration::from_millis(2)).await;
             }
@@ -119,7 +119,7 @@ impl<'a> Run<'a> {
     }
 
     fn replica(&self, index: usize) -> Option<PartitionHandle> {
-        partition(&self.world.hosts[index].entrance()?)
+        partition(&self.world.hosts[index].entrance()?, FAST)
     }
 
     /// Returns the indexes of the three hosts.
@@ -136,7 +136,7 @@ impl<'a> Run<'a> {
         self.clients.is_ending.set(true);
         self.pass(500);
         let nodes = |world: &World| world.hosts.iter().filter_map(|host| host.entrance()).collect::<Vec<_>>();
-        let votes = |node: &Entrance| partition(node).is_some_and(|replica| !replica.status().is_recovering);
+        let votes = |node: &Entrance| partition(node, FAST).is_some_and(|replica| !replica.status().is_recovering);
         if !self
             .world
             .until("all replicas vote again", |world| world.have_caught_up() && nodes(world).iter().all(votes))
@@ -144,11 +144,11 @@ impl<'a> Run<'a> {
             return Vec::new();
         }
         let (nodes, history) = (nodes(self.world), self.world.history.clone());
-        let gaps = partition(&nodes[0]).unwrap().gaps();
+        let gaps = partition(&nodes[0], FAST).unwrap().gaps();
         let (acknowledged, reported) = (self.acknowledged.take(), gaps.clone());
         let checked = self.world.local.spawn_local(async move {
             for node in nodes {
-                assert_eq!(partition(&node).unwrap().gaps(), reported);
+                assert_eq!(partition(&node, FAST).unwrap().gaps(), reported);
                 let seen = node.runtime.spawn(read(node.clone(), FAST)).await.unwrap();
                 for (offset, number) in &acknowledged {
                     match seen.binary_search_by_key(offset, |record| record.0).map(|place| seen[place].1) {
@@ -169,14 +169,14 @@ impl<'a> Run<'a> {
     }
 }
 
-fn partition(node: &Entrance) -> Option<PartitionHandle> {
-    node.router.open_partition(located(node, FAST)?)
+pub fn partition(node: &Entrance, place: Place) -> Option<PartitionHandle> {
+    node.router.open_partition(located(node, place)?)
 }
 
-async fn produce(node: Entrance, number: u64) -> Option<Offset> {
+pub async fn produce(node: Entrance, place: Place, number: u64) -> Option<Offset> {
     let mut batch = BatchBuilder::new(Compression::None);
     batch.append(node.client.clock().now(), Some(&number.to_be_bytes()), None, NO_HEADERS).unwrap();
     let batch = ValidBatch::check(batch.finish().unwrap(), usize::MAX).unwrap();
-    let ticket = partition(&node)?.append_from(Conditions::default(), batch, Acks::Quorum, None).await.ok()?;
+    let ticket = partition(&node, place)?.append_from(Conditions::default(), batch, Acks::Quorum, None).await.ok()?;
     ticket.await.ok()?.base_offset
 }

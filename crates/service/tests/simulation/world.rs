@@ -17,6 +17,7 @@ use highwater_tests::Dice;
 use tokio::runtime::Runtime;
 use tokio::task::LocalSet;
 
+use crate::bucket::SimBucket;
 use crate::faults::{self, Faults};
 use crate::history::{Counts, Finding, History, Kind, Partition};
 use crate::host::{self, End, Host};
@@ -31,6 +32,9 @@ use crate::workload::{Clients, admin, groups, queues};
 const LOOK_MS: u64 = 5;
 /// The time limit for every step of a cluster without faults, in virtual milliseconds.
 const TIMEOUT_MS: u64 = 60_000;
+/// Runs with a bucket begin segments all the time. With a floor below the reserve of a data directory, these would take the
+/// space that it releases on a full disk. The default floor is far above it too.
+const FLOOR_ABOVE_RESERVE_BYTES: u64 = 8 << 20;
 
 /// The parameters of a run.
 #[derive(Clone, Copy, Debug)]
@@ -75,6 +79,7 @@ pub struct World {
     runtime: Runtime,
     pub local: LocalSet,
     pub history: History,
+    bucket: Option<SimBucket>,
     faults: Faults,
     is_healed: bool,
     /// True once the only copy is damaged and its node rightly refuses to start.
@@ -150,6 +155,7 @@ impl World {
             runtime,
             local: LocalSet::new(),
             history,
+            bucket: None,
             faults: Faults::new(plan.faults, dice.part(), u64::MAX),
             is_healed: true,
             is_over: false,
@@ -192,6 +198,11 @@ impl World {
         }
     }
 
+    /// Gives a bucket to the nodes that start from now on.
+    pub fn add_bucket(&mut self) -> SimBucket {
+        self.bucket.insert(SimBucket::new(self.clients.dice())).clone()
+    }
+
     /// Starts all machines; returns whether their nodes have formed a cluster.
     pub fn form(&mut self) -> bool {
         for index in 0..self.hosts.len() {
@@ -226,7 +237,13 @@ impl World {
         let (nodes, network) = (self.hosts.len(), self.network.clone());
         let host = host::find(&mut self.hosts, machine);
         if !host.is_up() {
-            host.start(now, |options| configure(options, machine, nodes, &network));
+            host.start(now, |options| {
+                if let Some(bucket) = &self.bucket {
+                    options.tier = Some(bucket.tier(machine));
+                    options.free_bytes_min = Some(FLOOR_ABOVE_RESERVE_BYTES);
+                }
+                configure(options, machine, nodes, &network);
+            });
         }
     }
 
@@ -265,6 +282,7 @@ impl World {
         let starts = self.faults.step(self.now, &mut self.hosts, &self.network);
         starts.into_iter().for_each(|machine| self.start(machine));
         self.network.deliver(self.now);
+        self.bucket.iter().for_each(SimBucket::catch_up);
         for index in 0..self.hosts.len() {
             let host = &mut self.hosts[index];
             self.simulation.set_disk_delay_max(Duration::from_millis(host.disk_ms_max));
@@ -348,6 +366,7 @@ impl World {
 fn configure(options: &mut NodeOptions, machine: Machine, nodes: usize, network: &Network) {
     options.groups.session_timeout_ms_min = 1_000;
     options.groups.initial_rebalance_delay_ms = 200;
+    options.scrub.interval = Duration::from_secs(10);
     if nodes == 1 {
         return;
     }
