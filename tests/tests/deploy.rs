@@ -139,7 +139,8 @@ const SMALL: &str = "--set antiAffinity=none,resources.requests.cpu=100m,resourc
 const VALUES: [&str; 5] = [
     "replicas=3",
     "replicas=5,cluster.rejoin={1},settings.limits.connections=2000000,settings.kafka.auto_create_topics=false",
-    "replicas=1,cluster.firstVoters=1,antiAffinity=soft,storage.class=fast,service.type=LoadBalancer",
+    "replicas=1,cluster.firstVoters=1,antiAffinity=soft,storage.class=fast,service.type=LoadBalancer,\
+     bucket.url=s3://history/shop,bucket.credentialsSecret=s3,serviceAccountName=highwater",
     "image.pullSecrets={registry},priorityClassName=system-cluster-critical,nodeSelector.disk=local,\
      tolerations[0].operator=Exists,podLabels.team=shop,networkPolicy.clients[0].ipBlock.cidr=10.0.0.0/8,\
      networkPolicy.metrics[0].podSelector.matchLabels.app=prometheus,monitoring.dashboard.enabled=true",
