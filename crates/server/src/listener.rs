@@ -217,11 +217,12 @@ impl Entrance {
             };
             unless_expelled(expulsion, peer, Arc::clone(front).serve(connection)).await;
         };
-        unless_expelled(expulsion, peer, served).await;
+        // Passed by value, the future would take its memory twice.
+        unless_expelled(expulsion, peer, Box::pin(served)).await;
     }
 }
 
-async fn unless_expelled(expulsion: Option<Expulsion>, peer: SocketAddr, served: impl Future<Output = ()>) {
+async fn unless_expelled(expulsion: Option<Expulsion>, peer: SocketAddr, served: impl Future<Output = ()> + Unpin) {
     tokio::select! {
         biased;
         () = served => {}

@@ -32,6 +32,7 @@ pub mod text_file;
 pub mod timestamp;
 pub mod watermark;
 pub mod wire;
+pub mod xml;
 
 pub use access::{AccessRule, Operation, ResourceKind};
 pub use error_code::ErrorCode;

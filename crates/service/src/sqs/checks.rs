@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use highwater_metadata::SqsQueue;
+use highwater_types::xml::forbidden_in;
 
 use super::queues::is_plain_name;
 use super::{Attribute, Attributes, ErrorKind, NewMessage, Result, SqsError};
@@ -156,13 +157,4 @@ pub(super) fn check_text(text: &str, place: &str, kind: ErrorKind) -> Result<()>
             "Invalid binary character '#x{found:X}' was found in {place}, the set of allowed characters is {allowed}"
         ),
     ))
-}
-
-/// Returns the first character that XML does not allow.
-pub(super) fn forbidden_in(text: &str) -> Option<char> {
-    // Without an early end, this loop is vectorized. U+FFFE and U+FFFF begin with 0xEF.
-    if !text.bytes().fold(false, |is_found, byte| is_found | (byte < b' ') | (byte == 0xEF)) {
-        return None;
-    }
-    text.chars().find(|it| !matches!(it, '\t' | '\n' | '\r' | ' '..='\u{FFFD}' | '\u{10000}'..))
 }

@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 
 use futures_util::future::BoxFuture;
 use highwater_metadata::SqsQueue;
+use highwater_types::xml::forbidden_in;
 use serde_json::{Map, Value, json};
 
 use super::attributes::{invalid, invalid_because};
-use super::checks::forbidden_in;
 use super::queues::is_plain_name;
 use super::{ErrorKind, Result, Sqs, SqsError};
 

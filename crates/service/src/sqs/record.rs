@@ -9,10 +9,11 @@ use highwater_metadata::SqsQueue;
 use highwater_proto::v1;
 use highwater_types::Timestamp;
 use highwater_types::queue::headers::{DELAY, DELIVER_AT, PRIORITY, PRIORITY_LEVEL, QUEUE, TENANT, TTL};
+use highwater_types::xml::forbidden_in;
 use uuid::Uuid;
 
 use super::calls::Delivery;
-use super::checks::{check_attribute, forbidden_in};
+use super::checks::check_attribute;
 use super::{Attribute, Attributes, Message, ReceivedMessage, Sent, receipt};
 
 /// The prefix of the headers that are no attributes.
