@@ -55,7 +55,7 @@ apis! {
     /// Reads records.
     Fetch = 1, 4..=16, flexible from 12;
     /// Finds offsets by timestamp, and the start and end of partitions.
-    ListOffsets = 2, 1..=10, flexible from 6;
+    ListOffsets = 2, 1..=11, flexible from 6;
     /// Lists the nodes, the topics, and the leaders of their partitions.
     Metadata = 3, 0..=13, flexible from 9;
     /// Commits the offsets of a consumer group.

@@ -125,6 +125,7 @@ impl KafkaCode {
             | ErrorCode::OutcomeUnknown
             | ErrorCode::DiskFull
             | ErrorCode::StorageFailed
+            | ErrorCode::BucketUnavailable
             | ErrorCode::Overloaded => Self::COORDINATOR_NOT_AVAILABLE,
             other => other.into(),
         }
@@ -221,7 +222,7 @@ impl From<ErrorCode> for KafkaCode {
             ErrorCode::NotLeader | ErrorCode::ShuttingDown | ErrorCode::LeaderUnavailable => {
                 Self::NOT_LEADER_OR_FOLLOWER
             }
-            ErrorCode::DiskFull | ErrorCode::StorageFailed => Self::KAFKA_STORAGE_ERROR,
+            ErrorCode::DiskFull | ErrorCode::StorageFailed | ErrorCode::BucketUnavailable => Self::KAFKA_STORAGE_ERROR,
             ErrorCode::Overloaded | ErrorCode::OutcomeUnknown | ErrorCode::TransactionEnding => Self::REQUEST_TIMED_OUT,
             ErrorCode::Unsupported => Self::UNSUPPORTED_FOR_MESSAGE_FORMAT,
             ErrorCode::UnknownTransactionalId => Self::INVALID_PRODUCER_ID_MAPPING,

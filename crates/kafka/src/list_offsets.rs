@@ -1,5 +1,6 @@
 //! `ListOffsets`: finds the start and the end of a partition, and the first record from a given time on.
 
+use futures_util::future::join_all;
 use highwater_service::{FoundOffset, LedPartition, OffsetSpec};
 use highwater_types::{LeaderEpoch, Timestamp};
 
@@ -13,10 +14,12 @@ use super::wire::{ByTopic, Malformed, Reader, Writer};
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 const MAX_TIMESTAMP: i64 = -3;
-/// The same as the earliest offset, because all records are local.
 const EARLIEST_LOCAL: i64 = -4;
-/// No records are in tiered storage.
 const LATEST_TIERED: i64 = -5;
+const EARLIEST_PENDING_UPLOAD: i64 = -6;
+
+/// The most lookups at a time. One by timestamp may wait for the bucket.
+const LOOKUPS_MAX: usize = 16;
 
 struct Partition {
     index: i32,
@@ -31,8 +34,9 @@ pub(super) async fn answer(mut call: Call, context: &Context) -> Result<Writer, 
     let mut results = Vec::with_capacity(topics.len());
     for (topic, partitions) in topics {
         let mut of_topic = Vec::with_capacity(partitions.len());
-        for partition in partitions {
-            of_topic.push((partition.index, find(context, &topic, &partition).await));
+        for some in partitions.chunks(LOOKUPS_MAX) {
+            let found = join_all(some.iter().map(|partition| find(context, &topic, partition))).await;
+            of_topic.extend(some.iter().map(|partition| partition.index).zip(found));
         }
         results.push((topic, of_topic));
     }
@@ -65,13 +69,15 @@ async fn find(context: &Context, topic: &str, partition: &Partition) -> Result<O
     let at = LedPartition { topic, partition: partition.index, leader_epoch: partition.current_epoch };
     let spec = match partition.timestamp {
         LATEST => Some(OffsetSpec::Latest),
-        EARLIEST | EARLIEST_LOCAL => Some(OffsetSpec::Earliest),
+        EARLIEST => Some(OffsetSpec::Earliest),
+        EARLIEST_LOCAL => Some(OffsetSpec::EarliestLocal),
+        EARLIEST_PENDING_UPLOAD => Some(OffsetSpec::EarliestPendingUpload),
         LATEST_TIERED => Some(OffsetSpec::LatestTiered),
         MAX_TIMESTAMP => Some(OffsetSpec::MaxTimestamp),
         ms @ 0.. => Some(OffsetSpec::Timestamp(Timestamp::from_ms(ms))),
         _ => None,
     };
-    // An error of the partition comes before that of an invalid timestamp, so the lookup is made with one that finds
+    // An error of the partition comes before that of an invalid timestamp, so the lookup is made with one that reads
     // nothing.
     let found = context.client.find_offset(at, spec.unwrap_or(OffsetSpec::LatestTiered), partition.reads_committed);
     let found = found.await.map_err(rejected)?;

@@ -31,6 +31,7 @@ mod requests;
 mod sessions;
 mod share_groups;
 mod share_records;
+mod tiered;
 mod topics;
 mod transactions;
 mod transcripts;

@@ -52,6 +52,8 @@ pub(crate) enum Cause {
     ConnectionBroke,
     /// The token with which the request began has expired or was revoked. The client may have a newer one.
     TokenEnded,
+    /// The records are only in the bucket, and were not read there.
+    Bucket,
 }
 
 impl ApiError {
@@ -71,6 +73,11 @@ impl ApiError {
 
     pub(crate) fn because(self, cause: Cause) -> Self {
         Self { cause: Some(cause), ..self }
+    }
+
+    /// Returns whether a read of this node failed because of the bucket.
+    pub(crate) const fn is_of_bucket(&self) -> bool {
+        matches!(self.cause, Some(Cause::Bucket))
     }
 
     /// Returns the failure of an invalid request.
@@ -155,6 +162,7 @@ impl From<ReadError> for ApiError {
         match error {
             ReadError::NotLeader { leader } => Self { leader, ..api_error },
             ReadError::OffsetOutOfRange { valid, .. } => api_error.with_valid(valid),
+            _ if error.is_of_bucket() => api_error.because(Cause::Bucket),
             _ => api_error,
         }
     }

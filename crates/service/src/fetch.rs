@@ -4,7 +4,7 @@
 //! or records beyond the client's offset. All are looked up and read again when the metadata or the login changes.
 //!
 //! Never: copies a batch, as the results are slices of the memory-mapped segments. Spawns a task per partition, as one
-//! request waits for all of its partitions together.
+//! request waits for all of its partitions together. Lets the bucket delay the records of other partitions.
 
 mod alarm;
 mod nearest;
@@ -22,7 +22,7 @@ use tokio::time::Instant;
 use self::alarm::Woken;
 pub use self::nearest::ReaderRack;
 pub(crate) use self::nearest::{FOLLOWER_CHECK_INTERVAL, Nearby};
-use self::partition::Partition;
+use self::partition::{Partition, Turn};
 pub use self::session::{FetchSession, FetchedPartition};
 use crate::local_replica::LocalReplica;
 use crate::session::SessionState;
@@ -57,6 +57,8 @@ pub(crate) struct Partitions {
     woken: Arc<Woken>,
     /// The size of the records in the results.
     bytes: usize,
+    /// The number of results whose records are awaited from the bucket.
+    downloads: usize,
     /// Set if a result is an error, or sends the client to another node.
     is_urgent: bool,
     /// Set if the partitions were looked up for a client that followers on this node serve.
@@ -118,7 +120,7 @@ impl Partitions {
     pub(crate) fn reset(&mut self, service: &Service) {
         self.image = Arc::downgrade(&service.router.image());
         self.login = Arc::downgrade(&service.request.session);
-        (self.bytes, self.is_urgent) = (0, false);
+        (self.bytes, self.downloads, self.is_urgent) = (0, 0, false);
         self.unarmed.clear();
         self.all.iter_mut().flatten().for_each(Partition::reset);
         for index in std::mem::take(&mut self.read).into_iter().chain(0..self.all.len()) {
@@ -146,7 +148,9 @@ impl Partitions {
                 self.read.push(index);
             }
             let other_bytes = self.bytes.saturating_sub(partition.bytes());
-            partition.read(limits, other_bytes, lookup).await;
+            let other_downloads = self.downloads.saturating_sub(partition.downloads());
+            partition.read(limits, Turn { index, woken: &self.woken, other_bytes, other_downloads }, lookup).await;
+            self.downloads = other_downloads + partition.downloads();
             self.bytes = other_bytes + partition.bytes();
             self.is_urgent |= partition.is_urgent();
             if partition.needs_alarm() {

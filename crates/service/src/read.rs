@@ -112,12 +112,12 @@ impl Service {
         if form != v1::Form::Records {
             let (bytes, next_offset) = (result.bytes, result.next_offset);
             let sizes = result.batches.iter().map(Bytes::len);
-            let permit = match sizes.filter(|bytes| *bytes < COPIED_BELOW_BYTES).sum() {
+            let permit = match sizes.filter(|bytes| result.is_downloaded || *bytes < COPIED_BELOW_BYTES).sum() {
                 0 => None,
                 copied => Some(memory.acquire(copied).await?),
             };
             response.batches = result.batches;
-            let answer = Answer { message: response, permit, has_log_slices: true };
+            let answer = Answer { message: response, permit, has_log_slices: !result.is_downloaded };
             return Ok(Fetched { answer, bytes, next_offset });
         }
         let unpacking = Unpacking { memory, intake: &self.intake };

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use highwater_types::open_transaction::OpenTransaction;
 use highwater_types::{LeaderEpoch, LogIndex, NodeId, Offset, OffsetRange, Term, TopicPartition};
 
+use crate::partition::RemotePart;
 use crate::raft::{Members, PeerProgress};
 
 /// The number of entries that a replica in sync may lack. Under load, some are always in flight.
@@ -39,6 +40,8 @@ pub struct ReplicaReport {
     pub oldest_transaction: Option<OpenTransaction>,
     /// Its size on disk.
     pub size_bytes: u64,
+    /// Its part in the bucket.
+    pub remote: RemotePart,
     /// Set while it is being rebuilt after damage.
     pub is_recovering: bool,
     /// The progress of the other replicas, if this one leads.
@@ -181,6 +184,7 @@ mod tests {
             high_watermark: Offset::ZERO.saturating_add(end),
             log_end: Offset::ZERO.saturating_add(end),
             size_bytes: 10,
+            remote: RemotePart::default(),
             is_recovering: false,
             gaps: Vec::new(),
             records: end,

@@ -107,8 +107,12 @@ fn describe_peer(status: &ReplicaStatus, peer: &PeerProgress) -> PeerDescription
 fn with_records(description: ReplicaDescription, open: &Open) -> ReplicaDescription {
     let size_bytes = open.size_bytes();
     let Some(handle) = open.partition() else { return ReplicaDescription { size_bytes, ..description } };
-    let watermarks = handle.watermarks();
+    let (watermarks, remote) = (handle.watermarks(), handle.remote_part());
     ReplicaDescription {
+        uploaded_end: remote.offsets.end.get(),
+        local_start: remote.local_start.get(),
+        remote_bytes: remote.bytes,
+        waiting_records: remote.waiting_records,
         log_start: watermarks.log_start.get(),
         high_watermark: watermarks.committed.get(),
         log_end: watermarks.log_end.get(),

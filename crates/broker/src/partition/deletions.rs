@@ -13,14 +13,13 @@
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use highwater_storage::{EntryKind, ReserveError, framed_bytes};
+use highwater_storage::EntryKind;
 use highwater_types::{Offset, OffsetRange, Watermark};
-use tokio::sync::Semaphore;
 
 use super::error::{DeleteError, ReadError};
+use super::own_entries::OwnEntries;
 use super::read::Reader;
-use super::space::{Space, Writes};
-use crate::raft::{Committed, OWN_BYTES_MAX, Proposal, ProposeError};
+use crate::raft::ProposeError;
 
 const FORMAT: u8 = 1;
 const PAYLOAD_BYTES: usize = 1 + size_of::<u64>();
@@ -56,18 +55,7 @@ pub(super) fn decode(payload: &[u8]) -> Option<Offset> {
     }
 }
 
-/// Proposes deletions, one after another.
-#[derive(Clone, Debug)]
-pub(super) struct Deleter {
-    space: Space,
-    turn: Arc<Semaphore>,
-}
-
-impl Deleter {
-    pub(super) fn new(space: Space) -> Self {
-        Self { space, turn: Arc::new(Semaphore::new(1)) }
-    }
-
+impl OwnEntries {
     /// Deletes all records below `offset`. Returns the first remaining offset once the deletion is committed.
     pub(super) async fn delete_below(&self, reader: &Reader, offset: Offset) -> Result<Offset, DeleteError> {
         let led = *reader.leadership.borrow();
@@ -84,31 +72,7 @@ impl Deleter {
         if offset <= valid.start {
             return Ok(valid.start);
         }
-        let turn = Arc::clone(&self.turn).acquire_owned().await.map_err(|_| DeleteError::Stopped)?;
-        let mut writes_paused = reader.replica.writes_paused();
-        writes_paused.wait_for(|is_paused| !is_paused).await.map_err(|_| DeleteError::Stopped)?;
-        let proposal = Proposal {
-            kind: EntryKind::RecordsDeleted,
-            payload: encode(offset),
-            term: Some(led.term),
-            on_append: None,
-            guard: None,
-        };
-        let (replica, log, space) = (reader.replica.clone(), reader.log.clone(), self.space.clone());
-        // A task of its own, because the caller may be cancelled while the space must stay claimed until the entry is
-        // in the log. The task ends with the replica at the latest.
-        let proposed = tokio::spawn(async move {
-            let needed = space.claim(Writes::Deletions, framed_bytes(PAYLOAD_BYTES)) + OWN_BYTES_MAX;
-            let proposed = match log.reserve(needed) {
-                Ok(()) => replica.submit(proposal).await.await.map_err(DeleteError::from),
-                Err(error @ ReserveError::NotOpened(_)) => Err(DeleteError::NotOpened { reason: error.to_string() }),
-                Err(no_space) => Err(DeleteError::DiskFull { reason: no_space.to_string() }),
-            };
-            space.claim(Writes::Deletions, 0);
-            drop(turn);
-            proposed
-        });
-        let _committed: Committed = proposed.await.map_err(|_| DeleteError::OutcomeUnknown)??;
+        self.commit(reader, led.term, EntryKind::RecordsDeleted, encode(offset)).await?;
         Ok(reader.log_start())
     }
 }
@@ -118,7 +82,10 @@ impl From<ReadError> for DeleteError {
         match error {
             ReadError::Stopped => Self::Stopped,
             ReadError::NotLeader { leader } => Self::NotLeader { leader },
-            ReadError::OffsetOutOfRange { .. } | ReadError::Storage(_) => Self::NotLeader { leader: None },
+            ReadError::OffsetOutOfRange { .. }
+            | ReadError::Storage(_)
+            | ReadError::Bucket(_)
+            | ReadError::Downloading => Self::NotLeader { leader: None },
         }
     }
 }

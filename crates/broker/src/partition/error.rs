@@ -168,12 +168,24 @@ pub enum ReadError {
     /// The log could not be read. Damaged data is never served.
     #[error("the partition's log cannot be read at this offset")]
     Storage(#[source] highwater_storage::ReadError),
+    /// The records are only in the bucket, and could not be read there.
+    #[error(transparent)]
+    Bucket(#[from] highwater_tier::TierError),
+    /// The records are only in the bucket, and the reader could not wait for them. Their download continues.
+    #[error("the records have not arrived from the bucket yet; retry")]
+    Downloading,
     /// The partition is stopping.
     #[error("the partition is stopping")]
     Stopped,
 }
 
 impl ReadError {
+    /// Returns whether the bucket is the cause, so that records on disk can still be read.
+    #[must_use]
+    pub const fn is_of_bucket(&self) -> bool {
+        matches!(self, Self::Bucket(_) | Self::Downloading)
+    }
+
     /// Returns the error code that clients act on.
     #[must_use]
     pub const fn code(&self) -> ErrorCode {
@@ -182,6 +194,8 @@ impl ReadError {
             Self::NotLeader { leader: None } => ErrorCode::LeaderUnavailable,
             Self::OffsetOutOfRange { .. } => ErrorCode::OffsetOutOfRange,
             Self::Storage(_) => ErrorCode::StorageFailed,
+            Self::Bucket(error) if error.is_damage() => ErrorCode::StorageFailed,
+            Self::Bucket(_) | Self::Downloading => ErrorCode::BucketUnavailable,
             Self::Stopped => ErrorCode::ShuttingDown,
         }
     }

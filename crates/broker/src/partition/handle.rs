@@ -2,6 +2,8 @@
 
 use std::ops::Deref;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
 use highwater_groups::transaction::Transaction;
 use highwater_storage::Log;
@@ -12,11 +14,11 @@ use tokio::sync::{mpsc, watch};
 
 use super::compaction::SharedProgress;
 use super::counts::SharedRecount;
-use super::deletions::Deleter;
 use super::error::{AppendError, DeleteError, ReadError};
 use super::future_timestamps::FutureTimestampLimit;
 use super::gaps::SharedGaps;
 use super::open_since::OpenSince;
+use super::own_entries::OwnEntries;
 use super::producers::ProducerSummary;
 use super::read::{Position, ReadFrom, ReadResult, Reader, ResolvedOffset};
 use super::records::RecordsError;
@@ -43,13 +45,15 @@ pub struct PartitionParts {
     pub(super) clock: Clock,
     pub(super) queues: QueueHandle,
     pub(super) producers: SharedProducers,
-    pub(super) deleter: Deleter,
+    pub(super) own_entries: OwnEntries,
     pub(super) disk_gate: DiskGate,
     pub(super) future_limit: FutureTimestampLimit,
     pub(super) gaps: SharedGaps,
     pub(super) compaction: SharedProgress,
     pub(super) recount: SharedRecount,
     pub(super) open_since: OpenSince,
+    /// True while queue groups keep records that are older than the retention.
+    pub(super) is_held_back: AtomicBool,
 }
 
 impl Deref for PartitionHandle {
@@ -121,6 +125,11 @@ impl PartitionHandle {
         self.reader.read_now(view, &request).await
     }
 
+    /// Does the same without waiting for the bucket; see [`PartitionHandle::download`].
+    pub async fn read_available(&self, view: View, request: ReadFrom) -> Result<ReadResult, ReadError> {
+        self.reader.read_within(view, &request, Duration::ZERO).await
+    }
+
     /// Returns the first offset whose transaction is undecided; the high watermark if there is none.
     #[must_use]
     pub fn last_stable(&self) -> Offset {
@@ -146,18 +155,20 @@ impl PartitionHandle {
     }
 
     /// Returns the queue messages at the `requested` offsets (sorted), in order, until they add up to `bytes_max`, and
-    /// the number of offsets covered. Records that retention removed are missing.
+    /// the number of offsets covered. Records that retention removed are missing. Unless `bucket_wait` is
+    /// [`Duration::MAX`], only the first offset is awaited, and an error of the bucket concerns that one.
     pub async fn records_within(
         &self,
         requested: &[Offset],
         bytes_max: usize,
+        bucket_wait: Duration,
     ) -> Result<(Vec<Record>, usize), RecordsError> {
-        self.reader.records_within(requested, bytes_max, self.queues.may_have_uncommitted()).await
+        self.reader.records_within(requested, bytes_max, self.queues.may_have_uncommitted(), bucket_wait).await
     }
 
     /// Returns the record at an offset, unless its transaction is open or aborted.
     pub async fn committed_record(&self, offset: Offset) -> Result<Option<Record>, RecordsError> {
-        Ok(self.reader.records_within(&[offset], usize::MAX, false).await?.0.pop())
+        Ok(self.reader.records_within(&[offset], usize::MAX, false, Duration::MAX).await?.0.pop())
     }
 
     /// Finds the offset of a position, regardless of transactions; readers start at [`PartitionHandle::start_of`]. A lookup
@@ -180,7 +191,7 @@ impl PartitionHandle {
     /// # Errors
     /// [`DeleteError`]; only `OutcomeUnknown` leaves open whether the records are deleted.
     pub async fn delete_below(&self, offset: Offset) -> Result<Offset, DeleteError> {
-        let begins = self.deleter.delete_below(&self.reader, offset).await?;
+        let begins = self.own_entries.delete_below(&self.reader, offset).await?;
         self.queues.trimmed();
         Ok(begins)
     }

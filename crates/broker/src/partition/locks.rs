@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_groups::queue::{Command, GroupId, Lease, Outcome, Stall, WorkerId};
@@ -37,6 +38,8 @@ pub struct Locked {
     pub bytes: usize,
     /// True if the request gains nothing by asking this partition again.
     pub is_complete: bool,
+    /// The next message, if it has to come from the bucket first; see [`PartitionHandle::download`].
+    pub awaited: Option<Offset>,
     /// By their first and their next offset.
     batches: BTreeMap<(Offset, Reverse<Offset>), Bytes>,
 }
@@ -125,13 +128,17 @@ impl Locking<'_> {
         let queues = self.handle.queues();
         let acquired = queues.lease_unconfirmed(self.group, Command::Lock { worker: self.worker.clone(), max }).await?;
         let (mut left, mut missing) = (acquired.leases.as_slice(), Vec::new());
-        let result = self.take(&mut left, &mut missing).await;
+        let mut result = self.take(&mut left, &mut missing).await;
+        if result.as_ref().is_err_and(ReadError::is_of_bucket) {
+            (self.locked.awaited, result) = (left.first().map(|lease| lease.offset), Ok(()));
+        }
         // What retention has removed is counted as lost, not as done.
         let log_start = self.handle.reader.log_start();
         let (compacted, mut unsent): (Vec<_>, Vec<_>) =
             missing.into_iter().partition(|lease| lease.offset >= log_start);
         unsent.extend(left);
         self.locked.is_complete |= !unsent.is_empty() || matches!(acquired.stall, None | Some(Stall::WorkerCap));
+        self.locked.is_complete &= self.locked.awaited.is_none() || !self.locked.leases.is_empty();
         queues.settle_unsent(self.group, self.worker.clone(), &compacted, &Outcome::Vanished).await;
         queues.settle_unsent(self.group, self.worker.clone(), &unsent, &Outcome::Unsent).await;
         Ok(result?)
@@ -175,7 +182,7 @@ impl Locking<'_> {
             return Ok(Some(found));
         }
         // The queue has decided that this is a message, whatever its transaction is.
-        match self.handle.reader.read_messages(offset, bytes, true).await {
+        match self.handle.reader.read_messages(offset, bytes, true, Duration::ZERO).await {
             Ok(read) => self.ahead = read.batches.into_iter(),
             Err(ReadError::OffsetOutOfRange { valid, .. }) if valid.start > offset => {}
             Err(error) => return Err(error),

@@ -5,11 +5,13 @@
 //! Never: reports the end of the partition without confirmation by a quorum, unless the request allows answers from
 //! followers. A leader that was deposed without noticing (because it was paused or cut off) knows only an old end.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_storage::Log;
+use highwater_tier::{Stored, Tier};
 use highwater_types::batch::BatchHeader;
 use highwater_types::{Offset, OffsetRange, Timestamp};
 use tokio::sync::{Semaphore, watch};
@@ -17,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::deletions::DeletedBelow;
 use super::error::ReadError;
+use super::remote::SharedCatalog;
 use super::transactions::{Aborted, SharedTransactions};
 use super::view::{Selection, View};
 use crate::planted::{Bug, is_planted};
@@ -59,6 +62,8 @@ pub struct ReadResult {
     pub last_stable: Offset,
     /// In [`View::Stable`]: the aborted transactions among the batches.
     pub aborted: Vec<Aborted>,
+    /// True if batches come from the bucket. Unlike slices of the log, they take memory.
+    pub is_downloaded: bool,
 }
 
 /// A position in a partition.
@@ -83,20 +88,32 @@ pub struct ResolvedOffset {
     pub timestamp: Option<Timestamp>,
 }
 
-/// The limit on concurrent reads that wait for the disk, shared by the whole node. Clones share the limit.
+/// What the partitions of a node share for old records: the limit on reads that wait for the disk, and the bucket.
 #[derive(Clone, Debug)]
-pub struct ColdReads(Arc<Semaphore>);
+pub struct ColdReads {
+    turns: Arc<Semaphore>,
+    pub(super) tier: Option<Tier>,
+}
 
 impl ColdReads {
     /// Creates a limit of `at_a_time` reads, at least one.
     #[must_use]
     pub fn new(at_a_time: usize) -> Self {
-        Self(Arc::new(Semaphore::new(at_a_time.max(1))))
+        Self { turns: Arc::new(Semaphore::new(at_a_time.max(1))), tier: None }
+    }
+
+    /// Sets the bucket.
+    #[must_use]
+    pub fn with_tier(self, tier: Option<Tier>) -> Self {
+        Self { tier, ..self }
     }
 
     /// Runs work that may wait for the disk on a blocking thread, once a permit is free.
-    async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, ReadError> {
-        let permit = Arc::clone(&self.0).acquire_owned().await.map_err(|_| ReadError::Stopped)?;
+    pub(super) async fn run<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, ReadError> {
+        let permit = Arc::clone(&self.turns).acquire_owned().await.map_err(|_| ReadError::Stopped)?;
         let work = move || {
             let result = work();
             drop(permit);
@@ -114,6 +131,7 @@ pub(crate) struct Reader {
     pub(crate) committed: watch::Receiver<Offset>,
     pub(crate) deleted_below: DeletedBelow,
     pub(super) transactions: SharedTransactions,
+    pub(super) catalog: SharedCatalog,
     pub(super) leadership: watch::Receiver<Leadership>,
     pub(super) cold: ColdReads,
     pub(super) stop: CancellationToken,
@@ -124,7 +142,11 @@ impl Reader {
     pub(crate) fn log_start(&self) -> Offset {
         // A replica that starts from a snapshot may know of a deletion before it has the records that remain.
         let deleted_below = self.deleted_below.get().min(*self.committed.borrow());
-        self.log.state().log_start.max(deleted_below)
+        let local = self.log.state().log_start;
+        if local <= deleted_below {
+            return deleted_below;
+        }
+        self.catalog.lock().start().map_or(local, |remote| remote.clamp(deleted_below, local))
     }
 
     pub(crate) fn last_stable(&self) -> Offset {
@@ -140,12 +162,16 @@ impl Reader {
         if !is_enough(&request, &result) && !request.wait.is_zero() {
             result = self.read_later(&request, result).await?;
         }
+        self.confirm(&request, result).await
+    }
+
+    /// Confirms a result that its reader takes for the end of the partition.
+    pub(super) async fn confirm(&self, request: &ReadFrom, result: ReadResult) -> Result<ReadResult, ReadError> {
         if request.may_follow || result.bytes > 0 || result.next_offset < result.last_stable {
             return Ok(result);
         }
-        // The reader takes this result for the end of the partition, so confirm it.
         let end = self.confirmed_end().await?;
-        if end > result.high_watermark { self.read_now(View::Committed, &request).await } else { Ok(result) }
+        if end > result.high_watermark { self.read_now(View::Committed, request).await } else { Ok(result) }
     }
 
     /// Waits until more than `result` can be read, or the request's time is over.
@@ -172,6 +198,16 @@ impl Reader {
     }
 
     pub(super) async fn read_now(&self, view: View, request: &ReadFrom) -> Result<ReadResult, ReadError> {
+        self.read_within(view, request, Duration::MAX).await
+    }
+
+    /// Waits for a download for at most `bucket_wait`. An error of the bucket always concerns the first offset.
+    pub(super) async fn read_within(
+        &self,
+        view: View,
+        request: &ReadFrom,
+        bucket_wait: Duration,
+    ) -> Result<ReadResult, ReadError> {
         let from = request.from;
         let valid = self.range_around(from, request.may_follow).await?;
         let (log_start, high_watermark) = (valid.start, valid.end);
@@ -179,31 +215,34 @@ impl Reader {
         let nothing = ReadResult { next_offset: from, log_start, high_watermark, last_stable, ..ReadResult::default() };
         let (mut selection, mut bytes_max) = (Selection::new(view, request, nothing), request.bytes_max);
         while selection.needs_more() {
-            let forgotten_below = self.transactions.lock().forgotten_below();
             let wanted = OffsetRange::new(selection.result.next_offset, selection.end());
-            let batches = self.stored(wanted, bytes_max, valid).await?;
+            let batches = match self.stored(wanted, bytes_max, valid).await? {
+                Some(batches) => batches,
+                None => {
+                    selection.result.is_downloaded = true;
+                    match self.read_remote(wanted, bytes_max, bucket_wait).await {
+                        Err(error) if error.is_of_bucket() && wanted.start > from => break,
+                        batches => batches?,
+                    }
+                }
+            };
             if batches.is_empty() {
                 break;
             }
-            // The table must not have forgotten a transaction since these batches were read.
-            if let Some(table) =
-                Some(self.transactions.lock()).filter(|table| table.forgotten_below() == forgotten_below)
-            {
-                selection.add(batches, &table);
-            }
+            selection.add(batches);
             bytes_max = SKIPPED_BYTES;
             tokio::task::consume_budget().await;
         }
         Ok(selection.finish())
     }
 
-    /// Reads batches as the log has them.
+    /// Reads batches as the log has them; `None` if they have to come from the bucket.
     async fn stored(
         &self,
         wanted: OffsetRange,
         bytes_max: usize,
         valid: OffsetRange,
-    ) -> Result<Vec<(BatchHeader, Bytes)>, ReadError> {
+    ) -> Result<Option<Vec<Stored>>, ReadError> {
         if self.log.is_cold(wanted.start) {
             let log = self.log.clone();
             self.cold.run(move || log.populate(wanted.start, bytes_max)).await?;
@@ -212,15 +251,47 @@ impl Reader {
             // Another log may have taken the place of this one, with files of the same names.
             return Err(ReadError::Stopped);
         }
-        let slices = match self.log.read_batches(wanted.start, wanted.end, bytes_max) {
-            Err(highwater_storage::ReadError::Corrupt(damage)) => {
-                self.replica.report_damage(&damage.to_string()).await;
-                return Err(ReadError::Storage(damage.into()));
+        match self.read_local(wanted, bytes_max) {
+            Err(highwater_storage::ReadError::OffsetOutOfRange { valid: local, .. }) if wanted.start < local.start => {
+                Ok(None)
             }
-            slices => slices.map_err(|error| read_error(error, valid))?,
-        };
-        // The log takes no batch whose header cannot be read.
-        Ok(slices.batches.into_iter().map_while(|batch| Some((BatchHeader::read(&batch).ok()?, batch))).collect())
+            Err(highwater_storage::ReadError::Corrupt(damage)) => {
+                if self.stop.run_until_cancelled(crate::scrub::await_repair(&self.replica, &damage)).await
+                    != Some(false)
+                {
+                    return Box::pin(self.stored(wanted, bytes_max, valid)).await;
+                }
+                match self.uploaded().contains(wanted.start) {
+                    true => Ok(None),
+                    false => Err(ReadError::Storage(damage.into())),
+                }
+            }
+            batches => batches.map(Some).map_err(|error| read_error(error, valid)),
+        }
+    }
+
+    /// Reads batches from the log, with the outcomes of their transactions.
+    pub(super) fn read_local(
+        &self,
+        wanted: OffsetRange,
+        bytes_max: usize,
+    ) -> Result<Vec<Stored>, highwater_storage::ReadError> {
+        loop {
+            let forgotten_below = self.transactions.lock().forgotten_below();
+            let batches = self.log.read_batches(wanted.start, wanted.end, bytes_max)?.batches.into_iter();
+            // The log takes no batch whose header cannot be read.
+            let with_header =
+                |batch: Bytes| Some(Stored { header: BatchHeader::read(&batch).ok()?, batch, aborted_from: None });
+            let mut batches: Vec<Stored> = batches.map_while(with_header).collect();
+            let table = self.transactions.lock();
+            // The table must not have forgotten a transaction since these batches were read.
+            if table.forgotten_below() == forgotten_below {
+                for stored in &mut batches {
+                    stored.aborted_from = table.aborted(&stored.header).map(|aborted| aborted.first_offset);
+                }
+                return Ok(batches);
+            }
+        }
     }
 
     /// Returns the readable range, if `from` lies in it or may do so soon.
@@ -261,14 +332,31 @@ impl Reader {
             Position::Offset(offset) if offset > valid.end && offset <= self.confirmed_end().await? => Ok(at(offset)),
             Position::Offset(offset) => Err(ReadError::OffsetOutOfRange { offset, valid }),
             Position::Timestamp(requested) => {
-                let log = self.log.clone();
-                // The lookup may have to read and decompress a batch.
-                let found =
-                    self.cold.run(move || log.find_timestamp(requested..=latest, log_start, high_watermark)).await?;
-                Ok(match found.map_err(|error| read_error(error, valid))? {
+                Ok(match Box::pin(self.find_timestamp(requested..=latest, valid)).await? {
                     Some((offset, timestamp)) => ResolvedOffset { offset, timestamp: Some(timestamp) },
                     None => at(high_watermark),
                 })
+            }
+        }
+    }
+
+    /// Returns the first record with one of these timestamps, from the bucket or the log.
+    async fn find_timestamp(
+        &self,
+        times: RangeInclusive<Timestamp>,
+        valid: OffsetRange,
+    ) -> Result<Option<(Offset, Timestamp)>, ReadError> {
+        loop {
+            let local_start = self.log.state().log_start;
+            if let Some(found) = self.find_remote(&times, OffsetRange::new(self.log_start(), local_start)).await? {
+                return Ok(Some(found));
+            }
+            let (log, times) = (self.log.clone(), times.clone());
+            // The lookup may have to read and decompress a batch.
+            let found = self.cold.run(move || log.find_timestamp(times, valid.start, valid.end)).await?;
+            // Neither search has seen a segment that was removed between them.
+            if self.log.state().log_start == local_start {
+                return found.map_err(|error| read_error(error, valid));
             }
         }
     }

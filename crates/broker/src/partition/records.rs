@@ -13,6 +13,8 @@ use super::view::View;
 
 /// The most bytes for each read of the log.
 const BYTES_MAX: usize = 1 << 20;
+/// The size of a record that is assumed until a read has shown it.
+const RECORD_BYTES_ASSUMED: u64 = 256;
 
 /// The reason why records were not read.
 #[derive(Debug, thiserror::Error)]
@@ -29,41 +31,53 @@ pub enum RecordsError {
 }
 
 impl Reader {
-    /// Reads the batches with messages from an offset on, without waiting.
+    /// Reads the batches with messages from an offset on, without waiting for new ones.
     pub(crate) async fn read_messages(
         &self,
         from: Offset,
         bytes_max: usize,
         uncommitted: bool,
+        bucket_wait: Duration,
     ) -> Result<ReadResult, ReadError> {
         let request = ReadFrom { from, bytes_max, bytes_min: 1, wait: Duration::ZERO, may_follow: false };
-        if uncommitted { self.read_now(View::Records, &request).await } else { self.read(request).await }
+        let view = if uncommitted { View::Records } else { View::Committed };
+        let result = self.read_within(view, &request, bucket_wait).await?;
+        if uncommitted { Ok(result) } else { self.confirm(&request, result).await }
     }
 
     /// Returns the records at the `requested` offsets (sorted), in that order. Records that retention removed, or that
     /// cannot be read, are missing; those of open and aborted transactions are not.
     pub(crate) async fn records(&self, requested: &[Offset]) -> Result<Vec<Record>, RecordsError> {
-        Ok(self.records_within(requested, usize::MAX, true).await?.0)
+        Ok(self.records_within(requested, usize::MAX, true, Duration::MAX).await?.0)
     }
 
-    /// Does the same until the records add up to `bytes_max`; also returns the number of offsets covered.
+    /// Does the same until the records add up to `bytes_max`; also returns the number of offsets covered. With a limit on
+    /// the wait for the bucket, only the first offset is awaited, and the result ends before a later one that has not arrived.
     pub(crate) async fn records_within(
         &self,
         requested: &[Offset],
         bytes_max: usize,
         uncommitted: bool,
+        bucket_wait: Duration,
     ) -> Result<(Vec<Record>, usize), RecordsError> {
         let (mut found, mut bytes) = (Vec::with_capacity(requested.len()), 0);
-        let mut left = requested;
+        // A caller with a small limit wants all that one read can bring.
+        let (mut left, mut record_bytes) =
+            (requested, if bytes_max < BYTES_MAX { u64::MAX } else { RECORD_BYTES_ASSUMED });
         while let Some(first) = left.first().filter(|_| bytes < bytes_max) {
-            let read = match self.read_messages(*first, BYTES_MAX, uncommitted).await {
+            let may_stop = bucket_wait < Duration::MAX && left.len() < requested.len();
+            let wait = if may_stop { Duration::ZERO } else { bucket_wait };
+
+            let read = match self.read_messages(*first, self.read_size(left, record_bytes), uncommitted, wait).await {
                 Ok(read) => read,
+                Err(error) if may_stop && error.is_of_bucket() => break,
                 Err(ReadError::OffsetOutOfRange { valid, .. }) if valid.start > *first => {
                     left = after(left, valid.start);
                     continue;
                 }
                 Err(error) => return Err(error.into()),
             };
+            record_bytes = 2 * (read.bytes as u64).div_ceil(read.next_offset.records_since(*first).max(1));
             let rest = after(left, read.next_offset.max(first.saturating_add(1)));
             let here = left.get(..left.len() - rest.len()).unwrap_or_default().to_vec();
             let batches = holding(read.batches, &here);
@@ -74,6 +88,20 @@ impl Reader {
             left = rest;
         }
         Ok((found, requested.len() - left.len()))
+    }
+
+    /// Returns how many bytes to read for the first of these offsets. Every batch that is read costs time, even if it is not used.
+    fn read_size(&self, offsets: &[Offset], record_bytes: u64) -> usize {
+        match offsets {
+            // Only a large read downloads what follows.
+            [first, second, ..] if self.is_remote(*first) => match second.records_since(*first) {
+                1 => BYTES_MAX,
+                _ => 1,
+            },
+            [first, .., last] => usize::try_from(record_bytes.saturating_mul(last.records_since(*first) + 1))
+                .map_or(BYTES_MAX, |bytes| bytes.min(BYTES_MAX)),
+            _ => 1,
+        }
     }
 }
 

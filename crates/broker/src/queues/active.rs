@@ -16,6 +16,7 @@ use super::decider::QueueGroups;
 use super::error::QueueError;
 use super::scan::{Purpose, Scanned};
 use crate::decisions::{Batch, PendingReplies, ReplySender};
+use crate::partition::Reader;
 
 /// The pause before the log is read again after a scan gave nothing.
 const SCAN_PAUSE: Duration = Duration::from_millis(500);
@@ -35,6 +36,8 @@ pub(super) struct ActiveGroup {
     workers: VecDeque<WaitingWorker>,
     pub(super) death_observer: Option<oneshot::Sender<()>>,
     inspections: Vec<PendingInspection>,
+    /// True from the timeout of an inspection until the next read ends. A stalled bucket delays no further inspections.
+    is_read_overdue: bool,
     /// True while a part of the log is being read for this queue group.
     is_scanning: bool,
     /// The time before which the log is not read again, because the last read gave nothing.
@@ -71,6 +74,7 @@ impl ActiveGroup {
             workers: VecDeque::new(),
             death_observer: None,
             inspections: Vec::new(),
+            is_read_overdue: false,
             is_scanning: false,
             scans_after: None,
             is_indexing: false,
@@ -172,6 +176,7 @@ impl ActiveGroup {
         batch: &mut Batch<QueueGroups>,
     ) {
         *(if purpose == Purpose::Index { &mut self.is_indexing } else { &mut self.is_scanning }) = false;
+        self.is_read_overdue = false;
         match (scanned, purpose) {
             (Scanned::Read(scan), Purpose::Ahead(level)) => self.leases.offer_ahead(queue, level, &scan, context),
             (Scanned::Read(scan), _) => {
@@ -193,7 +198,7 @@ impl ActiveGroup {
     }
 
     /// Runs every pending inspection for which enough is read, or whose time is over.
-    pub(super) fn inspect(&mut self, queue: &Queue, context: &Context, now: Instant) {
+    pub(super) fn inspect(&mut self, queue: &Queue, context: &Context, now: Instant, reader: &Reader) {
         if self.inspections.is_empty() {
             return;
         }
@@ -202,7 +207,10 @@ impl ActiveGroup {
         let indexed_to = leases.next_to_index(queue, context).map_or(Offset::MAX, |range| range.start);
         let is_due = |pending: &mut PendingInspection| {
             let is_read = is_scanned && indexed_to >= pending.log_end || leases.has_scanned_to(queue, pending.log_end);
-            is_read || self.scans_after.is_some() || now >= pending.until
+            let is_late = now >= pending.until;
+            self.is_read_overdue |=
+                is_late && (self.is_scanning || self.is_indexing) && reader.is_remote(queue.first_in_log());
+            is_read || is_late || self.is_read_overdue || self.scans_after.is_some()
         };
         for pending in self.inspections.extract_if(.., is_due) {
             (pending.inspection)(Ok((&self.leases, queue, context)));

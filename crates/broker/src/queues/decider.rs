@@ -301,7 +301,7 @@ impl Decider for QueueGroups {
                 let retained = (wanted.start < log_start).then(|| scan_retained(queue, &name, wanted, log_start));
                 state.scans.push(Box::pin(scan(self.reader.clone(), name, (purpose, wanted), retained)));
             }
-            group.inspect(queue, &context, now);
+            group.inspect(queue, &context, now, &self.reader);
         }
     }
 

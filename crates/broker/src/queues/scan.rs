@@ -3,6 +3,8 @@
 //! Invariant: the reported range was read completely, because the engine concludes that an offset without a message in
 //! it never had one. An unreadable record is reported with its reason and does not hold up other records.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use highwater_groups::queue::{GroupId, Priority, PriorityIndex, Reason, Scan, Unreadable};
 use highwater_types::batch::{BatchError, BatchHeader, each_record};
@@ -56,6 +58,8 @@ pub(super) async fn scan(
         Err(RecordsError::Read(ReadError::OffsetOutOfRange { valid, .. })) if valid.start > wanted.start => {
             Scanned::Trimmed(valid.start)
         }
+        // Health reports this once for all queue groups.
+        Err(RecordsError::Read(error)) if error.is_of_bucket() => Scanned::Nothing,
         Err(error) => {
             tracing::warn!(partition = reader.replica.group(), %group, offset = %wanted.start, %error,
                 "could not read the log for a queue group; retrying soon");
@@ -71,7 +75,7 @@ async fn read(
     purpose: Purpose,
     wanted: OffsetRange,
 ) -> Result<Scanned, RecordsError> {
-    let read = reader.read_messages(wanted.start, BYTES_MAX, name.reads_uncommitted).await?;
+    let read = reader.read_messages(wanted.start, BYTES_MAX, name.reads_uncommitted, Duration::MAX).await?;
     // Millions of offsets may be without records. They are reported at once.
     let first = read.batches.first().and_then(|batch| BatchHeader::read(batch).ok());
     let empty_below = first

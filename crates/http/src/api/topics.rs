@@ -72,6 +72,20 @@ struct Partition {
     /// The oldest open transaction, at which readers wait.
     #[serde(skip_serializing_if = "Option::is_none")]
     open_transaction: Option<OpenTransaction>,
+    /// The part in the bucket, if the topic uses tiered storage.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    remote: Option<RemotePart>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct RemotePart {
+    /// The first offset that is not uploaded.
+    uploaded_end: i64,
+    /// The first offset on the leader's disk.
+    local_start: i64,
+    size_bytes: u64,
+    /// The number of records that are not uploaded.
+    waiting_records: u64,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -90,10 +104,16 @@ impl Topic {
             first_offset,
             open_ms,
         };
+        let remote = |v1::RemotePart { uploaded_end, local_start, size_bytes, waiting_records }| RemotePart {
+            uploaded_end,
+            local_start,
+            size_bytes,
+            waiting_records,
+        };
         let partition = |described: v1::Partition| {
             let v1::Partition { partition, leader, replicas, log_start, high_watermark, size_bytes, .. } = described;
-            let open_transaction = described.open_transaction.map(open);
-            Partition { partition, leader, replicas, log_start, high_watermark, size_bytes, open_transaction }
+            let (open_transaction, remote) = (described.open_transaction.map(open), described.remote.map(remote));
+            Partition { partition, leader, replicas, log_start, high_watermark, size_bytes, open_transaction, remote }
         };
         let settings = settings.into_iter().map(|setting| (setting.name, setting.value)).collect();
         Self { name, partitions: partitions.into_iter().map(partition).collect(), settings }

@@ -61,7 +61,7 @@ impl Open {
     }
 
     /// Ends the transaction, and waits until its marker has moved the high watermark.
-    async fn end(mut self, is_commit: bool, client: &Client) {
+    pub(super) async fn end(mut self, is_commit: bool, client: &Client) {
         let high_watermark =
             async || client.admin().lookup_offsets(TOPIC, &[(FIRST, Position::End)]).await.unwrap()[0].until;
         let before = high_watermark().await;

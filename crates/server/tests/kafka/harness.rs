@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use bytes::{Buf, Bytes};
 use highwater_server::Server;
 use highwater_tests::cluster::ports;
-use kafka_protocol::messages::{RequestHeader, ResponseHeader};
+use kafka_protocol::messages::{ListOffsetsRequest, RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
 use tempfile::TempDir;
 
@@ -93,6 +93,11 @@ pub(crate) fn until_some<T>(what: &str, mut step: impl FnMut() -> Option<T>) -> 
     }
 }
 
+/// Returns the version with the same fields in the generated code, which lacks version 11 of `ListOffsets`.
+fn layout<Q: Request>(version: i16) -> i16 {
+    if (Q::KEY, version) == (ListOffsetsRequest::KEY, 11) { 10 } else { version }
+}
+
 /// A connection to the server.
 pub(crate) struct Client {
     stream: TcpStream,
@@ -159,7 +164,7 @@ impl Client {
             .with_client_id(Some(StrBytes::from_static_str("witness")));
         let mut bytes = Vec::new();
         head.encode(&mut bytes, Q::header_version(version)).unwrap();
-        request.encode(&mut bytes, version).unwrap();
+        request.encode(&mut bytes, layout::<Q>(version)).unwrap();
         self.frame(&bytes);
     }
 
@@ -167,7 +172,7 @@ impl Client {
         let mut bytes = self.answer().unwrap_or_else(|| panic!("no answer to {} version {version}", Q::KEY));
         let head = ResponseHeader::decode(&mut bytes, Q::Response::header_version(version)).unwrap();
         assert_eq!(head.correlation_id, correlation);
-        let response = Q::Response::decode(&mut bytes, version)
+        let response = Q::Response::decode(&mut bytes, layout::<Q>(version))
             .unwrap_or_else(|error| panic!("the answer of {} version {version} is invalid: {error}", Q::KEY));
         assert_eq!(bytes.remaining(), 0, "the answer of {} version {version} is longer than it says", Q::KEY);
         response

@@ -1,6 +1,7 @@
 //! Describes topics, with what the nodes report about the replicas of their partitions.
 
 use highwater_broker::cluster_description::{Replicas, Role};
+use highwater_broker::partition::RemotePart;
 use highwater_metadata::{Assignment, Topic};
 use highwater_proto::v1;
 use highwater_types::{NodeId, PartitionId, TopicPartition};
@@ -11,7 +12,9 @@ use crate::Service;
 pub(super) fn topic_of(service: &Service, topic: &Topic, replicas: &Replicas, has_status: bool) -> v1::Topic {
     let partition = |(partition, assignment): (PartitionId, &Assignment)| {
         let key = TopicPartition { topic: topic.id, partition };
-        partition_of(service, key, assignment, replicas, has_status)
+        let remote =
+            replicas.best(key).filter(|_| topic.settings.tiering().is_some()).map(|best| remote_of(best.remote));
+        v1::Partition { remote, ..partition_of(service, key, assignment, replicas, has_status) }
     };
     v1::Topic {
         name: topic.name.to_string(),
@@ -57,8 +60,18 @@ fn partition_of(
             first_offset: open.first_offset.to_wire(),
             open_ms: open.open_ms,
         }),
+        remote: None,
         preferred_leader: assignment.preferred_leader().map(NodeId::get),
         target: numbers(assignment.target.as_deref().unwrap_or_default()),
+    }
+}
+
+fn remote_of(RemotePart { offsets, bytes, local_start, waiting_records }: RemotePart) -> v1::RemotePart {
+    v1::RemotePart {
+        uploaded_end: offsets.end.to_wire(),
+        local_start: local_start.to_wire(),
+        size_bytes: bytes,
+        waiting_records,
     }
 }
 

@@ -8,6 +8,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Wake, Waker};
 
+use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use highwater_broker::partition::PartitionHandle;
 use highwater_types::{LeaderEpoch, Offset};
@@ -49,9 +50,9 @@ impl Wake for PartitionWaker {
     }
 }
 
-/// Goes off when the high watermark or the leadership of a partition changes.
+/// Goes off when the high watermark or the leadership of a partition changes, or when a download makes progress.
 pub(super) struct Alarm {
-    /// Resolves when the replica has stopped, or its leadership no longer suits the client.
+    /// Resolves when the replica has stopped, or its leadership no longer suits the client; or with the download.
     watches: BoxFuture<'static, ()>,
     waker: Waker,
 }
@@ -83,6 +84,22 @@ impl Alarm {
             alarm.waker.wake_by_ref();
         }
         Some(alarm)
+    }
+
+    /// Arms an alarm for records that are only in the bucket. Returns `None` if it has gone off already.
+    pub(super) fn for_download(
+        handle: &PartitionHandle,
+        from: Offset,
+        index: usize,
+        woken: &Arc<Woken>,
+    ) -> Option<Self> {
+        let waker = Waker::from(Arc::new(PartitionWaker { index, woken: Arc::clone(woken) }));
+        let alarm =
+            Self { watches: Box::pin(unconstrained(handle.download(from).map(drop))), waker: waker.clone() }.rearm();
+        if alarm.is_none() {
+            waker.wake();
+        }
+        alarm
     }
 
     /// Arms the alarm for changes from now on, so the partition has to be read afterwards. Returns `None` as `new` does.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_broker::partition::{ReadError, ReadFrom, ReadResult};
-use highwater_types::{NodeId, Offset, limits};
+use highwater_types::{ErrorCode, NodeId, Offset, limits};
 
 use super::alarm::{Alarm, Woken};
 use super::nearest::leader_of;
@@ -15,6 +15,18 @@ use crate::{ApiError, FetchPartition, FetchTopic, Fetched, Rejection, Service};
 
 /// The maximum size of the records in one answer; a larger batch is still returned whole.
 const ANSWER_BYTES_MAX: usize = 2 * limits::READ_BYTES_MAX;
+
+/// The most partitions of a request that wait for the bucket. With more, the cache would evict records unread.
+const DOWNLOADS_MAX: usize = 16;
+
+/// The place of a partition in its request, and what the other partitions have taken.
+#[derive(Clone, Copy)]
+pub(super) struct Turn<'a> {
+    pub(super) index: usize,
+    pub(super) woken: &'a Arc<Woken>,
+    pub(super) other_bytes: usize,
+    pub(super) other_downloads: usize,
+}
 
 pub(super) struct Partition {
     pub(super) topic: Arc<FetchTopic>,
@@ -27,6 +39,8 @@ pub(super) struct Partition {
     pub(super) result: Option<Result<ReadResult, Rejection>>,
     /// The node to which that result sends the client.
     other_node: Option<NodeId>,
+    /// Set if that result lacks its records because they are still in the bucket.
+    download: Option<Box<Alarm>>,
     /// What the client of a session was last told; `None` if that was nothing, or an error.
     reported: Option<Marks>,
 }
@@ -38,6 +52,15 @@ struct Source {
     alarm: Option<Alarm>,
 }
 
+impl Source {
+    fn without_records(&self) -> ReadResult {
+        let Self { replica, from, .. } = self;
+        let (last_stable, marks) = (replica.handle.last_stable(), replica.handle.watermarks());
+        let (log_start, high_watermark) = (marks.log_start, marks.committed);
+        ReadResult { next_offset: *from, log_start, high_watermark, last_stable, ..ReadResult::default() }
+    }
+}
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Marks {
     log_start: Offset,
@@ -47,7 +70,16 @@ struct Marks {
 
 impl Partition {
     pub(super) const fn new(topic: Arc<FetchTopic>, wanted: FetchPartition) -> Self {
-        Self { topic, wanted, source: None, is_due: false, result: None, other_node: None, reported: None }
+        Self {
+            topic,
+            wanted,
+            source: None,
+            is_due: false,
+            result: None,
+            other_node: None,
+            download: None,
+            reported: None,
+        }
     }
 
     /// Replaces what the client wants. Another epoch and an invalid offset need another lookup.
@@ -60,7 +92,7 @@ impl Partition {
     }
 
     pub(super) fn reset(&mut self) {
-        (self.source, self.result) = (None, None);
+        (self.source, self.result, self.download) = (None, None, None);
     }
 
     fn found(&self) -> Option<&ReadResult> {
@@ -71,9 +103,15 @@ impl Partition {
         self.source.as_ref().map(|source| &source.replica)
     }
 
-    /// Returns whether the result is an error, or sends the client to another node.
+    /// Returns whether the result is an error, or sends the client to another node. A damaged object is reported only
+    /// after the wait, because clients ask again at once.
     pub(super) const fn is_urgent(&self) -> bool {
-        self.other_node.is_some() || matches!(self.result, Some(Err(_)))
+        self.other_node.is_some() || matches!(&self.result, Some(Err(rejection)) if !rejection.error.is_of_bucket())
+    }
+
+    /// Returns 1 if the partition waits for the bucket, and else 0.
+    pub(super) fn downloads(&self) -> usize {
+        self.download.is_some().into()
     }
 
     /// Returns the size of the records in the result.
@@ -81,16 +119,16 @@ impl Partition {
         self.found().map_or(0, |found| found.bytes)
     }
 
-    /// Reads the partition for an answer that has `other_bytes` of other partitions.
-    pub(super) async fn read(&mut self, limits: Limits<'_>, other_bytes: usize, lookup: &mut Lookup<'_>) {
-        self.other_node = None;
-        self.result = Some(self.try_read(limits, other_bytes, lookup).await);
+    /// Reads the partition, without waiting for the bucket.
+    pub(super) async fn read(&mut self, limits: Limits<'_>, turn: Turn<'_>, lookup: &mut Lookup<'_>) {
+        (self.other_node, self.download) = (None, None);
+        self.result = Some(self.try_read(limits, turn, lookup).await);
     }
 
     async fn try_read(
         &mut self,
         Limits { bytes_max: allowed, view, nearby }: Limits<'_>,
-        other_bytes: usize,
+        Turn { index, woken, other_bytes, other_downloads }: Turn<'_>,
         lookup: &mut Lookup<'_>,
     ) -> Result<ReadResult, Rejection> {
         let source = self.take_source(lookup)?;
@@ -103,7 +141,16 @@ impl Partition {
         let bytes_left = allowed.unwrap_or(0).min(ANSWER_BYTES_MAX).saturating_sub(other_bytes);
         let bytes_max = self.wanted.bytes_max.min(bytes_left).min(limits::READ_BYTES_MAX);
         let request = ReadFrom { from, bytes_max, bytes_min: 0, wait: Duration::ZERO, may_follow: true };
-        let found = match handle.read_now(view, request).await {
+        let is_first = other_bytes == 0 && allowed.is_some();
+        if (other_downloads >= DOWNLOADS_MAX || bytes_left == 0 && !is_first) && handle.is_remote(from) {
+            return Ok(self.source.insert(source).without_records());
+        }
+        let found = match handle.read_available(view, request).await {
+            // After an error, some clients drop the records of the other partitions too.
+            Err(error) if error.code() == ErrorCode::BucketUnavailable => {
+                self.download = Alarm::for_download(handle, from, index, woken).map(Box::new);
+                source.without_records()
+            }
             Err(ReadError::OffsetOutOfRange { .. } | ReadError::NotLeader { .. })
                 if nearby.is_some() && !handle.leadership().serves_writes =>
             {
@@ -112,18 +159,16 @@ impl Partition {
             found => found.map_err(ApiError::from)?,
         };
         self.source = Some(source);
-        if found.bytes <= bytes_left || (other_bytes == 0 && allowed.is_some()) {
+        if found.bytes <= bytes_left || is_first {
             return Ok(found);
         }
         Ok(ReadResult { batches: Vec::new(), bytes: 0, next_offset: from, aborted: Vec::new(), ..found })
     }
 
     /// Returns a result without records, which sends the client to another node.
-    fn send_to(&mut self, node: NodeId, Source { replica, from, .. }: &Source) -> ReadResult {
+    fn send_to(&mut self, node: NodeId, source: &Source) -> ReadResult {
         (self.other_node, self.reported) = (Some(node), None);
-        let (last_stable, marks) = (replica.handle.last_stable(), replica.handle.watermarks());
-        let (log_start, high_watermark) = (marks.log_start, marks.committed);
-        ReadResult { next_offset: *from, log_start, high_watermark, last_stable, ..ReadResult::default() }
+        source.without_records()
     }
 
     /// Returns the known replica if its alarm confirms its leadership, and looks the partition up otherwise.
@@ -179,6 +224,7 @@ impl Partition {
 
     /// Takes the result for an answer, unless it has no records, no error, and the offsets that the client knows.
     pub(super) fn deliver(&mut self, service: &Service) -> Option<Result<Fetched, Rejection>> {
+        self.download = None;
         let (result, reported) = (self.result.take()?, self.reported.take());
         let ReadResult { batches, log_start, high_watermark, last_stable, aborted, .. } = match result {
             Ok(found) => found,

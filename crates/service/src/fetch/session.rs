@@ -92,7 +92,7 @@ impl FetchSession {
     pub(crate) fn take_changes(&mut self, service: &Service) -> Vec<FetchedPartition> {
         let all = &mut self.partitions;
         all.arm();
-        (all.bytes, all.is_urgent) = (0, false);
+        (all.bytes, all.downloads, all.is_urgent) = (0, 0, false);
         let (mut changes, mut served) = (Vec::new(), Vec::new());
         for index in std::mem::take(&mut all.read) {
             let Some(partition) = all.get(index) else { continue };

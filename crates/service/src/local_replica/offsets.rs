@@ -18,8 +18,12 @@ pub enum OffsetSpec {
     /// After the last committed record; for a reader of committed records, the last stable offset. Clients also read up to
     /// this offset, so it must not be the earlier one at which the readers of other protocols start.
     Latest,
-    /// The last record in tiered storage. There is none, because all records are local.
+    /// The first record on the leader's disk.
+    EarliestLocal,
+    /// The last offset in the bucket.
     LatestTiered,
+    /// The offset at which the next upload begins.
+    EarliestPendingUpload,
     /// The first record with the largest timestamp.
     MaxTimestamp,
     /// The first record with this timestamp or a later one.
@@ -39,7 +43,14 @@ impl LocalReplica {
         let record = match spec {
             OffsetSpec::Earliest => return Ok(Some((self.handle.resolve(Position::Start).await?.offset, None))),
             OffsetSpec::Latest => return Ok(Some((self.handle.resolve(Position::End).await?.offset.min(end()), None))),
-            OffsetSpec::LatestTiered => None,
+            OffsetSpec::EarliestLocal => return Ok(Some((self.handle.remote_part().local_start, None))),
+            OffsetSpec::LatestTiered => {
+                let uploaded = Some(self.handle.remote_part().offsets).filter(|offsets| !offsets.is_empty());
+                return Ok(uploaded.and_then(|offsets| Offset::new(offsets.end.get() - 1)).map(|last| (last, None)));
+            }
+            OffsetSpec::EarliestPendingUpload => {
+                return Ok(self.topic.settings.tiering().map(|_| (self.handle.remote_part().offsets.end, None)));
+            }
             OffsetSpec::MaxTimestamp => self.newest_record().await?,
             OffsetSpec::Timestamp(timestamp) => self.record_since(timestamp).await?,
         };
@@ -55,7 +66,7 @@ impl LocalReplica {
     /// Returns the first record with the largest timestamp, by binary search between a timestamp that a record reaches
     /// and one that none reaches.
     async fn newest_record(&self) -> Result<Record, ApiError> {
-        let Some(mut newest) = self.record_since(Timestamp::from_ms(0)).await? else { return Ok(None) };
+        let Some(mut newest) = self.late_record().await? else { return Ok(None) };
         let mut none_from = i64::MAX;
         while newest.1.as_ms() < none_from.saturating_sub(1) {
             let known = newest.1.as_ms();
@@ -68,6 +79,18 @@ impl LocalReplica {
         Ok(Some(newest))
     }
 
+    /// Returns a record with which that search can begin. None in the bucket is later, if possible, so that the steps of
+    /// the search need no downloads.
+    async fn late_record(&self) -> Result<Record, ApiError> {
+        let uploaded = self.handle.newest_uploaded().map(Timestamp::as_ms).filter(|ms| *ms > 0);
+        for ms in [uploaded.map(|ms| ms.saturating_add(1)), uploaded, Some(0)].into_iter().flatten() {
+            if let found @ Some(_) = self.record_since(Timestamp::from_ms(ms)).await? {
+                return Ok(found);
+            }
+        }
+        Ok(None)
+    }
+
     /// Returns the last leader epoch up to `epoch`, and the end of its records; `None` if this node does not know
     /// `epoch`. Epochs never decrease within a log, so the end is found by binary search.
     ///
@@ -75,6 +98,9 @@ impl LocalReplica {
     /// the log was truncated, and librdkafka then drops the records that it has fetched and not yet delivered. But a
     /// position in the gap of a power loss, or among batches that compaction has emptied, is valid: these offsets are
     /// never reused.
+    ///
+    /// Every consumer asks after every change of leader, so the bucket is not searched: an epoch that ends there is
+    /// reported to end where the disk begins. No position before that can have been truncated.
     pub(crate) async fn end_of_epoch(&self, epoch: LeaderEpoch) -> Result<Option<(LeaderEpoch, Offset)>, ApiError> {
         let current = self.leader_epoch();
         if epoch > current || epoch.get() < 0 {
@@ -84,7 +110,7 @@ impl LocalReplica {
         if epoch == current {
             return Ok(Some((current, end)));
         }
-        let (mut low, mut high) = (self.log_start(), end);
+        let (mut low, mut high) = (self.handle.remote_part().local_start.min(end), end);
         let mut last = epoch;
         // Batches below `low` have no later epoch; all batches from `high` on do.
         while low < high {

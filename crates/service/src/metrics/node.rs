@@ -6,6 +6,7 @@
 //! blocking thread instead of a thread that serves requests.
 
 use futures_util::future::BoxFuture;
+use highwater_broker::partition::RemotePart;
 use highwater_broker::raft::Leadership;
 use highwater_broker::router::Router;
 use highwater_runtime as runtime;
@@ -62,6 +63,8 @@ struct PartitionReading {
     partition: PartitionId,
     /// The start and the ends of its log.
     watermarks: Watermarks,
+    /// Its part in the bucket, if its topic uses tiered storage.
+    remote: Option<RemotePart>,
     /// The first offset whose transaction is undecided.
     last_stable: Offset,
     /// The offset below which it is compacted.
@@ -111,9 +114,10 @@ impl NodeSource {
         let open = self.router.open_partitions().into_iter();
         let readings = open.filter_map(|(id, handle)| {
             // A topic that is being deleted no longer has a name.
-            let topic = image.topic_by_id(id.topic)?.name.clone();
+            let topic = image.topic_by_id(id.topic)?;
             Some(PartitionReading {
-                topic,
+                topic: topic.name.clone(),
+                remote: topic.settings.tiering().map(|_| handle.remote_part()),
                 partition: id.partition,
                 watermarks: handle.watermarks(),
                 last_stable: handle.last_stable(),
@@ -206,13 +210,6 @@ fn of_partitions(partitions: &[PartitionReading]) -> Vec<Family> {
         Labels::new([("topic", partition.topic.to_string()), ("partition", partition.partition.to_string())])
     };
     let labels: Vec<Labels> = partitions.iter().map(named).collect();
-    let help = "The offset from which acknowledged records may be missing after a power loss; absent if there was none";
-    let mut missing = Family::gauge("partition_missing_from_offset", help);
-    for (labels, partition) in labels.iter().zip(partitions) {
-        if let Some(from) = partition.missing_from {
-            missing.push(labels.clone(), from.get());
-        }
-    }
     let families = families.map(|(name, help, read)| {
         let mut family = Family::gauge(name, help);
         for (labels, partition) in labels.iter().zip(partitions) {
@@ -220,12 +217,42 @@ fn of_partitions(partitions: &[PartitionReading]) -> Vec<Family> {
         }
         family
     });
-    families.into_iter().chain([missing]).collect()
+    families.into_iter().chain(of_some_partitions(partitions, &labels)).collect()
+}
+
+/// Does the same for the values that not every partition has.
+fn of_some_partitions(partitions: &[PartitionReading], labels: &[Labels]) -> [Family; 5] {
+    type Read = fn(&PartitionReading) -> Option<u64>;
+    let families: [(&'static str, &'static str, Read); 5] = [
+        (
+            "partition_missing_from_offset",
+            "The offset from which acknowledged records may be missing after a power loss; absent if there was none",
+            |at| at.missing_from.map(Offset::get),
+        ),
+        ("partition_local_start_offset", "With tiered storage: the first offset on the disk of this replica", |at| {
+            at.remote.map(|remote| remote.local_start.get())
+        }),
+        ("partition_uploaded_end_offset", "With tiered storage: the first offset that is not uploaded", |at| {
+            at.remote.map(|remote| remote.offsets.end.get())
+        }),
+        ("partition_remote_bytes", "With tiered storage: the size in the bucket", |at| {
+            at.remote.map(|remote| remote.bytes)
+        }),
+        ("partition_upload_lag_records", "With tiered storage: committed records that are not uploaded", |at| {
+            at.remote.map(|remote| remote.waiting_records)
+        }),
+    ];
+    families.map(|(name, help, read)| {
+        let mut family = Family::gauge(name, help);
+        let values = labels.iter().zip(partitions).filter_map(|(labels, partition)| Some((labels, read(partition)?)));
+        values.for_each(|(labels, value)| family.push(labels.clone(), value));
+        family
+    })
 }
 
 #[cfg(test)]
 mod tests {
-    use highwater_types::{ClusterId, NodeId, NodeUuid};
+    use highwater_types::{ClusterId, NodeId, NodeUuid, OffsetRange};
     use uuid::Uuid;
 
     use super::*;
@@ -245,6 +272,12 @@ mod tests {
                 flushed: offset(41),
                 log_end: offset(42),
             },
+            remote: (number == 0).then(|| RemotePart {
+                offsets: OffsetRange::new(offset(5), offset(30)),
+                bytes: 8_192,
+                local_start: offset(20),
+                waiting_records: 10,
+            }),
             size_bytes: 4_096,
             is_leader,
             epoch: LeaderEpoch::new(7),

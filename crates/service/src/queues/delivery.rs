@@ -22,6 +22,7 @@ mod remote;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use highwater_broker::partition::PartitionHandle;
 use highwater_groups::queue::{AckToken, GroupId, Reason, WorkerId};
@@ -29,10 +30,12 @@ use highwater_proto::v1::{self, outcome};
 use highwater_runtime::admission::BytePermit;
 use highwater_types::{ErrorCode, PartitionId, TopicName, TopicPartition};
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 
 use self::leased::LeasedMessages;
 use super::limits::{ANSWER_BYTES, fitting};
 use super::outcomes::{TokenOutcome, has_ended_lease, refused};
+use super::records::BUCKET_WAIT;
 use super::token;
 use crate::Service;
 use crate::error::{ApiError, Result};
@@ -124,6 +127,8 @@ pub(super) struct Delivery {
     pub(super) is_pinned: bool,
     /// True if the worker requests messages without a stream.
     pub(super) is_polling: bool,
+    /// Until this time, grants wait for the bucket, because a single request may not wait for later messages.
+    bucket_deadline: Instant,
 }
 
 /// The channels of a running delivery.
@@ -164,6 +169,7 @@ impl Delivery {
             partition: PartitionId::new(0),
         };
         Ok(Self {
+            bucket_deadline: service.clock.instant() + if keeps_messages { BUCKET_WAIT } else { Duration::ZERO },
             service,
             topic,
             id,

@@ -1,5 +1,7 @@
 //! Inspection of queue groups: their list, their state, and their next messages.
 
+use std::time::Duration;
+
 use highwater_broker::queues::WorkerCount;
 use highwater_groups::queue::{GroupId, Pause, PausedBy, QueueConfig};
 use highwater_metadata::Access;
@@ -8,11 +10,14 @@ use highwater_types::{ErrorCode, Offset, Operation, Timestamp, TopicName};
 
 use super::limits::{Part, messages_max};
 use super::partitions::{LedPartition, offset_of};
-use super::records::{read, read_by_offset};
+use super::records::{read_by_offset, read_in_time};
 use super::settings;
 use super::status::status;
 use crate::Service;
 use crate::error::Result;
+
+/// The longest wait for the age of a message in the bucket. A worker begins with a description, so it must not stall.
+const AGE_WAIT: Duration = Duration::from_millis(200);
 
 impl Service {
     /// Lists the queue groups of one topic or of all topics, as known to the first partition unless the request names
@@ -113,8 +118,10 @@ impl LedPartition {
         });
         let (mut described, config): (v1::QueuePartition, QueueConfig) = described.await?;
         if let Some(oldest) = described.oldest_offset.and_then(Offset::from_wire) {
-            let found = read(&self.handle, &[oldest]).await?;
-            let stored = found.first().and_then(|record| record.timestamp_ms);
+            let stored = match read_in_time(&self.handle, &[oldest], AGE_WAIT).await {
+                Err(error) if error.is_of_bucket() => None,
+                read => read?.0.get(&oldest).and_then(|record| record.timestamp_ms),
+            };
             described.oldest_age_ms =
                 stored.map(|stored| u64::try_from(now.as_ms().saturating_sub(stored)).unwrap_or(0));
         }

@@ -1,6 +1,7 @@
 //! Reads the records of leased messages from the log.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_broker::partition::PartitionHandle;
@@ -15,6 +16,9 @@ use super::token;
 use crate::error::Result;
 use crate::read::message_of;
 
+/// The longest time that a single request for messages waits for the bucket while its leases run.
+pub(crate) const BUCKET_WAIT: Duration = Duration::from_millis(500);
+
 pub(super) struct Delivered {
     pub(super) messages: Vec<v1::QueueMessage>,
     /// The leases of records that compaction has removed since the queue saw them.
@@ -22,17 +26,18 @@ pub(super) struct Delivered {
 }
 
 /// Returns the leased messages in the order of their leases. Leaves out those whose records retention has deleted, and
-/// those that do not fit into one answer.
+/// those that do not fit into one answer or have not arrived from the bucket.
 pub(super) async fn deliver(
     handle: &PartitionHandle,
     topic: &str,
     partition: PartitionId,
     leases: Vec<Lease>,
     lease_ms: u64,
+    bucket_wait: Duration,
 ) -> Result<Delivered> {
     let mut wanted: Vec<Offset> = leases.iter().map(|lease| lease.offset).collect();
     wanted.sort_unstable();
-    let (mut records, searched) = read_within(handle, &wanted, ANSWER_BYTES).await?;
+    let (mut records, searched) = read_within(handle, &wanted, ANSWER_BYTES, bucket_wait).await?;
     // Kept apart, because the records are moved out of the vector below.
     let offsets: Vec<i64> = records.iter().map(|record| record.offset).collect();
     let tokens = token::to_wire(partition, leases.iter().map(|lease| lease.token));
@@ -61,7 +66,7 @@ pub(super) async fn deliver(
 /// Returns the records at these offsets, in order. Leaves out those that retention has deleted, unless the queue keeps
 /// a copy. `wanted` must be sorted.
 pub(super) async fn read(handle: &PartitionHandle, wanted: &[Offset]) -> Result<Vec<v1::Record>> {
-    Ok(read_within(handle, wanted, usize::MAX).await?.0)
+    Ok(read_within(handle, wanted, usize::MAX, Duration::MAX).await?.0)
 }
 
 /// Stops after about `bytes_max` bytes; also returns how many of the offsets were read.
@@ -69,8 +74,9 @@ async fn read_within(
     handle: &PartitionHandle,
     wanted: &[Offset],
     bytes_max: usize,
+    bucket_wait: Duration,
 ) -> Result<(Vec<v1::Record>, usize)> {
-    let (found, searched) = handle.records_within(wanted, bytes_max).await?;
+    let (found, searched) = handle.records_within(wanted, bytes_max, bucket_wait).await?;
     if found.len() == searched {
         return Ok((found.into_iter().map(message_of).collect(), searched));
     }
@@ -88,7 +94,16 @@ pub(crate) async fn read_by_offset(
     handle: &PartitionHandle,
     wanted: &[Offset],
 ) -> Result<(BTreeMap<Offset, v1::Record>, usize)> {
-    let (found, searched) = read_within(handle, wanted, ANSWER_BYTES).await?;
+    read_in_time(handle, wanted, Duration::MAX).await
+}
+
+/// Does the same with a limit on the wait for the bucket.
+pub(crate) async fn read_in_time(
+    handle: &PartitionHandle,
+    wanted: &[Offset],
+    bucket_wait: Duration,
+) -> Result<(BTreeMap<Offset, v1::Record>, usize)> {
+    let (found, searched) = read_within(handle, wanted, ANSWER_BYTES, bucket_wait).await?;
     let by_offset = found.into_iter().filter_map(|record| Some((Offset::from_wire(record.offset)?, record)));
     Ok((by_offset.collect(), searched))
 }

@@ -125,7 +125,7 @@ impl Session<'_> {
                 () = answers.gone() => return Ok(()),
             };
             let Some(answer) = next else { return Ok(()) };
-            let holds_memory = self.open.form() == v1::Form::Records || matches!(self.source, Source::Remote(_));
+            let holds_memory = !answer.has_log_slices;
             let place = (self.open.topic.as_str(), self.open.partition);
             self.service.tracer().deliver(place, None, Delivered::Answer(&answer.message));
             let limit = if holds_memory { self.service.client_timeout } else { Duration::MAX };

@@ -108,7 +108,7 @@ impl<'a> Fetching<'a> {
             (records + source.locked.leases.len(), bytes + source.locked.bytes)
         });
         for source in &mut self.sources {
-            if !source.is_open() || *source.is_drained.borrow() {
+            if !source.is_open() || source.locked.awaited.is_some() || *source.is_drained.borrow() {
                 continue;
             }
             let limits = LockLimits {
@@ -193,6 +193,10 @@ impl Source {
 
     /// Resolves when the partition may have records, or this request can get no more of it.
     async fn changed(&mut self) {
+        if let Some(offset) = self.locked.awaited {
+            self.replica.handle.download(offset).await;
+            self.locked.awaited = None;
+        }
         let mut leadership = self.replica.handle.leaderships();
         self.locked.is_complete = tokio::select! {
             biased;

@@ -17,7 +17,7 @@ use super::calls::{Call, Delivery, Record};
 use super::leader::{Leader, all_offsets, only};
 use super::store::key_of;
 use super::{SqsError, record};
-use crate::queues::records::read_by_offset;
+use crate::queues::records::{BUCKET_WAIT, read_in_time};
 use crate::{Result, Service};
 
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
@@ -109,7 +109,7 @@ impl Leader<'_> {
                 queue.dead(all_offsets()).take(STEP_MAX).map(|(offset, entry)| (offset, entry.attempts)).unzip()
             });
             let (offsets, attempts): (Vec<Offset>, Vec<u32>) = dead.await?;
-            let (mut found, _) = read_by_offset(&self.replica.handle, &offsets).await?;
+            let (mut found, _) = read_in_time(&self.replica.handle, &offsets, BUCKET_WAIT).await?;
             let (mut records, mut ranges) = (Vec::new(), Vec::new());
             for (offset, attempts) in offsets.into_iter().zip(attempts) {
                 let Some(record) = found.remove(&offset) else { continue };

@@ -169,6 +169,11 @@ fn readers(visit: &Visit, topic: &TopicName) -> Markup {
 
 fn partition_table(visit: &Visit, partitions: &[v1::Partition]) -> Markup {
     let (shown, links) = paged(visit, "page", partitions);
+    let is_tiered = partitions.iter().any(|partition| partition.remote.is_some());
+    let mut columns = vec!["Partition", "Leader", "On nodes", "#First offset", "#Next offset", "#Size"];
+    if is_tiered {
+        columns.extend(["#First on disk", "#In the bucket", "#Messages to upload"]);
+    }
     let rows = html! {
         @for partition in shown {
             tr {
@@ -184,10 +189,15 @@ fn partition_table(visit: &Visit, partitions: &[v1::Partition]) -> Markup {
                 td.number { (or_dash(partition.log_start)) }
                 td.number { (or_dash(partition.high_watermark)) }
                 td.number { (or_dash(partition.size_bytes.map(size))) }
+                @if is_tiered {
+                    td.number { (or_dash(partition.remote.map(|remote| remote.local_start))) }
+                    td.number { (or_dash(partition.remote.map(|remote| size(remote.size_bytes)))) }
+                    td.number { (or_dash(partition.remote.map(|remote| number(remote.waiting_records)))) }
+                }
             }
         }
     };
-    html! { (table("Partitions", &["Partition", "Leader", "On nodes", "#First offset", "#Next offset", "#Size"], rows)) (links) }
+    html! { (table("Partitions", &columns, rows)) (links) }
 }
 
 fn settings(settings: &[v1::ConfigValue]) -> Markup {

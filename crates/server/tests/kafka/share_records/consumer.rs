@@ -15,26 +15,26 @@ use uuid::Uuid;
 use crate::kafka::harness::{Client, text, until_some};
 use crate::users::GROUP;
 
-pub(super) const ACCEPT: i8 = 1;
-pub(super) const RELEASE: i8 = 2;
-pub(super) const REJECT: i8 = 3;
-pub(super) const RENEW: i8 = 4;
+pub(crate) const ACCEPT: i8 = 1;
+pub(crate) const RELEASE: i8 = 2;
+pub(crate) const REJECT: i8 = 3;
+pub(crate) const RENEW: i8 = 4;
 
 /// The first offset, the last offset and the delivery count.
-pub(super) type Acquired = (i64, i64, i16);
+pub(crate) type Acquired = (i64, i64, i16);
 
-pub(super) struct Consumer {
-    pub(super) client: Client,
-    pub(super) epoch: i32,
-    pub(super) version: i16,
+pub(crate) struct Consumer {
+    pub(crate) client: Client,
+    pub(crate) epoch: i32,
+    pub(crate) version: i16,
     /// Its next fetch.
-    pub(super) request: ShareFetchRequest,
-    pub(super) mode: u8,
-    pub(super) renews: bool,
+    pub(crate) request: ShareFetchRequest,
+    pub(crate) mode: u8,
+    pub(crate) renews: bool,
 }
 
 impl Consumer {
-    pub(super) fn new(client: Client, member: &str, topic: Uuid, partitions: i32) -> Self {
+    pub(crate) fn new(client: Client, member: &str, topic: Uuid, partitions: i32) -> Self {
         let partitions = (0..partitions).map(|index| FetchPartition::default().with_partition_index(index));
         let topic = FetchTopic::default().with_topic_id(topic).with_partitions(partitions.collect());
         let request =
@@ -44,14 +44,14 @@ impl Consumer {
     }
 
     /// Returns a consumer of partition 0 whose group has its start there.
-    pub(super) fn open(client: &Client, member: &str, topic: Uuid) -> Self {
+    pub(crate) fn open(client: &Client, member: &str, topic: Uuid) -> Self {
         let mut consumer = Self::new(client.another(), member, topic, 1);
         consumer.start();
         consumer
     }
 
     /// Fetches until no partition has an error.
-    pub(super) fn start(&mut self) {
+    pub(crate) fn start(&mut self) {
         until_some("the partitions are served", || {
             let answer = self.fetch();
             assert_eq!((answer.error_code, acquired(&answer)), (0, vec![]));
@@ -71,26 +71,26 @@ impl Consumer {
         self.epoch += 1;
     }
 
-    pub(super) fn send_fetch(&mut self) {
+    pub(crate) fn send_fetch(&mut self) {
         self.send(&self.request.clone().with_share_session_epoch(self.epoch), 24, &[self.mode, self.renews.into()]);
     }
 
-    pub(super) fn receive(&mut self) -> ShareFetchResponse {
+    pub(crate) fn receive(&mut self) -> ShareFetchResponse {
         self.client.receive::<ShareFetchRequest>(1, 0)
     }
 
-    pub(super) fn fetch(&mut self) -> ShareFetchResponse {
+    pub(crate) fn fetch(&mut self) -> ShareFetchResponse {
         self.send_fetch();
         self.receive()
     }
 
     /// Fetches until there are records.
-    pub(super) fn poll(&mut self) -> Vec<Acquired> {
+    pub(crate) fn poll(&mut self) -> Vec<Acquired> {
         until_some("records are delivered", || Some(acquired(&self.fetch())).filter(|found| !found.is_empty()))
     }
 
     /// Acknowledges records of partition 0; returns the error of the request, or else that of the partition.
-    pub(super) fn ack(&mut self, batches: &[(i64, i64, &[i8])]) -> i16 {
+    pub(crate) fn ack(&mut self, batches: &[(i64, i64, &[i8])]) -> i16 {
         let batches = batches.iter().map(|(first, last, types)| {
             AcknowledgementBatch::default()
                 .with_first_offset(*first)
@@ -117,7 +117,7 @@ impl Consumer {
 }
 
 /// Returns what was acquired in all partitions, and checks that the answer has each of these records once.
-pub(super) fn acquired(answer: &ShareFetchResponse) -> Vec<Acquired> {
+pub(crate) fn acquired(answer: &ShareFetchResponse) -> Vec<Acquired> {
     let mut found = Vec::new();
     for partition in answer.responses.iter().flat_map(|topic| &topic.partitions) {
         let (mut rest, mut offsets) = (partition.records.clone().unwrap(), Vec::new());

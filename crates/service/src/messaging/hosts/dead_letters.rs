@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, OptionFuture};
 use highwater_groups::queue::{self as engine, Command, DeathCause, Entry, EntryState};
 use highwater_routing::message::{DeathReason, Message};
 use highwater_routing::topology::{Home, Queue, Target};
@@ -116,11 +116,18 @@ impl DeadLetters {
         store.news.has_deaths = true;
         let (refused, permits): (Vec<Copies>, Vec<BytePermit>) = self.refused.drain(..).unzip();
         let (mut copies, mut finished, mut bytes) = (refused.concat(), Vec::new(), 0);
+        let mut download = None;
         for Death { offset, reason, at } in new {
             // The time tells the deaths of a message that was redriven apart.
             let sender = folded(self.queue.id.to_bytes()) ^ at.as_ms().cast_unsigned();
             let stamp = Stamp { id: (sender, offset.get()), since: at, is_repeated };
-            let message = store.message(offset).await?;
+            let message = match store.message(offset).await {
+                Ok(message) => message,
+                Err(error) => {
+                    (download, self.is_resuming) = (Some(store.download(offset, error)?), is_repeated);
+                    break;
+                }
+            };
             let (size, routed) =
                 message.map(|message| (message.size(), self.route(&message, reason, stamp))).unwrap_or_default();
             if routed.is_empty() && matches!(self.queue.home, Home::Topic(_)) {
@@ -140,6 +147,7 @@ impl DeadLetters {
         self.running = Some(Box::pin(async move {
             store_all(links, copies).await;
             drop(permits);
+            OptionFuture::from(download).await;
             Ok(finished)
         }));
         Ok(())

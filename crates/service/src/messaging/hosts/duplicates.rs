@@ -7,12 +7,14 @@
 
 use std::collections::BTreeSet;
 use std::future::poll_fn;
+use std::time::Duration;
 
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use bytes::Bytes;
-use highwater_broker::partition::{PartitionHandle, Position};
+use highwater_broker::partition::{PartitionHandle, Position, RecordsError};
 use highwater_types::{Offset, Timestamp};
+use tokio::time::timeout;
 
 use super::appender::{Appender, Incoming};
 use super::attached::Attached;
@@ -26,6 +28,8 @@ const SKEW_MS: i64 = 2_000;
 /// The most records that are searched, counted from the end.
 const SEARCHED_MAX: u64 = 500_000;
 const RECORDS_PER_READ: usize = 2_048;
+/// The longest wait for records in the bucket. After it, only those on disk are searched.
+const BUCKET_WAIT: Duration = Duration::from_secs(1);
 
 /// Returns the value of the header.
 pub(super) fn id_of(stamp: &Stamp) -> Bytes {
@@ -48,12 +52,23 @@ impl Appender {
 
 /// Returns those of the ids that committed records have.
 async fn search(handle: &PartitionHandle, since: Timestamp, mut wanted: BTreeSet<Bytes>) -> Result<BTreeSet<Bytes>> {
-    let first = handle.resolve(Position::Timestamp(Timestamp::from_ms(since.as_ms().saturating_sub(SKEW_MS)))).await?;
+    let lookup = handle.resolve(Position::Timestamp(Timestamp::from_ms(since.as_ms().saturating_sub(SKEW_MS))));
+    let first = match timeout(BUCKET_WAIT, lookup).await {
+        Ok(Ok(found)) => found.offset,
+        Ok(Err(error)) if !error.is_of_bucket() => return Err(error.into()),
+        _ => handle.remote_part().local_start,
+    };
     let end = handle.last_stable().get();
-    let (mut next, mut found) = (first.offset.get().max(end.saturating_sub(SEARCHED_MAX)), BTreeSet::new());
+    let (mut next, mut found) = (first.get().max(end.saturating_sub(SEARCHED_MAX)), BTreeSet::new());
     while next < end && !wanted.is_empty() {
         let offsets: Vec<Offset> = (next..end).filter_map(Offset::new).take(RECORDS_PER_READ).collect();
-        let (records, searched) = handle.records_within(&offsets, 1).await?;
+        let (records, searched) = match handle.records_within(&offsets, 1, BUCKET_WAIT).await {
+            Err(RecordsError::Read(error)) if error.is_of_bucket() && next < handle.remote_part().local_start.get() => {
+                next = handle.remote_part().local_start.get();
+                continue;
+            }
+            read => read?,
+        };
         // The id is the last header.
         let ids =
             records.iter().filter_map(|record| record.headers.last()).filter(|last| last.name.as_str() == PUBLICATION);

@@ -69,7 +69,8 @@ impl Sizes {
     pub(super) async fn measure(&mut self, store: &mut Store) -> Result<Length> {
         let messages = store.status().await?.ready;
         if self.is_used {
-            self.read_new(store).await?;
+            // Publishers do not wait for the bucket; a later call counts the rest.
+            self.read_new(store).await.or_else(|error| if error.is_of_bucket() { Ok(()) } else { Err(error) })?;
             // Expiry, purges and other protocols finish messages without the host, mostly the oldest.
             while let Some(offset) = self.waiting.keys().next().copied().filter(|offset| !store.is_open(*offset)) {
                 self.remove(offset);
@@ -81,6 +82,7 @@ impl Sizes {
     async fn read_new(&mut self, store: &mut Store) -> Result<()> {
         let (start, end) = store.inspect(|_, queue, context| (queue.first_open(), context.log_end)).await?;
         for offset in (start.max(self.read_to).get()..end.get()).filter_map(Offset::new) {
+            self.read_to = offset;
             tokio::task::coop::consume_budget().await;
             if store.is_open(offset)
                 && let Some(message) = store.message(offset).await?

@@ -25,7 +25,7 @@ use super::consumers::Consumers;
 use super::dead_letters::DeadLetters;
 use super::length::Sizes;
 use super::rates::Rate;
-use super::store::Store;
+use super::store::{Download, Store};
 use crate::Result;
 use crate::messaging::protocol::{Answer, Call, LinkId, Notice, QueueStatus, Request};
 use crate::service::Service;
@@ -48,6 +48,10 @@ pub(super) struct QueueHost<'a> {
     inherited_end: Offset,
     /// Nothing is delivered before this time.
     claims_until: Option<Instant>,
+    /// Nothing is delivered while the next message comes from the bucket.
+    download: Option<Download>,
+    /// True if the last download did not end in time, and no message was read since.
+    is_bucket_late: bool,
     published: Rate,
     delivered: Rate,
     /// The start of the round.
@@ -70,6 +74,8 @@ impl<'a> QueueHost<'a> {
             calls: Vec::new(),
             inherited_end,
             claims_until,
+            download: None,
+            is_bucket_late: false,
             published: Rate::new(now),
             delivered: Rate::new(now),
             now,
@@ -122,7 +128,11 @@ impl<'a> QueueHost<'a> {
         self.settlements.confirm(context, self.links)?;
         let has_news =
             self.store.poll_news(context, self.links)?.is_ready() | self.dead_letters.poll_step(context)?.is_ready();
-        if has_more || has_news || self.links.mailbox.poll_filled(context).is_ready() {
+        if self.poll_download(context).is_ready()
+            || has_more
+            || has_news
+            || self.links.mailbox.poll_filled(context).is_ready()
+        {
             return Poll::Ready(Ok(()));
         }
         let Some(due) = due else { return Poll::Pending };
@@ -174,7 +184,13 @@ impl<'a> QueueHost<'a> {
         for (link, call) in self.calls.extract_if(.., |(_, call)| !waits(call)).collect::<Vec<_>>() {
             let mut answer = Answer::default();
             match call {
-                Call::Get {} => answer = self.get(link).await?,
+                Call::Get {} => {
+                    let Some(found) = self.get(link).await? else {
+                        self.calls.push((link, call));
+                        continue;
+                    };
+                    answer = found;
+                }
                 Call::Status { .. } => answer.status = self.status().await?,
                 Call::Purge {} => answer.status.ready = self.store.purge().await?,
                 Call::Subscribe(_) | Call::Cancel { .. } | Call::Leave {} => {}

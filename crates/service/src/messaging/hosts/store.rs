@@ -24,12 +24,15 @@ use self::memory::MemoryStore;
 use super::appender::Incoming;
 use super::attached::Attached;
 use super::not_here;
-use crate::Result;
 use crate::messaging::{QUEUE_GROUP, QueueStatus};
 use crate::service::Service;
+use crate::{ApiError, Result};
 
 /// Resolves when a change is stored.
 pub(super) type Pending = BoxFuture<'static, Result<()>>;
+
+/// Resolves when a message has arrived from the bucket, or with false when it is time for another attempt.
+pub(super) type Download = BoxFuture<'static, bool>;
 
 /// What has happened in a store. The host clears each flag when it acts on it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -233,11 +236,19 @@ impl Store {
         Ok(purged)
     }
 
-    /// Returns a message; `None` if the offset has none any more.
+    /// Returns a message; `None` if the offset has none any more. Does not wait for the bucket.
     pub(super) async fn message(&mut self, offset: Offset) -> Result<Option<Arc<Message>>> {
         match &mut self.medium {
             Medium::Log(log) => log.message(offset).await,
             Medium::Memory(memory) => Ok(memory.message(offset)),
+        }
+    }
+
+    /// Returns the download to wait for after a message could not be read, or the error if it is not the bucket's.
+    pub(super) fn download(&self, offset: Offset, error: ApiError) -> Result<Download> {
+        match &self.medium {
+            Medium::Log(log) if error.is_of_bucket() => Ok(log.appender.replica.handle.download(offset)),
+            _ => Err(error),
         }
     }
 

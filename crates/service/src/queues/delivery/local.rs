@@ -29,10 +29,13 @@ const MESSAGE_BYTES_MAX: usize = limits::MESSAGE_BYTES_MAX - 64 * 1024;
 const LEASES_MAX: usize = 1_000;
 
 /// The messages for a grant.
+#[derive(Default)]
 struct Acquisition {
     messages: Vec<v1::QueueMessage>,
     tokens: Vec<AckToken>,
     permit: Option<BytePermit>,
+    /// Set if there are no messages because the first one has to come from the bucket.
+    download: Option<BoxFuture<'static, bool>>,
 }
 
 type Results = Vec<(Place, v1::Settled)>;
@@ -45,7 +48,7 @@ impl Delivery {
         let term = leadership.borrow_and_update().term;
         let mut settling = Settling::new();
         let mut available: Option<oneshot::Receiver<()>> = None;
-        let mut leases_max = LEASES_MAX;
+        let (mut leases_max, mut download) = (LEASES_MAX, None);
         let shutdown = self.service.shutdown.requested();
         tokio::pin!(shutdown);
         let _counted = self.count_worker(handle);
@@ -72,11 +75,12 @@ impl Delivery {
                         }
                     }
                     Some(Request::Grant(grant)) => match self.acquire(handle, grant, &mut leases_max).await {
-                        Ok(Acquisition { messages, tokens, permit }) => {
+                        Ok(Acquisition { messages, tokens, permit, download: awaited }) => {
+                            download = awaited;
                             let is_all = messages.len() >= usize::try_from(grant.messages).unwrap_or(usize::MAX);
                             tokens.into_iter().for_each(|token| channels.leased.insert(token));
                             channels.send_messages(grant.messages, messages, permit).await;
-                            if !is_all {
+                            if !is_all && download.is_none() {
                                 available = handle.queues().available(&self.group, &self.worker).await.ok();
                             }
                         }
@@ -86,10 +90,9 @@ impl Delivery {
                         }
                     },
                 },
-                () = resolved(&mut available) => {
-                    available = None;
-                    channels.send(Event::Available).await;
-                }
+                // Also resolves when another node leads; the next request to the queue reports that.
+                () = resolved(&mut available) => channels.send(Event::Available).await,
+                () = resolved(&mut download) => channels.send(Event::Available).await,
             }
         };
         while let Some((number, results)) = settling.next().await {
@@ -119,7 +122,7 @@ impl Delivery {
         let max = usize::try_from(grant.messages).unwrap_or(usize::MAX).min(*leases_max);
         let leases = self.lease(handle, max).await?;
         if leases.is_empty() {
-            return Ok(Acquisition { messages: Vec::new(), tokens: Vec::new(), permit: None });
+            return Ok(Acquisition::default());
         }
         let lease_ms = handle.queues().config(&self.group).map_or(0, |config| config.lease_ms);
         let mut tokens: Vec<AckToken> = leases.iter().map(|lease| lease.token).collect();
@@ -141,11 +144,12 @@ impl Delivery {
                 let (kept, released) =
                     tokens.into_iter().partition(|token| offsets.next_if_eq(&Some(token.offset)).is_some());
                 self.release(handle, released).await;
-                Ok(Acquisition { messages, tokens: kept, permit: Some(permit) })
+                Ok(Acquisition { messages, tokens: kept, permit: Some(permit), download: None })
             }
             Err(error) => {
+                let awaited = tokens.iter().map(|token| token.offset).min().filter(|_| error.is_of_bucket());
                 self.release(handle, tokens).await;
-                Err(error)
+                Ok(Acquisition { download: Some(handle.download(awaited.ok_or(error)?)), ..Acquisition::default() })
             }
         }
     }
@@ -173,7 +177,9 @@ impl Delivery {
         expected_bytes: usize,
     ) -> Result<(Vec<v1::QueueMessage>, BytePermit)> {
         let permit = self.service.reader_memory.acquire(expected_bytes).await?;
-        let delivered = deliver(handle, &self.topic, self.id.partition, leases, lease_ms).await?;
+        let bucket_wait = self.bucket_deadline.saturating_duration_since(self.service.clock.instant());
+        let bucket_wait = bucket_wait.min(Duration::from_millis(lease_ms / 2));
+        let delivered = deliver(handle, &self.topic, self.id.partition, leases, lease_ms, bucket_wait).await?;
         if !delivered.compacted.is_empty() {
             let outcomes = delivered.compacted.into_iter().map(|token| (token, Outcome::Vanished)).collect();
             let _results = settle(handle.queues(), &self.group, &self.worker, outcomes).await;
@@ -243,10 +249,11 @@ fn offset_of(message: &v1::QueueMessage) -> Option<Offset> {
     Offset::from_wire(message.record.as_ref()?.offset)
 }
 
-async fn resolved(available: &mut Option<oneshot::Receiver<()>>) {
-    match available {
-        // Also resolves when another node leads; the next request to the queue reports that.
-        Some(available) => drop(available.await),
+/// Waits for a future, if there is one, and then removes it.
+async fn resolved(awaited: &mut Option<impl Future + Unpin>) {
+    match awaited {
+        Some(future) => drop(future.await),
         None => std::future::pending().await,
     }
+    *awaited = None;
 }

@@ -8,7 +8,7 @@ use highwater_types::{Offset, Timestamp};
 use super::Leader;
 use crate::Result;
 use crate::queues::mismatched;
-use crate::queues::records::read_by_offset;
+use crate::queues::records::{BUCKET_WAIT, read_in_time};
 use crate::sqs::calls::{Delivery, Record, Reply};
 
 /// With a visibility timeout of 0, messages are leased for this long while their records are read.
@@ -60,7 +60,7 @@ impl Leader<'_> {
         self.queues().confirm_leader().await?;
         let mut offsets: Vec<Offset> = leases.iter().map(|(lease, _)| lease.offset).collect();
         offsets.sort_unstable();
-        let (mut records, searched) = read_by_offset(&self.replica.handle, &offsets).await?;
+        let (mut records, searched) = read_in_time(&self.replica.handle, &offsets, BUCKET_WAIT).await?;
         let mut deliveries = Vec::with_capacity(records.len());
         leases.retain(|&(Lease { offset, token, attempt, .. }, first_received_at)| {
             let Some(record) = records.remove(&offset).map(Record) else { return true };

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 
 use highwater_groups::queue::{Lease, Outcome};
 use highwater_routing::table::Value;
@@ -19,7 +20,16 @@ pub(super) const ROUND_MAX: usize = 1_024;
 impl QueueHost<'_> {
     /// Returns how many messages are worth asking the store for.
     pub(super) fn room(&mut self) -> usize {
-        if self.store.news.may_have_ready && self.claims_until.is_none() { self.consumers.begin_round() } else { 0 }
+        let may_deliver = self.claims_until.is_none() && self.download.is_none();
+        if self.store.news.may_have_ready && may_deliver { self.consumers.begin_round() } else { 0 }
+    }
+
+    /// Is ready when the wait for the bucket ends.
+    pub(super) fn poll_download(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        let Some(download) = &mut self.download else { return Poll::Pending };
+        self.is_bucket_late = !ready!(download.as_mut().poll(context));
+        self.download = None;
+        Poll::Ready(())
     }
 
     pub(super) async fn deliver(&mut self) -> Result<()> {
@@ -29,7 +39,7 @@ impl QueueHost<'_> {
         }
         let mut unsent = Vec::new();
         for lease in self.store.hold(room).await?.leases {
-            let Some(key) = self.consumers.next_turn() else {
+            let Some(key) = self.download.is_none().then(|| self.consumers.next_turn()).flatten() else {
                 unsent.push((lease.token, Outcome::Unsent));
                 continue;
             };
@@ -40,21 +50,32 @@ impl QueueHost<'_> {
         self.return_to_queue(unsent).await
     }
 
-    pub(super) async fn get(&mut self, link: LinkId) -> Result<Answer> {
-        loop {
+    /// Returns `None` if the call has to wait for the bucket. It does not wait for one that is late, because its client
+    /// may also want to publish.
+    pub(super) async fn get(&mut self, link: LinkId) -> Result<Option<Answer>> {
+        while self.download.is_none() {
             let mut status = self.store.status().await?;
-            let Some(lease) = self.store.hold(1).await?.leases.pop() else { return Ok(Answer::default()) };
+            let Some(lease) = self.store.hold(1).await?.leases.pop() else { return Ok(Some(Answer::default())) };
             status.ready = status.ready.saturating_sub(1);
             if let item @ Some(_) = self.item((link, NO_CONSUMER), &lease).await? {
-                return Ok(Answer { status, item, is_refused: false });
+                return Ok(Some(Answer { status, item, is_refused: false }));
             }
         }
+        Ok(self.is_bucket_late.then(Answer::default))
     }
 
-    /// Reads a leased message, and notes that a consumer has it.
+    /// Reads a leased message, and notes that a consumer has it. One that is still in the bucket returns to the queue.
     async fn item(&mut self, key: Key, lease: &Lease) -> Result<Option<Item>> {
         let offset = lease.offset;
-        let Some(mut message) = self.store.message(offset).await? else {
+        let message = match self.store.message(offset).await {
+            Ok(message) => message,
+            Err(error) => {
+                self.download = Some(self.store.download(offset, error)?);
+                return Box::pin(self.return_to_queue(vec![(lease.token, Outcome::Unsent)])).await.map(|()| None);
+            }
+        };
+        self.is_bucket_late = false;
+        let Some(mut message) = message else {
             self.settlements.add(lease.token, Outcome::Vanished, self.now);
             return Ok(None);
         };

@@ -103,7 +103,7 @@ impl LogStore {
             let handle = &self.appender.replica.handle;
             let following = (offset.get() + 1..handle.last_stable().get()).filter_map(Offset::new);
             let wanted: Vec<Offset> = std::iter::once(offset).chain(following).take(READ_AHEAD).collect();
-            self.ahead = handle.records_within(&wanted, 1).await?.0.into();
+            self.ahead = handle.records_within(&wanted, 1, Duration::ZERO).await?.0.into();
             record = self.take_ahead(offset);
         }
         if record.is_none() {
