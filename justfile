@@ -127,6 +127,10 @@ bench-groups *OPTIONS:
 bench-sqs *OPTIONS:
     bench/sqs {{ OPTIONS }}
 
+# measure tiered storage with MinIO for 5 minutes, and write docs/tiered-performance.md
+bench-tiered *OPTIONS:
+    bench/tiered {{ OPTIONS }}
+
 # compare binaries of Highwater on produce, consume and queues, in three minutes: just compare OLD NEW [THIRD]
 compare OLD NEW *MORE:
     bench/compare {{ OLD }} {{ NEW }} {{ MORE }}

@@ -10,6 +10,7 @@ from pathlib import Path
 from .commands import BENCH, RunError, log, run
 
 NATS_VERSION = "2.15.3"
+MINIO_VERSION = "2025.01.20.14.49.07"
 RABBITMQ_VERSION = "4.2.5"
 TIMEOUT_SECONDS = 900
 
@@ -100,12 +101,21 @@ def _nats(cache: Path) -> Installed:
 
 def rabbitmq(cache: Path) -> Installed:
     """Install RabbitMQ."""
-    prefix = cache / f"rabbitmq-{RABBITMQ_VERSION}"
+    return _conda_server("rabbitmq", RABBITMQ_VERSION, cache)
+
+
+def minio(cache: Path) -> Installed:
+    """Install MinIO."""
+    return _conda_server("minio", MINIO_VERSION, cache)
+
+
+def _conda_server(name: str, version: str, cache: Path) -> Installed:
+    prefix = cache / f"{name}-{version}"
 
     def install() -> None:
         _require("micromamba")
-        package = ["--channel", "conda-forge", f"rabbitmq-server={RABBITMQ_VERSION}"]
+        package = ["--channel", "conda-forge", f"{name}-server={version}"]
         run(["micromamba", "create", "--quiet", "--yes", "--prefix", str(prefix), *package], TIMEOUT_SECONDS)
 
     _once(prefix, install)
-    return Installed(prefix / "bin", RABBITMQ_VERSION)
+    return Installed(prefix / "bin", version)
