@@ -166,7 +166,7 @@ pub(super) fn kind_of(setting: Setting) -> Kind {
     match (setting, setting.definition().unit) {
         (_, Unit::Policy) => Kind::List,
         (_, Unit::Ratio) => Kind::Double,
-        (Setting::UncleanLeaderElectionEnable | Setting::RemoteStorageEnable, _) => Kind::Boolean,
+        (Setting::UncleanLeaderElectionEnable, _) | (_, Unit::OneOf(["false", "true"])) => Kind::Boolean,
         (_, Unit::Replicas) => Kind::Int,
         (_, Unit::Records | Unit::Milliseconds | Unit::Bytes) => Kind::Long,
         (_, Unit::Fixed | Unit::OneOf(_) | Unit::Unused | Unit::Queues | Unit::TimestampType) => Kind::Text,
