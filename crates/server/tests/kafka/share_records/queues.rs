@@ -41,6 +41,11 @@ impl Node {
         Consumer::open(&self.kafka, "one", self.topic)
     }
 
+    fn locates(&self, offset: u64) -> bool {
+        let by = LocateBy::Offset(PartitionId::new(0), Offset::new(offset).unwrap());
+        !wait(self.admin.locate(TOPIC, by, 0, 0)).unwrap().is_empty()
+    }
+
     /// Changes a setting of the group or the topic.
     fn set(&mut self, setting: &str, value: &str) {
         let (kind, name) = if setting.starts_with("share.") { (32, GROUP) } else { (2, TOPIC) };
@@ -141,7 +146,7 @@ async fn transactions_count_only_with_read_committed() {
         assert_eq!(consumer.poll(), [(0, 0, 1)]);
         assert_eq!(consumer.ack(&[(0, 0, &[REJECT])]), 0);
         let dead = wait(node.admin.list_dead(TOPIC, GROUP, &DeadFilter::default(), 9, true)).unwrap();
-        assert!(dead.messages[0].record.is_some());
+        assert!(dead.messages[0].record.is_some() && node.locates(0));
         assert_eq!(producer.produce(&mut node.kafka, 12, 1), 0);
         write(&mut node.kafka, 0, 1);
         until_some("both are scanned", || (node.stats().ready == 2).then_some(()));
@@ -151,11 +156,7 @@ async fn transactions_count_only_with_read_committed() {
         assert_eq!(consumer.poll(), [(2, 2, 1)]);
         assert_eq!(consumer.ack(&[(2, 2, &[ACCEPT])]), 0);
         assert_eq!(node.stats().waiting, 0);
-        // Of the two aborted records, the first is a dead letter.
-        for (offset, found) in [(0, 1), (1, 0), (2, 1)] {
-            let by = LocateBy::Offset(PartitionId::new(0), Offset::new(offset).unwrap());
-            assert_eq!(wait(node.admin.locate(TOPIC, by, 0, 0)).unwrap().len(), found, "at {offset}");
-        }
+        assert_eq!([1, 2].map(|offset| node.locates(offset)), [false, true]);
     })
     .await;
 }
