@@ -80,6 +80,7 @@ fn furnish(site: &Site) {
     }
 }
 
+#[allow(clippy::disallowed_methods, reason = "the producer is a process")]
 async fn produce_with_kills(cluster: &mut Cluster) {
     for (round, id) in cluster.ids().into_iter().enumerate() {
         let (binary, servers) = (cluster.binary().to_string_lossy().into_owned(), cluster.addresses());
@@ -131,10 +132,10 @@ async fn lose_and_restore(binary: &Path, bucket: &[(&str, &str)], new_nodes: u64
     assert_eq!(new.attempt("topic list", "").code, Some(1), "clients still need a login");
     new.login = old.login;
     assert!(new.run("consume events --exit-at-end -o json") == whole, "the restored records differ");
-    continue_working(&new);
+    continue_working(&new).await;
 }
 
-fn continue_working(site: &Site) {
+async fn continue_working(site: &Site) {
     assert!(site.run("exchange list").contains("shop"));
     assert!(site.run("produce jobs --partition 1 four -o json").contains("1000000003"));
     assert_eq!(site.run("consume jobs --group readers -n 2"), "three\nfour\n");
@@ -142,11 +143,14 @@ fn continue_working(site: &Site) {
     site.run("produce local new");
     assert_eq!(site.run("consume local --exit-at-end"), "new\n");
 
+    // A deletion during a change of leader uploads nothing.
+    site.run("produce jobs --partition 1 five");
+    site.until("topic describe jobs", |topic| topic["partitions"][1]["remote"]["uploaded_end"] == 1_000_000_005).await;
     site.run("topic delete jobs --yes");
     assert_eq!(site.attempt("topic restore local --as other", "").code, Some(3));
     assert!(site.run("topic list --deleted").contains("jobs"));
     site.run("topic restore jobs");
-    site.run("produce jobs --partition 1 five");
+
     assert_eq!(site.run("consume jobs --exit-at-end"), "one\ntwo\nthree\nfour\nfive\n");
     assert_eq!(site.run(WORK), "five");
 }
