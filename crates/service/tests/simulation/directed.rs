@@ -58,7 +58,18 @@ pub fn damage_in_the_middle(world: &mut World) {
 /// A voter loses power after its vote has made a leader, before anything else is on its disk. It must not vote again in
 /// that term.
 pub fn forgotten_vote(world: &mut World) {
-    let Some((_, [first, one, other])) = world.prepare() else { return };
+    let Some((_, machines)) = world.prepare() else { return };
+    // Even a slow disk sometimes has the vote before the election ends, so one attempt is not enough.
+    for _ in 0..4 {
+        let Some(leader) = world.leader().filter(|_| !world.history.is_violated()) else { break };
+        lose_a_vote(world, machines, leader);
+        world.heal();
+        world.steps(3_000);
+    }
+    world.finish();
+}
+
+fn lose_a_vote(world: &mut World, machines: [Machine; 3], first: Machine) {
     world.hosts.iter_mut().for_each(|host| host.disk_ms_max = 300);
     world.crash(first, CrashMode::KeepAll);
     let mut elected = None;
@@ -67,15 +78,13 @@ pub fn forgotten_vote(world: &mut World) {
         elected.is_some()
     });
     let Some(elected) = elected else { return world.history.object("it_elects", "no leader was elected".to_owned()) };
-    let voter = if elected == one { other } else { one };
+    let voter = machines.into_iter().find(|machine| ![first, elected].contains(machine)).unwrap();
     world.crash(voter, CrashMode::LosePending);
     world.cut_off(elected);
     world.hosts.iter_mut().for_each(|host| host.disk_ms_max = 2);
     world.start(first);
     world.start(voter);
     world.within(SOON_MS, |world| world.leads(first) || world.leads(voter));
-    world.heal();
-    world.finish();
 }
 
 /// A node restarts with an empty disk. This node and one that was down must not elect a leader that lacks records which
