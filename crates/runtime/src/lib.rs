@@ -7,9 +7,11 @@
 
 pub mod admission;
 pub mod clock;
+mod gather;
 mod seldom;
 pub mod shutdown;
 mod simulation;
 
+pub use gather::gather;
 pub use seldom::Seldom;
 pub use simulation::{Simulation, blocking, disk_delay, is_simulated, pseudo_random, seeded, simulate};

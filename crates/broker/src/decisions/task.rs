@@ -12,6 +12,7 @@ use super::requests::{GatedRequests, Refusable, Refusal, Stop};
 use super::{Batch, Decider, Record};
 use crate::clock::Clock;
 use crate::raft::{InFlightProposals, OWN_BYTES_MAX, Proposal, ProposalGuard, ProposeError, ProposeTicket, Replica};
+use crate::runtime::gather;
 
 /// The most requests that are decided in one batch.
 const BATCH_REQUESTS: usize = 256;
@@ -131,6 +132,7 @@ impl<D: Decider> DecisionTask<D> {
                     if count == 0 {
                         return None;
                     }
+                    gather(&mut self.requests.queue, &mut taken, BATCH_REQUESTS).await;
                 }
                 own = self.decider.next_requests(&mut leading.state), if has_room => taken = own,
                 () = until(next_tick), if has_room => match self.reserve(leading) {

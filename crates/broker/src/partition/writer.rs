@@ -58,6 +58,7 @@ use crate::raft::{
     Appended, Committed, InFlightProposals, Leadership, OWN_BYTES_MAX, Proposal, ProposalGuard, ProposeError,
     ProposeTicket, Replica,
 };
+use crate::runtime::gather;
 
 /// The capacity of the writer's queue, and the most batches that it takes from the queue at once.
 const QUEUE_BATCHES_MAX: usize = 256;
@@ -229,7 +230,8 @@ impl Writer {
                     if count == 0 {
                         break;
                     }
-                    self.propose(taken.into_iter().map(|append| *append).collect()).await;
+                    gather(&mut self.queue, &mut taken, QUEUE_BATCHES_MAX).await;
+                    self.propose(taken).await;
                 }
                 _ = self.checks.tick(), if waits => self.give_up_if_timed_out(),
             }
@@ -244,16 +246,17 @@ impl Writer {
     }
 
     /// Judges batches in order and proposes the accepted ones.
-    async fn propose(&mut self, taken: Vec<Append>) {
+    #[allow(clippy::vec_box, reason = "the queue holds boxes")]
+    async fn propose(&mut self, taken: Vec<Box<Append>>) {
         let led = self.update_leadership();
-        let bytes = taken.iter().map(framed).sum::<u64>();
+        let bytes = taken.iter().map(|append| framed(append)).sum::<u64>();
         let refusal = self.refusal(led, bytes);
         let mut accepted = Vec::with_capacity(taken.len());
         {
             let producers = self.producers.clone();
             let producers = producers.lock();
             for append in taken {
-                if let Some(append) = self.judge(&producers, append, refusal.as_ref()) {
+                if let Some(append) = self.judge(&producers, *append, refusal.as_ref()) {
                     self.accept(&producers, append, &mut accepted);
                 }
             }
