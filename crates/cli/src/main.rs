@@ -153,12 +153,20 @@ fn on_runtime_of<T: Send + 'static>(
     runtime: &mut tokio::runtime::Builder,
     verb: impl Future<Output = Result<T, CliError>> + Send + 'static,
 ) -> Result<T, CliError> {
+    keep_buffers_on_the_heap();
     let runtime = runtime.enable_all().build().map_err(|error| CliError::Io("the runtime could not start", error))?;
     // Spawned as a task, so that it runs on the worker threads of the runtime, where wake-ups are cheaper.
     let result = runtime.block_on(async { tokio::spawn(verb).await });
     // A thread that is blocked on standard input must not delay the exit.
     runtime.shutdown_background();
     result.unwrap_or_else(|error| Err(CliError::Crashed(error)))
+}
+
+/// glibc keeps twice the size of the largest block that was freed, and returns the rest of a heap's free end to the system
+/// (mallopt(3)). That is less than a few requests in flight need, so the pages of each request would be faulted in again.
+fn keep_buffers_on_the_heap() {
+    const BLOCK_BYTES: usize = 8 << 20;
+    drop(std::hint::black_box(Vec::<u8>::with_capacity(BLOCK_BYTES)));
 }
 
 /// Prints the error, its causes and the advice, and returns the exit code.
