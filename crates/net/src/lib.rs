@@ -23,6 +23,7 @@ mod refusal;
 mod stream;
 mod subject;
 mod tls;
+mod turns;
 mod verifier;
 mod version_one;
 

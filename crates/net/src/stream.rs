@@ -13,11 +13,13 @@ use tokio_rustls::{client, server};
 
 use crate::certificate::Certificate;
 use crate::subject;
+use crate::turns::Turns;
 
 /// A connection, encrypted or not.
 #[derive(Debug)]
 pub struct Stream {
     inner: Either<TcpStream, Box<dyn Duplex>>,
+    turns: Turns,
     is_encrypted: bool,
     has_certificate: bool,
     certificate_name: Option<Arc<str>>,
@@ -29,7 +31,7 @@ pub struct ReadHalf(Either<OwnedReadHalf, tokio::io::ReadHalf<Box<dyn Duplex>>>)
 
 /// The sending half of a connection.
 #[derive(Debug)]
-pub struct WriteHalf(Either<OwnedWriteHalf, tokio::io::WriteHalf<Box<dyn Duplex>>>);
+pub struct WriteHalf(Either<OwnedWriteHalf, tokio::io::WriteHalf<Box<dyn Duplex>>>, Turns);
 
 trait Duplex: AsyncRead + AsyncWrite + fmt::Debug + Send + Sync + Unpin {}
 
@@ -44,23 +46,23 @@ enum Either<P, T> {
 
 impl Stream {
     pub(crate) fn plain(stream: TcpStream) -> Self {
-        Self { inner: Either::Plain(stream), is_encrypted: false, has_certificate: false, certificate_name: None }
+        Self::new(Either::Plain(stream))
     }
 
     /// Returns a connection to a socket in the file system.
     #[must_use]
     pub fn local(stream: UnixStream) -> Self {
-        Self::unencrypted(Box::new(stream))
+        Self::new(Either::Other(Box::new(stream)))
     }
 
     /// Returns a connection whose bytes another part of this process carries.
     #[must_use]
     pub fn tunnel(stream: DuplexStream) -> Self {
-        Self::unencrypted(Box::new(stream))
+        Self::new(Either::Other(Box::new(stream)))
     }
 
-    fn unencrypted(stream: Box<dyn Duplex>) -> Self {
-        Self { inner: Either::Other(stream), is_encrypted: false, has_certificate: false, certificate_name: None }
+    fn new(inner: Either<TcpStream, Box<dyn Duplex>>) -> Self {
+        Self { inner, turns: Turns::default(), is_encrypted: false, has_certificate: false, certificate_name: None }
     }
 
     pub(crate) fn accepted(stream: server::TlsStream<TcpStream>) -> Self {
@@ -69,16 +71,17 @@ impl Stream {
             .and_then(|certificate| Certificate::parse(certificate).ok())
             .map(|parsed| subject::text_of(parsed.0.subject()).into());
         let has_certificate = certificate.is_some();
-        Self { inner: Either::Other(Box::new(stream)), is_encrypted: true, has_certificate, certificate_name }
+        Self { is_encrypted: true, has_certificate, certificate_name, ..Self::new(Either::Other(Box::new(stream))) }
     }
 
     pub(crate) fn opened(stream: client::TlsStream<TcpStream>) -> Self {
-        Self {
-            inner: Either::Other(Box::new(stream)),
-            is_encrypted: true,
-            has_certificate: true,
-            certificate_name: None,
-        }
+        Self { is_encrypted: true, has_certificate: true, ..Self::new(Either::Other(Box::new(stream))) }
+    }
+
+    /// Interrupts large responses for the requests of other connections.
+    #[must_use]
+    pub fn taking_turns(self) -> Self {
+        Self { turns: Turns::LIMITED, ..self }
     }
 
     /// Returns whether the connection is encrypted.
@@ -105,11 +108,11 @@ impl Stream {
         match self.inner {
             Either::Plain(stream) => {
                 let (receiving, sending) = stream.into_split();
-                (ReadHalf(Either::Plain(receiving)), WriteHalf(Either::Plain(sending)))
+                (ReadHalf(Either::Plain(receiving)), WriteHalf(Either::Plain(sending), self.turns))
             }
             Either::Other(stream) => {
                 let (receiving, sending) = tokio::io::split(stream);
-                (ReadHalf(Either::Other(receiving)), WriteHalf(Either::Other(sending)))
+                (ReadHalf(Either::Other(receiving)), WriteHalf(Either::Other(sending), self.turns))
             }
         }
     }
@@ -125,13 +128,6 @@ impl<P: AsyncRead + Unpin, T: AsyncRead + Unpin> Either<P, T> {
 }
 
 impl<P: AsyncWrite + Unpin, T: AsyncWrite + Unpin> Either<P, T> {
-    fn write(&mut self, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        match self {
-            Self::Plain(stream) => Pin::new(stream).poll_write(context, bytes),
-            Self::Other(stream) => Pin::new(stream).poll_write(context, bytes),
-        }
-    }
-
     fn write_vectored(&mut self, context: &mut Context<'_>, slices: &[IoSlice<'_>]) -> Poll<io::Result<usize>> {
         match self {
             Self::Plain(stream) => Pin::new(stream).poll_write_vectored(context, slices),
@@ -169,10 +165,10 @@ macro_rules! reads {
 }
 
 macro_rules! writes {
-    ($Type:ty, $($field:tt)+) => {
+    ($Type:ty, $field:tt, $turns:tt) => {
         impl AsyncWrite for $Type {
-            fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-                self.$($field)+.write(context, bytes)
+            fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+                self.poll_write_vectored(context, &[IoSlice::new(bytes)])
             }
 
             fn poll_write_vectored(
@@ -180,7 +176,8 @@ macro_rules! writes {
                 context: &mut Context<'_>,
                 slices: &[IoSlice<'_>],
             ) -> Poll<io::Result<usize>> {
-                self.$($field)+.write_vectored(context, slices)
+                let this = &mut *self;
+                this.$turns.write(context, slices, |context, slices| this.$field.write_vectored(context, slices))
             }
 
             /// Both kinds take several pieces in one call.
@@ -189,17 +186,17 @@ macro_rules! writes {
             }
 
             fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-                self.$($field)+.flush(context)
+                self.$field.flush(context)
             }
 
             fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-                self.$($field)+.shutdown(context)
+                self.$field.shutdown(context)
             }
         }
     };
 }
 
 reads!(Stream, inner);
-writes!(Stream, inner);
+writes!(Stream, inner, turns);
 reads!(ReadHalf, 0);
-writes!(WriteHalf, 0);
+writes!(WriteHalf, 0, 1);

@@ -208,7 +208,7 @@ impl Entrance {
             // The cluster may have got its first user while the connection was silent.
             let expulsion = host.expect_login(&guest);
             let connection = Connection {
-                stream,
+                stream: stream.taking_turns(),
                 peer: Some(peer),
                 guest,
                 needs_certificate: acceptor.needs_client_certificate(),
