@@ -29,7 +29,7 @@ use std::sync::{Arc, Condvar, Mutex};
 use std::thread::{self, JoinHandle};
 
 use crate::disk::{Disk, DiskFile, DiskLock};
-use crate::error::{FileError, FileStep};
+use crate::error::FileError;
 use crate::files;
 use crate::locks::lock;
 use crate::poison::{Poison, PoisonHook, Poisoned};
@@ -40,6 +40,7 @@ mod journal;
 mod open_files;
 mod round;
 mod shared_sync;
+mod syncs;
 #[cfg(test)]
 mod tests;
 
@@ -48,6 +49,7 @@ use journal::Journal;
 pub use journal::{JournalOptions, PendingCopy};
 pub(crate) use open_files::{OpenFiles, SegmentFile};
 use shared_sync::SharedSync;
+use syncs::FilesystemSyncs;
 
 /// Maximum number of dirty files that are synced one by one; with more, the whole filesystem is synced once.
 ///
@@ -150,6 +152,7 @@ impl Flusher {
             woken: Condvar::new(),
             round: Mutex::new(()),
             syncing: Mutex::new(()),
+            filesystem: FilesystemSyncs::default(),
             opening: SharedSync::default(),
             journal: Journal::default(),
             counts: Mutex::default(),
@@ -202,7 +205,7 @@ impl Flusher {
     /// # Errors
     /// Final: the directory is poisoned.
     pub(crate) fn sync_files(&self, files: &[DirtyFile]) -> Result<(), Poisoned> {
-        self.shared.sync_alone(|| self.shared.sync_each(files))
+        self.shared.sync_files(files)
     }
 
     /// Makes the names in a folder durable. A failure poisons the data directory.
@@ -306,9 +309,10 @@ struct Shared {
     woken: Condvar,
     /// Held during a whole round.
     round: Mutex<()>,
-    /// Held while files are synced and until a failure has been recorded. The kernel reports a failed write-back only
+    /// Held while single files are synced and until a failure has been recorded. The kernel reports a failed write-back only
     /// once per open file, so a concurrent sync of the same file could return `Ok`.
     syncing: Mutex<()>,
+    filesystem: FilesystemSyncs,
     /// The syncs of logs that are being opened.
     opening: SharedSync,
     journal: Journal,
@@ -328,48 +332,5 @@ struct Queue {
 impl Queue {
     fn is_empty(&self) -> bool {
         self.logs.is_empty() && self.votes.is_empty()
-    }
-}
-
-impl Shared {
-    /// Runs a sync while no other sync runs. Its result is recorded before the next one begins.
-    fn sync_alone(&self, sync: impl FnOnce() -> Result<(), FileError>) -> Result<(), Poisoned> {
-        let _one_at_a_time = lock(&self.syncing);
-        self.poison.check()?;
-        sync().map_err(|error| self.poison.set(error))
-    }
-
-    fn sync(&self, dirty: &[DirtyFile]) -> Result<(), FileError> {
-        if dirty.len() > DIRTY_FILES_MAX && self.sync_filesystem()? {
-            return Ok(());
-        }
-        self.sync_each(dirty)
-    }
-
-    fn sync_each(&self, dirty: &[DirtyFile]) -> Result<(), FileError> {
-        for DirtyFile { path, file } in dirty {
-            file.sync_data().map_err(FileError::io(FileStep::Sync, path))?;
-            lock(&self.counts).file_syncs += 1;
-        }
-        Ok(())
-    }
-
-    /// Syncs the filesystem. Returns `false` if that is disabled or not supported, which is not an error.
-    fn sync_filesystem(&self) -> Result<bool, FileError> {
-        if !self.may_sync_filesystem.load(Ordering::Relaxed) {
-            return Ok(false);
-        }
-        match self.disk.sync_filesystem(&self.data_dir) {
-            Ok(()) => {
-                lock(&self.counts).filesystem_syncs += 1;
-                Ok(true)
-            }
-            Err(error) if error.kind() == io::ErrorKind::Unsupported => {
-                tracing::info!("syncfs does not report every error on this system; syncing file by file");
-                self.may_sync_filesystem.store(false, Ordering::Relaxed);
-                Ok(false)
-            }
-            Err(source) => Err(FileError::Io { step: FileStep::SyncFilesystem, file: self.data_dir.clone(), source }),
-        }
     }
 }

@@ -50,6 +50,10 @@ struct State {
     synced: u64,
     /// The number of writes at the last copy to the journal, until the file itself is synced.
     journaled: Option<u64>,
+    /// The end of the last allocation, and the number of the first sync of the filesystem that covers it.
+    allocated: (u64, u64),
+    /// The end of the last allocation before a sync of the file itself.
+    synced_space: u64,
     /// The number of the last use, and its value at the last call of [`SegmentFile::close_if_unused`].
     used: u64,
     used_before: u64,
@@ -135,7 +139,7 @@ impl Shared {
             }
         }
         if !dirty.is_empty() {
-            self.sync_alone(|| self.sync(&dirty))?;
+            self.sync(&dirty)?;
         }
         writes.into_iter().for_each(|(file, writes)| file.note_synced_through(writes));
         Ok(())
@@ -152,6 +156,17 @@ impl SegmentFile {
     pub(super) fn note_journaled(&self) {
         let mut state = lock(&self.state);
         state.journaled = Some(state.writes);
+    }
+
+    /// Notes that the space up to `end` has been allocated.
+    pub(crate) fn note_allocated(&self, end: u64) {
+        lock(&self.state).allocated = (end, self.files.flusher.filesystem.next());
+    }
+
+    /// Returns a position below which the allocation is durable.
+    pub(crate) fn durable_space(&self) -> u64 {
+        let State { allocated: (end, sync), synced_space, .. } = *lock(&self.state);
+        if self.files.flusher.filesystem.has_succeeded(sync) { end } else { synced_space }
     }
 
     /// Returns the descriptor, and opens the file if it has none. Writes must not go through the result, because they
@@ -237,12 +252,15 @@ impl DiskFile for SegmentFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        let (descriptor, writes) = {
+        let (descriptor, writes, (allocated, _)) = {
             let state = lock(&self.state);
-            (state.descriptor.clone(), state.writes)
+            (state.descriptor.clone(), state.writes, state.allocated)
         };
         // A file without a descriptor was synced before it was closed.
-        descriptor.map_or(Ok(()), |descriptor| descriptor.sync_data())?;
+        if let Some(descriptor) = descriptor {
+            descriptor.sync_data()?;
+            lock(&self.state).synced_space = allocated;
+        }
         self.note_synced_through(writes);
         Ok(())
     }

@@ -100,7 +100,7 @@ impl Shared {
             dirty.extend(copies.iter().map(|copy| copy.file.dirty()));
         }
         if !dirty.is_empty() {
-            self.sync_alone(|| if round.is_journaled { self.sync_each(&dirty) } else { self.sync(&dirty) })?;
+            if round.is_journaled { self.sync_files(&dirty) } else { self.sync(&dirty) }?;
         }
         for source in round.in_order() {
             source.write_metadata().map_err(|error| self.poison.set(error))?;

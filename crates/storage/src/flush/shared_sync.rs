@@ -80,9 +80,9 @@ impl Shared {
     fn sync_group(&self, needs: &Needs) {
         let sync = || {
             let is_large = needs.files.len() + needs.dirs.len() > DIRTY_FILES_MAX;
-            if is_large && self.sync_filesystem()? { Ok(()) } else { self.sync_one_by_one(needs) }
+            if is_large && self.sync_filesystem()? { Ok(()) } else { self.sync_alone(|| self.sync_one_by_one(needs)) }
         };
-        if catch_unwind(AssertUnwindSafe(|| self.sync_alone(sync))).is_err() {
+        if catch_unwind(AssertUnwindSafe(sync)).is_err() {
             self.poison.set("a sync panicked; see the log");
         }
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::*;
 use crate::disk::sim::{CrashMode, Fault, SimDisk};
+use crate::error::FileStep;
 
 const DIR: &str = "/data";
 /// Limits how long a broken test hangs before it fails.

@@ -96,6 +96,10 @@ impl Active {
     /// Adds the frames of an append, which take `bytes` with their padding, to the copy for the journal, or gives it up.
     pub(super) fn extend_copy(&mut self, frames: &[IoSlice<'_>], bytes: u64, is_wanted: bool) {
         let (is_whole, total) = (!self.is_dirty || !self.copy.is_empty(), self.copy.len() as u64 + bytes);
+        // The first round of a segment always syncs it, for its header. Another sync may have covered later space.
+        if is_wanted && self.synced_space > 0 && self.position + bytes > self.synced_space {
+            self.synced_space = self.synced_space.max(self.space.file.durable_space());
+        }
         // A start has to be able to write the copy even if the disk is full by then.
         let fits = total <= COPY_BYTES_MAX && self.position + bytes <= self.synced_space;
         let Some(total) = usize::try_from(total).ok().filter(|_| is_wanted && is_whole && fits) else {

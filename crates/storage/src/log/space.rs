@@ -154,6 +154,7 @@ impl Space {
     fn grow(&self, file: &dyn DiskFile, start: u64, end: u64) -> Result<(), FileError> {
         file.allocate(start..end).map_err(FileError::io(FileStep::Allocate, &self.path))?;
         self.allocated.store(end, Ordering::Release);
+        self.file.note_allocated(end);
         Ok(())
     }
 }

@@ -23,6 +23,9 @@ const ALLOCATE_BYTES_MIN: u64 = 256 << 10;
 /// A file grows only while this many times its new size is free, so that it takes no space that records need.
 const FREE_SPACE_FACTOR: u64 = 16;
 
+/// A block up to this size that reaches unwritten space is followed by zeros, so that the next blocks are synced faster.
+const SMALL_BLOCK_BYTES: usize = ZEROS.len() / 4;
+
 pub(super) struct JournalFile {
     path: PathBuf,
     file: Arc<dyn DiskFile>,
@@ -30,13 +33,23 @@ pub(super) struct JournalFile {
     allocated: u64,
     /// The position of the next block.
     end: u64,
+    /// The end of the space that has ever been written.
+    written: u64,
     previous: Table,
 }
 
 impl JournalFile {
     pub(super) fn create(disk: &dyn Disk, path: PathBuf, generation: u64) -> Result<Self, FileError> {
         let file = sealed_file::replace(disk, &path, &mut [IoSlice::new(&header(generation)); 2])?;
-        Ok(Self { path, file, generation, allocated: 0, end: FIRST_BLOCK as u64, previous: Table::default() })
+        Ok(Self {
+            path,
+            file,
+            generation,
+            allocated: 0,
+            written: 0,
+            end: FIRST_BLOCK as u64,
+            previous: Table::default(),
+        })
     }
 
     /// Returns where the file ends with a block of these copies.
@@ -68,12 +81,17 @@ impl JournalFile {
         let table = Table { position: self.end, rows: copies.iter().map(Row::of).collect() };
         let head = block::encode_head(self.generation, &table, &self.previous);
         let bytes = block::unpadded_bytes(copies, &self.previous);
+        let end = self.end_after(copies);
+        let ahead = if end > self.written && bytes <= SMALL_BLOCK_BYTES { self.allocated - end } else { 0 };
+        let zeros = usize::try_from(ahead).ok().and_then(|ahead| ZEROS.get(..ahead)).unwrap_or(&ZEROS);
         // The kernel would read a page that is written only in part.
         let padding = ZEROS.get(..bytes.next_multiple_of(BLOCK_ALIGN) - bytes).unwrap_or_default();
-        let parts =
-            [head.as_slice()].into_iter().chain(copies.iter().map(|copy| copy.bytes.as_slice())).chain([padding]);
+        let parts = [head.as_slice()]
+            .into_iter()
+            .chain(copies.iter().map(|copy| copy.bytes.as_slice()))
+            .chain([padding, zeros]);
         self.write_durably(self.end, &mut parts.map(IoSlice::new).collect::<Vec<_>>())?;
-        (self.end, self.previous) = (self.end + (bytes + padding.len()) as u64, table);
+        (self.end, self.written, self.previous) = (end, self.written.max(end + zeros.len() as u64), table);
         Ok(())
     }
 

@@ -84,7 +84,8 @@ impl Flusher {
     }
 
     fn sync_restored(&self, written: &[DirtyFile]) -> Result<(), FileError> {
-        self.shared.sync(written).inspect_err(|error| drop(self.shared.poison.set(error)))
+        let failed = FileError::io(FileStep::Sync, &self.shared.data_dir);
+        self.shared.sync(written).map_err(|poisoned| failed(std::io::Error::other(poisoned)))
     }
 }
 

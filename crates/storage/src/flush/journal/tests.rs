@@ -121,6 +121,29 @@ fn a_full_journal_leaves_the_syncs_to_the_rounds_until_a_file_is_emptied() {
 }
 
 #[test]
+fn new_space_needs_no_sync_of_its_own_after_another_one_has_covered_it() {
+    let of_files: fn(&Node) = |node| node.data.flusher().maintain_journal().unwrap();
+    let of_filesystem: fn(&Node) = |node| assert!(node.data.flusher().shared.sync_filesystem().unwrap());
+    for (sync, is_covered) in [(of_files, true), (of_files, false), (of_filesystem, true), (of_filesystem, false)] {
+        let node = Node::new(1 << 20);
+        node.round(&[30_000; 6]);
+        if is_covered {
+            node.data.background().run_pending();
+        }
+        sync(&node);
+        assert_eq!(node.round(&[10_000; 6]), if is_covered { [1, 0, 0] } else { [0, 0, 1] });
+        assert_eq!(lengths(&open(&node.crash(CrashMode::LosePending)).unwrap()), [Some(3); 6]);
+    }
+}
+
+#[test]
+fn a_round_does_not_wait_for_the_sync_that_empties_a_file() {
+    let node = Node::new(1 << 20);
+    let _emptying = node.data.flusher().shared.filesystem.running.lock();
+    assert_eq!(node.round(&[100, 100, 100, 100, 100, 40_000]), [1, 1, 0]);
+}
+
+#[test]
 fn a_segment_stays_open_until_it_is_synced_itself() {
     let node = Node::new(1 << 20);
     node.round(&[100; 6]);

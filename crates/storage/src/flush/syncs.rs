@@ -1,0 +1,82 @@
+//! Syncs single files or the whole filesystem, and poisons the data directory if that fails.
+//!
+//! The kernel reports a failed write-back once to the file, and once to the folder through which the filesystem is
+//! synced. So syncs of one kind take turns, but a round with a few files need not wait for a sync of the filesystem.
+
+use std::io;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use super::{DIRTY_FILES_MAX, DirtyFile, Shared};
+use crate::error::{FileError, FileStep};
+use crate::locks::lock;
+use crate::poison::Poisoned;
+
+/// Numbers the syncs of the filesystem, from 1 on.
+#[derive(Default)]
+pub(super) struct FilesystemSyncs {
+    /// Held during a sync, and until its failure has been recorded.
+    pub(super) running: Mutex<()>,
+    begun: AtomicU64,
+    succeeded: AtomicU64,
+}
+
+impl FilesystemSyncs {
+    /// Returns the number of the first sync that covers all changes so far.
+    pub(super) fn next(&self) -> u64 {
+        self.begun.load(Ordering::SeqCst) + 1
+    }
+
+    pub(super) fn has_succeeded(&self, number: u64) -> bool {
+        self.succeeded.load(Ordering::SeqCst) >= number
+    }
+}
+
+impl Shared {
+    /// Makes files durable in the faster way.
+    pub(super) fn sync(&self, dirty: &[DirtyFile]) -> Result<(), Poisoned> {
+        if dirty.len() > DIRTY_FILES_MAX && self.sync_filesystem()? { Ok(()) } else { self.sync_files(dirty) }
+    }
+
+    pub(super) fn sync_files(&self, dirty: &[DirtyFile]) -> Result<(), Poisoned> {
+        self.sync_alone(|| self.sync_each(dirty))
+    }
+
+    /// Runs syncs of single files while no other one runs. The result is recorded before the next one begins.
+    pub(super) fn sync_alone(&self, sync: impl FnOnce() -> Result<(), FileError>) -> Result<(), Poisoned> {
+        let _one_at_a_time = lock(&self.syncing);
+        self.poison.check()?;
+        sync().map_err(|error| self.poison.set(error))
+    }
+
+    pub(super) fn sync_each(&self, dirty: &[DirtyFile]) -> Result<(), FileError> {
+        for DirtyFile { path, file } in dirty {
+            file.sync_data().map_err(FileError::io(FileStep::Sync, path))?;
+            lock(&self.counts).file_syncs += 1;
+        }
+        Ok(())
+    }
+
+    /// Syncs the filesystem. Returns `false` if that is disabled or not supported, which is not an error.
+    pub(super) fn sync_filesystem(&self) -> Result<bool, Poisoned> {
+        if !self.may_sync_filesystem.load(Ordering::Relaxed) {
+            return Ok(false);
+        }
+        let _one_at_a_time = lock(&self.filesystem.running);
+        self.poison.check()?;
+        let number = self.filesystem.begun.fetch_add(1, Ordering::SeqCst) + 1;
+        match self.disk.sync_filesystem(&self.data_dir) {
+            Ok(()) => {
+                self.filesystem.succeeded.store(number, Ordering::SeqCst);
+                lock(&self.counts).filesystem_syncs += 1;
+                Ok(true)
+            }
+            Err(error) if error.kind() == io::ErrorKind::Unsupported => {
+                tracing::info!("syncfs does not report every error on this system; syncing file by file");
+                self.may_sync_filesystem.store(false, Ordering::Relaxed);
+                Ok(false)
+            }
+            Err(source) => Err(self.poison.set(FileError::io(FileStep::SyncFilesystem, &self.data_dir)(source))),
+        }
+    }
+}
