@@ -58,9 +58,9 @@ class Pair:
         """Run `highwater bench`."""
         return highwater_bench(self.binary, self.node, arguments)
 
-    def remote(self, topic: str) -> dict[str, int]:
-        """Return what the first partition of a topic has in the bucket."""
-        return dict(json.loads(self.command(f"topic describe {topic}"))["partitions"][0]["remote"])
+    def remote(self, topic: str, figure: str) -> int:
+        """Return a figure about the bucket, as the sum of all partitions of a topic."""
+        return sum(one["remote"][figure] for one in json.loads(self.command(f"topic describe {topic}"))["partitions"])
 
     def counters(self) -> Figures:
         """Return the CPU seconds of both servers, and the requests to the bucket by their kind."""

@@ -28,18 +28,14 @@ TAIL, ALONE = "end of the log, beside a replay", "no replay"
 START, LONG, SHORT = "start", "2 GiB of history", "a tenth of it"
 IDLE = f"{IDLE_PARTITIONS} idle partitions"
 
-COSTS = {"node_s": "node, CPU seconds per GiB", "minio_s": "MinIO, CPU seconds per GiB"}
+NODE_CPU, MINIO_CPU = {"node_s": "node, CPU seconds per GiB"}, {"minio_s": "MinIO, CPU seconds per GiB"}
 MEMORY = {"anonymous_mib": "node, MiB without mapped files"}
-WRITES = {"mb_per_s": "MB/s", "p99_ms": "p99 of acknowledgements, ms", **COSTS, **MEMORY}
-REQUESTS = {kind: f"{kind.upper()} requests per GiB" for kind in ("put", "get", "list")}
+WRITES = {"mb_per_s": "MB/s", "p99_ms": "p99 of acknowledgements, ms", **NODE_CPU, **MEMORY}
+BUCKET_COSTS = {**MINIO_CPU, **{kind: f"{kind.upper()} requests per GiB" for kind in ("put", "get", "list")}}
 TABLES = {
-    "full": (FULL, [ON, OFF], {**WRITES, "settled_mb_per_s": "MB/s until the uploads have caught up", **REQUESTS}),
+    "full": (FULL, [ON, OFF], {**WRITES, "settled_mb_per_s": "MB/s until the uploads have caught up"}),
     "fixed": (FIXED, [ON, OFF], WRITES),
-    "read": (
-        READ,
-        [FROM_BUCKET, DOWNLOAD, FROM_DISK],
-        {"mb_per_s": "MB/s", **COSTS, "get": "node, GET requests per GiB", **MEMORY},
-    ),
+    "read": (READ, [FROM_BUCKET, DOWNLOAD, FROM_DISK], {"mb_per_s": "MB/s", **NODE_CPU, **MINIO_CPU, **MEMORY}),
     "tail": (TAIL, [FROM_BUCKET, ALONE, FROM_DISK, DOWNLOAD], {"p50_ms": "p50, ms", "p99_ms": "p99, ms"}),
     "start": (START, [LONG, SHORT], {"ms": "ms until it serves", **MEMORY}),
 }
@@ -53,6 +49,9 @@ def blocks(results: Results) -> dict[str, str]:
     for name, (load, systems, figures) in TABLES.items():
         title = f"{load}, {cells.rounds([results.series(load, systems[0])])}"
         made[name] = cells.comparison(results, title, systems, [(label, load, it) for it, label in figures.items()])
+    uses = [results.series(FULL, ON), results.series(READ, FROM_BUCKET)]
+    rows = [[label, *(cells.cell(use, figure) for use in uses)] for figure, label in BUCKET_COSTS.items()]
+    made["costs"] = cells.table(["", "upload", "replay"], rows)
     made["idle"] = cells.table(
         [IDLE, "requests"], [["in 15 intervals", cells.cell(results.series(IDLE, ON), "requests")]]
     )
@@ -64,7 +63,7 @@ def produce(new_pair: NewPair, count: int, rate: int | None, *, is_tiered: bool)
     with new_pair() as servers:
 
         def backlog() -> int:
-            return servers.remote("t")["waiting_records"] if is_tiered else 0
+            return servers.remote("t", "waiting_records") if is_tiered else 0
 
         servers.command(f"topic create t --partitions 1 {TIERED if is_tiered else ''}")
         before, head_start = servers.counters(), 0 if rate else 3 * OBJECT
@@ -86,7 +85,7 @@ def fill(servers: Pair, count: int) -> None:
         f"topic create old --partitions 1 {TIERED} --config local.retention.bytes=0 --config segment.ms=1000"
     )
     servers.bench(f"produce --topic old --count {count}")
-    wait_until("the records have left the disk", lambda: servers.remote("old")["local_start"] == count)
+    wait_until("the records have left the disk", lambda: servers.remote("old", "local_start") == count)
 
 
 def replay(servers: Pair, source: str) -> float:
@@ -126,8 +125,8 @@ def idle(servers: Pair) -> Figures:
     """Count the requests for partitions whose records are uploaded."""
     servers.command(f"topic create idle --partitions {IDLE_PARTITIONS} {TIERED}")
     servers.bench("produce --topic idle --count 10000 --batch-bytes 4096")
-    wait_until("the records are uploaded", lambda: servers.remote("idle")["waiting_records"] == 0)
-    # The other partitions may be one round of the node behind.
+    wait_until("the records are uploaded", lambda: servers.remote("idle", "waiting_records") == 0)
+    # The manifests follow the records, at the latest in the next round of the node.
     time.sleep(7)
     before = servers.counters()
     time.sleep(15)
