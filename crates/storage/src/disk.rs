@@ -162,6 +162,14 @@ pub trait DiskFile: Debug + Send + Sync + 'static {
     /// Final, as for every sync.
     fn sync_data(&self) -> io::Result<()>;
 
+    /// Has the disk begin with the written bytes, so that the next sync takes less time. Makes nothing durable.
+    ///
+    /// # Errors
+    /// Final, as for every sync.
+    fn start_write_back(&self) -> io::Result<()> {
+        Ok(())
+    }
+
     /// Returns the length in bytes.
     ///
     /// # Errors

@@ -25,7 +25,7 @@ use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Condvar, Mutex};
+use std::sync::{Arc, Condvar, Mutex, Weak};
 use std::thread::{self, JoinHandle};
 
 use crate::disk::{Disk, DiskFile, DiskLock};
@@ -181,6 +181,11 @@ impl Flusher {
         }
     }
 
+    /// Notes that the next round has to sync this file itself. Call it at most once per round.
+    pub(crate) fn note_large_write(&self, file: &Arc<SegmentFile>) {
+        lock(&self.shared.queue).large.push(Arc::downgrade(file));
+    }
+
     /// Announces pending votes, which are taken before the logs and written after them.
     pub(crate) fn mark_votes_dirty(&self, votes: Arc<dyn Flushable>) {
         lock(&self.shared.queue).votes.push(votes);
@@ -326,6 +331,8 @@ struct Shared {
 struct Queue {
     logs: Vec<Arc<dyn Flushable>>,
     votes: Vec<Arc<dyn Flushable>>,
+    /// The files with too many pending bytes for the journal.
+    large: Vec<Weak<SegmentFile>>,
     is_stopping: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Read-only memory maps of files, and the return of free memory to the system. The only file of the product with
+//! Read-only memory maps of files, and the two calls of the C library that rustix lacks. The only file of the product with
 //! `unsafe` code.
 //!
 //! Owns: creating a map, and owned slices that keep it alive. Never: writes through a map, makes a file shorter, or
@@ -84,6 +84,21 @@ fn populate(map: &Mmap, range: &Range<usize>) -> bool {
 #[cfg(not(target_os = "linux"))]
 const fn populate(_map: &Mmap, _range: &Range<usize>) -> bool {
     false
+}
+
+/// Starts writing the dirty pages of a file. It does not wait for them, so the next sync still reports their errors.
+#[cfg(target_os = "linux")]
+pub(super) fn start_write_back(file: &File) -> io::Result<()> {
+    use std::ffi::{c_int, c_uint};
+    use std::os::fd::AsRawFd;
+
+    const SYNC_FILE_RANGE_WRITE: c_uint = 2;
+    unsafe extern "C" {
+        fn sync_file_range(descriptor: c_int, offset: i64, bytes: i64, flags: c_uint) -> c_int;
+    }
+    // SAFETY: sync_file_range(2) takes no pointer, and the borrow keeps the descriptor open.
+    let result = unsafe { sync_file_range(file.as_raw_fd(), 0, 0, SYNC_FILE_RANGE_WRITE) };
+    if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
 /// Returns the allocator's free memory to the system. The C library does that by itself only for memory at the end of a

@@ -264,6 +264,14 @@ impl DiskFile for OsFile {
         self.file.sync_data()
     }
 
+    #[cfg(target_os = "linux")]
+    fn start_write_back(&self) -> io::Result<()> {
+        // Some sandboxes and filesystems lack the call.
+        let lacks_it = [ErrorKind::Unsupported, ErrorKind::PermissionDenied, ErrorKind::InvalidInput];
+        map::start_write_back(&self.file)
+            .or_else(|error| if lacks_it.contains(&error.kind()) { Ok(()) } else { Err(error) })
+    }
+
     fn size(&self) -> io::Result<u64> {
         Ok(self.file.metadata()?.len())
     }
@@ -308,6 +316,15 @@ mod tests {
         fs::set_permissions(data.join("logs"), Permissions::from_mode(0o755)).unwrap();
         drop(open());
         assert_eq!(mode(&data.join("logs")), 0o750);
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn a_write_back_starts_for_a_file_and_reports_errors() {
+        let file = |file| OsFile { is_direct: false, file, residency: Arc::default() };
+        file(tempfile::tempfile().unwrap()).start_write_back().unwrap();
+        let error = file(File::open("/dev/null").unwrap()).start_write_back().unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::NotSeekable);
     }
 
     #[test]

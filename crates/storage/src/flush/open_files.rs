@@ -265,6 +265,11 @@ impl DiskFile for SegmentFile {
         Ok(())
     }
 
+    fn start_write_back(&self) -> io::Result<()> {
+        let descriptor = lock(&self.state).descriptor.clone();
+        descriptor.map_or(Ok(()), |descriptor| descriptor.start_write_back())
+    }
+
     fn size(&self) -> io::Result<u64> {
         self.open()?.size()
     }

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::thread;
 
 use super::gather::{self, Gather};
-use super::{DIRTY_FILES_MAX, Flushable, PendingCopy, Shared};
+use super::{DIRTY_FILES_MAX, DirtyFile, Flushable, PendingCopy, Shared};
+use crate::error::{FileError, FileStep};
 use crate::locks::lock;
 use crate::poison::Poisoned;
 
@@ -13,6 +14,7 @@ use crate::poison::Poisoned;
 pub(super) struct Round {
     votes: Vec<Arc<dyn Flushable>>,
     is_journaled: bool,
+    large_writes: usize,
     logs: Vec<Arc<dyn Flushable>>,
 }
 
@@ -43,11 +45,28 @@ impl Shared {
                     return;
                 }
             }
-            if let Some(pause) = gather.pause() {
-                #[expect(clippy::disallowed_methods, reason = "the condition variable would wake it at every append")]
-                thread::sleep(pause);
+            self.await_writes(&gather);
+            self.run_round(|round| {
+                gather.note(round.logs.iter().map(|log| Arc::as_ptr(log).addr()));
+                gather.note_large(round.large_writes, round.is_journaled);
+            });
+        }
+    }
+
+    /// Waits for more writes where that pays off, and has the disk begin with the large ones meanwhile.
+    fn await_writes(&self, gather: &Gather) {
+        let mut started = 0;
+        for pauses in 0.. {
+            let large = lock(&self.queue).large.get(started..).unwrap_or_default().to_vec();
+            let Some(pause) = gather.next_pause(pauses, large.len()) else { return };
+            started += large.len();
+            for DirtyFile { path, file } in large.iter().filter_map(|file| Some(file.upgrade()?.dirty())) {
+                if let Err(error) = file.start_write_back() {
+                    self.poison.set(FileError::io(FileStep::Sync, &path)(error));
+                }
             }
-            self.run_round(|round| gather.note(round.logs.iter().map(|log| Arc::as_ptr(log).addr())));
+            #[expect(clippy::disallowed_methods, reason = "the condition variable would wake it at every append")]
+            thread::sleep(pause);
         }
     }
 
@@ -55,7 +74,7 @@ impl Shared {
     pub(super) fn run_round(&self, see: impl FnOnce(&Round)) -> bool {
         let _one_at_a_time = lock(&self.round);
         let votes = std::mem::take(&mut lock(&self.queue).votes);
-        let mut round = Round { votes, logs: Vec::new(), is_journaled: false };
+        let mut round = Round { votes, logs: Vec::new(), is_journaled: false, large_writes: 0 };
         let outcome = match catch_unwind(AssertUnwindSafe(|| self.make_durable(&mut round))) {
             Ok(outcome) => outcome,
             Err(_panic) => Err(self.poison.set("the flush round panicked; see the log")),
@@ -90,6 +109,7 @@ impl Shared {
         // Take the logs after the votes: a log that was written before one of these votes was saved is in the queue by
         // now.
         round.logs = std::mem::take(&mut lock(&self.queue).logs);
+        round.large_writes = std::mem::take(&mut lock(&self.queue).large).len();
         let copies: Vec<PendingCopy> = round.logs.iter().filter_map(|source| source.take_pending(&mut dirty)).collect();
         self.poison.check()?;
         if round.in_order().next().is_some() {

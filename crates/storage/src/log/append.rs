@@ -20,7 +20,7 @@ use super::writer::{Active, Planned, Writer};
 use super::{Inner, Log};
 use crate::entry::{EntryKind, NewEntry};
 use crate::error::{FileError, FileStep};
-use crate::flush::OnDurable;
+use crate::flush::{COPY_BYTES_MAX, OnDurable};
 use crate::frame::{FRAME_ALIGN, FRAME_HEADER_BYTES, FrameHeader, PAYLOAD_BYTES_MAX};
 use crate::joined::Joined;
 use crate::locks::lock;
@@ -126,6 +126,10 @@ impl Inner {
             return Err(self.flusher.poison().set(error).into());
         }
         active.is_dirty = true;
+        let pending = writer.backlog.bytes;
+        if options.deferred_sync.is_none() && (pending..pending + bytes).contains(&COPY_BYTES_MAX) {
+            self.flusher.note_large_write(&active.space.file);
+        }
         let new_segment = header.map(|_| Arc::clone(&active.segment));
         advance(active, &writer.plan, entries, options.index_interval_bytes, bytes);
         active.segment.note_append(now);

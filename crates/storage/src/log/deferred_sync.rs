@@ -24,7 +24,8 @@ use crate::{FileError, OnDurable};
 const MARK_AHEAD_OFFSETS: u64 = 4_000_000;
 
 /// A sync begins after this many bytes, so that the disk works all the while and the rounds of other logs stay short.
-const SYNC_AFTER_BYTES: u64 = 4 << 20;
+/// The logs of a topic reach it together, and appends stall behind a sync of hundreds of megabytes.
+const SYNC_AFTER_BYTES: u64 = 512 << 10;
 
 /// With this many bytes whose sync has not begun, the disk does not keep up, and appends wait for it.
 const BACKLOG_BYTES_MAX: u64 = 32 << 20;
