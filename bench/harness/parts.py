@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
-from . import plan, systems
+from . import disk, plan, systems
 from .commands import RunError, log
 from .install import Installed
 from .loads import Generator, highwater_bench, highwater_command
@@ -89,6 +89,8 @@ class Parts:
     def _measure_logs(self, servers: Mapping[str, Server | RunError], loads: plan.LogLoads, deadline: float) -> None:
         cases: dict[str, dict[str, Measure]] = {load: {} for load in loads}
         for load, (verb, options, names) in loads.items():
+            if partitions := plan.DISK_LOADS.get(load):
+                cases[load][plan.DISK] = partial(disk.sync_records, self.data, partitions, self.generator.count)
             for name in names:
                 server, setting = plan.LOG_SYSTEMS[name]
                 if server in servers:

@@ -7,6 +7,7 @@ KAFKA_SYNCED = "Kafka, `flush.messages=1`"
 NATS = "NATS"
 NATS_SYNCED = "NATS, `sync_interval: always`"
 RABBITMQ = "RabbitMQ"
+DISK = "the disk alone"
 
 # For each system that speaks Kafka's protocol: its server, and the options that give its topics their setting.
 LOG_SYSTEMS = {
@@ -30,6 +31,8 @@ ONE_NODE: LogLoads = {
     "latency": ("produce", "-partitions 100 -clients 4 -rate 5000", _THREE),
     "consume": ("consume", "-partitions 16", DEFAULTS),
 }
+# The partitions of the loads whose records are synced in their segments, and not through the journal.
+DISK_LOADS = {"produce-1": 1, "produce-16": 16, "produce-100": 100}
 # These topics take longer to create than to measure, so they are kept for all rounds. They come after the other loads,
 # which then do not run beside thousands of idle partitions.
 MANY_PARTITIONS: LogLoads = {"produce-1000": ("produce", "-partitions 1000 -keep", _THREE)}

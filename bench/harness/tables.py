@@ -67,7 +67,7 @@ def page_blocks(results: Results) -> dict[str, str]:
     three = [HIGHWATER, KAFKA, RATIO, HIGHWATER_UNSYNCED]
     return {
         "setup": _setup(results),
-        "throughput": _table(results, "records/s", THROUGHPUT, [*three, KAFKA_SYNCED]),
+        "throughput": _table(results, "records/s", THROUGHPUT, [*three, KAFKA_SYNCED, plan.DISK]),
         "latency": _table(results, "ms", LATENCY, three),
         "three-nodes": _table(results, "records/s", REPLICATED, [HIGHWATER, KAFKA, RATIO]),
         "queues": _table(results, "messages/s", QUEUES, [HIGHWATER, NATS, NATS_SYNCED, RABBITMQ]),
