@@ -12,6 +12,7 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError, Weak};
 use std::thread::{self, JoinHandle};
 
 use crate::locks::lock;
+use crate::log::DueMarks;
 use crate::log_key::LogKey;
 
 /// Work that is due soon but must not delay the caller.
@@ -27,6 +28,7 @@ pub struct Background {
     shared: Arc<Shared>,
     thread: Mutex<Option<JoinHandle<()>>>,
     pub(crate) damaged_logs: Mutex<BTreeSet<LogKey>>,
+    pub(crate) due_marks: DueMarks,
 }
 
 #[derive(Default)]

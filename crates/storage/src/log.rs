@@ -61,6 +61,7 @@ use highwater_types::{EntryId, Offset, Timestamp};
 
 pub use append::{Appended, framed_bytes};
 pub use check::{CheckPlace, Checked, DamagedSegment, RepairState};
+pub(crate) use deferred_sync::DueMarks;
 pub use error::{AppendError, Corrupt, CorruptCause, LogError, NoSpace, OpenLogError, ReadError, ReserveError};
 pub use file_name::{FileName, SegmentNumber};
 pub(crate) use handle::LogWatch;

@@ -86,29 +86,45 @@ impl OffsetMarks {
         if mark.is_none() && self.get(key).is_none() {
             return Ok(());
         }
+        self.set_all(&[(key, mark)])
+    }
+
+    /// Replaces or removes the marks of several logs, durably. After an error, each has its old mark or its new one.
+    pub(crate) fn set_all(&self, marks: &[(LogKey, Option<OffsetMark>)]) -> Result<(), FileError> {
         let mut unwritten_cache = lock(&self.unwritten_cache);
-        if let (Some(cache), Some(_)) = (&*unwritten_cache, mark) {
+        if let Some(cache) = unwritten_cache.as_ref().filter(|_| marks.iter().any(|(_, mark)| mark.is_some())) {
             self.disk.create_dir_all(&self.dir).map_err(FileError::io(FileStep::CreateDir, &self.dir))?;
             sealed_file::write(&*self.disk, &self.dir.join(CACHE), FileKind::Mark, cache.as_bytes())?;
             *unwritten_cache = None;
         }
-        self.change_file(key, self.get(key), mark)?;
-        self.flusher.sync_dir(&self.dir)
+        let mut created = Vec::new();
+        let changed = marks.iter().try_for_each(|&(key, mark)| {
+            let old = self.get(key);
+            self.change_file(key, old, mark)?;
+            created.extend(mark.filter(|_| old.is_none()).map(|mark| self.path(key, mark)));
+            Ok(())
+        });
+        // Also after an error, because a later change only renames the files that exist by now.
+        if !marks.is_empty() {
+            self.flusher.sync_empty_files(&self.dir, &created)?;
+        }
+        changed
+    }
+
+    fn path(&self, key: LogKey, mark: OffsetMark) -> PathBuf {
+        match mark {
+            OffsetMark::Unsynced(below) => self.dir.join(format!("{key}.{below}.{UNSYNCED}")),
+            OffsetMark::Lost(below) => self.dir.join(format!("{key}.{below}.{LOST}")),
+        }
     }
 
     fn change_file(&self, key: LogKey, old: Option<OffsetMark>, new: Option<OffsetMark>) -> Result<(), FileError> {
-        let path = |mark| match mark {
-            OffsetMark::Unsynced(below) => self.dir.join(format!("{key}.{below}.{UNSYNCED}")),
-            OffsetMark::Lost(below) => self.dir.join(format!("{key}.{below}.{LOST}")),
-        };
+        let path = |mark| self.path(key, mark);
         match (old.map(path), new.map(path)) {
             (Some(old), Some(new)) if old != new => {
                 self.disk.rename(&old, &new).map_err(FileError::io(FileStep::Rename, &old))?;
             }
-            (None, Some(new)) => {
-                let created = self.disk.create(&new).and_then(|file| file.sync_data());
-                created.map_err(FileError::io(FileStep::Create, &new))?;
-            }
+            (None, Some(new)) => drop(self.disk.create(&new).map_err(FileError::io(FileStep::Create, &new))?),
             (Some(old), None) => drop(files::remove(&*self.disk, &old)?),
             _ => {}
         }

@@ -4,10 +4,11 @@
 //! synced. So syncs of one kind take turns, but a round with a few files need not wait for a sync of the filesystem.
 
 use std::io;
+use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::{DIRTY_FILES_MAX, DirtyFile, Shared};
+use super::{DIRTY_FILES_MAX, DirtyFile, Flusher, Shared};
 use crate::error::{FileError, FileStep};
 use crate::locks::lock;
 use crate::poison::Poisoned;
@@ -29,6 +30,21 @@ impl FilesystemSyncs {
 
     pub(super) fn has_succeeded(&self, number: u64) -> bool {
         self.succeeded.load(Ordering::SeqCst) >= number
+    }
+}
+
+impl Flusher {
+    /// Makes new files without contents durable, and all names in their folder. A failure poisons the data directory.
+    pub(crate) fn sync_empty_files(&self, dir: &Path, paths: &[PathBuf]) -> Result<(), FileError> {
+        let failed = |poisoned| FileError::io(FileStep::Sync, dir)(io::Error::other(poisoned));
+        if paths.len() > DIRTY_FILES_MAX && self.shared.sync_filesystem().map_err(failed)? {
+            return Ok(());
+        }
+        for path in paths {
+            let synced = self.shared.disk.open(path).and_then(|file| file.sync_data());
+            synced.map_err(FileError::io(FileStep::Sync, path)).inspect_err(|error| drop(self.poison().set(error)))?;
+        }
+        self.sync_dir(dir)
     }
 }
 

@@ -8,6 +8,7 @@
 //! - The manifest lists its segment. So a start after a kill finds it.
 //! - All earlier appends were released.
 
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use highwater_types::{Offset, Timestamp};
@@ -40,6 +41,10 @@ pub(super) struct Backlog {
     pub(super) records: u64,
 }
 
+/// The logs of a data directory whose marks have to be raised, each at most once.
+#[derive(Default)]
+pub(crate) struct DueMarks(Mutex<Vec<Weak<Inner>>>);
+
 impl Log {
     /// Has the next flush round sync everything that was appended.
     pub fn request_sync(&self) {
@@ -65,7 +70,10 @@ impl Inner {
         let is_plain = writer.plan.iter().all(|planned| planned.may_defer_sync);
         let deferred = self.options().deferred_sync.filter(|_| is_plain);
         let room = writer.marked_below.map_or(0, |below| below.records_since(writer.next_offset));
-        writer.is_mark_due |= deferred.is_some() && room < MARK_AHEAD_OFFSETS / 2 && self.may_mark();
+        if !writer.is_mark_due && deferred.is_some() && room < MARK_AHEAD_OFFSETS / 2 && self.may_mark() {
+            writer.is_mark_due = true;
+            lock(&self.background.due_marks.0).push(self.me.clone());
+        }
 
         let must_wait = room == 0
             || writer.is_manifest_due
@@ -85,18 +93,35 @@ impl Inner {
         (callback, (!writer.is_announced).then_some(delay_max))
     }
 
-    /// Sets the mark well ahead of the log's end. Blocks.
-    pub(super) fn raise_mark(&self) -> Result<(), FileError> {
-        let _one_at_a_time = lock(&self.marking);
-        let below = {
-            let writer = lock(&self.writer);
-            let ahead = Some(writer.next_offset.saturating_add(MARK_AHEAD_OFFSETS));
-            ahead.max(writer.marked_below).filter(|_| !writer.is_closed)
-        };
-        let raised = below.map_or(Ok(()), |below| self.set_mark(Some(OffsetMark::Unsynced(below))));
-        let mut writer = lock(&self.writer);
-        writer.is_mark_due = false;
-        raised.map(|()| writer.marked_below = below)
+    /// Sets the marks of all logs that need it well ahead of their ends. Blocks.
+    ///
+    /// They share one sync, because a request for many partitions waits for the disk until the last one has its mark.
+    pub(super) fn raise_due_marks(&self) -> Result<(), FileError> {
+        let due = std::mem::take(&mut *lock(&self.background.due_marks.0));
+        let logs: Vec<Arc<Self>> = due.iter().filter_map(Weak::upgrade).collect();
+        // No other thread ever holds more than one of these locks.
+        let _one_at_a_time: Vec<_> = logs.iter().map(|log| lock(&log.marking)).collect();
+        let ends: Vec<Option<Offset>> = logs.iter().map(|log| log.next_mark()).collect();
+        let changes: Vec<_> = logs
+            .iter()
+            .zip(&ends)
+            .filter_map(|(log, end)| Some((log.key, Some(OffsetMark::Unsynced((*end)?)))))
+            .collect();
+        let raised = self.marks.get().map_or(Ok(()), |marks| marks.offsets.set_all(&changes));
+        for (log, below) in logs.iter().zip(ends) {
+            let mut writer = lock(&log.writer);
+            writer.is_mark_due = false;
+            if raised.is_ok() {
+                writer.marked_below = below;
+            }
+        }
+        raised
+    }
+
+    fn next_mark(&self) -> Option<Offset> {
+        let writer = lock(&self.writer);
+        let ahead = Some(writer.next_offset.saturating_add(MARK_AHEAD_OFFSETS));
+        ahead.max(writer.marked_below).filter(|_| !writer.is_closed)
     }
 
     /// Removes the mark of a log that is idle, or no longer defers its syncs. Blocks.

@@ -286,7 +286,7 @@ impl Inner {
                 lock(&self.writer).unindexed.retain(|waiting| !Arc::ptr_eq(waiting, &segment));
                 true
             }
-            Some(Job::RaiseMark) => self.is_fine_ahead(self.raise_mark()),
+            Some(Job::RaiseMark) => self.is_fine_ahead(self.raise_due_marks()),
             Some(Job::Discard) => {
                 self.discard_stale_tails();
                 true

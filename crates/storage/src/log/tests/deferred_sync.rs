@@ -129,3 +129,57 @@ fn a_failed_sync_counts_as_a_power_loss_until_the_recovery_ends() {
     machine.log.end_recovery().unwrap();
     assert_eq!(Machine::start(&disk.reboot()).log.lost_below(), None);
 }
+
+/// Returns the logs of a topic whose first batches are synced, and whose marks are due.
+fn topic(data: &DataDir, partitions: u32) -> Vec<Log> {
+    let deferred_sync = Some(DeferredSync { records_max: u64::MAX, delay_max: Duration::from_secs(1) });
+    let options = LogOptions { deferred_sync, ..LogOptions::default() };
+    let open = |number| data.open_log(LogKey::new([7; 16], number), options.clone()).unwrap().0;
+    let logs: Vec<Log> = (0..partitions).map(open).collect();
+    assert!(!logs.iter().any(defers));
+    data.flusher().run_round();
+    logs
+}
+
+/// Appends a batch, and returns whether its sync is deferred.
+fn defers(log: &Log) -> bool {
+    let index = log.state().last.map_or(0, |last| last.index.get() + 1);
+    let appended = log.append(&[entry(1, index, EntryKind::Data, batch([(0, vec![1])]))], NOW, None);
+    appended.is_ok_and(|appended| appended.sync_within.is_some())
+}
+
+#[test]
+fn the_marks_of_many_logs_share_one_sync() {
+    let Machine { data, .. } = Machine::start(&SimDisk::new(1));
+    let logs = topic(&data, 50);
+    let before = data.flusher().counts().filesystem_syncs;
+    data.background().run_pending();
+    assert_eq!(data.flusher().counts().filesystem_syncs - before, 1);
+    assert!(logs.iter().all(defers));
+}
+
+#[test]
+fn no_log_defers_a_sync_before_the_shared_sync_has_made_its_mark_durable() {
+    for partitions in [2, 6] {
+        with_every_crash(2, |mode, seed, nth| {
+            let disk = SimDisk::new(seed);
+            let Machine { data, .. } = Machine::start(&disk);
+            let logs = topic(&data, partitions);
+            disk.crash_at(nth, mode);
+            data.background().run_pending();
+            let deferring: Vec<LogKey> = logs.iter().filter(|log| defers(log)).map(Log::key).collect();
+            let was_cut = disk.is_crashed();
+            assert!(was_cut || deferring.len() == logs.len());
+            disk.crash(mode);
+            let Machine { data, .. } = Machine::start(&disk.reboot());
+            for key in deferring {
+                let (log, _) = data.open_log(key, LogOptions::default()).unwrap();
+                assert!(
+                    log.lost_below().unwrap_or(log.state().log_end).get() >= 2,
+                    "{mode:?}, seed {seed}, call {nth}"
+                );
+            }
+            was_cut
+        });
+    }
+}
