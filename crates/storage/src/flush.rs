@@ -9,8 +9,8 @@
 //! ```
 //!
 //! Rounds run back to back while there is work. Writes that arrive during a round form the batch of the next one, so
-//! batches grow with the load. A round waits briefly for more writes only while many logs are written at the same time
-//! ([`gather`]); with a few logs, no write ever waits for a timer.
+//! batches grow with the load. While many logs are written at the same time ([`gather`]), a round waits until the
+//! writers have run out of appends ([`hold`]); with a few logs, it never waits.
 //!
 //! Never: knows the format of a log, retries a failed sync, or runs two rounds at once.
 //!
@@ -36,6 +36,7 @@ use crate::poison::{Poison, PoisonHook, Poisoned};
 use crate::reserve::Reserve;
 
 mod gather;
+mod hold;
 mod journal;
 mod open_files;
 mod round;
@@ -44,6 +45,8 @@ mod syncs;
 #[cfg(test)]
 mod tests;
 
+pub use hold::Hold;
+use hold::Holding;
 pub(crate) use journal::COPY_BYTES_MAX;
 use journal::Journal;
 pub use journal::{JournalOptions, PendingCopy};
@@ -150,6 +153,7 @@ impl Flusher {
             poison,
             queue: Mutex::new(Queue::default()),
             woken: Condvar::new(),
+            holding: Holding::default(),
             round: Mutex::new(()),
             syncing: Mutex::new(()),
             filesystem: FilesystemSyncs::default(),
@@ -173,7 +177,9 @@ impl Flusher {
     pub fn mark_dirty(&self, log: Arc<dyn Flushable>) {
         let mut queue = lock(&self.shared.queue);
         // The thread waits only for an empty queue, and each notification is a system call.
-        let may_wait = queue.is_empty();
+        // The end of a hold wakes it, or its timeout does.
+        let may_wait =
+            queue.is_empty() && !(queue.waits_briefly && self.shared.holding.is_held.load(Ordering::Relaxed));
         queue.logs.push(log);
         drop(queue);
         if may_wait {
@@ -183,7 +189,12 @@ impl Flusher {
 
     /// Notes that the next round has to sync this file itself. Call it at most once per round.
     pub(crate) fn note_large_write(&self, file: &Arc<SegmentFile>) {
-        lock(&self.shared.queue).large.push(Arc::downgrade(file));
+        let mut queue = lock(&self.shared.queue);
+        queue.large.push(Arc::downgrade(file));
+        // The thread has to begin the write-back even while the round is held.
+        if std::mem::take(&mut queue.waits_briefly) && !queue.is_empty() {
+            self.shared.woken.notify_one();
+        }
     }
 
     /// Announces pending votes, which are taken before the logs and written after them.
@@ -312,6 +323,7 @@ struct Shared {
     poison: Arc<Poison>,
     queue: Mutex<Queue>,
     woken: Condvar,
+    holding: Holding,
     /// Held during a whole round.
     round: Mutex<()>,
     /// Held while single files are synced and until a failure has been recorded. The kernel reports a failed write-back only
@@ -333,6 +345,10 @@ struct Queue {
     votes: Vec<Arc<dyn Flushable>>,
     /// The files with too many pending bytes for the journal.
     large: Vec<Weak<SegmentFile>>,
+    /// Set if a [`Hold`] has ended since the last round began.
+    is_complete: bool,
+    /// Set while the thread waits for work with a timeout.
+    waits_briefly: bool,
     is_stopping: bool,
 }
 

@@ -38,7 +38,8 @@ pub use disk::give_back_free_memory;
 pub use entry::{Boundary, Entry, EntryKind, MembershipEntry, NewEntry};
 pub use error::{Damage, FileError, FileStep, REPLACE_THE_NODE};
 pub use flush::{
-    DIRTY_FILES_MAX, DirtyFile, FlushCounts, Flushable, Flusher, JournalOptions, OnDurable, PendingCopy, SyncFilesystem,
+    DIRTY_FILES_MAX, DirtyFile, FlushCounts, Flushable, Flusher, Hold, JournalOptions, OnDurable, PendingCopy,
+    SyncFilesystem,
 };
 pub use identity::{Identity, SetIdentityError};
 pub use joined::{JOINED_ENTRIES_MAX, Joined};

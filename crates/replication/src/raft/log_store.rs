@@ -32,6 +32,7 @@ use openraft::{EntryPayload, OptionalSend};
 use tokio::sync::oneshot;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
+use super::flush_hold::hold_for_other_appends;
 use super::power_loss::VotersLoss;
 use super::sync_timer::SyncTimer;
 use super::term_ends::TermEnds;
@@ -146,6 +147,7 @@ impl LogStore {
     /// Appends entries with one write, and returns the offset of their first record.
     pub(super) fn write(&self, entries: &[NewEntry], on_durable: OnDurable) -> io::Result<Offset> {
         let now = self.clock.now();
+        hold_for_other_appends(&self.log);
         let appended = self.log.append(entries, now, Some(on_durable)).map_err(io::Error::other)?;
         self.unapplied.appended(entries, appended.base_offset);
         if let Some(delay) = appended.sync_within {

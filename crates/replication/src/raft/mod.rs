@@ -15,7 +15,7 @@
 //! | `replica`, `proposal`, `proposal_guard`, `in_flight` | what the rest of the node uses: propose an entry, and learn its outcome |
 //! | `read_barrier`, `follower_reads`, `leadership_transfer`, `membership`, `admission`, `status`, `supervisor` | further operations on a replica |
 //! | `inbox`, `driver`, `steady`, `view` | the task of a replica, which runs the core only when it is needed |
-//! | `log_store`, `sync_timer`, `term_ends`, `unapplied`, `state_machine`, `checkpoint`, `codec`, `fields` | openraft's storage on ours |
+//! | `log_store`, `flush_hold`, `sync_timer`, `term_ends`, `unapplied`, `state_machine`, `checkpoint`, `codec`, `fields` | openraft's storage on ours |
 //! | `joined`, `state_transfer` | entries that compaction has joined, and the state that includes them |
 //! | `network`, `wire`, `catch_up` | requests to the other replicas |
 //! | `raft_groups`, `raft_group`, `incoming_snapshot` | the answers to their requests |
@@ -34,6 +34,7 @@ mod damage;
 mod driver;
 mod election_timer;
 mod fields;
+mod flush_hold;
 mod follower_reads;
 mod in_flight;
 mod inbox;

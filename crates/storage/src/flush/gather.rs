@@ -1,29 +1,27 @@
-//! Decides when a flush round waits for more writes.
+//! Decides whether writers may [hold](super::hold) a flush round back, and for how long.
 //!
 //! Many logs with small, frequent writes cause many small rounds, and each costs a sync and the wake-up of the waiting
 //! writers. A short pause lets one round do the work of several. With one or a few logs a pause saves nothing and only
 //! adds latency.
 //!
 //! Writing a request with large batches for many logs takes milliseconds. A round that begins in the middle of it lets
-//! nobody be answered, so the pauses go on while further logs get large writes.
+//! nobody be answered, so it may be held for longer.
 //!
 //! Owns: the decision and the data behind it. Never: sleeps, or knows what a log is.
 
 use std::collections::HashSet;
 use std::time::Duration;
 
-/// Length of the pause before a round.
-///
-/// Measured with `groups_bench DIR 100 8 1`, three nodes on two cores and 100 partitions written one record at a time:
-/// 4,300 to 5,700 acknowledgements per second without a pause, 6,300 with 0.5 ms, and no more with 1, 2 or 4 ms.
-const PAUSE: Duration = Duration::from_micros(500);
+/// The interval at which a round that is held looks for large writes.
+pub(super) const PAUSE: Duration = Duration::from_micros(500);
 /// The most pauses before one round.
 const PAUSES_MAX: u32 = 20;
 /// Number of distinct logs in recent rounds from which a pause pays off.
 const LOGS_MIN: usize = 8;
 /// Number of rounds after which the set of recent logs is cleared.
 const ROUNDS: u32 = 16;
-/// After this time without work, rounds no longer wait.
+/// After this time without work, rounds no longer wait. It is also the longest time before the thread notices a round
+/// that is held.
 pub(super) const IDLE_AFTER: Duration = Duration::from_millis(5);
 
 /// The logs that were part of recent rounds.
@@ -32,8 +30,8 @@ pub(super) struct Gather {
     seen: HashSet<usize>,
     rounds: u32,
     is_busy: bool,
-    /// Set if the last round with large writes had them in many logs.
-    has_many_large: bool,
+    /// The number of rounds for which further large writes to many logs are expected.
+    expects_large: u32,
 }
 
 impl Gather {
@@ -55,20 +53,21 @@ impl Gather {
     /// Records how many logs of a round had large writes. If it used the journal, most had small ones, which a longer
     /// wait would make too large for it.
     pub(super) const fn note_large(&mut self, logs: usize, is_journaled: bool) {
-        if logs > 0 {
-            self.has_many_large = logs >= LOGS_MIN && !is_journaled;
-        }
+        self.expects_large = match logs {
+            0 => self.expects_large.saturating_sub(1),
+            LOGS_MIN.. if !is_journaled => ROUNDS,
+            _ => 0,
+        };
     }
 
     /// Resets the state after a time without work. Such times are usual between large requests.
     pub(super) fn reset(&mut self) {
-        *self = Self { has_many_large: self.has_many_large, ..Self::default() };
+        *self = Self { expects_large: self.expects_large, ..Self::default() };
     }
 
-    /// Returns how much longer the next round waits, after this many pauses and with this many new large writes.
-    pub(super) fn next_pause(&self, pauses: u32, large_writes: usize) -> Option<Duration> {
-        let is_mid_request = self.has_many_large && large_writes > 0 && pauses < PAUSES_MAX;
-        (is_mid_request || (self.is_busy && pauses == 0)).then_some(PAUSE)
+    /// Returns for how many pauses the next round may be held back.
+    pub(super) fn pauses_max(&self) -> u32 {
+        if self.expects_large > 0 { PAUSES_MAX } else { u32::from(self.is_busy) }
     }
 }
 
@@ -79,17 +78,22 @@ mod tests {
     #[test]
     fn a_round_waits_for_the_rest_of_a_large_request_to_many_logs() {
         let mut gather = Gather::default();
-        let pauses = |gather: &Gather, large: &[usize]| {
-            (0..).zip(large).map_while(|(pauses, large)| gather.next_pause(pauses, *large)).count()
-        };
         gather.note_large(100, false);
         gather.note_large(0, true);
         gather.reset();
-        assert_eq!([&[0][..], &[1, 9, 9, 0, 9], &[9; 99]].map(|large| pauses(&gather, large)), [0, 3, 20]);
+        assert_eq!(gather.pauses_max(), PAUSES_MAX);
         for (logs, is_journaled) in [(1, false), (100, true)] {
             gather.note_large(logs, is_journaled);
-            assert_eq!(pauses(&gather, &[1, 1]), 0);
+            assert_eq!(gather.pauses_max(), 0);
         }
+    }
+
+    #[test]
+    fn small_rounds_stop_waiting_for_large_requests_that_have_ended() {
+        let mut gather = Gather::default();
+        gather.note_large(100, false);
+        (0..ROUNDS).for_each(|_| gather.note_large(0, false));
+        assert_eq!(gather.pauses_max(), 0);
     }
 
     #[test]
@@ -97,7 +101,7 @@ mod tests {
         let mut gather = Gather::default();
         for _ in 0..10 * ROUNDS {
             gather.note([1].into_iter());
-            assert_eq!(gather.next_pause(0, 0), None);
+            assert_eq!(gather.pauses_max(), 0);
         }
     }
 
@@ -105,17 +109,17 @@ mod tests {
     fn many_busy_logs_wait_until_they_are_few_or_calm() {
         let mut gather = Gather::default();
         for log in 0..LOGS_MIN {
-            assert_eq!(gather.next_pause(0, 0), None);
+            assert_eq!(gather.pauses_max(), 0);
             gather.note([log].into_iter());
         }
-        assert_eq!(gather.next_pause(0, 0), Some(PAUSE));
+        assert_eq!(gather.pauses_max(), 1);
         for _ in 0..2 * ROUNDS {
             gather.note([1, 2].into_iter());
         }
-        assert_eq!(gather.next_pause(0, 0), None, "only a few are left");
+        assert_eq!(gather.pauses_max(), 0, "only a few are left");
         gather.note(0..LOGS_MIN);
-        assert_eq!(gather.next_pause(0, 0), Some(PAUSE));
+        assert_eq!(gather.pauses_max(), 1);
         gather.reset();
-        assert_eq!(gather.next_pause(0, 0), None);
+        assert_eq!(gather.pauses_max(), 0);
     }
 }

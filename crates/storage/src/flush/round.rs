@@ -2,7 +2,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::thread;
+use std::sync::atomic::Ordering;
 
 use super::gather::{self, Gather};
 use super::{DIRTY_FILES_MAX, DirtyFile, Flushable, PendingCopy, Shared};
@@ -32,10 +32,13 @@ impl Shared {
             {
                 let mut queue = lock(&self.queue);
                 if queue.is_empty() && !queue.is_stopping {
+                    queue.waits_briefly = true;
                     let waited = self.woken.wait_timeout(queue, gather::IDLE_AFTER);
                     queue = waited.unwrap_or_else(std::sync::PoisonError::into_inner).0;
+                    queue.waits_briefly = false;
                     if queue.is_empty() {
                         gather.reset();
+                        self.holding.is_wanted.store(gather.pauses_max() > 0, Ordering::Relaxed);
                     }
                 }
                 while queue.is_empty() && !queue.is_stopping {
@@ -49,24 +52,27 @@ impl Shared {
             self.run_round(|round| {
                 gather.note(round.logs.iter().map(|log| Arc::as_ptr(log).addr()));
                 gather.note_large(round.large_writes, round.is_journaled);
+                self.holding.is_wanted.store(gather.pauses_max() > 0, Ordering::Relaxed);
             });
         }
     }
 
-    /// Waits for more writes where that pays off, and has the disk begin with the large ones meanwhile.
+    /// Waits while the round is held, and has the disk begin with the large writes meanwhile.
     fn await_writes(&self, gather: &Gather) {
         let mut started = 0;
-        for pauses in 0.. {
+        for _ in 0..gather.pauses_max() {
             let large = lock(&self.queue).large.get(started..).unwrap_or_default().to_vec();
-            let Some(pause) = gather.next_pause(pauses, large.len()) else { return };
             started += large.len();
             for DirtyFile { path, file } in large.iter().filter_map(|file| Some(file.upgrade()?.dirty())) {
                 if let Err(error) = file.start_write_back() {
                     self.poison.set(FileError::io(FileStep::Sync, &path)(error));
                 }
             }
-            #[expect(clippy::disallowed_methods, reason = "the condition variable would wake it at every append")]
-            thread::sleep(pause);
+            let queue = lock(&self.queue);
+            if queue.is_complete || !self.holding.is_held.load(Ordering::Relaxed) {
+                return;
+            }
+            drop(self.woken.wait_timeout(queue, gather::PAUSE));
         }
     }
 
@@ -108,8 +114,11 @@ impl Shared {
         }
         // Take the logs after the votes: a log that was written before one of these votes was saved is in the queue by
         // now.
-        round.logs = std::mem::take(&mut lock(&self.queue).logs);
-        round.large_writes = std::mem::take(&mut lock(&self.queue).large).len();
+        let mut queue = lock(&self.queue);
+        round.logs = std::mem::take(&mut queue.logs);
+        round.large_writes = std::mem::take(&mut queue.large).len();
+        queue.is_complete = false;
+        drop(queue);
         let copies: Vec<PendingCopy> = round.logs.iter().filter_map(|source| source.take_pending(&mut dirty)).collect();
         self.poison.check()?;
         if round.in_order().next().is_some() {

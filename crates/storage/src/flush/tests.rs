@@ -355,3 +355,38 @@ fn appends_from_many_threads_are_all_released_and_share_rounds() {
     assert!(outcomes.iter().all(Result::is_ok));
     assert_eq!(size_after_crash(&disk, "d"), u64::from(PER_THREAD));
 }
+
+#[test]
+fn a_round_can_be_held_only_while_many_logs_are_busy_and_never_for_good() {
+    let (disk, flusher, events) = set_up(1);
+    let sources = ["a", "b", "c", "d", "e", "f", "g", "h"].map(|name| Source::new(&disk, name, &events));
+    let flusher = Arc::new(flusher);
+    assert!(flusher.hold().is_none());
+    sources.iter().for_each(|source| source.append(&flusher, source.name));
+    // The callback runs before the thread can become idle again.
+    let ((sender, holds), same) = (mpsc::channel(), Arc::clone(&flusher));
+    sources[0].append_then(&flusher, Box::new(move |_| sender.send([same.hold(), same.hold()]).unwrap()));
+    flusher.start_thread().unwrap();
+    let [Some(_never_ended), None] = holds.recv_timeout(TIMEOUT).unwrap() else { panic!("there is not one hold") };
+
+    for source in &sources {
+        let (sender, outcome) = mpsc::channel();
+        source.append_then(&flusher, Box::new(move |outcome| sender.send(outcome).unwrap()));
+        outcome.recv_timeout(TIMEOUT).unwrap().unwrap();
+    }
+}
+
+#[test]
+fn a_hold_gains_only_by_further_logs() {
+    let (disk, flusher, events) = set_up(1);
+    let [a, b] = ["a", "b"].map(|name| Source::new(&disk, name, &events));
+    flusher.shared.holding.is_wanted.store(true, Ordering::Relaxed);
+    let mut hold = flusher.hold().unwrap();
+    let gains = [&a, &b, &a].map(|source| {
+        source.append(&flusher, source.name);
+        hold.has_gained()
+    });
+    assert_eq!(gains, [true, true, false]);
+    drop(hold);
+    assert!(flusher.hold().is_some());
+}

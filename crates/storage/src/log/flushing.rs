@@ -7,17 +7,25 @@ use std::collections::BTreeMap;
 use std::io::IoSlice;
 use std::sync::Arc;
 
-use super::Inner;
 use super::error::LogError;
 use super::file_name::MANIFEST;
 use super::manifest::{Manifest, SegmentFacts, Tail};
 use super::writer::{Active, Flushed, NumberedManifest, Taken, Writer};
+use super::{Inner, Log};
 use crate::error::FileError;
-use crate::flush::{COPY_BYTES_MAX, DirtyFile, Flushable, OnDurable, PendingCopy};
+use crate::flush::{COPY_BYTES_MAX, DirtyFile, Flushable, Hold, OnDurable, PendingCopy};
 use crate::locks::lock;
 use crate::log_key::LogKey;
 use crate::planted::{Bug, is_planted};
 use crate::poison::Poisoned;
+
+impl Log {
+    /// Holds the next flush round of all logs back, if that pays off and nobody else does. Call it before an append.
+    #[must_use]
+    pub fn hold_round(&self) -> Option<Hold> {
+        self.inner.flusher.hold()
+    }
+}
 
 impl Flushable for Inner {
     fn take_pending(&self, dirty: &mut Vec<DirtyFile>) -> Option<PendingCopy> {
