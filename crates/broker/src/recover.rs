@@ -32,7 +32,7 @@ use highwater_metadata::{MetadataImage, Topic};
 use highwater_storage::disk::Disk;
 use highwater_storage::{DataDir, DataDirOptions, Identity, LogKey, OpenError};
 use highwater_tier::{Manifest, Tier};
-use highwater_types::{OffsetRange, PartitionId, Term, Timestamp, TopicId, TopicPartition};
+use highwater_types::{OffsetRange, Term, Timestamp};
 
 pub use self::error::RecoverError;
 pub(crate) use self::metadata::skip_producer_ids;
@@ -41,6 +41,7 @@ pub(crate) use self::rebuild::gaps;
 pub use self::survey::Survey;
 use crate::controller::METADATA_LOG;
 use crate::node::GroupName;
+use crate::partition::partition_of;
 use crate::raft::offline;
 
 type Result<T> = std::result::Result<T, RecoverError>;
@@ -168,8 +169,4 @@ impl<'a> Group<'a> {
             Some(_) => "consumer groups may return to earlier offsets or lose them, and transactions may be aborted",
         }
     }
-}
-
-fn partition_of(key: LogKey) -> TopicPartition {
-    TopicPartition { topic: TopicId::from_bytes(key.group()), partition: PartitionId::new(key.number()) }
 }

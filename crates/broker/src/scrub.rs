@@ -16,12 +16,13 @@ use std::time::Duration;
 
 use highwater_storage::log::{Corrupt, RepairState};
 use highwater_storage::{DataDir, LogKey, ScrubProgress};
-use highwater_types::{FeatureLevel, NodeId, PartitionId, Timestamp, TopicId, TopicPartition};
+use highwater_types::{FeatureLevel, NodeId, Timestamp};
 use tokio::sync::watch::Sender;
 
 use crate::clock::Clock;
 use crate::cluster_description::ClusterDescription;
 use crate::controller::METADATA_LOG;
+use crate::partition::partition_of;
 use crate::peer::Peers;
 use crate::raft::Replica;
 use crate::router::{Open, Router};
@@ -67,8 +68,7 @@ pub(crate) struct Logs {
 
 impl Logs {
     fn opened(&self, key: LogKey) -> Option<Open> {
-        let topic = TopicId::from_bytes(key.group());
-        self.router.opened(TopicPartition { topic, partition: PartitionId::new(key.number()) })
+        self.router.opened(partition_of(key))
     }
 
     fn replica(&self, key: LogKey) -> Option<Replica> {

@@ -113,6 +113,8 @@ struct Inner {
     marks: OnceLock<Arc<Marks>>,
     /// Held while the mark for deferred syncs changes. Taken before the writer's lock.
     marking: Mutex<()>,
+    /// Held while the checkpoint is replaced. Taken before all other locks.
+    checkpointing: Mutex<()>,
     me: Weak<Inner>,
 }
 

@@ -9,7 +9,7 @@ use highwater_storage::JournalOptions;
 use highwater_types::{FeatureLevel, Timestamp};
 
 use super::metadata::Metadata;
-use super::partition_lifecycle::maintain_metadata;
+use super::partition_lifecycle::{maintain_metadata, share_checkpoints};
 use super::supervise::NodeFailure;
 use super::{Node, address_book, compaction, contact, disk_watch, journal, membership};
 use crate::clock::Clock;
@@ -54,6 +54,9 @@ impl Node {
         let options = JournalOptions::new(clock.unique_id().as_u64_pair().1);
         let journal = journal::run(Arc::clone(&self.data), images.clone(), options, maintenance_pause);
         failures.spawn_vital(tasks, "journal", tasks.token().clone().run_until_cancelled_owned(journal).map(drop));
+        let flusher = Arc::clone(self.data.flusher());
+        let shared = share_checkpoints(self.router.clone(), self.network.clone(), flusher, maintenance_pause);
+        failures.spawn_vital(tasks, "checkpoints", tasks.token().clone().run_until_cancelled_owned(shared).map(drop));
         let (replica, log, stop) = (replica.clone(), log.clone(), tasks.requested());
         let metadata = maintain_metadata(replica, log, clock.clone(), failures.clone(), maintenance_pause, stop);
         failures.spawn_vital(tasks, "metadata", metadata);

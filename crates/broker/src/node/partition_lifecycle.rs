@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_metadata::{MetadataImage, TopicSettings};
-use highwater_storage::{Log, RetentionPolicy};
+use highwater_storage::{Flusher, Log, RetentionPolicy};
 use highwater_types::{NodeId, Offset, TopicId};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Interval, MissedTickBehavior, interval};
@@ -22,7 +22,8 @@ use super::supervise::{Failures, NodeFailure};
 use crate::clock::Clock;
 use crate::coordinator::Coordinator;
 use crate::partition::Partition;
-use crate::raft::{Replica, ReplicaError, ReplicaFailure};
+use crate::raft::{PeerNetwork, Replica, ReplicaError, ReplicaFailure};
+use crate::router::Router;
 
 /// The size above which the metadata's log is purged, in bytes. The image replaces the purged entries.
 const METADATA_BYTES_MAX: u64 = 32 << 20;
@@ -197,6 +198,17 @@ async fn bootstrap_late(
             Ok(()) => return,
             failed => failures.upkeep.note(name, failed),
         }
+    }
+}
+
+/// Writes the checkpoints of all partitions together while many are busy. Never returns.
+pub(super) async fn share_checkpoints(router: Router, network: PeerNetwork, flusher: Arc<Flusher>, pause: Duration) {
+    let mut ticks = ticks(pause);
+    loop {
+        ticks.tick().await;
+        let ahead = router.open_partitions_where(|_, partition| partition.replica().is_ahead_of_checkpoint());
+        let ahead = ahead.into_iter().map(|(_, partition)| partition.replica().clone()).collect();
+        network.share_checkpoints(ahead, Arc::clone(&flusher)).await;
     }
 }
 

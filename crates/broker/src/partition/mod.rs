@@ -51,7 +51,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use highwater_storage::{Log, LogKey, VoteFile};
-use highwater_types::{NodeId, TopicPartition};
+use highwater_types::{NodeId, PartitionId, TopicId, TopicPartition};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -244,7 +244,8 @@ impl Partition {
     /// # Errors
     /// When the log or the checkpoint could not be written.
     pub async fn maintain(&self) -> Result<(), ReplicaError> {
-        self.replica.maintain().await
+        if self.replica.awaits_shared_checkpoint() { self.replica.maintain_log() } else { self.replica.maintain() }
+            .await
     }
 
     /// Stops the partition: refuses new batches, waits for those in flight, writes a last checkpoint and closes the
@@ -273,6 +274,11 @@ fn spawn_watched(ended: &CancellationToken, task: impl Future<Output = ()> + Sen
 /// Returns the key of a partition's log.
 pub(crate) fn log_key(id: TopicPartition) -> LogKey {
     LogKey::new(id.topic.to_bytes(), id.partition.get())
+}
+
+/// Returns the partition whose log has this key.
+pub(crate) fn partition_of(key: LogKey) -> TopicPartition {
+    TopicPartition { topic: TopicId::from_bytes(key.group()), partition: PartitionId::new(key.number()) }
 }
 
 #[cfg(test)]

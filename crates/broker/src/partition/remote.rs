@@ -11,10 +11,11 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use highwater_storage::log::first_record;
 use highwater_tier::{Catalog, Folder, Stored, TierError};
-use highwater_types::{Offset, OffsetRange, PartitionId, Timestamp, TopicId, TopicPartition};
+use highwater_types::{Offset, OffsetRange, Timestamp};
 use tokio::task::coop::unconstrained;
 use tokio::time::{sleep, timeout};
 
+use super::partition_of;
 use super::{PartitionHandle, ReadError, Reader};
 use crate::decisions::SharedImage;
 
@@ -98,9 +99,7 @@ impl Reader {
     }
 
     pub(super) fn folder(&self) -> Result<Folder, TierError> {
-        let key = self.log.key();
-        let id = TopicPartition { topic: TopicId::from_bytes(key.group()), partition: PartitionId::new(key.number()) };
-        Ok(self.cold.tier.as_ref().ok_or(TierError::NoBucket)?.folder(id))
+        Ok(self.cold.tier.as_ref().ok_or(TierError::NoBucket)?.folder(partition_of(self.log.key())))
     }
 
     /// Reads batches from the bucket. The future is on the heap, so that other reads do not pay for its size.
@@ -147,6 +146,9 @@ impl Reader {
         times: &RangeInclusive<Timestamp>,
         range: OffsetRange,
     ) -> Result<Option<(Offset, Timestamp)>, ReadError> {
+        if range.is_empty() {
+            return Ok(None);
+        }
         let (mut catalog, mut from) = (Catalog::clone(&self.catalog()), range.start);
         // A search for recent records must not depend on the bucket.
         catalog.spans.retain(|span| span.start < range.end);

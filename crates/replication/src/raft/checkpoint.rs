@@ -5,10 +5,11 @@
 //! silently.
 
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use highwater_storage::{FileError, Log, LogError, REPLACE_THE_NODE, ReadError};
+use bytes::Bytes;
+use highwater_storage::{FileError, Flusher, Log, LogError, REPLACE_THE_NODE, ReadError};
 use highwater_types::EntryId;
 
 use super::codec::{self, Checkpoint, DecodeError};
@@ -192,32 +193,67 @@ impl CheckpointWriter {
         is_flushed(&self.log, applied)
     }
 
-    /// Returns a future that writes the checkpoint, and resolves when this one or a newer one is durable.
-    pub(crate) fn write(
-        &mut self,
-        checkpoint: &Checkpoint,
-    ) -> impl Future<Output = Result<(), CheckpointError>> + Send + 'static + use<> {
-        let (number, bytes) = (self.next, codec::encode_checkpoint(checkpoint));
+    /// Encodes a checkpoint, which is newer than all that were prepared before.
+    pub(crate) fn prepare(&mut self, checkpoint: &Checkpoint) -> Prepared {
         self.next += 1;
-        let (log, written, busy) = (self.log.clone(), Arc::clone(&self.written), Arc::clone(&self.busy));
-        let (applied, seen, saved) = (checkpoint.applied, checkpoint.seen, self.saved.clone());
-        let must_wait = !checkpoint.reset_log;
-        async move {
-            let _busy = busy;
-            if must_wait {
-                wait_until_flushed(&log, applied).await?;
-            }
-            let write = move || {
-                let mut written = lock(&written);
-                if *written < number {
-                    log.write_checkpoint(&bytes)?;
-                    *written = number;
-                    *lock(&saved.0) = seen;
-                }
-                Ok(())
-            };
-            blocking(write).await.map_err(|_| CheckpointError::Interrupted)?
+        Prepared {
+            log: self.log.clone(),
+            number: self.next - 1,
+            bytes: codec::encode_checkpoint(checkpoint),
+            applied: checkpoint.applied,
+            seen: checkpoint.seen,
+            resets_log: checkpoint.reset_log,
+            written: Arc::clone(&self.written),
+            saved: self.saved.clone(),
+            _busy: Arc::clone(&self.busy),
         }
+    }
+}
+
+/// A checkpoint that is not written yet.
+pub(crate) struct Prepared {
+    log: Log,
+    number: u64,
+    bytes: Bytes,
+    pub(super) applied: Option<EntryId>,
+    seen: Option<EntryId>,
+    resets_log: bool,
+    written: Arc<Mutex<u64>>,
+    saved: Saved,
+    _busy: Arc<()>,
+}
+
+impl Prepared {
+    /// Resolves when this checkpoint or a newer one is durable.
+    pub(crate) async fn write(self) -> Result<(), CheckpointError> {
+        if !self.resets_log {
+            wait_until_flushed(&self.log, self.applied).await?;
+        }
+        let write = move || {
+            if let Some(written) = self.lock_if_newest() {
+                self.log.write_checkpoint(&self.bytes)?;
+                self.note_durable(written);
+            }
+            Ok(())
+        };
+        blocking(write).await.map_err(|_| CheckpointError::Interrupted)?
+    }
+
+    /// Writes the checkpoints of different logs with shared syncs. Blocks.
+    pub(super) fn write_together(all: &[Self], flusher: &Flusher) -> Result<(), FileError> {
+        let due: Vec<_> = all.iter().filter_map(|one| Some((one, one.lock_if_newest()?))).collect();
+        flusher.write_checkpoints(&due.iter().map(|(one, _)| (&one.log, &*one.bytes)).collect::<Vec<_>>())?;
+        due.into_iter().for_each(|(one, written)| one.note_durable(written));
+        Ok(())
+    }
+
+    fn lock_if_newest(&self) -> Option<MutexGuard<'_, u64>> {
+        Some(lock(&self.written)).filter(|written| **written < self.number)
+    }
+
+    fn note_durable(&self, mut written: MutexGuard<'_, u64>) {
+        *written = self.number;
+        *lock(&self.saved.0) = self.seen;
     }
 }
 

@@ -6,6 +6,7 @@ mod client;
 mod probe;
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use highwater_storage::LogKey;
 use highwater_types::FeatureLevel;
@@ -26,6 +27,8 @@ pub struct PeerNetwork {
     catch_up: CatchUp,
     disk_gate: DiskGate,
     voting: Voting,
+    /// Set while the partitions leave their regular checkpoints to [`PeerNetwork::share_checkpoints`].
+    pub(super) shares_checkpoints: Arc<AtomicBool>,
 }
 
 impl PeerNetwork {
@@ -41,7 +44,14 @@ impl PeerNetwork {
     #[must_use]
     pub fn alone() -> Self {
         let (disk_gate, voting) = (DiskGate::without_floor(), Voting::default());
-        Self { peers: None, groups: RaftGroups::default(), catch_up: CatchUp::unlimited(), disk_gate, voting }
+        Self {
+            peers: None,
+            groups: RaftGroups::default(),
+            catch_up: CatchUp::unlimited(),
+            disk_gate,
+            voting,
+            shares_checkpoints: Arc::default(),
+        }
     }
 
     /// Accepts records only while the disk has room: from producers, and from the leaders that the replicas here

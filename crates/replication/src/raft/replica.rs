@@ -11,6 +11,7 @@ mod error;
 mod guards;
 mod maintenance;
 mod open;
+mod shared_checkpoints;
 
 use std::sync::Arc;
 

@@ -31,7 +31,7 @@ use tokio::sync::watch;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
 pub(crate) use self::lent::LentMachine;
-use super::checkpoint::{self, CheckpointError, CheckpointWriter, Saved};
+use super::checkpoint::{self, CheckpointError, CheckpointWriter, Prepared, Saved};
 use super::codec::{self, Checkpoint, SnapshotData};
 use super::joined::EXPANDED_ENTRY_BYTES;
 use super::log_store::Installed;
@@ -137,12 +137,21 @@ impl StateMachine {
 
     /// Returns a future that writes a checkpoint of the applied state, and resolves when it is durable.
     pub(crate) fn checkpoint(&mut self) -> impl Future<Output = Result<(), CheckpointError>> + Send + 'static + use<> {
+        self.note_checkpoint(self.at.applied);
+        self.prepare_checkpoint().write()
+    }
+
+    /// Returns a checkpoint of the applied state. Until [`Self::note_checkpoint`], the machine still has news.
+    pub(super) fn prepare_checkpoint(&mut self) -> Prepared {
         self.bytes_since = 0;
-        self.checkpointed = self.at.applied;
         self.at.state = self.state.encode();
-        let written = self.writer.write(&self.at);
+        let prepared = self.writer.prepare(&self.at);
         self.at.state = Bytes::new();
-        written
+        prepared
+    }
+
+    pub(super) fn note_checkpoint(&mut self, applied: Option<EntryId>) {
+        self.checkpointed = self.checkpointed.max(applied);
     }
 
     /// Returns whether anything was applied since the last checkpoint began.

@@ -24,6 +24,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 
 use self::file::JournalFile;
+use super::syncs::UNHURRIED_FILES_MAX;
 use super::{DIRTY_FILES_MAX, Flusher, SegmentFile, Shared};
 use crate::background::{Background, BackgroundTask};
 use crate::error::FileError;
@@ -39,8 +40,7 @@ const JOURNAL: &str = "journal.";
 pub(crate) const COPY_BYTES_MAX: u64 = 32 << 10;
 /// A sync of one file costs about as much as this many files add to a sync of the filesystem.
 const FILES_PER_SYNC: usize = 8;
-/// Up to this number, maintenance syncs the segments one by one, so that rounds get the disk in between.
-const UNHURRIED_FILES_MAX: usize = 256;
+
 /// A file is removed after this many maintenances, because its unused part may hold records that were deleted since.
 const FILE_AGE_MAX: u64 = 12;
 

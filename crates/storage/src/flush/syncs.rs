@@ -13,6 +13,9 @@ use crate::error::{FileError, FileStep};
 use crate::locks::lock;
 use crate::poison::Poisoned;
 
+/// Up to this number, maintenance syncs files one by one, so that rounds get the disk in between.
+pub(super) const UNHURRIED_FILES_MAX: usize = 256;
+
 /// Numbers the syncs of the filesystem, from 1 on.
 #[derive(Default)]
 pub(super) struct FilesystemSyncs {
@@ -34,6 +37,22 @@ impl FilesystemSyncs {
 }
 
 impl Flusher {
+    /// Returns whether the regular syncs of this many logs are better done by syncing the filesystem.
+    #[must_use]
+    pub fn shares_maintenance_of(&self, logs: usize) -> bool {
+        logs > UNHURRIED_FILES_MAX && self.shared.may_sync_filesystem.load(Ordering::Relaxed)
+    }
+
+    /// Syncs the filesystem for a caller that has no other way.
+    pub(crate) fn sync_whole_filesystem(&self) -> Result<(), FileError> {
+        let cause = match self.shared.sync_filesystem() {
+            Ok(true) => return Ok(()),
+            Ok(false) => io::ErrorKind::Unsupported.into(),
+            Err(poisoned) => io::Error::other(poisoned),
+        };
+        Err(FileError::io(FileStep::SyncFilesystem, &self.shared.data_dir)(cause))
+    }
+
     /// Makes new files without contents durable, and all names in their folder. A failure poisons the data directory.
     pub(crate) fn sync_empty_files(&self, dir: &Path, paths: &[PathBuf]) -> Result<(), FileError> {
         let failed = |poisoned| FileError::io(FileStep::Sync, dir)(io::Error::other(poisoned));

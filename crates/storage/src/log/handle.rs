@@ -84,6 +84,7 @@ impl Log {
             first_age_check: OnceLock::new(),
             marks: OnceLock::new(),
             marking: Mutex::new(()),
+            checkpointing: Mutex::new(()),
             me: me.clone(),
         });
         inner.publish(&lock(&inner.writer));
@@ -185,6 +186,8 @@ impl Log {
         if std::mem::replace(&mut lock(&inner.writer).is_closed, true) {
             return Ok(());
         }
+        // The folder may be deleted next, so a checkpoint that is being written has to end first.
+        drop(lock(&inner.checkpointing));
         // The next open could not tell old frames from a torn tail.
         inner.seal_recycled(&mut lock(&inner.writer));
         inner.remove_spares();

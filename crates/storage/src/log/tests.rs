@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+mod checkpoints;
 mod damage;
 mod deferred_sync;
 mod full_disk;

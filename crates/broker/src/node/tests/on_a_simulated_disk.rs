@@ -132,3 +132,40 @@ fn a_partition_that_found_no_room_is_opened_once_there_is_some() {
         node.shutdown().await.unwrap();
     });
 }
+
+#[test]
+fn many_busy_partitions_share_their_checkpoints_until_they_are_few() {
+    let disk = SimDisk::new(3);
+    let partitions = |node: &Node| node.router().open_partitions().into_iter().map(|(_, partition)| partition);
+    runtime().block_on(async {
+        let options = NodeOptions { maintenance_pause: Duration::from_secs(3600), ..sim_options(&disk) };
+        let node = Node::start(options).await.unwrap();
+        create(&node, topic("orders", 300)).await;
+        let ahead = || {
+            let replicas = partitions(&node).map(|partition| partition.replica().clone());
+            replicas.filter(Replica::is_ahead_of_checkpoint).collect::<Vec<_>>()
+        };
+        // The second write is the last shared one, for the partitions that have relied on it.
+        for (busy, is_awaited, left) in [(300, false, 0), (5, true, 0), (5, false, 5)] {
+            for partition in partitions(&node).take(busy) {
+                let permit = ByteBudget::new(1).acquire(1).await.unwrap();
+                partition.append(batch(b"x"), Acks::Quorum, permit).await.unwrap().await.unwrap();
+            }
+            let has_applied = async {
+                while ahead().len() < busy {
+                    tokio::task::yield_now().await;
+                }
+            };
+            tokio::time::timeout(Duration::from_secs(60), has_applied).await.unwrap();
+            assert!(ahead().iter().all(|replica| replica.awaits_shared_checkpoint() == is_awaited));
+            node.network.share_checkpoints(ahead(), Arc::clone(node.data.flusher())).await;
+            assert_eq!(ahead().len(), left);
+        }
+        disk.crash(CrashMode::LosePending);
+    });
+    runtime().block_on(async {
+        let node = Node::start(sim_options(&disk.reboot())).await.unwrap();
+        assert_eq!(partitions(&node).map(|partition| partition.watermarks().log_end.get()).sum::<u64>(), 310);
+        assert_eq!(read(&node, "orders", 0).await, ["x"; 3]);
+    });
+}
