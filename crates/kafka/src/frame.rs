@@ -39,7 +39,7 @@ const CONTROL_COST: usize = 4;
 const CONTROL_BYTES: usize = 64 << 20;
 /// The size of an API key, a version and a correlation id: no request is shorter.
 const FRAME_BYTES_MIN: usize = 8;
-/// The initial buffer size beyond that of the last request; the buffer grows as bytes arrive.
+/// The initial buffer size beyond that of recent requests; the buffer grows as bytes arrive.
 const FIRST_BYTES: usize = 128 << 10;
 /// An idle connection is closed after this time (Kafka's `connections.max.idle.ms`).
 pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
@@ -115,14 +115,14 @@ pub(super) struct Frames {
     bytes_min: usize,
     /// The largest request at the moment.
     bytes_max: usize,
-    /// The size of the last request. The next one is likely as large, and a buffer that grows is copied.
-    last_bytes: usize,
+    /// About the size of the largest recent request. The next one may be as large, and a buffer that grows is copied.
+    recent_bytes: usize,
 }
 
 impl Frames {
     pub(super) fn new(stream: ReadHalf, budgets: Budgets) -> Self {
         let stream = BufReader::with_capacity(READ_AHEAD_BYTES, stream);
-        Self { stream, budgets, bytes_min: FRAME_BYTES_MIN, bytes_max: REQUEST_BYTES_MAX, last_bytes: 0 }
+        Self { stream, budgets, bytes_min: FRAME_BYTES_MIN, bytes_max: REQUEST_BYTES_MAX, recent_bytes: 0 }
     }
 
     /// Limits the size of the next requests: before a login, nobody needs much. `is_bare` says that the next frame is a
@@ -169,8 +169,8 @@ impl Frames {
             true => self.budgets.produce.acquire(length).await?,
             false => self.budgets.control.acquire(length * CONTROL_COST).await?,
         };
-        let mut buffer = BytesMut::with_capacity(length.min(FIRST_BYTES + self.last_bytes));
-        self.last_bytes = length;
+        let mut buffer = BytesMut::with_capacity(length.min(FIRST_BYTES + self.recent_bytes));
+        self.recent_bytes = length.max(self.recent_bytes - self.recent_bytes / 16);
         buffer.put_slice(&[k0, k1]);
         self.gather(&mut buffer, length).await?;
         Ok(Frame { bytes: buffer.freeze(), omitted: Vec::new(), permit })

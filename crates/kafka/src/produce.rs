@@ -87,9 +87,10 @@ fn unanswered(queued: &ByTopic<Queued>) -> Outcome {
 async fn answer(queued: ByTopic<Queued>, timeout: Duration, form: Form) -> Outcome {
     let mut deadline = Box::pin(sleep(timeout));
     let mut decided = Vec::with_capacity(queued.len());
-    for (topic, partitions) in queued {
+    // The last batch is usually decided last. Waiting in the order of the request would wake this task for each batch.
+    for (topic, partitions) in queued.into_iter().rev() {
         let mut results = Vec::with_capacity(partitions.len());
-        for Queued { partition, log_start, batch } in partitions {
+        for Queued { partition, log_start, batch } in partitions.into_iter().rev() {
             let result = match batch {
                 Ok(pending) => tokio::select! {
                     biased;
@@ -100,8 +101,10 @@ async fn answer(queued: ByTopic<Queued>, timeout: Duration, form: Form) -> Outco
             };
             results.push(Partition { index: partition, log_start, result });
         }
+        results.reverse();
         decided.push((topic, results));
     }
+    decided.reverse();
     form.envelope.seal(write(form.writer, form.version, form.throttle_ms, decided))
 }
 
