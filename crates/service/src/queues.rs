@@ -25,4 +25,5 @@ mod work;
 
 pub(crate) use self::outcomes::mismatched;
 pub(crate) use self::partitions::CALLS_MAX;
+pub(crate) use self::receive::Pollers;
 pub use self::settings::default_queue_settings;

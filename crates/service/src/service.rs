@@ -31,6 +31,7 @@ use tokio::sync::watch;
 use crate::answers::{Answers, Requests};
 use crate::front::Resources;
 use crate::login::Login;
+use crate::queues::Pollers;
 use crate::session::{Identity, Origin, RequestHead, SessionState};
 use crate::traces::{RemoteSpan, Tracer, Traces};
 use crate::webhooks::WebhookCaller;
@@ -87,6 +88,7 @@ pub(crate) struct Shared {
     /// The members of consumer groups that streams of this node serve.
     pub(crate) member_claims: groups::MemberClaims,
     pub(crate) patterns: groups::Patterns,
+    pub(crate) pollers: Pollers,
     pub(crate) partition_chooser: produce::PartitionChooser,
     traces: Traces,
     pub(crate) logins: login::Logins,
@@ -132,6 +134,7 @@ impl Shared {
             leaders: forward::KnownLeaders::default(),
             member_claims: groups::MemberClaims::default(),
             patterns: groups::Patterns::default(),
+            pollers: Pollers::default(),
             partition_chooser: produce::PartitionChooser::default(),
             logins: login::Logins::new(options.login),
             usage: quotas::Usage::default(),

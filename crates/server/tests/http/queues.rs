@@ -92,3 +92,20 @@ async fn a_worker_in_rust_leaves_a_result() {
         job = http.get(&job) => assert_eq!(job.is(200), json!({"state": "done", "result": [7]})),
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_poll_that_does_not_wait_finds_a_message_in_any_of_many_partitions() {
+    let fixture = Fixture::new().await;
+    let http = fixture.http();
+    http.post("/v1/topics", json!({"name": "wide", "partitions": 50})).await.is(201);
+    let poll = async || {
+        let answer = http.post("/v1/queues/wide/g/receive", json!({"max": 10, "wait": "0s"})).await;
+        each(&answer.is(200)["messages"], "partition")
+    };
+    assert_eq!(poll().await, json!([]));
+    for partition in 0..50 {
+        http.post("/v1/topics/wide/batch", json!({"messages": [{"value": 1, "partition": partition}]})).await.is(201);
+        assert_eq!(poll().await, json!([partition]));
+    }
+    assert_eq!(http.get("/v1/queues/wide/g").await.is(200)["workers"], 1);
+}

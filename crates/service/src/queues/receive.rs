@@ -1,6 +1,9 @@
 //! Receives and settles messages with single requests, for clients without streams.
 
-use std::collections::{BTreeMap, VecDeque};
+mod pollers;
+mod sources;
+
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use highwater_groups::queue::GroupId;
@@ -8,9 +11,11 @@ use highwater_proto::{methods, v1};
 use highwater_types::queue::RECEIVE_WAIT_MS_MAX;
 use highwater_types::{PartitionId, TopicName};
 use tokio::sync::mpsc;
-use tokio::time::timeout_at;
+use tokio::time::{Instant, timeout_at};
 
-use super::delivery::{Delivery, Event, Grant, Request};
+pub(crate) use self::pollers::Pollers;
+use self::sources::Sources;
+use super::delivery::{Delivery, Event, Grant};
 use super::limits::ANSWER_BYTES;
 use super::outcomes::{by_partition, refused, unless_led_elsewhere};
 use super::partitions::LedPartition;
@@ -22,6 +27,9 @@ use crate::error::{ApiError, Result};
 const MESSAGES_MAX: u32 = 1_000;
 /// The maximum number of waiting events from deliveries.
 const EVENTS_MAX: usize = 16;
+/// The number of partitions with which a request begins.
+const FIRST_PARTITIONS: usize = 8;
+
 /// The wait for further partitions once the request has messages: they may be searching for their leader.
 const OTHERS_TIMEOUT: Duration = Duration::from_millis(20);
 /// The wait for the partition whose turn it is, before others are asked.
@@ -41,8 +49,11 @@ impl Service {
         (delivery.is_pinned, delivery.is_polling) = (request.partition.is_some(), true);
         let max = request.messages_max.clamp(1, MESSAGES_MAX);
         let wait = Duration::from_millis(u64::from(request.wait_ms_max).min(RECEIVE_WAIT_MS_MAX));
+        let asks_all = partitions.len() <= FIRST_PARTITIONS
+            || self.pollers.must_ask_all(delivery.id.topic, &delivery.group, request.worker, self.clock.instant());
+        let at_first = if asks_all { usize::MAX } else { FIRST_PARTITIONS };
         let messages = tokio::select! {
-            messages = gather(&delivery, partitions, max, wait) => messages?,
+            messages = gather(&delivery, partitions, at_first, max, wait) => messages?,
             () = self.shutdown.requested() => return Err(ApiError::shutting_down()),
         };
         delivery.trace(&messages);
@@ -78,17 +89,14 @@ impl Service {
     }
 }
 
-/// Waits for the first report of a random partition, and returns the partitions that have reported, that one first.
+/// Waits for the first report of the chosen partition, and returns the partitions that have reported, that one first.
 /// Otherwise the partition that reports fastest would fill every answer while it has a backlog, and the others would starve.
 async fn first_reports(
-    delivery: &Delivery,
-    deliveries: &BTreeMap<PartitionId, mpsc::Sender<Request>>,
+    chosen: PartitionId,
+    deadline: Instant,
     events: &mut mpsc::Receiver<(PartitionId, Event)>,
 ) -> Result<VecDeque<PartitionId>> {
-    let (clock, mut available) = (&delivery.service.clock, VecDeque::new());
-    let random = usize::try_from(clock.unique_id().as_u128() & 0xFFFF_FFFF).unwrap_or(0);
-    let Some(&chosen) = deliveries.keys().nth(random % deliveries.len().max(1)) else { return Ok(available) };
-    let deadline = clock.instant() + TURN_TIMEOUT;
+    let mut available = VecDeque::new();
     while let Ok(Some((partition, event))) = timeout_at(deadline, events.recv()).await {
         match event {
             Event::Available if partition == chosen => {
@@ -107,19 +115,18 @@ async fn first_reports(
 async fn gather(
     delivery: &Delivery,
     partitions: std::ops::Range<u32>,
+    at_first: usize,
     max: u32,
     wait: Duration,
 ) -> Result<Vec<v1::QueueMessage>> {
     let (event_sender, mut events) = mpsc::channel(EVENTS_MAX);
-    let deliveries: BTreeMap<PartitionId, mpsc::Sender<Request>> = partitions
-        .map(PartitionId::new)
-        .map(|partition| (partition, delivery.start(partition, event_sender.clone())))
-        .collect();
+    let mut sources = Sources::new(delivery, partitions, event_sender);
+    let started = sources.start(at_first);
     let clock = &delivery.service.clock;
-    let (mut deadline, reported_by) = (clock.instant() + wait, clock.instant() + wait.max(REPORT_TIMEOUT));
-    let mut available = first_reports(delivery, &deliveries, &mut events).await?;
+    let (mut deadline, mut reported_by) = (clock.instant() + wait, clock.instant() + wait.max(REPORT_TIMEOUT));
+    let mut available = first_reports(sources.first, clock.instant() + TURN_TIMEOUT, &mut events).await?;
     let mut gathered: Vec<v1::QueueMessage> = Vec::new();
-    let (mut is_granted, mut unheard) = (false, deliveries.len() - available.len());
+    let (mut is_granted, mut unheard) = (false, started - available.len());
     loop {
         let left = max.saturating_sub(u32::try_from(gathered.len()).unwrap_or(u32::MAX));
         let bytes: usize = gathered.iter().map(bytes_of).sum();
@@ -127,9 +134,14 @@ async fn gather(
             return Ok(gathered);
         }
         if let Some(partition) = available.pop_front_if(|_| !is_granted) {
-            let grant = Grant { messages: left, bytes: ANSWER_BYTES.saturating_sub(bytes) };
-            let requests = deliveries.get(&partition);
-            is_granted = requests.is_some_and(|requests| requests.try_send(Request::Grant(grant)).is_ok());
+            is_granted = sources.grant(partition, Grant { messages: left, bytes: ANSWER_BYTES.saturating_sub(bytes) });
+            continue;
+        }
+        if !is_granted && events.is_empty() && sources.has_more() {
+            // Partitions that have not reported may have lost their leader, so the others do not wait for them.
+            unheard += sources.widen();
+            reported_by = reported_by.max(clock.instant() + REPORT_TIMEOUT);
+            tokio::task::yield_now().await;
             continue;
         }
         // With messages in hand, the request does not wait for partitions that have none.
