@@ -24,7 +24,7 @@ def describe(data: Path) -> str:
     sync_ms = _synced_append_seconds(data, 4096, 101) * 1000
     return (
         f"{cores}, {memory:.0f} GiB of memory, Linux {kernel}, {filesystem} on a disk that writes "
-        f"{megabytes_per_s:,.0f} MB/s and syncs a 4 KiB append in {sync_ms:.2f} ms"
+        f"{megabytes_per_s:,.0f} MB/s through the page cache and syncs a 4 KiB append in {sync_ms:.2f} ms"
     )
 
 
