@@ -20,6 +20,7 @@ from confluent_kafka import (
 FINAL = {
     KafkaError._NO_OFFSET,
     KafkaError._ASSIGNMENT_LOST,
+    KafkaError._DESTROY,
     KafkaError.UNKNOWN_MEMBER_ID,
     KafkaError.ILLEGAL_GENERATION,
 }
@@ -37,13 +38,18 @@ class Member:
 
     def read(self, protocol: str) -> None:
         """Be in a consumer group. It reports that it has given up a partition before the coordinator hears of it."""
+        is_closing, never_read = False, set()
 
         def reporting(event: str) -> Callable[[Consumer, list[TopicPartition]], None]:
             def callback(consumer: Consumer, partitions: list[TopicPartition]) -> None:
                 if event == "gave_up":
                     _commit(consumer)
+                # librdkafka may drop an assignment that it delivers within `close`, without a revocation.
+                if event == "took" and is_closing:
+                    never_read.update(one.partition for one in partitions)
                 for one in partitions:
-                    self.report(event, one.partition)
+                    if one.partition not in never_read:
+                        self.report(event, one.partition)
 
             return callback
 
@@ -57,6 +63,7 @@ class Member:
                 record = consumer.poll(0.1)
                 if record is not None and _is_record(record):
                     self.report("read", record.partition(), record.offset())
+            is_closing = True
 
     def work(self) -> None:
         """Be in a share group. A record's value says how its first delivery is settled; a released one is accepted."""
