@@ -81,7 +81,7 @@ mod tests {
         gather.note_large(100, false);
         gather.note_large(0, true);
         gather.reset();
-        assert_eq!(gather.pauses_max(), PAUSES_MAX);
+        assert_eq!(gather.pauses_max(), 20);
         for (logs, is_journaled) in [(1, false), (100, true)] {
             gather.note_large(logs, is_journaled);
             assert_eq!(gather.pauses_max(), 0);
