@@ -23,6 +23,7 @@ mod seed;
 
 pub(crate) use self::archive::Archive;
 pub use self::cluster::{ClusterPlan, RestoreOptions};
+pub(crate) use self::copies::is_stored_by;
 pub use self::deleted::DeletedTopics;
 pub(crate) use self::deleted::upload_last_records;
 pub use self::error::RestoreError;

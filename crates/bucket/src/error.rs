@@ -21,6 +21,8 @@ pub struct BucketError {
 enum Kind {
     Missing,
     Existing,
+    /// A failure by which the server asks for fewer requests.
+    Overload,
     Failure,
 }
 
@@ -42,7 +44,11 @@ impl BucketError {
     }
 
     pub(crate) fn is_failure(&self) -> bool {
-        self.kind == Kind::Failure
+        matches!(self.kind, Kind::Overload | Kind::Failure)
+    }
+
+    pub(crate) fn is_overload(&self) -> bool {
+        self.kind == Kind::Overload
     }
 }
 
@@ -90,7 +96,9 @@ impl Bucket {
             Some(status) => format!("status {} {code}", status.as_u16()),
             None => causes().last().map(ToString::to_string).unwrap_or_default(),
         };
-        self.error(format!("{what} ({}): {advice}", detail.trim_end().replace(char::is_control, " ")))
+        let is_overload = status.is_some_and(|status| matches!(status.as_u16(), 429 | 503));
+        let error = self.error(format!("{what} ({}): {advice}", detail.trim_end().replace(char::is_control, " ")));
+        BucketError { kind: if is_overload { Kind::Overload } else { Kind::Failure }, ..error }
     }
 }
 
@@ -102,10 +110,22 @@ fn of_answer(status: u16, code: &str) -> Finding {
         (_, "InvalidObjectState") => {
             ("has archived an object", "bring it back to a storage class that can be read at once")
         }
+        (_, "SecondLevelDomainForbidden" | "PathStyleDomainForbidden") => {
+            ("refuses the form of its address", "set bucket.virtual_hosted = true")
+        }
         (401 | 403, _) => REFUSED,
         _ if code.contains("Token") => REFUSED,
-        (404, _) => ("does not exist", "create it, or correct bucket.url and bucket.endpoint"),
-        (429, _) | (_, "SlowDown") => ("is overloaded", "check the load and the limits of its server"),
+        (404, _) => ("does not exist", "create it, or correct bucket.url, bucket.endpoint and bucket.virtual_hosted"),
+        _ if status == 429 || code.starts_with("SlowDown") => {
+            ("is overloaded", "check the load and the limits of its server")
+        }
+        _ if code == "BadDigest" || code.contains("ChecksumMismatch") => {
+            ("has received other bytes than were sent", "check the network, and the memory of this machine")
+        }
+        (501, _) | (400, "InvalidRequest" | "InvalidArgument") => (
+            "refuses the request",
+            "check bucket.checksum: Object Lock requires a checksum, and some servers accept none",
+        ),
         _ => ("answers with an error", "check the log of its server"),
     }
 }

@@ -6,7 +6,8 @@
 //! Never: knows what an object contains.
 //!
 //! Invariants:
-//! - Every write and deletion follows a recent check that the bucket belongs to this cluster.
+//! - Every write and deletion follows a recent check that the bucket belongs to this cluster, and a write succeeds
+//!   only if a check after it finds the same.
 //! - No error contains a credential.
 
 mod directory;
@@ -16,6 +17,7 @@ mod monitor;
 mod objects;
 mod owner;
 mod s3;
+mod store;
 #[cfg(test)]
 mod tests;
 mod threads;
@@ -34,10 +36,11 @@ use tokio_util::task::AbortOnDropHandle;
 
 use self::directory::Directory;
 pub use self::error::BucketError;
-pub use self::location::{Location, S3Options, is_endpoint};
+pub use self::location::{Checksum, Location, S3Options, is_endpoint};
 use self::monitor::Monitor;
 pub use self::monitor::{Counts, Operation};
 use self::owner::Ownership;
+use self::store::{Server, Store};
 use self::threads::Threads;
 
 type Result<T> = std::result::Result<T, BucketError>;
@@ -52,24 +55,52 @@ pub struct BucketOptions {
     pub interval: Duration,
     /// The time for which the objects of a deleted topic are kept.
     pub grace: Duration,
+    /// The longest time by which a stop is delayed for the uploads of what waits.
+    pub stop_timeout: Duration,
+}
+
+impl BucketOptions {
+    /// Returns the pause of a task that looks for work at least after each `usual` pause, and has to keep the interval.
+    #[must_use]
+    pub fn pause(&self, usual: Duration) -> Duration {
+        if self.interval.is_zero() { usual } else { usual.min(self.interval) }
+    }
+
+    /// Returns whether something that has waited so long would exceed the interval during a further pause.
+    #[must_use]
+    pub fn is_due(&self, waited: Duration, pause: Duration) -> bool {
+        waited.saturating_add(pause) >= self.interval
+    }
 }
 
 impl Default for BucketOptions {
     fn default() -> Self {
-        Self { interval: Duration::from_mins(5), grace: Duration::from_hours(7 * 24) }
+        Self {
+            interval: Duration::from_mins(5),
+            grace: Duration::from_hours(7 * 24),
+            stop_timeout: Duration::from_secs(10),
+        }
     }
 }
 
 /// A bucket. Keys are relative to its prefix. Cheap to clone; clones share state.
 #[derive(Clone)]
-pub struct Bucket(Arc<Shared>);
+pub struct Bucket(Arc<Shared>, Identity);
+
+/// Whether a request fails if it can tell that it has reached another bucket than that of the cluster.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Identity {
+    Checked,
+    Unchecked,
+}
 
 struct Shared {
-    store: Arc<dyn ObjectStore>,
-    prefix: Path,
+    store: Box<dyn Store>,
     name: String,
     options: BucketOptions,
     directory: Option<Directory>,
+    /// Set if it need not be reported that the server keeps versions.
+    versions_expire: bool,
     /// Without them, the work is done on the caller's runtime.
     threads: Option<Threads>,
     ownership: Ownership,
@@ -77,10 +108,14 @@ struct Shared {
 }
 
 impl Shared {
-    fn new(store: Arc<dyn ObjectStore>, options: BucketOptions) -> Self {
-        let (name, prefix) = (store.to_string(), Path::default());
+    fn new(store: Box<dyn Store>, name: String, options: BucketOptions) -> Self {
         let (ownership, monitor) = (Ownership::undecided(), Monitor::default());
-        Self { store, prefix, name, options, directory: None, threads: None, ownership, monitor }
+        Self { store, name, options, directory: None, versions_expire: false, threads: None, ownership, monitor }
+    }
+
+    fn on(store: Arc<dyn ObjectStore>, options: BucketOptions) -> Self {
+        let name = store.to_string();
+        Self::new(Box::new(Server { store, prefix: Path::default() }), name, options)
     }
 }
 
@@ -92,17 +127,18 @@ impl Bucket {
 
     fn open_with(location: &Location, options: BucketOptions, variables: s3::Variables<'_>) -> Result<Self> {
         let open = || -> std::result::Result<Self, Box<dyn std::error::Error>> {
-            let (store, prefix, directory) = match location {
+            let (store, directory): (Box<dyn Store>, _) = match location {
                 Location::Directory(path) => {
                     let directory = Directory::new(path)?;
-                    (directory::store(), directory.prefix()?, Some(directory))
+                    (Box::new(directory.clone()), Some(directory))
                 }
                 Location::S3 { bucket, prefix, options } => {
-                    (s3::store(bucket, options, variables)?, prefix.clone(), None)
+                    (Box::new(Server { store: s3::store(bucket, options, variables)?, prefix: prefix.clone() }), None)
                 }
             };
-            let (name, threads) = (location.to_string(), Some(Threads::start()?));
-            Ok(Self(Arc::new(Shared { prefix, name, directory, threads, ..Shared::new(store, options) })))
+            let shared = Shared::new(store, location.to_string(), options);
+            let versions_expire = matches!(location, Location::S3 { options, .. } if options.versions_expire);
+            Ok(Self::of(Shared { directory, versions_expire, threads: Some(Threads::start()?), ..shared }))
         };
         open().map_err(|error| BucketError::new(format!("cannot use the bucket {location}: {error}")))
     }
@@ -110,14 +146,24 @@ impl Bucket {
     /// Returns a bucket that uses only the caller's runtime and its clock, as a simulation needs it.
     #[must_use]
     pub fn on(store: Arc<dyn ObjectStore>, options: BucketOptions) -> Self {
-        Self(Arc::new(Shared::new(store, options)))
+        Self::of(Shared::on(store, options))
     }
 
     /// Returns an empty bucket for tests, which needs no owner and has no interval.
     #[must_use]
     pub fn in_memory() -> Self {
         let options = BucketOptions { interval: Duration::ZERO, ..BucketOptions::default() };
-        Self(Arc::new(Shared { ownership: Ownership::private(), ..Shared::new(Arc::new(InMemory::new()), options) }))
+        Self::of(Shared { ownership: Ownership::private(), ..Shared::on(Arc::new(InMemory::new()), options) })
+    }
+
+    fn of(shared: Shared) -> Self {
+        Self(Arc::new(shared), Identity::Checked)
+    }
+
+    /// Returns a clone that reads whatever is at the location, in order to find out whose it is.
+    #[must_use]
+    pub fn unidentified(&self) -> Self {
+        Self(Arc::clone(&self.0), Identity::Unchecked)
     }
 
     /// Returns its times.

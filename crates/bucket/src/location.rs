@@ -1,6 +1,7 @@
 //! The address of a bucket.
 
 use std::fmt;
+use std::net::Ipv4Addr;
 use std::path::PathBuf;
 
 use hyper::Uri;
@@ -31,6 +32,30 @@ pub struct S3Options {
     pub region: Option<String>,
     /// Whether the metadata service of the machine or the container may be asked for credentials.
     pub uses_instance_role: bool,
+    /// Whether the name of the bucket precedes the host of the endpoint, instead of beginning the path.
+    pub is_virtual_hosted: bool,
+    /// The checksum that is sent with each upload.
+    pub checksum: Checksum,
+    /// Whether the operator has confirmed that the server removes the versions of deleted objects.
+    pub versions_expire: bool,
+}
+
+/// A checksum of uploads. A bucket with Object Lock requires one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Checksum {
+    /// SHA-256, which more servers know.
+    #[default]
+    Sha256,
+    /// CRC-64/NVME, which takes less time.
+    Crc64Nvme,
+    /// None, for a server that refuses both.
+    None,
+}
+
+impl Checksum {
+    /// All of them, with their names.
+    pub const ALL: [(Self, &'static str); 3] =
+        [(Self::Sha256, "sha256"), (Self::Crc64Nvme, "crc64nvme"), (Self::None, "none")];
 }
 
 impl Location {
@@ -66,6 +91,13 @@ impl fmt::Display for Location {
 /// Returns whether a text can be the name of a bucket or a region.
 pub(crate) fn is_name(text: &str) -> bool {
     !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
+}
+
+/// Returns the URL at which a server has a bucket as a host of its own; `None` if the server has no host name.
+pub(crate) fn virtual_host(endpoint: &str, bucket: &str) -> Option<String> {
+    let ((scheme, rest), uri) = (endpoint.split_once("://")?, endpoint.parse::<Uri>().ok()?);
+    let is_named = uri.host().is_some_and(|host| is_name(host) && host.parse::<Ipv4Addr>().is_err());
+    is_named.then(|| format!("{scheme}://{bucket}.{}", rest.trim_end_matches('/')))
 }
 
 /// Returns whether a text is the URL of a server, without a login or a query.

@@ -1,11 +1,11 @@
-//! Watches requests: limits their time, counts them, and remembers what went wrong for the health of the cluster.
+//! Watches requests: limits their time, backs off, counts them, and remembers what went wrong for the health of the cluster.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::threads::now;
 use crate::{Bucket, Result};
@@ -14,6 +14,10 @@ use crate::{Bucket, Result};
 const SLOW: Duration = Duration::from_secs(5);
 /// A request fails when it has taken so many times as long as a slow one.
 const TIMEOUT_FACTOR: u32 = 4;
+/// The first and the longest pause before a request to an overloaded server is repeated, and the time after which it fails.
+const BACKOFF_FIRST: Duration = Duration::from_millis(200);
+const BACKOFF_MAX: Duration = Duration::from_secs(5);
+const OVERLOAD_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time for which a failed or slow request is reported, unless a later one of its kind does better.
 const REQUEST_KEPT: Duration = Duration::from_mins(1);
 /// The time for which damage is reported after it was last met.
@@ -60,6 +64,8 @@ struct Notes {
     slow: BTreeMap<Operation, (Instant, String)>,
     damaged: BTreeMap<String, (Instant, String)>,
     failing_work: BTreeMap<&'static str, String>,
+    /// Whether the last upload got a version.
+    is_versioned: bool,
 }
 
 /// Forgets old notes, and returns the texts of the others.
@@ -76,6 +82,20 @@ impl Bucket {
     fn notes(&self) -> MutexGuard<'_, Notes> {
         // Each change is a single step.
         self.0.monitor.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Repeats an attempt with ever longer pauses while the server is overloaded. The immediate retries within each
+    /// attempt have random pauses, which keep concurrent callers apart.
+    pub(crate) async fn backing_off<T, F: Future<Output = Result<T>>>(&self, attempt: impl Fn() -> F) -> Result<T> {
+        let (began, mut pause) = (now(), BACKOFF_FIRST);
+        loop {
+            match attempt().await {
+                Err(error) if error.is_overload() && began.elapsed() < OVERLOAD_TIMEOUT => {}
+                result => return result,
+            }
+            sleep(pause).await;
+            pause = BACKOFF_MAX.min(2 * pause);
+        }
     }
 
     /// Makes a request that sends so many bytes.
@@ -179,9 +199,20 @@ impl Bucket {
         recent(&mut self.notes().slow, REQUEST_KEPT).pop()
     }
 
+    pub(crate) fn note_versioning(&self, is_versioned: bool) {
+        self.notes().is_versioned = is_versioned;
+    }
+
+    /// Says that deletions free no space, if the last upload has shown it and the operator has not taken care of it.
+    #[must_use]
+    pub fn versioning(&self) -> Option<String> {
+        (self.notes().is_versioned && !self.0.versions_expire)
+            .then(|| format!("the bucket {self} keeps versions of deleted objects, so retention frees no space there"))
+    }
+
     /// Describes everything that is wrong.
     #[must_use]
     pub fn problems(&self) -> Vec<String> {
-        self.failures().into_iter().chain(self.damage()).chain(self.slowness()).collect()
+        self.failures().into_iter().chain(self.damage()).chain(self.slowness()).chain(self.versioning()).collect()
     }
 }

@@ -6,9 +6,10 @@ use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt, TryStreamExt};
 use object_store::path::Path;
-use object_store::{GetOptions, GetResultPayload, ObjectStoreExt, PutMode, PutPayload};
+use object_store::{PutMode, PutPayload};
 
-use crate::{Bucket, Call, Operation, Result, directory};
+use crate::store::Target;
+use crate::{Bucket, Call, Operation, Result};
 
 /// The most deletions of one call at a time.
 const DELETIONS_MAX: usize = 8;
@@ -26,16 +27,21 @@ impl Bucket {
         self.write(key.to_owned(), parts, PutMode::Create)
     }
 
+    /// The check before a write may be seconds old, and the caller may remove the other copies afterwards. So a second one
+    /// follows.
     fn write(&self, key: String, parts: Vec<Bytes>, mode: PutMode) -> Call<()> {
         self.call(|bucket| async move {
             bucket.lease().await?;
-            bucket.write_unchecked(&key, parts.into_iter().collect(), mode).await
+            bucket.write_unchecked(&key, parts.into_iter().collect(), mode).await?;
+            bucket.check_owner_again().await
         })
     }
 
     pub(crate) async fn write_unchecked(&self, key: &str, content: PutPayload, mode: PutMode) -> Result<()> {
-        let (path, bytes) = (self.path(key)?, content.content_length());
-        self.request(Operation::Put, bytes, self.0.store.put_opts(&path, content, mode.into())).await?;
+        let (target, bytes) = (self.target(key)?, content.content_length());
+        let put =
+            || self.request(Operation::Put, bytes, self.0.store.put(target.clone(), content.clone(), mode.clone()));
+        self.note_versioning(self.backing_off(put).await?);
         self.count_bytes(Operation::Put, bytes);
         Ok(())
     }
@@ -58,22 +64,9 @@ impl Bucket {
     }
 
     async fn download(&self, key: &str, range: Option<Range<u64>>) -> Result<Body> {
-        let (store, path, start) = (&self.0.store, self.path(key)?, range.as_ref().map(|range| range.start));
-        let begin = async {
-            match store.get_opts(&path, GetOptions::default().with_range(range)).await {
-                Ok(found) => Ok(match found.payload {
-                    GetResultPayload::File(file, _) => directory::read(file, found.range),
-                    GetResultPayload::Stream(pieces) => pieces,
-                }),
-                // The library has no error of its own for a range that begins behind the end.
-                Err(error @ object_store::Error::Generic { .. }) if start.is_some() => match store.head(&path).await {
-                    Ok(object) if Some(object.size) <= start => Ok(stream::empty().boxed()),
-                    _ => Err(error),
-                },
-                Err(error) => Err(error),
-            }
-        };
-        let pieces = self.request(Operation::Get, 0, Box::pin(begin)).await?;
+        let target = self.target(key)?;
+        let begin = || self.request(Operation::Get, 0, self.0.store.get(target.clone(), range.clone()));
+        let pieces = self.backing_off(begin).await?;
         Ok(Box::pin(stream::try_unfold((self.clone(), pieces), |(bucket, mut pieces)| async move {
             let Some(piece) = bucket.wait(Operation::Get, 0, pieces.try_next()).await? else { return Ok(None) };
             bucket.count_bytes(Operation::Get, piece.len());
@@ -85,19 +78,17 @@ impl Bucket {
     pub fn delete(&self, key: &str) -> Call<()> {
         let key = key.to_owned();
         self.call(|bucket| async move {
-            let path = bucket.path(&key)?;
-            bucket.lease_for_deletion().await?;
-            let delete = async {
-                if let Some(directory) = &bucket.0.directory {
-                    directory.remove_unfinished(&key).await?;
-                }
-                bucket.0.store.delete(&path).await
-            };
-            let deleted = bucket.request(Operation::Delete, 0, Box::pin(delete)).await;
+            let deleted = bucket.backing_off(|| bucket.delete_once(&key)).await;
             deleted.or_else(|error| if error.is_missing() { Ok(()) } else { Err(error) })?;
             bucket.forget_damage(|damaged| damaged == key);
             Ok(())
         })
+    }
+
+    /// Each attempt needs a check of the owner that still holds.
+    async fn delete_once(&self, key: &str) -> Result<()> {
+        self.lease_for_deletion().await?;
+        self.request(Operation::Delete, 0, self.0.store.delete(self.target(key)?)).await
     }
 
     /// Deletes all objects below a directory.
@@ -107,11 +98,13 @@ impl Bucket {
             if below.starts_with('/') {
                 return Err(bucket.error("is never deleted as a whole"));
             }
+            // Only then is the list known to be one of the right bucket.
+            bucket.lease().await?;
             let deletions = stream::iter(bucket.list(&below).await?).map(|key| bucket.delete(&key));
             deletions.buffered(DELETIONS_MAX).try_collect::<()>().await?;
             if let Some(directory) = &bucket.0.directory {
                 bucket.lease_for_deletion().await?;
-                bucket.request(Operation::Delete, 0, Box::pin(directory.remove_rest(&below))).await?;
+                bucket.request(Operation::Delete, 0, Box::pin(directory.remove_rest(bucket.target(&below)?))).await?;
             }
             bucket.forget_damage(|damaged| damaged.starts_with(&below));
             Ok(())
@@ -120,37 +113,37 @@ impl Bucket {
 
     /// Returns the keys of all objects below a directory, sorted.
     pub fn list(&self, directory: &str) -> Call<Vec<String>> {
-        let path = self.path(directory);
-        self.call(|bucket| async move {
-            let (mut objects, mut paths) = (bucket.0.store.list(Some(&path?)), Vec::new());
-            let mut next = bucket.request(Operation::List, 0, Box::pin(objects.try_next())).await?;
-            while let Some(object) = next {
-                paths.push(object.location);
-                next = bucket.wait(Operation::List, 0, objects.try_next()).await?;
-            }
-            Ok(bucket.keys(paths))
-        })
+        let directory = directory.to_owned();
+        self.call(|bucket| async move { bucket.backing_off(|| bucket.list_once(&directory)).await.map(sorted) })
+    }
+
+    async fn list_once(&self, directory: &str) -> Result<Vec<String>> {
+        let (mut objects, mut keys) = (self.0.store.list(self.target(directory)?), Vec::new());
+        let mut next = self.request(Operation::List, 0, Box::pin(objects.try_next())).await?;
+        while let Some(key) = next {
+            keys.push(key);
+            next = self.wait(Operation::List, 0, objects.try_next()).await?;
+        }
+        Ok(keys)
     }
 
     /// Returns the directories in a directory as whole keys, sorted.
     pub fn directories(&self, directory: &str) -> Call<Vec<String>> {
-        let path = self.path(directory);
+        let directory = directory.to_owned();
         self.call(|bucket| async move {
-            let path = path?;
-            let found = bucket.request(Operation::List, 0, bucket.0.store.list_with_delimiter(Some(&path))).await?;
-            Ok(bucket.keys(found.common_prefixes))
+            let target = bucket.target(&directory)?;
+            let list = || bucket.request(Operation::List, 0, bucket.0.store.directories(target.clone()));
+            bucket.backing_off(list).await.map(sorted)
         })
     }
 
-    fn path(&self, key: &str) -> Result<Path> {
-        Path::parse(format!("{}/{key}", self.0.prefix)).map_err(|_| self.error(format!("cannot have the key {key:?}")))
+    fn target(&self, key: &str) -> Result<Target> {
+        let key = Path::parse(key).map_err(|_| self.error(format!("cannot have the key {key:?}")))?;
+        Ok(Target { key, bucket: self.expected_id() })
     }
+}
 
-    fn keys(&self, paths: Vec<Path>) -> Vec<String> {
-        let key =
-            |path: Path| Some(path.as_ref().strip_prefix(self.0.prefix.as_ref())?.trim_start_matches('/').to_owned());
-        let mut keys: Vec<String> = paths.into_iter().filter_map(key).collect();
-        keys.sort_unstable();
-        keys
-    }
+fn sorted(mut keys: Vec<String>) -> Vec<String> {
+    keys.sort_unstable();
+    keys
 }

@@ -9,20 +9,21 @@ use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
-use object_store::aws::AmazonS3Builder;
+use object_store::aws::{self, AmazonS3Builder};
 use object_store::{ObjectStore, RetryConfig};
 
 use self::profile::Profile;
 use self::transport::Transport;
-use crate::location::is_name;
-use crate::{S3Options, is_endpoint};
+use crate::location::{is_name, virtual_host};
+use crate::{Checksum, S3Options, is_endpoint};
 
 /// Returns the value of an environment variable, unless it is empty.
 pub(crate) type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
-/// Callers repeat their work anyway, so these retries only bridge a closed connection or a single error.
+/// These retries only bridge a closed connection or a single error. Longer ones would let a deletion outlast the check of the
+/// owner, so an overloaded server is left to `Bucket::backing_off`.
 const RETRIES_MAX: usize = 2;
 const RETRY_TIME_MAX: Duration = Duration::from_secs(2);
 
@@ -49,16 +50,36 @@ pub(crate) fn store(bucket: &str, options: &S3Options, variables: Variables<'_>)
         .with_region(region.ok_or("its region is not a name such as eu-west-1: set bucket.region")?)
         .with_http_connector(Transport::new(inherited(&["AWS_CA_BUNDLE"], "ca_bundle").as_deref())?)
         .with_retry(RetryConfig { max_retries: RETRIES_MAX, retry_timeout: RETRY_TIME_MAX, ..RetryConfig::default() })
-        // Uploads are read back and compared, which makes a hash of each unnecessary.
+        // Uploads are read back and compared, so the signature need not cover them.
         .with_unsigned_payload(true)
         .with_disable_bulk_delete(true);
-    let builder = match endpoint {
-        Some(endpoint) if is_endpoint(&endpoint) => builder.with_endpoint(endpoint),
-        Some(_) => return Err("its endpoint is not a URL such as https://HOST:PORT: set bucket.endpoint".into()),
-        // Amazon's certificates do not cover a name with a dot.
-        None => builder.with_virtual_hosted_style_request(!bucket.contains('.')),
+    let builder = match options.checksum {
+        Checksum::Sha256 => builder.with_checksum_algorithm(aws::Checksum::SHA256),
+        Checksum::Crc64Nvme => builder.with_checksum_algorithm(aws::Checksum::CRC64NVME),
+        Checksum::None => builder,
     };
-    Ok(Arc::new(builder.build()?))
+    Ok(Arc::new(with_server(builder, bucket, endpoint, options.is_virtual_hosted)?.build()?))
+}
+
+fn with_server(
+    builder: AmazonS3Builder,
+    bucket: &str,
+    endpoint: Option<String>,
+    is_virtual_hosted: bool,
+) -> Result<AmazonS3Builder> {
+    match endpoint {
+        Some(endpoint) if !is_endpoint(&endpoint) => {
+            Err("its endpoint is not a URL such as https://HOST:PORT: set bucket.endpoint".into())
+        }
+        Some(endpoint) if is_virtual_hosted => {
+            let endpoint = virtual_host(&endpoint, bucket)
+                .ok_or("bucket.virtual_hosted needs an endpoint with a host name: set bucket.endpoint")?;
+            Ok(builder.with_endpoint(endpoint).with_virtual_hosted_style_request(true))
+        }
+        Some(endpoint) => Ok(builder.with_endpoint(endpoint)),
+        // Amazon's certificates do not cover a name with a dot.
+        None => Ok(builder.with_virtual_hosted_style_request(is_virtual_hosted || !bucket.contains('.'))),
+    }
 }
 
 fn with_credentials(profile: Profile, options: &S3Options, variables: Variables<'_>) -> Result<AmazonS3Builder> {

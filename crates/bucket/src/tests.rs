@@ -1,6 +1,7 @@
 //! Tests of objects in a directory and in memory, of locations, and of what is reported.
 #![allow(clippy::disallowed_methods, reason = "the tests look at files as an operator would")]
 
+mod mounts;
 mod owners;
 mod s3;
 
@@ -100,6 +101,13 @@ async fn slow_and_failed_requests_are_reported_until_one_does_better() {
 
     store.config_mut(|config| config.wait_get_per_call = Duration::from_secs(2));
     says(bucket.delete("a").await, "too slow to confirm its owner");
+}
+
+#[test]
+fn the_name_of_a_virtual_hosted_bucket_precedes_the_host() {
+    let hosted = |endpoint| location::virtual_host(endpoint, "history");
+    assert_eq!(hosted("https://s3.example:9000/").unwrap(), "https://history.s3.example:9000");
+    assert_eq!(["http://127.0.0.1:9000", "http://[::1]"].map(hosted), [None, None]);
 }
 
 #[test]

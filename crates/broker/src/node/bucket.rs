@@ -18,6 +18,7 @@ use crate::clock::Clock;
 use crate::cluster_description::ClusterDescription;
 use crate::controller::ControllerHandle;
 use crate::controller::health::{NodeProblem, node_list};
+use crate::restore::{RestoreError, is_stored_by};
 use crate::router::Router;
 
 const WORK: &str = "the bucket";
@@ -30,6 +31,8 @@ const PATIENCE: Duration = Duration::from_secs(5);
 enum Obstacle {
     #[error(transparent)]
     Bucket(#[from] BucketError),
+    #[error(transparent)]
+    Content(#[from] RestoreError),
     #[error(
         "uploads wait for the nodes [{}], which have not found the cluster's bucket: give them the same bucket.url",
         node_list(.0)
@@ -110,7 +113,7 @@ impl Agreement {
         let shared = image.shared_bucket();
         let id = match shared.map(|shared| shared.id).filter(|id| Some(*id) != self.replaces) {
             Some(id) => self.bucket.verify(self.cluster, id).await.map(|()| id)?,
-            None => self.bucket.claim(self.cluster, BucketId::new(self.clock.unique_id())).await?,
+            None => self.claim(image).await?,
         };
         if shared.is_some_and(|shared| shared.id == id && shared.found_by.contains(&self.node)) {
             return Ok(true);
@@ -120,6 +123,16 @@ impl Agreement {
             tracing::debug!(%error, "the controller has not recorded the bucket; trying again soon");
         }
         Ok(false)
+    }
+
+    /// A bucket that is claimed again gets a new id, like an empty one. So `bucket.replaces` has no further effect, and
+    /// cannot make a later start claim a bare mount point.
+    async fn claim(&self, image: &MetadataImage) -> Result<BucketId, Obstacle> {
+        let id = BucketId::new(self.clock.unique_id());
+        if image.shared_bucket().is_some() && is_stored_by(&self.bucket.unidentified(), image).await? {
+            return Ok(self.bucket.claim_again(self.cluster, id).await?);
+        }
+        Ok(self.bucket.claim(self.cluster, id).await?)
     }
 
     fn note(&self, obstacle: Option<Obstacle>) {

@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use highwater_bucket::Bucket;
-use highwater_tier::{TierError, sealed};
+use highwater_metadata::MetadataImage;
+use highwater_tier::{TierError, sealed, topic_prefix};
 use highwater_types::wire::{DecodeError, Value};
 use highwater_types::{Timestamp, TopicPartition, message};
 
@@ -44,6 +45,18 @@ impl StateCopy {
         }
         Ok(())
     }
+}
+
+/// Returns whether the objects in a bucket are those of the cluster with this image, without regard to its claim.
+///
+/// The topics count only if the metadata is lost too, because a cluster that was restored from the bucket has the same ones.
+pub(crate) async fn is_stored_by(bucket: &Bucket, image: &MetadataImage) -> Result<bool> {
+    if let Some(key) = keys(bucket, METADATA).await?.pop() {
+        let copy: StateCopy = get_sealed(bucket, &key).await?;
+        return Ok(MetadataImage::from_bytes(&copy.state)?.cluster() == image.cluster());
+    }
+    let stored = bucket.directories("topics").await?;
+    Ok(image.topics().any(|topic| stored.binary_search(&topic_prefix(topic.home())).is_ok()))
 }
 
 /// Returns the keys of the copies from the oldest to the newest.

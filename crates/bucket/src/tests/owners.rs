@@ -70,12 +70,39 @@ async fn a_damaged_claim_stops_writes_until_it_is_mended_as_the_error_says() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn writers_share_one_check() {
+async fn writers_share_the_check_before_their_uploads() {
     let (_, [first, bucket]) = shared();
     bucket.write_as(CLUSTER, first.claim(CLUSTER, ID).await.unwrap());
     for _ in 0..2 {
         join_all((0..10).map(|_| bucket.put("a", parts("a")))).await.into_iter().for_each(Result::unwrap);
     }
-    assert_eq!(bucket.counts(Operation::Get).requests, 2);
+    assert_eq!(bucket.counts(Operation::Get).requests, 2 + 20 * 2, "one check before all uploads, and one after each");
     assert_eq!(bucket.counts(Operation::Put), Counts { requests: 20, failures: 0, bytes: 20 });
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_upload_fails_if_the_bucket_is_emptied_after_the_last_check() {
+    let (store, [bucket, _]) = shared();
+    bucket.write_as(CLUSTER, bucket.claim(CLUSTER, ID).await.unwrap());
+    bucket.check_writable().await.unwrap();
+    store.delete(&"owners/1".into()).await.unwrap();
+    says(bucket.put("t/a", parts("a")).await, "no claim in owners/");
+    says(bucket.delete("t/a").await, "no claim in owners/");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_last_claim_counts_without_the_earlier_ones_and_only_a_bucket_without_any_is_claimed_again() {
+    let (store, [old, new]) = shared();
+    old.write_as(CLUSTER, old.claim(CLUSTER, ID).await.unwrap());
+    new.take_over(OTHER).await.unwrap();
+    store.delete(&"owners/1".into()).await.unwrap();
+    new.put("t/a", parts("a")).await.unwrap();
+    says(old.claim_again(CLUSTER, OTHER_ID).await, &format!("belongs to cluster {OTHER}"));
+
+    store.delete(&"owners/2".into()).await.unwrap();
+    says(new.verify(OTHER, ID).await, &format!("bucket.replaces = \"{ID}\", which claims it again"));
+    says(new.claim(OTHER, OTHER_ID).await, "has no owner");
+    new.write_as(OTHER, new.claim_again(OTHER, OTHER_ID).await.unwrap());
+    new.put("t/b", parts("b")).await.unwrap();
+    assert_eq!(new.list("").await.unwrap(), ["owners/1", "t/a", "t/b"]);
 }

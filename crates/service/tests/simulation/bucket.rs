@@ -21,7 +21,11 @@ use tokio::time::sleep;
 use crate::network::Machine;
 use crate::trace::{note, now};
 
-const OPTIONS: BucketOptions = BucketOptions { interval: Duration::from_millis(400), grace: Duration::from_secs(1) };
+const OPTIONS: BucketOptions = BucketOptions {
+    interval: Duration::from_millis(400),
+    grace: Duration::from_secs(1),
+    stop_timeout: Duration::from_secs(1),
+};
 /// So small that readers keep downloading.
 const CACHE_BYTES: usize = 16 << 10;
 

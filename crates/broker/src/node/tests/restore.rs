@@ -1,5 +1,6 @@
 //! Tests of restores from a bucket: of a deleted topic, and of a cluster that is lost twice.
 
+use highwater_bucket::object_store::ObjectStoreExt;
 use highwater_bucket::object_store::memory::InMemory;
 use highwater_bucket::{Bucket, BucketOptions};
 use highwater_tier::Tier;
@@ -10,7 +11,7 @@ use crate::restore::{RestoreError, RestoreOptions, SKIPPED_OFFSETS};
 const DAY: Duration = Duration::from_secs(24 * 3_600);
 
 fn tier(store: &Arc<InMemory>, interval: Duration, grace: Duration) -> Tier {
-    Tier::new(Bucket::on(store.clone(), BucketOptions { interval, grace }), 64 << 20)
+    Tier::new(Bucket::on(store.clone(), BucketOptions { interval, grace, ..BucketOptions::default() }), 64 << 20)
 }
 
 async fn start(dir: &TempDir, tier: &Tier) -> Node {
@@ -114,5 +115,49 @@ async fn no_offset_is_given_twice_by_restores_in_a_row_and_damage_is_passed_over
     assert_eq!([send(&node, "kept", b"new").await, send(&node, "local", b"new").await], [21, 21]);
     assert_eq!(read(&node, "kept", 0).await[0], "old");
     assert!(node.controller().allocate_producer_id().await.unwrap().0.get() > producer.get() + (1 << 40));
+    node.shutdown().await.unwrap();
+}
+
+async fn uploaded_end(node: &Node, topic: &str, end: u64) {
+    let handle = node.router().partition(&name(topic), PartitionId::new(0)).unwrap();
+    until(async || handle.remote_part().offsets.end.get() == end).await;
+}
+
+#[tokio::test]
+async fn only_the_owner_claims_a_bucket_again_and_only_once() {
+    let ([own, other], [store, elsewhere]) =
+        ([(); 2].map(|()| TempDir::new().unwrap()), [(); 2].map(|()| Arc::default()));
+    let id_of = |node: &Node| node.router().image().shared_bucket().map(|shared| shared.id);
+    let replacing = async |dir, store, replaced_bucket| {
+        let tier = tier(store, Duration::ZERO, DAY);
+        let options = NodeOptions { tier: Some(tier.clone()), replaced_bucket, ..options(dir) };
+        (Node::start(options).await.unwrap(), tier.bucket().clone())
+    };
+    let until_says = async |bucket: &Bucket, words| until(async || bucket.failures().concat().contains(words)).await;
+    let mut ids = Vec::new();
+    for (dir, store) in [(&own, &store), (&other, &elsewhere)] {
+        let tier = tier(store, Duration::ZERO, DAY);
+        let node = start(dir, &tier).await;
+        create(&node, tiered("orders")).await;
+        send(&node, "orders", b"old").await;
+        uploaded_end(&node, "orders", 1).await;
+        ids.push(id_of(&node));
+        node.shutdown().await.unwrap();
+    }
+    store.delete(&"owners/1".into()).await.unwrap();
+    for (dir, replaces, words) in [(&own, None, "no claim in owners/"), (&other, ids[1], "has no owner")] {
+        let (node, bucket) = replacing(dir, &store, replaces).await;
+        until_says(&bucket, words).await;
+        node.shutdown().await.unwrap();
+    }
+
+    let (node, _) = replacing(&own, &store, ids[0]).await;
+    until(async || id_of(&node) != ids[0]).await;
+    send(&node, "orders", b"new").await;
+    uploaded_end(&node, "orders", 2).await;
+    node.shutdown().await.unwrap();
+    let bare = Arc::default();
+    let (node, bucket) = replacing(&own, &bare, ids[0]).await;
+    until_says(&bucket, "is not the one that this cluster uses").await;
     node.shutdown().await.unwrap();
 }

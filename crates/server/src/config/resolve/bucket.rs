@@ -26,6 +26,7 @@ impl Check {
             )?,
             region: self.optional("bucket.region", &raw.region, region, "a region such as eu-west-1")?,
             uses_instance_role: raw.instance_role,
+            ..S3Options::default()
         };
         // The bare name of a bucket must not be taken for a directory.
         let needs_s3 = s3 != S3Options::default();
@@ -41,6 +42,7 @@ impl Check {
             options: BucketOptions {
                 interval: self.period("bucket.interval", raw.interval, Duration::from_millis(100)..=DAY)?,
                 grace: self.period("bucket.grace", raw.grace, Duration::ZERO..=3_653 * DAY)?,
+                ..BucketOptions::default()
             },
             cache_bytes: as_usize(self.size("bucket.cache_bytes", raw.cache_bytes, 64 * MIB..=1 << 40)?),
             replaces: self.optional(
