@@ -18,7 +18,7 @@ use crate::router::Router;
 
 /// The most partitions that work at a time.
 const ROUNDS_MAX: usize = 16;
-/// The most pauses for which a partition rests after failures.
+/// The most pauses of the node's maintenance for which a partition rests after failures.
 const BACKOFF_PAUSES_MAX: u32 = 6;
 
 /// What is remembered of a partition between its rounds.
@@ -26,25 +26,29 @@ const BACKOFF_PAUSES_MAX: u32 = 6;
 struct Turn {
     progress: Progress,
     failures: u32,
-    pauses_left: u32,
+    ticks_left: u32,
 }
 
 #[derive(Default)]
 struct Schedule {
+    /// More than one if the bucket's interval is shorter than the pause of the node's maintenance.
+    ticks_per_pause: u32,
     /// The partitions with work; `None` while one is in `due`, or working.
     resting: BTreeMap<TopicPartition, Option<Turn>>,
     due: VecDeque<(TopicPartition, Turn)>,
     failing: BTreeMap<TopicPartition, OffloadError>,
 }
 
-/// Runs a round for each partition after each pause, and again at once while it has more to do.
+/// Runs a round for each partition after each pause or interval of the bucket, and again at once while it has more to do.
 pub(super) async fn run(router: Router, tier: Option<Tier>, failures: Failures, pause: Duration) {
     if tier.is_none() {
         router.until(|image| image.topics().any(|topic| topic.settings.tiering().is_some())).await;
     }
-    let (memory, mut ticks) = (Semaphore::new(UPLOADS_BYTES_MAX), interval(pause));
+    let tick = tier.as_ref().map_or(pause, |tier| tier.bucket().options().pause(pause));
+    let ticks_per_pause = u32::try_from(pause.as_nanos() / tick.as_nanos()).unwrap_or(1);
+    let (memory, mut ticks) = (Semaphore::new(UPLOADS_BYTES_MAX), interval(tick));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (mut schedule, mut rounds) = (Schedule::default(), FuturesUnordered::new());
+    let (mut schedule, mut rounds) = (Schedule { ticks_per_pause, ..Schedule::default() }, FuturesUnordered::new());
     loop {
         tokio::select! {
             biased;
@@ -59,6 +63,7 @@ pub(super) async fn run(router: Router, tier: Option<Tier>, failures: Failures, 
             && let Some((id, mut turn)) = schedule.due.pop_front()
         {
             let (router, memory) = (&router, &memory);
+            turn.progress.pause = tick;
             rounds.push(async move {
                 let result = round(router, id, memory, &mut turn.progress).await;
                 (id, turn, result)
@@ -95,8 +100,8 @@ impl Schedule {
         for id in with_work {
             let resting = self.resting.entry(*id).or_insert_with(|| Some(Turn::default()));
             let has_rested = |turn: &mut Turn| {
-                turn.pauses_left = turn.pauses_left.saturating_sub(1);
-                turn.pauses_left == 0
+                turn.ticks_left = turn.ticks_left.saturating_sub(1);
+                turn.ticks_left == 0
             };
             self.due.extend(resting.take_if(has_rested).map(|turn| (*id, turn)));
         }
@@ -104,7 +109,7 @@ impl Schedule {
 
     fn finish(&mut self, id: TopicPartition, mut turn: Turn, result: Result<bool, OffloadError>) {
         turn.failures = if result.is_ok() { 0 } else { BACKOFF_PAUSES_MAX.min(turn.failures + 1) };
-        turn.pauses_left = turn.failures;
+        turn.ticks_left = turn.failures * self.ticks_per_pause;
         self.failing.remove(&id);
         match result {
             Ok(true) => return self.due.push_back((id, turn)),

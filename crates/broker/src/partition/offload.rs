@@ -11,10 +11,11 @@ mod retention;
 mod upload;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use highwater_metadata::TopicSettings;
 use highwater_storage::EntryKind;
-use highwater_tier::{Catalog, Change, Name, Step, TierError};
+use highwater_tier::{Catalog, Change, Folder, Name, Step, TierError};
 use highwater_types::{LogIndex, Term, wire};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -43,8 +44,10 @@ type Result<T> = std::result::Result<T, OffloadError>;
 /// What a leader remembers between its rounds.
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
-    /// Since when records wait for their upload.
-    waiting_since: Option<Instant>,
+    /// The time until the next round. What cannot wait so long is uploaded in this one.
+    pub(crate) pause: Duration,
+    /// The time at which all records were last known to be uploaded. Without one, they may have waited for an earlier leader.
+    uploaded_at: Option<Instant>,
     manifest: Option<manifest::Written>,
     /// When the bucket was last listed for objects that the catalog does not know, and those that are still to be deleted.
     swept_at: Option<Instant>,
@@ -104,6 +107,11 @@ impl PartitionHandle {
 }
 
 impl Round<'_> {
+    /// Returns whether a change that came after this time has to be uploaded now.
+    fn is_due(&self, folder: &Folder, since: Option<Instant>) -> bool {
+        since.is_none_or(|since| folder.bucket().options().is_due(since.elapsed(), self.given.progress.pause))
+    }
+
     async fn commit(&mut self, step: Step) -> Result<()> {
         let (reader, change) = (&self.handle.reader, Change { revision: self.catalog.revision, step });
         if self.is_last {

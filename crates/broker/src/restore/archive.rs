@@ -13,7 +13,7 @@ use highwater_metadata::{MetadataImage, Topic};
 use highwater_tier::TierError;
 use highwater_types::{LogIndex, NodeUuid, wire};
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep};
 
 use super::copies::{self, StateCopy};
 use super::{DeletedTopics, RestoreError, Result};
@@ -37,6 +37,8 @@ pub(crate) struct Archive {
 /// What this node has stored.
 #[derive(Default)]
 struct Stored {
+    /// The time until the next round. What cannot wait so long is stored in this one.
+    pause: Duration,
     /// The revision and the time of the last copy in each directory.
     copies: BTreeMap<String, (u64, Instant)>,
     outlines: Bytes,
@@ -49,9 +51,12 @@ impl Archive {
         self.router.until(|image| image.cluster().is_some() && image.shared_bucket().is_some()).await;
         let image = watch::Sender::default();
         let storing = async {
-            let (mut stored, mut has_failed) = (Stored::default(), false);
+            let pause = self.bucket.options().pause(self.pause);
+            let (mut stored, mut has_failed) = (Stored { pause, ..Stored::default() }, false);
+            let mut ticks = interval_at(self.clock.instant() + pause, pause);
+            ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
             loop {
-                sleep(self.pause).await;
+                ticks.tick().await;
                 let metadata = self.store_metadata(&mut stored, &image).await;
                 let result =
                     metadata.and(self.store_groups(&mut stored).await).and(self.store_outlines(&mut stored).await);
@@ -106,7 +111,7 @@ impl Archive {
         Ok(())
     }
 
-    /// Stores a state if it has changed and the interval has passed, and returns whether it did.
+    /// Stores a state if it has changed and must not wait for another round, and returns whether it did.
     async fn store_if_due(
         &self,
         stored: &mut Stored,
@@ -116,7 +121,7 @@ impl Archive {
         encode: impl FnOnce() -> Bytes + Send + 'static,
     ) -> Result<bool> {
         let Some(revision) = revision.map(LogIndex::get) else { return Ok(false) };
-        if stored.copies.get(&directory).is_some_and(|(last, at)| *last == revision || self.is_recent(*at)) {
+        if stored.copies.get(&directory).is_some_and(|(last, at)| *last == revision || self.may_wait(stored, *at)) {
             return Ok(false);
         }
         let (at, taken) = (self.clock.instant(), self.clock.now());
@@ -128,7 +133,7 @@ impl Archive {
 
     /// Includes followers, so that no partition is left out while its leadership moves.
     async fn store_outlines(&self, stored: &mut Stored) -> Result<()> {
-        if stored.outlined_at.is_some_and(|at| self.is_recent(at)) || self.router.open_count() == 0 {
+        if stored.outlined_at.is_some_and(|at| self.may_wait(stored, at)) || self.router.open_count() == 0 {
             return Ok(());
         }
         let (at, taken, open) = (self.clock.instant(), self.clock.now(), self.router.open_partitions());
@@ -146,8 +151,8 @@ impl Archive {
         Ok(())
     }
 
-    fn is_recent(&self, at: Instant) -> bool {
-        self.clock.instant().duration_since(at) < self.bucket.options().interval
+    fn may_wait(&self, stored: &Stored, since: Instant) -> bool {
+        !self.bucket.options().is_due(self.clock.instant().duration_since(since), stored.pause)
     }
 }
 

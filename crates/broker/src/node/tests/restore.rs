@@ -124,6 +124,21 @@ async fn uploaded_end(node: &Node, topic: &str, end: u64) {
 }
 
 #[tokio::test]
+async fn an_interval_is_kept_that_is_shorter_than_the_pause_of_the_maintenance() {
+    let (dir, store) = (TempDir::new().unwrap(), Arc::default());
+    let tier = tier(&store, Duration::from_millis(100), DAY);
+    let options = NodeOptions { tier: Some(tier.clone()), maintenance_pause: DAY, ..options(&dir) };
+    let node = Node::start(options).await.unwrap();
+    create(&node, tiered("orders")).await;
+    for end in 1..=2 {
+        send(&node, "orders", b"tea").await;
+        uploaded_end(&node, "orders", end).await;
+    }
+    until(async || !tier.bucket().list("state/metadata").await.unwrap().is_empty()).await;
+    node.shutdown().await.unwrap();
+}
+
+#[tokio::test]
 async fn only_the_owner_claims_a_bucket_again_and_only_once() {
     let ([own, other], [store, elsewhere]) =
         ([(); 2].map(|()| TempDir::new().unwrap()), [(); 2].map(|()| Arc::default()));

@@ -79,8 +79,7 @@ impl Round<'_> {
             positions: (reader.log_start(), queues.revision()),
         };
         let last = self.given.progress.manifest.as_ref().filter(|last| last.term == now.term);
-        let may_wait =
-            |last: &Written| last.positions == now.positions || now.at - last.at < folder.bucket().options().interval;
+        let may_wait = |last: &Written| last.positions == now.positions || !self.is_due(folder, Some(last.at));
         if last.is_some_and(|last| last.objects == now.objects && may_wait(last)) {
             return Ok(());
         }

@@ -27,12 +27,15 @@ impl Round<'_> {
             let page = folder.upload_page(self.begin(&folder).await?, &spans).await?;
             self.commit(Step::Add { span: page, metadata: None }).await?;
         }
+        let looked_at = self.handle.clock.instant();
         let Some((range, bytes)) = self.due(&folder).await? else { return Ok(false) };
         let _memory = self.given.memory.acquire_many(bytes).await;
         let (name, now) = (self.begin(&folder).await?, self.handle.clock.now());
         let span = folder.upload(name, self.handle.reader.object_of(range, now).await?, now).await?;
         self.commit(Step::Add { span, metadata: self.given.metadata }).await?;
-        self.given.progress.waiting_since.take_if(|_| span.end >= range.end);
+        if span.end >= range.end {
+            self.given.progress.uploaded_at = Some(looked_at);
+        }
         Ok(span.end < range.end)
     }
 
@@ -43,8 +46,8 @@ impl Round<'_> {
         Ok(self.catalog.pending.ok_or(DeleteError::OutcomeUnknown)?)
     }
 
-    /// Returns the records that wait and the size of their first object, if they fill it, have waited for the bucket's
-    /// interval, or keep segments on disk.
+    /// Returns the records that wait and the size of their first object, if they fill it, must not wait for another
+    /// round, or keep segments on disk.
     async fn due(&mut self, folder: &Folder) -> Result<Option<(OffsetRange, u32)>> {
         let reader = &self.handle.reader;
         let committed = *reader.committed.borrow();
@@ -52,14 +55,13 @@ impl Round<'_> {
         let end = reader.start_at_end(committed).min(reader.last_stable());
         let range = OffsetRange::new(self.catalog.end().unwrap_or_default().max(reader.log_start()), end);
         if range.is_empty() {
-            self.given.progress.waiting_since = None;
+            self.given.progress.uploaded_at = Some(self.handle.clock.instant());
             return Ok(None);
         }
-        let waited = self.given.progress.waiting_since.get_or_insert(self.handle.clock.instant()).elapsed();
         let bytes = u32::try_from(reader.bytes_within(range).await?).unwrap_or(u32::MAX).min(OBJECT_BYTES);
         let is_due = self.is_last
             || bytes == OBJECT_BYTES
-            || waited >= folder.bucket().options().interval
+            || self.is_due(folder, self.given.progress.uploaded_at)
             || self.handle.local_boundary(self.given.settings, end).is_some_and(|old| old.next_offset > range.start);
         Ok(is_due.then_some((range, bytes)))
     }

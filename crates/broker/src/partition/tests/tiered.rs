@@ -188,16 +188,25 @@ async fn records_wait_for_the_interval_unless_their_segment_is_to_leave_the_disk
     bucket.take_over(highwater_types::ClusterId::from_bytes([1; 16])).await.unwrap();
     let mut tiered = Tiered::on(Rig::new(), bucket, TopicSettings::default()).await;
     tiered.set("remote.storage.enable=true");
+    tiered.progress.pause = Duration::from_mins(1);
+    tiered.settle().await;
     tiered.fill(3, Duration::ZERO).await;
     assert_eq!(tiered.marks(), [0, 0, 0]);
     tokio::time::pause();
-    tokio::time::advance(tiered.bucket.options().interval).await;
+    // The round after this one would be too late.
+    tokio::time::advance(Duration::from_mins(4)).await;
     tokio::time::resume();
     tiered.fill(3, Duration::ZERO).await;
     assert_eq!(tiered.marks(), [0, 0, 4]);
     tiered.set("local.retention.bytes=0");
     tiered.settle().await;
     assert_eq!((tiered.marks(), tiered.objects().await.len()), ([0, 6, 6], 2));
+
+    tiered.set("local.retention.bytes=-2");
+    tiered.fill(1, Duration::ZERO).await;
+    let mut tiered = tiered.restart().await;
+    tiered.settle().await;
+    assert_eq!(tiered.marks(), [0, 6, 7], "a new leader does not know how long records have waited");
 }
 
 #[tokio::test]
