@@ -1,6 +1,6 @@
-//! Appending: check all entries, make room, write once, publish.
+//! Appending: check all entries, make room, write once to each segment, publish.
 //!
-//! Owns: the checks that an entry must pass, and the single vectored write of an append. Never: changes the payloads
+//! Owns: the checks that an entry must pass, and the vectored write of an append. Never: changes the payloads
 //! that it is given, or writes a part of an append if any of its entries is refused.
 
 use std::io::IoSlice;
@@ -44,7 +44,7 @@ const STAMP_BYTES: usize = 16;
 const KEPT_ENTRIES: usize = 128;
 
 impl Log {
-    /// Appends entries in order, with a single write. They are readable when this returns, and durable when
+    /// Appends entries in order, with a single write unless they exceed a segment. They are readable when this returns, and durable when
     /// `on_durable` is called. The flush round calls the callbacks in the order of their appends. With a
     /// [`DeferredSync`](super::DeferredSync) they may be called before the sync, and before this returns.
     ///
@@ -71,7 +71,7 @@ impl Log {
         if !entries.is_empty() {
             let bytes = plan(writer, entries)?;
             inner.make_room(writer, bytes, entries.first().map(|entry| entry.id.index).unwrap_or_default(), now)?;
-            inner.write(writer, entries, bytes, now)?;
+            inner.write_in_segments(writer, entries, bytes, now)?;
             writer.plan.shrink_to(KEPT_ENTRIES);
             writer.heads.shrink_to(KEPT_ENTRIES * (FRAME_HEADER_BYTES + STAMP_BYTES));
             inner.publish(writer);
@@ -101,6 +101,47 @@ impl Inner {
             writer.is_announced = true;
             self.flusher.mark_dirty(self.me());
         }
+    }
+
+    /// Writes planned entries for which the active segment has room, and begins a new segment wherever they would exceed the
+    /// segment size. Without space for a new one, they stay in the room that they have.
+    fn write_in_segments(
+        &self,
+        writer: &mut Writer,
+        mut entries: &[NewEntry],
+        mut bytes: u64,
+        now: Timestamp,
+    ) -> Result<(), AppendError> {
+        while let Some((here, rest)) = self.split_at_segment_size(writer, entries, bytes)
+            && let Some(next) = rest.first()
+            && self.prepare_early_roll(writer, here)
+        {
+            if !here.is_empty() {
+                let here_bytes = plan(writer, here)?;
+                self.write(writer, here, here_bytes, now)?;
+            }
+            (entries, bytes) = (rest, plan(writer, rest)?);
+            self.roll_early(writer, next.id.index, now)?;
+        }
+        self.write(writer, entries, bytes, now)
+    }
+
+    /// Returns the entries that fit below the segment size and the others; `None` if all of them do. An empty segment takes
+    /// its first entry, however large that is.
+    fn split_at_segment_size<'e>(
+        &self,
+        writer: &Writer,
+        entries: &'e [NewEntry],
+        bytes: u64,
+    ) -> Option<(&'e [NewEntry], &'e [NewEntry])> {
+        let active = writer.active.as_ref()?;
+        let room = self.options().segment_bytes_max.saturating_sub(active.position);
+        if bytes <= room {
+            return None;
+        }
+        // An entry ends where the next one begins.
+        let fitting = writer.plan.iter().skip(1).take_while(|next| next.position <= room).count();
+        entries.split_at_checked(fitting.max(usize::from(active.end.is_none())))
     }
 
     /// Writes the planned entries with one call, and makes them visible to readers.

@@ -12,8 +12,8 @@ const MIB: u64 = 1024 * KIB;
 /// Options for the layout of a log's segments, and for its syncs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogOptions {
-    /// A segment is sealed before it grows beyond this many bytes. A larger append gets a segment of its own, and so
-    /// does a larger reservation. Default 256 MiB.
+    /// A segment is sealed before it grows beyond this many bytes. A larger entry gets a segment of its own. On a
+    /// full disk, a segment also takes whatever was reserved in it. Default 256 MiB.
     pub segment_bytes_max: u64,
     /// A segment is sealed when it is older than this, in milliseconds. Default 7 days.
     pub segment_age_ms_max: u64,

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use highwater_types::{LogIndex, Timestamp};
 
+use super::append::framed_bytes;
 use super::error::{AppendError, LogError, ReserveError};
 use super::file_name::SegmentNumber;
 use super::index::Index;
@@ -22,6 +23,7 @@ use super::space::Space;
 use super::writer::{Active, Prepared, Writer};
 use super::{Inner, Log};
 use crate::background::BackgroundTask;
+use crate::entry::{EntryKind, NewEntry};
 use crate::error::FileError;
 use crate::locks::lock;
 
@@ -140,6 +142,26 @@ impl Inner {
         self.activate(writer, bytes, first, now)
     }
 
+    /// Prepares the next segment for the room that the active one has left after `entries`, which may be reserved. Returns
+    /// whether that was possible.
+    pub(super) fn prepare_early_roll(&self, writer: &mut Writer, entries: &[NewEntry]) -> bool {
+        let Some(active) = &writer.active else { return false };
+        let bytes = |entry: &NewEntry| framed_bytes(entry.payload.len());
+        let room = active.limit.min(active.space.allocated()).saturating_sub(active.position);
+        // A membership is repeated in the header of the next segment.
+        let used = entries.iter().filter(|entry| entry.kind != EntryKind::Membership).map(bytes).sum();
+        self.prepare(writer, room.saturating_sub(used)).is_ok()
+    }
+
+    /// Continues in the segment of [`Self::prepare_early_roll`], and gives back the room in the active one.
+    pub(super) fn roll_early(&self, writer: &mut Writer, first: LogIndex, now: Timestamp) -> Result<(), AppendError> {
+        if let Some(active) = writer.active.as_ref().filter(|active| !active.space.is_recycled()) {
+            writer.stale_tails.push((Arc::clone(&active.space), active.position));
+        }
+        self.seal_active(writer);
+        self.activate(writer, 0, first, now)
+    }
+
     /// Ensures that a file is open, and that at least `bytes` bytes of it are allocated.
     fn ensure(&self, space: &Space, bytes: u64) -> Result<(), AppendError> {
         let file = space.open().map_err(AppendError::NotOpened)?;
@@ -206,8 +228,8 @@ impl Inner {
             membership_position: None,
         };
         let options = self.options();
-        // A reservation may exceed the segment size. The appends that it covers must not roll to a new segment, which
-        // may find no disk space.
+        // A reservation may exceed the segment size. The appends that it covers stay here if a new segment finds no disk
+        // space.
         let limit = options.segment_bytes_max.max(space.allocated()).max(position + bytes);
         let found = FoundHeader { header, first_position: position, salt: encoded.salt };
         let mut segment = Segment::sealed(&self.disk, &space.path, found, end, options.index_interval_bytes);

@@ -91,9 +91,9 @@ impl Space {
         usize::try_from(below.saturating_sub(end)).ok().and_then(|bytes| ZEROS.get(..bytes)).unwrap_or_default()
     }
 
-    /// Frees the old frames behind the end of a sealed segment.
+    /// Frees the old frames and the unused space behind the end of a sealed segment.
     pub(super) fn discard_from(&self, file: &dyn DiskFile, end: u64) {
-        file.discard(end.next_multiple_of(GRAIN_BYTES)..self.stale_bytes);
+        file.discard(end.next_multiple_of(GRAIN_BYTES)..self.stale_bytes.max(self.allocated()));
     }
 
     /// Wraps an existing file, of which `bytes` bytes are allocated.

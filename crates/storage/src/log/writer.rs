@@ -119,7 +119,7 @@ pub(super) struct Writer {
     pub(super) recycles: bool,
     /// Purged segments whose files the next segments take, oldest first.
     pub(super) spares: Vec<Arc<Segment>>,
-    /// Recycled files of sealed segments, with the ends behind which old frames are still to be discarded.
+    /// Files of sealed segments, with the ends behind which old frames or reserved space are still to be discarded.
     pub(super) stale_tails: Vec<(Arc<Space>, u64)>,
     /// True if the segments changed since the last manifest was created.
     pub(super) is_manifest_due: bool,

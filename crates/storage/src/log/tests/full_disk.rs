@@ -82,3 +82,33 @@ fn a_sync_that_found_no_space_is_no_refusal_but_final() {
         }
     }
 }
+
+/// Retention removes whole segments, so a larger one would keep more than a topic allows.
+#[test]
+fn neither_a_large_reservation_nor_a_large_append_exceeds_the_segment_size() {
+    for (reserved, per_append) in [(20_000, 1), (20_000, 7), (20_000, 60), (0, 60)] {
+        let disk = SimDisk::new(8);
+        let running = open(&disk).unwrap();
+        running.log.reserve(reserved).unwrap();
+        let entries: Vec<_> = (0..60).map(data).collect();
+        for some in entries.chunks(per_append) {
+            running.append(some).unwrap();
+        }
+        running.flusher.run_round();
+        let sizes: Vec<u64> = running.log.inner.segments().iter().map(|segment| segment.readable()).collect();
+        assert!(sizes.len() > 5 && sizes.iter().all(|bytes| *bytes <= 2048), "{reserved}, {per_append}: {sizes:?}");
+        assert_eq!(read_all(&open(&disk.reboot()).unwrap().log).unwrap().len(), 60);
+    }
+}
+
+#[test]
+fn a_reservation_moves_on_to_the_next_segment() {
+    let disk = SimDisk::new(8);
+    let running = open(&disk).unwrap();
+    let entries: Vec<_> = (0..60).map(data).collect();
+    running.log.reserve(entries.iter().map(|entry| framed_bytes(entry.payload.len())).sum()).unwrap();
+    running.append(&entries[..30]).unwrap();
+    disk.fill();
+    running.append(&entries[30..]).unwrap();
+    assert_eq!(read_all(&running.log).unwrap().len(), 60);
+}
