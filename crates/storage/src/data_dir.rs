@@ -59,7 +59,7 @@ mod tests;
 use self::generations::GENERATIONS;
 use self::quarantine::{Mark, Marks, QUARANTINE, RECOVERING};
 
-const LOCK: &str = "LOCK";
+pub(crate) const LOCK: &str = "LOCK";
 const FORMAT: &str = "format";
 const IDENTITY: &str = "identity";
 const JOINING: &str = "joining";
@@ -167,7 +167,10 @@ impl DataDir {
         for file in [FORMAT, IDENTITY, JOINING] {
             sealed_file::remove_temporary(&*disk, &path.join(file))?;
         }
-        let mut flusher = Flusher::new(Arc::clone(&disk), path, options.sync_filesystem, Arc::default());
+        // An operator may have mounted or linked another volume there, which a sync of this filesystem would not reach.
+        let is_one = disk.is_one_filesystem([path, &path.join(LOGS)]);
+        let sync_filesystem = if is_one { options.sync_filesystem } else { SyncFilesystem::Never };
+        let mut flusher = Flusher::new(Arc::clone(&disk), path, sync_filesystem, Arc::default());
         flusher.held = Some(held);
         flusher.limit_open_files(options.open_segments_max);
         flusher.reserve = Arc::new(Reserve::new(Arc::clone(&disk), path.join(RESERVE)));

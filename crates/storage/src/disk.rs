@@ -5,7 +5,7 @@
 //!
 //! Both guarantee:
 //! - Written bytes are readable at once, also through views created earlier. They are durable only after
-//!   [`DiskFile::sync_data`] or [`Disk::sync_filesystem`] has returned `Ok`.
+//!   [`DiskFile::sync_data`] has returned `Ok`: for their file, or for any file after [`Disk::sync_filesystem`].
 //! - A name (after create, rename or remove) is durable only after [`Disk::sync_dir`] of its folder.
 //! - An error of a sync is final: pending data may be lost even if a later sync returns `Ok`. The caller must not retry
 //!   (see `poison`).
@@ -100,11 +100,19 @@ pub trait Disk: Debug + Send + Sync + 'static {
     /// Final, as for every sync.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
 
-    /// Makes all pending data on the filesystem of `dir` durable, also data of other processes (`syncfs`).
+    /// Sends all pending data on the filesystem of `dir` to its device, also data of other processes (`syncfs`).
+    ///
+    /// It may still be in the volatile cache of the device: XFS flushes that only if it has metadata to write. The data is
+    /// durable after the next [`DiskFile::sync_data`] of any file on the filesystem, even of an unchanged one.
     ///
     /// # Errors
     /// Final, as for every sync.
     fn sync_filesystem(&self, dir: &Path) -> io::Result<()>;
+
+    /// Returns whether two existing folders are known to be on one filesystem.
+    fn is_one_filesystem(&self, _dirs: [&Path; 2]) -> bool {
+        true
+    }
 
     /// Takes the lock on the file `path`, which is created if missing, until the result is dropped.
     ///

@@ -28,6 +28,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, Weak};
 use std::thread::{self, JoinHandle};
 
+use crate::data_dir::LOCK;
 use crate::disk::{Disk, DiskFile, DiskLock};
 use crate::error::FileError;
 use crate::files;
@@ -110,7 +111,7 @@ pub trait Flushable: Send + Sync + 'static {
 pub enum SyncFilesystem {
     /// Sync the filesystem when more than [`DIRTY_FILES_MAX`] files are dirty. This takes one call instead of many, but
     /// it also waits for the writes of other programs on the same filesystem, and may report errors of their files.
-    /// Needs Linux 5.17 and a filesystem that is known to support it fully; elsewhere files are synced one by one.
+    /// Needs Linux 5.17, and ext4 or XFS; elsewhere files are synced one by one.
     #[default]
     Auto,
     /// Always sync file by file, for a data directory that shares its filesystem with a heavy writer.
@@ -143,20 +144,22 @@ pub struct Flusher {
 }
 
 impl Flusher {
-    /// Creates a flusher without a thread: call [`Flusher::run_round`] or [`Flusher::start_thread`] to run rounds.
+    /// Creates a flusher without a thread: call [`Flusher::run_round`] or [`Flusher::start_thread`] to run rounds. It
+    /// syncs the filesystem only in a data directory that has its lock file.
     #[must_use]
     pub fn new(disk: Arc<dyn Disk>, data_dir: &Path, mode: SyncFilesystem, poison: Arc<Poison>) -> Self {
+        let lock_file = (mode == SyncFilesystem::Auto).then(|| disk.open(&data_dir.join(LOCK)).ok()).flatten();
         let shared = Shared {
             disk,
             data_dir: data_dir.to_owned(),
-            may_sync_filesystem: AtomicBool::new(mode == SyncFilesystem::Auto),
+            may_sync_filesystem: AtomicBool::new(lock_file.is_some()),
             poison,
             queue: Mutex::new(Queue::default()),
             woken: Condvar::new(),
             holding: Holding::default(),
             round: Mutex::new(()),
             syncing: Mutex::new(()),
-            filesystem: FilesystemSyncs::default(),
+            filesystem: FilesystemSyncs::new(lock_file),
             opening: SharedSync::default(),
             journal: Journal::default(),
             counts: Mutex::default(),

@@ -18,6 +18,8 @@ pub enum Bug {
     AppendBehindTornTail,
     /// A file of the journal is emptied although its segments were not synced.
     JournalEmptiedBeforeSync,
+    /// A sync of the filesystem is not followed by a flush of the device's cache.
+    DeviceCacheNotFlushed,
 }
 
 #[cfg(any(test, debug_assertions))]

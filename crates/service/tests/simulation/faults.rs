@@ -362,6 +362,7 @@ fn cuts(kind: Kind, machine: Machine, machines: &[Machine], dice: &mut Dice) -> 
 /// Damages a file of a machine that is down. Returns whether it had one.
 fn damage(kind: Kind, host: &mut Host, dice: &mut Dice) -> bool {
     host.disk = host.disk.reboot();
+    host.disk.settle();
     let of = |name: &str| -> Vec<_> {
         let all = host.files().into_iter().filter(|(_, bytes)| *bytes > 0);
         all.filter(|(path, _)| path.to_string_lossy().contains(name)).collect()

@@ -298,7 +298,7 @@ impl Host {
         self.disk = self.disk.reboot();
         self.disk.remove_dir_all(Path::new(DATA)).unwrap();
         // Without this, the next start, which is a reboot, would restore the files.
-        self.disk.sync_filesystem(Path::new("/")).unwrap();
+        self.disk.settle();
         self.is_wiped = true;
         note!("machine {} is wiped", self.machine);
     }
@@ -336,7 +336,7 @@ impl Host {
             self.disk.create_dir_all(path.parent().unwrap()).unwrap();
             self.disk.create(path).unwrap().write_at(0, &mut [std::io::IoSlice::new(content)]).unwrap();
         }
-        self.disk.sync_filesystem(Path::new("/")).unwrap();
+        self.disk.settle();
     }
 
     fn wall(&self, now: u64) -> Timestamp {

@@ -9,7 +9,7 @@ use std::collections::HashMap;
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
 use std::io::{self, ErrorKind, IoSlice};
 use std::ops::Range;
-use std::os::unix::fs::{DirBuilderExt as _, FileExt, OpenOptionsExt as _, PermissionsExt as _};
+use std::os::unix::fs::{DirBuilderExt as _, FileExt, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -136,6 +136,10 @@ impl Disk for OsDisk {
     fn sync_filesystem(&self, dir: &Path) -> io::Result<()> {
         let folder = self.filesystem(dir)?;
         sync_filesystem::of(&folder)
+    }
+
+    fn is_one_filesystem(&self, dirs: [&Path; 2]) -> bool {
+        matches!(dirs.map(fs::metadata), [Ok(one), Ok(other)] if one.dev() == other.dev())
     }
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn DiskLock>> {
@@ -320,6 +324,16 @@ mod tests {
 
     #[test]
     #[cfg(target_os = "linux")]
+    fn logs_on_another_filesystem_are_synced_file_by_file() {
+        let (data, logs) = (tempfile::tempdir().unwrap(), tempfile::tempdir_in("/dev/shm").unwrap());
+        std::os::unix::fs::symlink(logs.path(), data.path().join("logs")).unwrap();
+        let data = crate::data_dir::DataDir::open(Arc::new(OsDisk::new()), data.path(), Default::default()).unwrap();
+        assert_eq!(data.flusher().counts().filesystem_syncs, 0);
+        assert!(data.flusher().sync_whole_filesystem().is_err());
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
     fn a_write_back_starts_for_a_file_and_reports_errors() {
         let file = |file| OsFile { is_direct: false, file, residency: Arc::default() };
         file(tempfile::tempfile().unwrap()).start_write_back().unwrap();
@@ -340,7 +354,6 @@ mod tests {
             assert_eq!((read.len(), &read[..4]), (600_000, &b"kept"[..]));
             assert!(read[4..].iter().all(|byte| *byte == 0));
         }
-        use std::os::unix::fs::MetadataExt as _;
         assert!(file.file.metadata().unwrap().blocks() * 512 >= 600_000, "the space is taken");
     }
 }

@@ -2,8 +2,8 @@
 //! two calls. The same seed and the same calls give the same result, byte for byte.
 //!
 //! Owns: the simulated medium and its faults. Never: accesses a real file, reads a clock, or is more forgiving than a
-//! real disk: a name that was not synced is lost even if its file was synced, and each sector of a page survives a
-//! crash separately.
+//! real disk: a name that was not synced is lost even if its file was synced, each sector of a page survives a crash
+//! separately, `syncfs` leaves overwritten pages in the cache of the device, and a killed process syncs nothing.
 //!
 //! A crash invalidates all handles. [`SimDisk::reboot`] returns a new [`SimDisk`] for the restarted machine. Every call
 //! on a handle from before the crash fails (see [`is_crash`]).
@@ -73,6 +73,7 @@ impl SimDisk {
             locks: BTreeSet::new(),
             capacity_bytes: None,
             last_written: None,
+            in_device: Vec::new(),
         };
         Self { state: Arc::new(Mutex::new(state)), boot: 0 }
     }
@@ -142,6 +143,13 @@ impl SimDisk {
         state.capacity_bytes = Some(state.names.reserved_bytes());
     }
 
+    /// Makes everything durable, as an orderly shutdown of the machine does. This is not counted as a call.
+    pub fn settle(&self) {
+        let mut state = lock(&self.state);
+        state.write_back();
+        state.flush_device();
+    }
+
     /// Damages the medium: flips bit `bit` of the byte at `position`.
     ///
     /// # Errors
@@ -206,6 +214,8 @@ struct State {
     capacity_bytes: Option<u64>,
     /// File of the newest write, if it was not synced since.
     last_written: Option<Arc<Mutex<FileData>>>,
+    /// The files with pages in the volatile cache of the device.
+    in_device: Vec<Arc<Mutex<FileData>>>,
 }
 
 impl State {
@@ -252,6 +262,16 @@ impl State {
         })
     }
 
+    fn write_back(&mut self) {
+        self.in_device = self.names.files().into_iter().filter(|file| lock(file).write_back()).collect();
+        self.names.sync_all();
+        self.last_written = None;
+    }
+
+    fn flush_device(&mut self) {
+        self.in_device.drain(..).for_each(|file| lock(&file).flush_device());
+    }
+
     fn fault_by_chance(&mut self, kind: Kind) -> Option<Fault> {
         let rates = self.plan.rates;
         let candidates: &[(u32, Fault)] = match kind {
@@ -280,14 +300,16 @@ impl State {
             match mode {
                 CrashMode::LosePending => file.crash_losing_all(),
                 CrashMode::KeepSome => file.crash_keeping_some(&mut self.random, per_million),
-                CrashMode::TearLastWrite | CrashMode::KeepAll => file.crash_keeping_all(),
+                CrashMode::TearLastWrite => file.crash_keeping_all(),
+                CrashMode::KeepAll => file.kill(),
             }
         }
         let pending = self.names.pending_changes();
         let kept = match mode {
             CrashMode::LosePending => 0,
             CrashMode::KeepSome => usize::try_from(self.random.below(pending as u64 + 1)).unwrap_or(pending),
-            CrashMode::TearLastWrite | CrashMode::KeepAll => pending,
+            CrashMode::TearLastWrite => pending,
+            CrashMode::KeepAll => return,
         };
         self.names.crash(kept);
     }
@@ -359,9 +381,7 @@ impl Disk for SimDisk {
 
     fn sync_filesystem(&self, _dir: &Path) -> io::Result<()> {
         let sync = |state: &mut State| {
-            state.names.files().iter().for_each(|file| lock(file).sync());
-            state.names.sync_all();
-            state.last_written = None;
+            state.write_back();
             Ok(())
         };
         let fail = |state: &mut State| state.names.files().iter().for_each(|file| lock(file).sync_failed());

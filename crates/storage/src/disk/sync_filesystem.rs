@@ -1,4 +1,4 @@
-//! Makes everything on a filesystem durable with one call, where that proves something: on Linux.
+//! Writes everything on a filesystem to its device with one call, where that proves something: on Linux.
 #![cfg_attr(
     not(target_os = "linux"),
     allow(dead_code, reason = "elsewhere the answer is always that it cannot be done")
@@ -11,12 +11,12 @@ use std::io::{self, ErrorKind};
 /// filesystem's own metadata only since this one. In older versions, success proves nothing.
 const SYNCFS_REPORTS_SINCE: (u32, u32) = (5, 17);
 
-/// Filesystems whose `syncfs` makes all data durable: ext2 to ext4, XFS, Btrfs (linux/magic.h). Others may treat it as
-/// a hint, such as most FUSE filesystems, or never receive it, such as the filesystem below a container's overlay.
-const SYNCFS_IS_SOUND_ON: [i128; 3] = [EXT4, XFS, BTRFS];
+/// The filesystems whose power `tests/tests/power_loss.rs` cuts (linux/magic.h). Others may treat `syncfs` as a hint, such
+/// as most FUSE filesystems, never receive it, such as the filesystem below a container's overlay, or skip the sync of an
+/// unchanged file that has to follow it, such as Btrfs.
+const SYNCFS_IS_SOUND_ON: [i128; 2] = [EXT4, XFS];
 pub(super) const EXT4: i128 = 0xEF53;
 pub(super) const XFS: i128 = 0x5846_5342;
-const BTRFS: i128 = 0x9123_683E;
 
 /// Syncs the filesystem of an open folder.
 #[cfg(target_os = "linux")]
@@ -62,8 +62,8 @@ mod tests {
         ] {
             assert_eq!(syncfs_reports_errors(release), reports, "{release}");
         }
-        let (fuse, overlay, nfs) = (0x6573_5546, 0x794C_7630, 0x6969);
-        assert!([fuse, overlay, nfs].iter().all(|kind| !SYNCFS_IS_SOUND_ON.contains(kind)));
+        let (fuse, overlay, nfs, btrfs) = (0x6573_5546, 0x794C_7630, 0x6969, 0x9123_683E);
+        assert!([fuse, overlay, nfs, btrfs].iter().all(|kind| !SYNCFS_IS_SOUND_ON.contains(kind)));
         // A filesystem in memory accepts the call, but is not on the list.
         let refused = OsDisk::new().sync_filesystem(Path::new("/dev/shm")).unwrap_err();
         assert_eq!(refused.kind(), ErrorKind::Unsupported);

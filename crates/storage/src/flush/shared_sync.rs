@@ -115,6 +115,7 @@ mod tests {
     fn sync_together(disk: &SimDisk) -> (Vec<Result<(), Poisoned>>, Flusher) {
         let dir = Path::new("/data");
         disk.create_dir_all(dir).unwrap();
+        disk.create(&dir.join(crate::data_dir::LOCK)).unwrap();
         let flusher = Flusher::new(Arc::new(disk.clone()), dir, SyncFilesystem::Auto, Arc::default());
         let call = |number| {
             let file = disk.create(&path(number)).unwrap();

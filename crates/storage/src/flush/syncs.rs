@@ -5,12 +5,14 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 
 use super::{DIRTY_FILES_MAX, DirtyFile, Flusher, Shared};
+use crate::disk::DiskFile;
 use crate::error::{FileError, FileStep};
 use crate::locks::lock;
+use crate::planted::{Bug, is_planted};
 use crate::poison::Poisoned;
 
 /// Up to this number, maintenance syncs files one by one, so that rounds get the disk in between.
@@ -23,9 +25,15 @@ pub(super) struct FilesystemSyncs {
     pub(super) running: Mutex<()>,
     begun: AtomicU64,
     succeeded: AtomicU64,
+    /// A file that never changes. Its sync flushes the cache of the device, and does nothing else.
+    unchanged: Option<Arc<dyn DiskFile>>,
 }
 
 impl FilesystemSyncs {
+    pub(super) fn new(unchanged: Option<Arc<dyn DiskFile>>) -> Self {
+        Self { unchanged, ..Self::default() }
+    }
+
     /// Returns the number of the first sync that covers all changes so far.
     pub(super) fn next(&self) -> u64 {
         self.begun.load(Ordering::SeqCst) + 1
@@ -92,22 +100,22 @@ impl Shared {
         Ok(())
     }
 
-    /// Syncs the filesystem. Returns `false` if that is disabled or not supported, which is not an error.
+    /// Makes the whole filesystem durable. Returns `false` if that is disabled or not supported, which is not an error.
     pub(super) fn sync_filesystem(&self) -> Result<bool, Poisoned> {
-        if !self.may_sync_filesystem.load(Ordering::Relaxed) {
-            return Ok(false);
-        }
+        let may_sync = self.may_sync_filesystem.load(Ordering::Relaxed);
+        let Some(unchanged) = self.filesystem.unchanged.as_ref().filter(|_| may_sync) else { return Ok(false) };
         let _one_at_a_time = lock(&self.filesystem.running);
         self.poison.check()?;
         let number = self.filesystem.begun.fetch_add(1, Ordering::SeqCst) + 1;
-        match self.disk.sync_filesystem(&self.data_dir) {
+        let flush_device = |()| if is_planted(Bug::DeviceCacheNotFlushed) { Ok(()) } else { unchanged.sync_data() };
+        match self.disk.sync_filesystem(&self.data_dir).and_then(flush_device) {
             Ok(()) => {
                 self.filesystem.succeeded.store(number, Ordering::SeqCst);
                 lock(&self.counts).filesystem_syncs += 1;
                 Ok(true)
             }
             Err(error) if error.kind() == io::ErrorKind::Unsupported => {
-                tracing::info!("syncfs does not report every error on this system; syncing file by file");
+                tracing::info!("syncfs is not known to be safe with this filesystem and kernel; syncing file by file");
                 self.may_sync_filesystem.store(false, Ordering::Relaxed);
                 Ok(false)
             }

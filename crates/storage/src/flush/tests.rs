@@ -7,6 +7,8 @@ use std::time::Duration;
 use super::*;
 use crate::disk::sim::{CrashMode, Fault, SimDisk};
 use crate::error::FileStep;
+use crate::planted::{Bug, plant};
+use crate::testing::read_file;
 
 const DIR: &str = "/data";
 /// Limits how long a broken test hangs before it fails.
@@ -102,6 +104,7 @@ impl Flushable for Source {
 fn set_up(seed: u64) -> (SimDisk, Flusher, Events) {
     let disk = SimDisk::new(seed);
     disk.create_dir_all(Path::new(DIR)).unwrap();
+    disk.create(&Path::new(DIR).join(LOCK)).unwrap();
     let flusher = Flusher::new(Arc::new(disk.clone()), Path::new(DIR), SyncFilesystem::Auto, Arc::default());
     (disk, flusher, Events::default())
 }
@@ -142,6 +145,23 @@ fn many_dirty_files_are_one_sync_of_the_filesystem() {
         flusher.run_round();
         assert_eq!(flusher.counts(), expected);
         assert_eq!(size_after_crash(&disk, "d"), 1);
+    }
+}
+
+/// An overwrite changes no metadata, and XFS then leaves it in the cache of the device.
+#[test]
+fn a_sync_of_the_filesystem_includes_the_cache_of_the_device() {
+    for (bug, expected) in [(None, b"x"), (Some(Bug::DeviceCacheNotFlushed), b"\0")] {
+        let (disk, flusher, events) = set_up(1);
+        for name in ["a", "b", "c", "d"] {
+            let source = Source::new(&disk, name, &events);
+            source.file.allocate(0..1).and_then(|()| source.file.sync_data()).unwrap();
+            source.append(&flusher, name);
+        }
+        plant(bug);
+        flusher.run_round();
+        plant(None);
+        assert_eq!(read_file(&disk.reboot(), &Path::new(DIR).join("d")), expected);
     }
 }
 

@@ -1,4 +1,4 @@
-//! Bytes of one simulated file: the page cache, the medium, and the pages that differ.
+//! Bytes of one simulated file: the page cache, the cache of the device, the medium, and the pages that differ.
 //!
 //! Invariant: a page whose cached bytes differ from its durable bytes is in `dirty` (the next sync writes it) or in
 //! `dropped` (a failed sync lost it: reads return it until the crash, but no sync will write it).
@@ -88,6 +88,8 @@ pub(super) struct FileData {
     durable: Contents,
     dirty: BTreeSet<u64>,
     dropped: BTreeSet<u64>,
+    /// Dirty pages as the device has them in its volatile cache.
+    in_device: BTreeMap<u64, Option<Page>>,
     /// Contents of each page on the medium before its newest sync.
     previous: BTreeMap<u64, Option<Page>>,
     /// Space is reserved from the start of the file up to this position.
@@ -141,14 +143,37 @@ impl FileData {
 
     /// Performs a successful sync.
     pub(super) fn sync(&mut self) {
+        self.write_back();
+        self.flush_device();
+    }
+
+    /// Performs this file's part of a successful `syncfs`. The length and the pages that it adds become durable. Overwritten
+    /// pages only reach the cache of the device. Returns whether there are any.
+    pub(super) fn write_back(&mut self) -> bool {
         self.undo = None;
-        for index in std::mem::take(&mut self.dirty) {
-            self.dropped.remove(&index);
-            let page = self.live.pages.get(&index).cloned();
+        self.in_device = self.dirty.iter().map(|index| (*index, self.live.pages.get(index).cloned())).collect();
+        let added = self.in_device.split_off(&self.durable.bytes.div_ceil(PAGE_BYTES));
+        self.store(added);
+        self.durable.set_length(self.live.bytes);
+        !self.in_device.is_empty()
+    }
+
+    /// Makes the pages in the cache of the device durable.
+    pub(super) fn flush_device(&mut self) {
+        let pages = std::mem::take(&mut self.in_device);
+        self.store(pages);
+    }
+
+    fn store(&mut self, pages: BTreeMap<u64, Option<Page>>) {
+        for (index, page) in pages {
+            // A later write has copied the page.
+            if page.as_ref().map(Arc::as_ptr) == self.live.pages.get(&index).map(Arc::as_ptr) {
+                self.dirty.remove(&index);
+                self.dropped.remove(&index);
+            }
             self.previous.insert(index, self.durable.pages.get(&index).cloned());
             set(&mut self.durable.pages, index, page);
         }
-        self.durable.set_length(self.live.bytes);
     }
 
     /// Performs a failed sync as Linux does: the pages then count as clean but are not on the medium.
@@ -169,6 +194,14 @@ impl FileData {
             torn.copy_from_slice(before.split_at(keep).1);
         }
         self.live.bytes = undo.bytes_before.max(kept_end);
+    }
+
+    /// Ends the process. Pending data stays pending, and the kernel evicts the pages that a failed sync has dropped.
+    pub(super) fn kill(&mut self) {
+        self.undo = None;
+        for index in self.dropped.extract_if(.., |index| !self.dirty.contains(index)) {
+            set(&mut self.live.pages, index, self.durable.pages.get(&index).cloned());
+        }
     }
 
     /// Cuts the power after all pending data was written.
@@ -212,6 +245,7 @@ impl FileData {
     /// Resets the cached contents to those of the medium after a crash.
     fn lose_rest(&mut self) {
         self.undo = None;
+        self.in_device.clear();
         for index in std::mem::take(&mut self.dropped) {
             set(&mut self.live.pages, index, self.durable.pages.get(&index).cloned());
         }

@@ -72,6 +72,7 @@ impl DiskFile for SimFile {
 
     fn sync_data(&self) -> io::Result<()> {
         let sync = |state: &mut State| {
+            state.flush_device();
             lock(&self.data).sync();
             state.last_written.take_if(|last| Arc::ptr_eq(last, &self.data));
             Ok(())

@@ -12,7 +12,7 @@ pub enum CrashMode {
     KeepSome,
     /// All pending data survives, except that the newest write is cut at a random byte.
     TearLastWrite,
-    /// All pending data survives.
+    /// Only the process is killed: all pending data survives, and is still pending.
     KeepAll,
 }
 

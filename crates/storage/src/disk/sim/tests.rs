@@ -286,6 +286,33 @@ fn syncing_the_filesystem_makes_names_and_bytes_durable() {
 }
 
 #[test]
+fn syncing_the_filesystem_leaves_overwrites_in_the_device_until_any_file_is_synced() {
+    for (is_flushed, expected) in [(false, b"old"), (true, b"new")] {
+        let disk = disk(1);
+        let (file, other) = (durable(&disk, "a", b"old"), durable(&disk, "b", b""));
+        write(&*file, 0, b"new").unwrap();
+        disk.sync_filesystem(Path::new(DIR)).unwrap();
+        write(&*file, 0, b"xyz").unwrap();
+        if is_flushed {
+            other.sync_data().unwrap();
+        }
+        assert_eq!(contents(&disk.reboot(), "a"), expected);
+    }
+}
+
+#[test]
+fn a_power_loss_after_a_kill_takes_what_the_process_had_not_synced() {
+    let disk = disk(1);
+    write(&*durable(&disk, "a", b"old"), 0, b"new").unwrap();
+    disk.create(&path("b")).unwrap();
+    disk.crash(CrashMode::KeepAll);
+    let disk = disk.reboot();
+    assert_eq!((contents(&disk, "a"), names(&disk).len()), (b"new".to_vec(), 2));
+    let disk = disk.reboot();
+    assert_eq!((contents(&disk, "a"), names(&disk).len()), (b"old".to_vec(), 1));
+}
+
+#[test]
 fn the_same_seed_gives_the_same_disk() {
     let run = |seed| {
         let disk = disk(seed);
