@@ -18,8 +18,10 @@
 //! - Nothing is released as durable unless every sync and write of its round returned `Ok`.
 //! - A vote is durable only after every append that was made before the vote was saved. Therefore votes are taken
 //!   *before* logs and written *after* them: an append between the two steps is flushed too early, never too late.
-//! - Every source that was taken is released exactly once, even after an error or a panic. A failure poisons the
-//!   directory; every later round only reports that.
+//! - Every source that was taken is released or postponed exactly once, even after an error or a panic. A failure poisons
+//!   the directory; every later round only reports that.
+//! - A full disk is no failure. A log whose manifest finds no space is postponed, and all votes with it. Every round tries
+//!   them again, and the other logs go on.
 
 use std::fmt;
 use std::io;
@@ -30,7 +32,7 @@ use std::thread::{self, JoinHandle};
 
 use crate::data_dir::LOCK;
 use crate::disk::{Disk, DiskFile, DiskLock};
-use crate::error::FileError;
+use crate::error::{FileError, FileStep};
 use crate::files;
 use crate::locks::lock;
 use crate::poison::{Poison, PoisonHook, Poisoned};
@@ -90,8 +92,12 @@ pub trait Flushable: Send + Sync + 'static {
     /// such as a manifest that lists a new segment. Does nothing if nothing is due.
     ///
     /// # Errors
-    /// Final: poisons the data directory.
+    /// A full disk postpones the source. Any other error is final, and poisons the data directory.
     fn write_metadata(&self) -> Result<(), FileError>;
+
+    /// Ends the round without an outcome: what was set aside is pending again, and its metadata is due again. Returns
+    /// whether the next round has to take the source although it was not announced.
+    fn postpone(&self) -> bool;
 
     /// Ends the round. If the outcome is `Ok`, first advances the durable end to what was taken. Then calls the
     /// callbacks that were set aside, in the order of their appends.
@@ -207,9 +213,22 @@ impl Flusher {
     }
 
     /// Runs one round now, after any round that is already running. When it returns, everything that was announced
-    /// before the call has been released as durable or as failed. Returns whether anything was pending.
+    /// before the call has been released as durable or as failed, or waits for space. Returns whether anything was
+    /// pending.
     pub fn run_round(&self) -> bool {
         self.shared.run_round(|_| ())
+    }
+
+    /// Runs one round now, for a caller that relies on everything that was announced being durable afterwards.
+    ///
+    /// # Errors
+    /// When the directory is poisoned, or something still waits for space.
+    pub fn flush(&self) -> Result<(), FileError> {
+        let mut is_complete = true;
+        self.shared.run_round(|round| is_complete = !round.lacks_space());
+        self.poison().check().map_err(self.shared.failed(FileStep::Sync))?;
+        let full = || FileError::io(FileStep::Write, &self.shared.data_dir)(io::ErrorKind::StorageFull.into());
+        is_complete.then_some(()).ok_or_else(full)
     }
 
     /// Runs a round, and one for the idle work after it, so that the queue holds no log that nobody writes to.
@@ -234,12 +253,7 @@ impl Flusher {
 
     /// Poisons the data directory unless the disk was full, because then nothing was changed.
     pub(crate) fn poison_unless_full(&self, error: &FileError) {
-        if error.is_disk_full() {
-            self.shared.full_writes.fetch_add(1, Ordering::Relaxed);
-            tracing::debug!(%error, "the disk is full");
-        } else {
-            self.shared.poison.set(error);
-        }
+        let _later_calls_report_it = self.shared.poison_unless_full(error);
     }
 
     /// Returns how many writes have found the disk full. The node's log says that once for all of them.
@@ -346,6 +360,9 @@ struct Shared {
 struct Queue {
     logs: Vec<Arc<dyn Flushable>>,
     votes: Vec<Arc<dyn Flushable>>,
+    /// The sources that wait for space. A log owns its flusher, so they are not kept alive here.
+    postponed_logs: Vec<Weak<dyn Flushable>>,
+    postponed_votes: Vec<Weak<dyn Flushable>>,
     /// The files with too many pending bytes for the journal.
     large: Vec<Weak<SegmentFile>>,
     /// Set if a [`Hold`] has ended since the last round began.
@@ -358,5 +375,9 @@ struct Queue {
 impl Queue {
     fn is_empty(&self) -> bool {
         self.logs.is_empty() && self.votes.is_empty()
+    }
+
+    fn waits_for_space(&self) -> bool {
+        !(self.postponed_logs.is_empty() && self.postponed_votes.is_empty())
     }
 }

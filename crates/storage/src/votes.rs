@@ -89,10 +89,7 @@ impl VoteFile {
         // replica relies on them. A sync is not enough: after a failed sync, which may have ended the last process, the
         // kernel treats the pages as written. So the votes are written again.
         match writer.replace() {
-            // Everything below the mark is known to be durable, so a full disk does not prevent the start.
-            Err(error) if error.is_disk_full() && !found.is_torn && found.end <= found.durable_through => {
-                tracing::debug!(%error, "the disk is full: the vote file could not be rewritten");
-            }
+            Err(error) if error.is_disk_full() => writer.rewrite_in_place(&bytes, found.durable_through)?,
             replaced => replaced?,
         }
         let shared =
@@ -195,6 +192,14 @@ impl Flushable for Shared {
         lock(&self.writer).append_taken()
     }
 
+    fn postpone(&self) -> bool {
+        let taken = std::mem::take(&mut lock(&self.writer).taken);
+        let mut latest = lock(&self.latest);
+        let is_announced = !latest.pending.is_empty();
+        latest.pending.splice(..0, taken);
+        !is_announced && !latest.pending.is_empty()
+    }
+
     fn release(&self, outcome: Result<(), Poisoned>) {
         let taken = std::mem::take(&mut lock(&self.writer).taken);
         for on_durable in taken.into_iter().filter_map(|pending| pending.on_durable) {
@@ -246,6 +251,16 @@ impl Writer {
 
     fn write(&self, position: u64, bytes: &[u8]) -> Result<(), FileError> {
         self.file.write_at(position, &mut [IoSlice::new(bytes)]).map_err(FileError::io(FileStep::Write, &self.path))
+    }
+
+    /// Writes the records above the mark over themselves, and zeros after them. This needs no space, so a full disk does not
+    /// prevent a start.
+    fn rewrite_in_place(&mut self, file: &[u8], durable_through: u64) -> Result<(), FileError> {
+        let mut rest = file.get(length(durable_through)..length(self.end)).unwrap_or_default().to_vec();
+        rest.resize(length(self.file_bytes - durable_through), 0);
+        self.write(durable_through, &rest)?;
+        self.sync()?;
+        files::sync_dir(&*self.disk, files::parent(&self.path))
     }
 
     /// Continues in a new file that holds only the current votes.

@@ -150,7 +150,7 @@ impl StoppedNode {
         let (log, _) = self.data.open_log(key, LogOptions::default())?;
         let mut id = log.state().last.unwrap_or_default();
         let term = self.new_term(key, known_term.max(id.term.get()))?;
-        offline::begin_term(&self.data, key, term, self.identity.node);
+        offline::begin_term(&self.data, key, term, self.identity.node)?;
         entries.push((EntryKind::Membership, offline::sole_membership(self.identity.node, learners)));
         for (kind, payload) in entries {
             id = EntryId { term, index: id.index.next() };

@@ -56,7 +56,7 @@ impl StoppedNode {
         let mut rebuild = Rebuild::new(self, group, scan, &manifest)?;
         if mode == Mode::Change {
             rebuild.log = Some(self.begin_copy(group, scan.bytes)?);
-            offline::begin_term(&self.data, group.key, term, self.identity.node);
+            offline::begin_term(&self.data, group.key, term, self.identity.node)?;
         }
         rebuild.copy(term)?;
         rebuild.end(group, term, manifest.committed)?;

@@ -50,7 +50,7 @@ fn disk_with(nodes: &[u64], entries: Entries) -> SimDisk {
         for (index, (kind, payload)) in (0..).zip(entries) {
             log.append(&[testing::entry(index / 7, index, kind, payload)], NOW, None).unwrap();
         }
-        offline::begin_term(&data, key, Term::new(9), node);
+        offline::begin_term(&data, key, Term::new(9), node).unwrap();
         log.close().unwrap();
     }
     disk

@@ -58,8 +58,8 @@ impl Seed {
             )?;
         }
         log.close()?;
-        offline::begin_term(data, key, id.term, node);
-        Ok(())
+        // The next attempt must not take a vote that is only in memory for the end of this one.
+        Ok(offline::begin_term(data, key, id.term, node).inspect_err(|_| data.votes().remove(key))?)
     }
 }
 

@@ -98,6 +98,10 @@ pub enum CheckpointError {
 }
 
 impl CheckpointError {
+    pub(super) fn is_disk_full(&self) -> bool {
+        matches!(self, Self::File(error) if error.is_disk_full())
+    }
+
     /// Returns whether the checkpoint or the log is damaged, as opposed to unreadable for the moment or written by a
     /// newer version.
     #[must_use]

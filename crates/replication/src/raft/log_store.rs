@@ -30,9 +30,11 @@ use openraft::entry::RaftEntry as _;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::{EntryPayload, OptionalSend};
 use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use super::flush_hold::hold_for_other_appends;
+use super::full_disk::until_it_fits;
 use super::power_loss::VotersLoss;
 use super::sync_timer::SyncTimer;
 use super::term_ends::TermEnds;
@@ -66,6 +68,8 @@ pub(crate) struct LogStore {
     term_ends: TermEnds,
     /// This node, and what its voters may have lost.
     candidate: Option<(NodeId, VotersLoss)>,
+    /// Ends a wait for disk space.
+    stop: CancellationToken,
     /// The last field, so that the log is already released when the task tracker reports that this token is gone.
     _alive: TaskTrackerToken,
 }
@@ -114,6 +118,7 @@ impl LogStore {
             unapplied,
             term_ends: TermEnds::default(),
             candidate: None,
+            stop: CancellationToken::new(),
             _alive: alive,
         }
     }
@@ -121,6 +126,22 @@ impl LogStore {
     /// Lets the terms that `node` wins begin above the offsets that its voters may have lost.
     pub(super) fn of_candidate(self, node: NodeId, loss: VotersLoss) -> Self {
         Self { candidate: Some((node, loss)), ..self }
+    }
+
+    /// Lets a write that waits for disk space fail once the replica stops.
+    pub(super) fn stopped_by(self, stop: CancellationToken) -> Self {
+        Self { stop, ..self }
+    }
+
+    /// Drops entries on the blocking threads, as soon as the disk has space for the manifest.
+    async fn cut(&self, cut: impl FnOnce(Log) -> Result<(), LogError> + Clone + Send + 'static) -> io::Result<()> {
+        let attempt = || {
+            let (log, cut) = (self.log.clone(), cut.clone());
+            async move { blocking(move || cut(log)).await?.map_err(io::Error::other) }
+        };
+        let is_full =
+            |error: &io::Error| matches!(error.get_ref().and_then(|it| it.downcast_ref()), Some(LogError::NoSpace(_)));
+        until_it_fits(&self.stop, is_full, attempt).await
     }
 
     /// Returns the gap that replaces a blank entry, if this node begins a term with it that it won after a power loss.
@@ -424,8 +445,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
         let from = last.map_or(LogIndex::new(0), |last| LogIndex::new(last.index).next());
         self.term_ends.truncate_from(from);
-        let log = self.log.clone();
-        blocking(move || log.truncate_from(from)).await?.map_err(io::Error::other)
+        self.cut(move |log| log.truncate_from(from)).await
     }
 
     async fn purge(&mut self, id: LogId) -> io::Result<()> {
@@ -447,7 +467,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             };
         }
         match self.installed.at(id) {
-            Some(boundary) => blocking(move || log.reset(&boundary)).await?.map_err(io::Error::other),
+            Some(boundary) => self.cut(move |log| log.reset(&boundary)).await,
             None => Err(io::Error::other(format!(
                 "refused to purge through entry {id}: the log ends at {} and no snapshot reaches there",
                 state.last.map_or_else(|| "nothing".to_owned(), |last| last.to_string())

@@ -36,6 +36,7 @@ mod election_timer;
 mod fields;
 mod flush_hold;
 mod follower_reads;
+mod full_disk;
 mod in_flight;
 mod inbox;
 mod incoming_snapshot;

@@ -91,8 +91,11 @@ pub fn term(data: &DataDir, key: LogKey) -> Result<Term, DecodeError> {
     Ok(Term::new(vote.map_or(0, |vote| vote.leader_id.term)))
 }
 
-/// Lets a replica vote for itself in a term, durably. If the disk fails, so does every later write to a log.
-pub fn begin_term(data: &DataDir, key: LogKey, term: Term, node: NodeId) {
+/// Lets a replica vote for itself in a term, durably.
+///
+/// # Errors
+/// When the disk fails or is full. The vote may still become durable.
+pub fn begin_term(data: &DataDir, key: LogKey, term: Term, node: NodeId) -> Result<(), FileError> {
     data.votes().save(key, codec::encode_vote(&Vote::new(term.get(), raft_node(node))), Box::new(drop));
-    data.flusher().run_round();
+    data.flusher().flush()
 }

@@ -28,11 +28,13 @@ use openraft::entry::RaftEntry as _;
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
 use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
 pub(crate) use self::lent::LentMachine;
 use super::checkpoint::{self, CheckpointError, CheckpointWriter, Prepared, Saved};
 use super::codec::{self, Checkpoint, SnapshotData};
+use super::full_disk::until_it_fits;
 use super::joined::EXPANDED_ENTRY_BYTES;
 use super::log_store::Installed;
 use super::types::{
@@ -105,6 +107,8 @@ pub(crate) struct StateMachine {
     bytes_since: u64,
     /// The last entry that the last started checkpoint covers.
     checkpointed: Option<EntryId>,
+    /// Ends a wait for disk space.
+    stop: CancellationToken,
     /// The last field, so that the log is already released when the task tracker reports that this token is gone.
     alive: TaskTrackerToken,
 }
@@ -129,10 +133,15 @@ impl StateMachine {
                 .map_err(|error| CheckpointError::BadState { file: log.checkpoint_path(), reason: error.reason })?;
         }
         let writer = CheckpointWriter::new(log.clone(), at.seen);
-        let checkpointed = at.applied;
-        let machine = Self { log, state, committed, installed, writer, at, bytes_since: 0, checkpointed, alive };
+        let (checkpointed, stop) = (at.applied, CancellationToken::new());
+        let machine = Self { log, state, committed, installed, writer, at, bytes_since: 0, checkpointed, stop, alive };
         machine.publish();
         Ok(machine)
+    }
+
+    /// Lets a write that waits for disk space fail once the replica stops.
+    pub(super) fn stopped_by(self, stop: CancellationToken) -> Self {
+        Self { stop, ..self }
     }
 
     /// Returns a future that writes a checkpoint of the applied state, and resolves when it is durable.
@@ -371,7 +380,8 @@ impl RaftStateMachine<TypeConfig> for LentMachine {
             reset_log: !checkpoint::holds(&self.log, id).map_err(io::Error::other)?,
             state: Bytes::new(),
         };
-        self.checkpoint().await.map_err(io::Error::other)?;
+        let stop = self.stop.clone();
+        until_it_fits(&stop, CheckpointError::is_disk_full, || self.checkpoint()).await.map_err(io::Error::other)?;
         self.publish();
         Ok(())
     }

@@ -6,6 +6,7 @@ mod admission;
 mod cluster;
 mod damage;
 mod follower_reads;
+mod full_disk;
 mod joined;
 mod members;
 mod network;

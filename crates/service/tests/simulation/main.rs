@@ -167,6 +167,12 @@ fn full_disks_end_no_node() {
     sweep("full disks", Plan { faults: &[Kind::FullDisk], has_groups: false, ..THREE }, 4);
 }
 
+#[test]
+fn a_disk_that_fills_again_and_again_ends_no_node() {
+    run_seeds(ONE, tiered::full_disk::disks_stay_full, 3);
+    run_seeds(THREE, tiered::full_disk::disks_stay_full, 1);
+}
+
 /// A node that shuts down in order must not report commits in progress as having had no effect.
 #[test]
 fn what_a_stopping_coordinator_says_holds() {

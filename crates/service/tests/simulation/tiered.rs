@@ -1,6 +1,7 @@
 //! Runs with tiered storage. Segments are short and leave the disks as soon as they may, so that the bucket has the only copy.
 
 mod check;
+pub mod full_disk;
 mod run;
 
 use std::rc::Rc;

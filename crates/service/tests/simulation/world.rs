@@ -32,9 +32,6 @@ use crate::workload::{Clients, admin, groups, queues};
 const LOOK_MS: u64 = 5;
 /// The time limit for every step of a cluster without faults, in virtual milliseconds.
 const TIMEOUT_MS: u64 = 60_000;
-/// Runs with a bucket begin segments all the time. With a floor below the reserve of a data directory, these would take the
-/// space that it releases on a full disk. The default floor is far above it too.
-const FLOOR_ABOVE_RESERVE_BYTES: u64 = 8 << 20;
 
 /// The parameters of a run.
 #[derive(Clone, Copy, Debug)]
@@ -240,7 +237,6 @@ impl World {
             host.start(now, |options| {
                 if let Some(bucket) = &self.bucket {
                     options.tier = Some(bucket.tier(machine));
-                    options.free_bytes_min = Some(FLOOR_ABOVE_RESERVE_BYTES);
                 }
                 configure(options, machine, nodes, &network);
             });

@@ -130,9 +130,8 @@ impl DataDir {
     /// When the disk fails; a failed sync poisons the directory.
     pub fn begin_generation(&self, key: LogKey, number: u32) -> Result<(), FileError> {
         self.delete_log(key)?;
-        // A vote that came back after a crash would make the new log look like one that was lost. If the round fails,
-        // the directory is poisoned, and no log is opened.
-        self.flusher.run_round();
+        // A vote that came back after a crash would make the new log look like one that was lost.
+        self.flusher.flush()?;
         self.marks.generations.update(key, |_| Generation { number, admitted_at: None }).map(drop)
     }
 

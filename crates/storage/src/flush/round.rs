@@ -1,8 +1,9 @@
 //! A flush round, and the thread that runs one after the other. The invariants are those of [`super`].
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use super::gather::{self, Gather};
 use super::{DIRTY_FILES_MAX, DirtyFile, Flushable, PendingCopy, Shared};
@@ -10,15 +11,35 @@ use crate::error::{FileError, FileStep};
 use crate::locks::lock;
 use crate::poison::Poisoned;
 
+/// The pause after which an idle flusher tries again what has found the disk full.
+const SPACE_PAUSE: Duration = Duration::from_millis(100);
+
 /// Sources taken by one round.
+#[derive(Default)]
 pub(super) struct Round {
     votes: Vec<Arc<dyn Flushable>>,
     is_journaled: bool,
     large_writes: usize,
     logs: Vec<Arc<dyn Flushable>>,
+    /// The sources that have left the round for lack of space.
+    postponed_logs: Vec<Arc<dyn Flushable>>,
+    postponed_votes: Vec<Arc<dyn Flushable>>,
+}
+
+/// Takes the sources that were postponed, and then those that were announced.
+fn take_sources(
+    postponed: &mut Vec<Weak<dyn Flushable>>,
+    announced: &mut Vec<Arc<dyn Flushable>>,
+) -> Vec<Arc<dyn Flushable>> {
+    announced.splice(..0, postponed.drain(..).filter_map(|source| source.upgrade()));
+    std::mem::take(announced)
 }
 
 impl Round {
+    pub(super) fn lacks_space(&self) -> bool {
+        !(self.postponed_logs.is_empty() && self.postponed_votes.is_empty())
+    }
+
     fn in_order(&self) -> impl Iterator<Item = &Arc<dyn Flushable>> {
         self.logs.iter().chain(&self.votes)
     }
@@ -41,11 +62,14 @@ impl Shared {
                         self.holding.is_wanted.store(gather.pauses_max() > 0, Ordering::Relaxed);
                     }
                 }
-                while queue.is_empty() && !queue.is_stopping {
+                while queue.is_empty() && !queue.is_stopping && !queue.waits_for_space() {
                     queue = self.woken.wait(queue).unwrap_or_else(std::sync::PoisonError::into_inner);
                 }
                 if queue.is_empty() {
-                    return;
+                    if queue.is_stopping {
+                        return;
+                    }
+                    drop(self.woken.wait_timeout(queue, SPACE_PAUSE));
                 }
             }
             self.await_writes(&gather);
@@ -79,8 +103,7 @@ impl Shared {
     /// Runs one round and calls `see` with it before the sources are released. Returns whether anything was pending.
     pub(super) fn run_round(&self, see: impl FnOnce(&Round)) -> bool {
         let _one_at_a_time = lock(&self.round);
-        let votes = std::mem::take(&mut lock(&self.queue).votes);
-        let mut round = Round { votes, logs: Vec::new(), is_journaled: false, large_writes: 0 };
+        let mut round = Round::default();
         let outcome = match catch_unwind(AssertUnwindSafe(|| self.make_durable(&mut round))) {
             Ok(outcome) => outcome,
             Err(_panic) => Err(self.poison.set("the flush round panicked; see the log")),
@@ -94,6 +117,9 @@ impl Shared {
                 self.poison.set("a callback of the flush round panicked; see the log");
             }
         }
+        if round.lacks_space() {
+            self.postpone(&round);
+        }
         if outcome.is_ok()
             && !round.is_journaled
             && round.logs.len() <= DIRTY_FILES_MAX
@@ -105,20 +131,55 @@ impl Shared {
         did_something
     }
 
+    fn postpone(&self, round: &Round) {
+        let again = |sources: &[Arc<dyn Flushable>]| -> Vec<_> {
+            sources.iter().filter(|source| source.postpone()).map(Arc::downgrade).collect()
+        };
+        let (logs, votes) = (again(&round.postponed_logs), again(&round.postponed_votes));
+        let mut queue = lock(&self.queue);
+        (queue.postponed_logs, queue.postponed_votes) = (logs, votes);
+        // Another thread may have run this round.
+        self.woken.notify_one();
+    }
+
+    /// Has the sources write their metadata, and moves those that find the disk full to `postponed`.
+    fn write_metadata(
+        &self,
+        sources: &mut Vec<Arc<dyn Flushable>>,
+        postponed: &mut Vec<Arc<dyn Flushable>>,
+    ) -> Result<(), Poisoned> {
+        let mut place = 0;
+        while let Some(source) = sources.get(place) {
+            match source.write_metadata() {
+                Ok(()) => place += 1,
+                Err(error) => {
+                    self.poison_unless_full(&error)?;
+                    postponed.push(sources.remove(place));
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Takes everything that is pending and makes it durable. `round` holds all sources that were taken, even after an
     /// error.
     fn make_durable(&self, round: &mut Round) -> Result<(), Poisoned> {
         let mut dirty = Vec::new();
+        round.votes = {
+            let queue = &mut *lock(&self.queue);
+            take_sources(&mut queue.postponed_votes, &mut queue.votes)
+        };
         for source in &round.votes {
             source.take_pending(&mut dirty);
         }
         // Take the logs after the votes: a log that was written before one of these votes was saved is in the queue by
         // now.
-        let mut queue = lock(&self.queue);
-        round.logs = std::mem::take(&mut queue.logs);
-        round.large_writes = std::mem::take(&mut queue.large).len();
-        queue.is_complete = false;
-        drop(queue);
+        {
+            let queue = &mut *lock(&self.queue);
+            round.logs = take_sources(&mut queue.postponed_logs, &mut queue.logs);
+            round.large_writes = std::mem::take(&mut queue.large).len();
+            queue.is_complete = false;
+        }
         let copies: Vec<PendingCopy> = round.logs.iter().filter_map(|source| source.take_pending(&mut dirty)).collect();
         self.poison.check()?;
         if round.in_order().next().is_some() {
@@ -131,9 +192,12 @@ impl Shared {
         if !dirty.is_empty() {
             if round.is_journaled { self.sync_files(&dirty) } else { self.sync(&dirty) }?;
         }
-        for source in round.in_order() {
-            source.write_metadata().map_err(|error| self.poison.set(error))?;
+        self.write_metadata(&mut round.logs, &mut round.postponed_logs)?;
+        if round.lacks_space() {
+            // A vote may follow an append that is not durable yet.
+            round.postponed_votes = std::mem::take(&mut round.votes);
         }
+        self.write_metadata(&mut round.votes, &mut round.postponed_votes)?;
         // A concurrent write may have failed in the middle of the bytes that were taken.
         self.poison.check()
     }

@@ -53,17 +53,15 @@ impl Flusher {
 
     /// Syncs the filesystem for a caller that has no other way.
     pub(crate) fn sync_whole_filesystem(&self) -> Result<(), FileError> {
-        let cause = match self.shared.sync_filesystem() {
-            Ok(true) => return Ok(()),
-            Ok(false) => io::ErrorKind::Unsupported.into(),
-            Err(poisoned) => io::Error::other(poisoned),
-        };
-        Err(FileError::io(FileStep::SyncFilesystem, &self.shared.data_dir)(cause))
+        if self.shared.sync_filesystem().map_err(self.shared.failed(FileStep::SyncFilesystem))? {
+            return Ok(());
+        }
+        Err(FileError::io(FileStep::SyncFilesystem, &self.shared.data_dir)(io::ErrorKind::Unsupported.into()))
     }
 
     /// Makes new files without contents durable, and all names in their folder. A failure poisons the data directory.
     pub(crate) fn sync_empty_files(&self, dir: &Path, paths: &[PathBuf]) -> Result<(), FileError> {
-        let failed = |poisoned| FileError::io(FileStep::Sync, dir)(io::Error::other(poisoned));
+        let failed = self.shared.failed(FileStep::Sync);
         if paths.len() > DIRTY_FILES_MAX && self.shared.sync_filesystem().map_err(failed)? {
             return Ok(());
         }
@@ -76,6 +74,21 @@ impl Flusher {
 }
 
 impl Shared {
+    /// Returns a function for `map_err`, for callers that report errors of files.
+    pub(super) fn failed(&self, step: FileStep) -> impl FnOnce(Poisoned) -> FileError {
+        move |poisoned| FileError::io(step, &self.data_dir)(io::Error::other(poisoned))
+    }
+
+    /// Poisons the data directory unless the disk was full, because then nothing was changed.
+    pub(super) fn poison_unless_full(&self, error: &FileError) -> Result<(), Poisoned> {
+        if !error.is_disk_full() {
+            return Err(self.poison.set(error));
+        }
+        self.full_writes.fetch_add(1, Ordering::Relaxed);
+        tracing::debug!(%error, "the disk is full");
+        Ok(())
+    }
+
     /// Makes files durable in the faster way.
     pub(super) fn sync(&self, dirty: &[DirtyFile]) -> Result<(), Poisoned> {
         if dirty.len() > DIRTY_FILES_MAX && self.sync_filesystem()? { Ok(()) } else { self.sync_files(dirty) }

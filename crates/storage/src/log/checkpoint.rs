@@ -57,7 +57,7 @@ impl Flusher {
         }
         // A checkpoint must not be ahead of its log, and only a round lists a new segment in the manifest.
         open.iter().for_each(|(log, _)| log.request_sync());
-        self.run_round();
+        self.flush()?;
         self.sync_whole_filesystem()?;
         for (log, _) in &open {
             let path = log.checkpoint_path();

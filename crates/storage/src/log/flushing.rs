@@ -65,6 +65,19 @@ impl Flushable for Inner {
         manifest.map_or(Ok(()), |manifest| self.write_manifest(&manifest))
     }
 
+    fn postpone(&self) -> bool {
+        let mut writer = lock(&self.writer);
+        let Some(taken) = writer.taken.take() else { return false };
+        // The close writes the last manifest, and the folder may be deleted next. Nobody waits for the callbacks.
+        if writer.is_closed {
+            drop(writer);
+            return false;
+        }
+        writer.pending.splice(..0, taken.callbacks);
+        writer.is_manifest_due = true;
+        !std::mem::replace(&mut writer.is_announced, true)
+    }
+
     fn release(&self, outcome: Result<(), Poisoned>) {
         let mut writer = lock(&self.writer);
         let Some(&Taken { generation, mark, .. }) = writer.taken.as_ref() else { return };

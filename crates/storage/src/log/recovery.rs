@@ -112,7 +112,7 @@ pub(super) fn recover(place: &Place<'_>) -> Result<Recovered, OpenLogError> {
         _ => None,
     };
     if !report.is_new {
-        rewrite::make_durable(place, written, &manifest, names.has_checkpoint, &report)?;
+        rewrite::make_durable(place, written, &manifest, names.has_checkpoint)?;
     }
     for path in &unlisted {
         files::remove(&**disk, path)?;

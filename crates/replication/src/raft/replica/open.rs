@@ -67,13 +67,13 @@ impl Replica {
         let loaded = blocking(move || checkpoint::load(&loading)).await.unwrap_or(Err(CheckpointError::Interrupted));
         let at = loaded.map_err(checkpoint_failed)?;
         let (committed_marks, committed) = watch::channel(at.next_offset);
-        let (installed, tasks) = (Installed::default(), TaskTracker::new());
+        let (installed, tasks, stop) = (Installed::default(), TaskTracker::new(), CancellationToken::new());
         let machine = StateMachine::new(log.clone(), state, at, committed_marks, installed.clone(), tasks.token());
-        let machine = Box::new(machine.map_err(checkpoint_failed)?);
+        let machine = Box::new(machine.map_err(checkpoint_failed)?.stopped_by(stop.clone()));
         let saved = machine.saved();
         let peers = network.of_group(key);
         let store = LogStore::new(key, log.clone(), votes, clock.clone(), installed, tasks.token());
-        let store = store.of_candidate(node, peers.voters_loss.clone());
+        let store = store.of_candidate(node, peers.voters_loss.clone()).stopped_by(stop.clone());
 
         let recovery = Recovery::of(&log, network.voting().clone());
         let core = RunningCore::start((&group, node), peers.clone(), store.clone(), machine, false)
@@ -88,7 +88,6 @@ impl Replica {
         let raft_group = RaftGroup::new(parts, recovery.clone(), Arc::clone(&timer), damage, disk_gate);
         let registration = network.groups().register(key, raft_group);
 
-        let stop = CancellationToken::new();
         if recovery.is_active() {
             let around =
                 Surroundings { group: group.clone(), view: view.clone(), network: peers.clone(), clock: clock.clone() };

@@ -84,8 +84,7 @@ impl Flusher {
     }
 
     fn sync_restored(&self, written: &[DirtyFile]) -> Result<(), FileError> {
-        let failed = FileError::io(FileStep::Sync, &self.shared.data_dir);
-        self.shared.sync(written).map_err(|poisoned| failed(std::io::Error::other(poisoned)))
+        self.shared.sync(written).map_err(self.shared.failed(FileStep::Sync))
     }
 }
 

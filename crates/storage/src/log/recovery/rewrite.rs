@@ -9,7 +9,7 @@
 
 use std::path::PathBuf;
 
-use super::{Place, RecoveryReport};
+use super::Place;
 use crate::error::{FileError, FileStep};
 use crate::files;
 use crate::flush::DirtyFile;
@@ -24,36 +24,31 @@ pub(super) fn make_durable(
     segment: Option<DirtyFile>,
     manifest: &Manifest,
     has_checkpoint: bool,
-    report: &RecoveryReport,
 ) -> Result<(), OpenLogError> {
     let disk = &**place.disk;
     let mut copies: Vec<(DirtyFile, PathBuf)> = Vec::new();
     let path = place.dir.join(MANIFEST);
-    copies.extend(unless_full(place, report, || manifest.stage(disk, &path))?.map(|copy| (copy, path)));
+    copies.extend(unless_full(place, || manifest.stage(disk, &path))?.map(|copy| (copy, path)));
     let path = place.dir.join(CHECKPOINT);
     // A damaged checkpoint is left unchanged; reading it reports the damage.
     if has_checkpoint && let Ok(Some(checkpoint)) = sealed_file::read(disk, &path, FileKind::Checkpoint) {
         let stage = || sealed_file::stage(disk, &path, FileKind::Checkpoint, checkpoint.version, &checkpoint.payload);
-        copies.extend(unless_full(place, report, stage)?.map(|copy| (copy, path)));
+        copies.extend(unless_full(place, stage)?.map(|copy| (copy, path)));
     }
     let written: Vec<DirtyFile> = segment.into_iter().chain(copies.iter().map(|(copy, _)| copy.clone())).collect();
     place.flusher.sync_shared(&written, &[])?;
     for (copy, path) in &copies {
-        unless_full(place, report, || disk.rename(&copy.path, path).map_err(FileError::io(FileStep::Rename, path)))?;
+        unless_full(place, || disk.rename(&copy.path, path).map_err(FileError::io(FileStep::Rename, path)))?;
     }
     // A process may have created the log's folder and been killed before it synced the name.
     Ok(place.flusher.sync_shared(&[], &[place.dir, files::parent(place.dir)])?)
 }
 
 /// Runs a step, and skips it on a full disk: that must not prevent a log from opening, because space is freed by purging
-/// logs. After a torn tail the new manifest differs from the old one, and cannot be skipped.
-fn unless_full<T>(
-    place: &Place<'_>,
-    report: &RecoveryReport,
-    step: impl Fn() -> Result<T, FileError>,
-) -> Result<Option<T>, FileError> {
+/// logs. With the old manifest the next start finds a torn tail again, because no append continues in that segment.
+fn unless_full<T>(place: &Place<'_>, step: impl Fn() -> Result<T, FileError>) -> Result<Option<T>, FileError> {
     match place.flusher.reserve.retry_when_full(step) {
-        Err(error) if error.is_disk_full() && report.torn_tail.is_none() => {
+        Err(error) if error.is_disk_full() => {
             tracing::debug!(%error, "the disk is full: a log file could not be rewritten");
             Ok(None)
         }

@@ -1,13 +1,20 @@
 //! Tests with a full disk: appends are refused without a change or the log is poisoned, and reserved space stays
 //! usable.
 
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::mpsc::{SyncSender, sync_channel};
+use std::time::Duration;
+
 use highwater_types::{EntryId, LogIndex};
 
 use super::damage::{append, data, open, read_all};
+use super::small_segments;
+use crate::disk::Disk as _;
 use crate::disk::sim::{CrashMode, Fault, SimDisk};
-use crate::framed_bytes;
 use crate::log::{AppendError, LogError, ReserveError};
-use crate::testing::TestLog;
+use crate::testing::{NOW, TestLog, data_dir};
+use crate::{DataDir, DataDirOptions, Log, LogKey, OnDurable, framed_bytes};
 
 #[test]
 fn a_full_disk_is_a_definite_refusal_and_passes() {
@@ -111,4 +118,88 @@ fn a_reservation_moves_on_to_the_next_segment() {
     disk.fill();
     running.append(&entries[30..]).unwrap();
     assert_eq!(read_all(&running.log).unwrap().len(), 60);
+}
+
+const KEYS: [LogKey; 2] = [LogKey::new([5; 16], 0), LogKey::new([5; 16], 1)];
+
+fn start(disk: &SimDisk) -> (DataDir, [Log; 2]) {
+    let options = DataDirOptions { starts_flusher: false, ..DataDirOptions::default() };
+    let data = data_dir(Arc::new(disk.clone()), Path::new("/data"), options).unwrap();
+    let logs = KEYS.map(|key| data.open_log(key, small_segments()).unwrap().0);
+    (data, logs)
+}
+
+/// Fills the disk, and again when the reserve was released for a checkpoint.
+fn fill_twice(disk: &SimDisk, log: &Log) {
+    disk.fill();
+    log.write_checkpoint(b"state").unwrap();
+    disk.fill();
+}
+
+fn tell(sender: &SyncSender<&'static str>, what: &'static str) -> OnDurable {
+    let sender = sender.clone();
+    Box::new(move |outcome| sender.send(if outcome.is_ok() { what } else { "failed" }).unwrap())
+}
+
+#[test]
+fn a_manifest_without_space_delays_its_log_and_the_votes_until_there_is_some() {
+    let (disk, (sender, told)) = (SimDisk::new(1), sync_channel(8));
+    let (dir, [new, old]) = start(&disk);
+    old.append(&[data(0)], NOW, None).unwrap();
+    dir.flusher().flush().unwrap();
+    new.reserve(500).unwrap();
+    fill_twice(&disk, &old);
+
+    new.append(&[data(0)], NOW, Some(tell(&sender, "first"))).unwrap();
+    dir.votes().save(KEYS[0], "vote".into(), tell(&sender, "vote"));
+    assert!(dir.flusher().flush().unwrap_err().is_disk_full());
+    new.append(&[data(1)], NOW, Some(tell(&sender, "second"))).unwrap();
+    old.append(&[data(1)], NOW, Some(tell(&sender, "other log"))).unwrap();
+    dir.flusher().run_round();
+    assert_eq!((Vec::from_iter(told.try_iter()), new.flushed()), (vec!["other log"], None));
+
+    disk.set_capacity(None);
+    dir.flusher().start_thread().unwrap();
+    let rest = [(); 3].map(|()| told.recv_timeout(Duration::from_secs(20)).unwrap());
+    assert_eq!(rest, ["first", "second", "vote"]);
+    let (dir, [new, _]) = start(&disk.reboot());
+    assert_eq!((read_all(&new).unwrap().len(), dir.votes().get(KEYS[0]).unwrap()), (2, "vote".into()));
+}
+
+#[test]
+fn a_log_that_waits_for_space_can_be_deleted() {
+    let disk = SimDisk::new(1);
+    let (dir, [new, old]) = start(&disk);
+    new.reserve(500).unwrap();
+    fill_twice(&disk, &old);
+    new.append(&[data(0)], NOW, Some(Box::new(|_| panic!("it was never durable")))).unwrap();
+    dir.flusher().run_round();
+    assert!(matches!(new.close(), Err(LogError::NoSpace(_))));
+    dir.delete_log(KEYS[0]).unwrap();
+    dir.flusher().flush().unwrap();
+}
+
+#[test]
+fn a_start_after_a_power_loss_needs_no_space() {
+    for seed in 0..40 {
+        let disk = SimDisk::new(seed);
+        let (dir, [log, _]) = start(&disk);
+        log.append(&[data(0)], NOW, None).unwrap();
+        dir.votes().save(KEYS[0], "vote".into(), Box::new(drop));
+        dir.flusher().flush().unwrap();
+        log.append(&[data(1), data(2), data(3), data(4)], NOW, None).unwrap();
+        disk.remove(Path::new("/data/reserve")).unwrap();
+        disk.sync_dir(Path::new("/data")).unwrap();
+        disk.crash(CrashMode::KeepSome);
+        let disk = disk.reboot();
+        disk.fill();
+        let (dir, [log, _]) = start(&disk);
+        let found = read_all(&log).unwrap().len();
+        assert!(found > 0 && dir.votes().get(KEYS[0]).unwrap() == "vote", "seed {seed}");
+
+        disk.set_capacity(None);
+        log.append(&[data(found as u64)], NOW, None).unwrap();
+        dir.flusher().flush().unwrap();
+        assert_eq!(read_all(&start(&disk.reboot()).1[0]).unwrap().len(), found + 1, "seed {seed}");
+    }
 }

@@ -1,0 +1,43 @@
+//! Writes that openraft demands of a replica while its disk is full, and the reserve is gone.
+
+use std::time::Duration;
+
+use highwater_storage::testing::{NOW, entry};
+use highwater_storage::{EntryKind, Log};
+use highwater_types::EntryId;
+use openraft::storage::RaftLogStorage;
+use tokio_util::sync::CancellationToken;
+
+use super::rig::Rig;
+use crate::raft::types::log_id;
+
+fn log_on_a_full_disk(rig: &Rig) -> Log {
+    let log = rig.log();
+    log.append(&[0, 1, 2].map(|index| entry(1, index, EntryKind::Blank, "")), NOW, None).unwrap();
+    rig.data.flusher().flush().unwrap();
+    rig.disk.fill();
+    log.write_checkpoint(b"takes the reserve").unwrap();
+    rig.disk.fill();
+    log
+}
+
+#[tokio::test]
+async fn a_truncation_waits_for_space_or_the_end_of_the_replica() {
+    for gets_space in [true, false] {
+        let (rig, stop, kept) = (Rig::new(), CancellationToken::new(), EntryId::new(1, 0));
+        let log = log_on_a_full_disk(&rig);
+        let mut store = rig.store(&log).stopped_by(stop.clone());
+        let truncation = tokio::spawn(async move { store.truncate_after(Some(log_id(kept))).await });
+        while rig.data.flusher().full_writes() < 2 {
+            assert!(!truncation.is_finished(), "it has to try again");
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+        if gets_space {
+            rig.disk.set_capacity(None)
+        } else {
+            stop.cancel()
+        }
+        assert_eq!(truncation.await.unwrap().is_ok(), gets_space);
+        assert_eq!(log.state().last == Some(kept), gets_space);
+    }
+}
