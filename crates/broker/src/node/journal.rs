@@ -1,6 +1,7 @@
-//! Switches on the journal of the data directory, and maintains it.
+//! Switches on the journal of the data directory and its detection of power losses, and maintains the journal.
 //!
-//! Earlier releases refuse a directory with a journal, so it waits for the feature level that rules out a downgrade.
+//! Earlier releases refuse a directory with a journal, and do not answer the questions of a replica after a power loss. So
+//! both wait for the feature level that rules out such nodes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,5 +35,5 @@ pub(super) async fn run(
 /// Returns whether it succeeded. The node reports a disk that is full or has failed.
 async fn enable(data: &Arc<DataDir>, options: JournalOptions) -> bool {
     let data = Arc::clone(data);
-    matches!(blocking(move || data.enable_journal(options)).await, Ok(Ok(())))
+    matches!(blocking(move || data.note_page_cache().and_then(|()| data.enable_journal(options))).await, Ok(Ok(())))
 }

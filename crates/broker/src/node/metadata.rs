@@ -113,7 +113,8 @@ impl Metadata {
 
     /// Returns whether no other node belongs to the group.
     pub(super) async fn is_alone(&self, local: &LocalNode, identity: Identity) -> Result<bool, StartError> {
-        if self.replica.is_recovering() {
+        // A log that replaces a damaged one does not know the members yet.
+        if self.log.is_recovering() {
             return Ok(false);
         }
         if self.replica.is_initialized().await.map_err(group_failed)? {

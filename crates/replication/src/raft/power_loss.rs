@@ -5,6 +5,10 @@
 //! of their logs. If all have answered, or a majority has for a minute, and the intact ones are no majority, it votes,
 //! but only for the best of these logs. Its vote names the offset below which it may have lost records, and the winner
 //! skips the offsets up to there with its first entry.
+//!
+//! A replica that dropped a torn tail after a power loss may have acknowledged it too, if the disk has damaged it
+//! (`docs/adr/056`). It follows the same rules, but its vote skips no offsets. So it also votes beside an intact majority,
+//! which may have no log to campaign with.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -29,12 +33,18 @@ pub(crate) struct LogEnd {
 }
 
 /// Decides from the answers of the replicas whether one that lost power may vote.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Survey {
+    /// Set if the vote of the replica makes the winner skip no offsets.
+    is_vote_free: bool,
     majority_since: Option<Instant>,
 }
 
 impl Survey {
+    pub(super) const fn new(is_vote_free: bool) -> Self {
+        Self { is_vote_free, majority_since: None }
+    }
+
     /// Returns the last entry that a candidate must have; `None` while the replica must not vote.
     pub(super) fn decide(
         &mut self,
@@ -47,7 +57,7 @@ impl Survey {
                 |voters: &BTreeSet<NodeId>| voters.iter().filter(|node| ends.get(node).is_some_and(counts)).count();
             [&members.voters].into_iter().chain(&members.incoming).all(|voters| 2 * count(voters) > voters.len())
         };
-        if !is_majority(|_| true) || is_majority(|end| end.is_intact) {
+        if !is_majority(|_| true) || (!self.is_vote_free && is_majority(|end| end.is_intact)) {
             self.majority_since = None;
             return None;
         }
@@ -82,10 +92,14 @@ mod tests {
     /// Returns the decisions for three voters at once and after a minute. An answer is a term, an index, and whether
     /// the log is intact.
     fn decisions(answers: &[(u64, u64, bool)]) -> [Option<EntryId>; 2] {
+        decisions_of(Survey::new(false), answers)
+    }
+
+    fn decisions_of(mut survey: Survey, answers: &[(u64, u64, bool)]) -> [Option<EntryId>; 2] {
         let members = Members { voters: (1..=3).map(NodeId::new).collect(), ..Members::default() };
         let end = |&(term, index, is_intact)| LogEnd { last: Some(EntryId::new(term, index)), is_intact };
         let ends = (1..).map(NodeId::new).zip(answers.iter().map(end)).collect();
-        let (mut survey, now) = (Survey::default(), Clock::system().instant());
+        let now = Clock::system().instant();
         [now, now + WAIT_FOR_ALL].map(|now| survey.decide(&members, &ends, now))
     }
 
@@ -96,5 +110,12 @@ mod tests {
         assert_eq!(decisions(&[(1, 9, false), (2, 5, false), (2, 4, true)]), [best, best]);
         assert_eq!(decisions(&[(1, 9, false), (2, 5, true)]), [None, best]);
         assert_eq!(decisions(&[(2, 5, false)]), [None, None]);
+    }
+
+    #[test]
+    fn a_replica_that_dropped_a_tail_votes_for_the_best_log_when_all_have_answered_or_after_a_minute() {
+        let (best, decisions) = (Some(EntryId::new(2, 5)), |answers| decisions_of(Survey::new(true), answers));
+        assert_eq!(decisions(&[(2, 4, false), (2, 5, true), (2, 4, true)][..]), [best, best]);
+        assert_eq!(decisions(&[(2, 4, false), (2, 5, true)]), [None, best]);
     }
 }

@@ -16,8 +16,8 @@
 //! recovering, no leader can be elected: the Raft group stands still until an intact replica is back, but loses nothing
 //! by itself.
 //!
-//! A replica that lost power before its sync recovers in the same way, on the log that it has. If it is needed for a
-//! majority, it votes earlier (`power_loss`).
+//! A replica that lost power before its sync, or dropped a torn tail after a power loss, recovers in the same way, on the
+//! log that it has. It may vote earlier (`power_loss`).
 //!
 //! Never: rebuilds the only replica of a Raft group. Its damaged log is the only copy, so the start is refused.
 
@@ -76,7 +76,7 @@ pub fn open_log(
         tracing::error!(group, log = %key, "the log is missing, but this node has voted; it starts with an empty log");
         data.begin_recovery(key, "the log was missing")?;
     }
-    let reason = match data.open_log(key, options.clone()) {
+    let reason = match data.open_replicated_log(key, options.clone()) {
         Ok((log, report)) => match checkpoint::load(&log) {
             Err(error) if error.is_damage() => {
                 let _as_it_is = log.close();
@@ -183,11 +183,12 @@ impl Recovery {
 
     /// Asks for the ends of the other logs while no leader makes contact, and decides about an early vote. Never ends.
     async fn survey(&self, log: &Log, Surroundings { view, network, clock, .. }: &Surroundings) {
-        let mut survey = Survey::default();
+        let new_survey = || Survey::new(log.has_dropped_tail());
+        let mut survey = new_survey();
         loop {
             tokio::time::sleep(SURVEY_INTERVAL).await;
             if self.0.has_leader.swap(false, Ordering::Relaxed) {
-                survey = Survey::default();
+                survey = new_survey();
                 self.allow_early_vote(log, None);
                 continue;
             }

@@ -7,6 +7,7 @@ use highwater_storage::disk::sim::{CrashMode, Fault};
 use highwater_tests::Dice;
 
 use crate::host::{self, DATA, Host};
+use crate::lost_write;
 use crate::network::{CLIENTS, Machine, Network};
 use crate::trace::note;
 
@@ -376,11 +377,17 @@ fn damage(kind: Kind, host: &mut Host, dice: &mut Dice) -> bool {
     let (path, bytes) = dice.pick(&files).clone();
     // Files are allocated long before they are full, so half of the damage goes to the part with data.
     let at = dice.roll() % if dice.percent(50) { bytes } else { bytes.min(20_000) };
+    let before = host.copy();
     let done = match kind {
         Kind::BitFlip => host.disk.flip_bit(&path, at, (dice.roll() % 8) as u8),
         Kind::Truncation => host.disk.cut(&path, at),
         _ => host.disk.make_stale(&path, at),
     };
+    if done.is_ok() && lost_write::leaves_no_trace(&path, &before, &host.copy()) {
+        note!("{kind:?} of {} at {at} would be a lost write, and is taken back", path.display());
+        host::write_files(&host.disk, &before);
+        return false;
+    }
     if done.is_ok() {
         note!("{kind:?} on machine {}: {} at {at} of {bytes}", host.machine, path.display());
         host.damaged.push(path);

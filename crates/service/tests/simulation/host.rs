@@ -116,6 +116,16 @@ pub fn runtime(dice: &mut Dice) -> Runtime {
     Builder::new_current_thread().enable_time().start_paused(true).rng_seed(seed).build().unwrap()
 }
 
+/// Replaces the data directory on a disk, durably.
+pub fn write_files(disk: &SimDisk, files: &Files) {
+    disk.remove_dir_all(Path::new(DATA)).unwrap();
+    for (path, content) in files {
+        disk.create_dir_all(path.parent().unwrap()).unwrap();
+        disk.create(path).unwrap().write_at(0, &mut [std::io::IoSlice::new(content)]).unwrap();
+    }
+    disk.settle();
+}
+
 /// Returns a machine.
 pub fn find(hosts: &mut [Host], machine: Machine) -> &mut Host {
     hosts.iter_mut().find(|host| host.machine == machine).unwrap()
@@ -318,7 +328,7 @@ impl Host {
         note!("machine {} gets an older copy of its data directory", self.machine);
         self.disk = self.disk.reboot();
         self.original = Some(self.copy());
-        self.replace_data(copy);
+        write_files(&self.disk, copy);
     }
 
     /// Restores the latest data directory; returns whether an older copy was in its place.
@@ -326,17 +336,8 @@ impl Host {
         let Some(original) = self.original.take() else { return false };
         note!("machine {} gets its newest data directory", self.machine);
         self.disk = self.disk.reboot();
-        self.replace_data(&original);
+        write_files(&self.disk, &original);
         true
-    }
-
-    fn replace_data(&self, files: &Files) {
-        self.disk.remove_dir_all(Path::new(DATA)).unwrap();
-        for (path, content) in files {
-            self.disk.create_dir_all(path.parent().unwrap()).unwrap();
-            self.disk.create(path).unwrap().write_at(0, &mut [std::io::IoSlice::new(content)]).unwrap();
-        }
-        self.disk.settle();
     }
 
     fn wall(&self, now: u64) -> Timestamp {

@@ -19,6 +19,7 @@ mod front;
 mod history;
 mod host;
 mod links;
+mod lost_write;
 mod network;
 mod panics;
 mod peers;

@@ -20,6 +20,24 @@ impl DataDir {
     /// # Panics
     /// When the identity was not set: the next start would refuse a directory that has logs but no identity.
     pub fn open_log(&self, key: LogKey, options: LogOptions) -> Result<(Log, RecoveryReport), OpenLogError> {
+        self.open_log_with(key, options, &|| Ok(()))
+    }
+
+    /// Opens a log that other nodes have too. If it drops a torn tail after a power loss, it remembers that
+    /// ([`Log::has_dropped_tail`]).
+    ///
+    /// # Errors
+    /// As [`DataDir::open_log`], which also tells when this panics.
+    pub fn open_replicated_log(&self, key: LogKey, options: LogOptions) -> Result<(Log, RecoveryReport), OpenLogError> {
+        self.open_log_with(key, options, &|| self.marks.offsets.note_torn_tail(key))
+    }
+
+    fn open_log_with(
+        &self,
+        key: LogKey,
+        options: LogOptions,
+        on_torn_tail: &dyn Fn() -> Result<(), FileError>,
+    ) -> Result<(Log, RecoveryReport), OpenLogError> {
         assert!(self.identity().is_some(), "the identity of a data directory must be set before its first log is made");
         let path = self.log_path(key);
         if self.marks.has(Mark::Incomplete, key) {
@@ -33,7 +51,7 @@ impl DataDir {
                 return Err(OpenLogError::AlreadyOpen(path));
             }
         }
-        let opened = Log::open(&self.disk, &path, key, options, &self.flusher, &self.background);
+        let opened = Log::open_with(&self.disk, &path, key, options, &self.flusher, &self.background, on_torn_tail);
         let opened = opened.and_then(|(log, report)| {
             log.set_marks(&self.marks)?;
             Ok((log, report))

@@ -6,6 +6,9 @@
 //!   DATA/recovering/KEY.N.lost       that page cache is gone, so records below offset N may be missing
 //! ```
 //!
+//! A log that drops a torn tail after a power loss gets the mark `lost` with offset 0. The tail may have been acknowledged and
+//! then damaged (`docs/adr/056`), but other replicas have it in that case, so no offset has to be skipped.
+//!
 //! The marks are empty files. A process that was killed finds the same page cache again, and has lost nothing.
 //!
 //! Invariant: `cache` names a new page cache only after every mark from the old one was durably renamed to `lost`.
@@ -20,7 +23,7 @@ use super::quarantine::RECOVERING;
 use crate::disk::Disk;
 use crate::locks::lock;
 use crate::sealed_file::{self, FileKind};
-use crate::{FileError, FileStep, Flusher, LogKey, files};
+use crate::{DataDir, FileError, FileStep, Flusher, LogKey, files};
 
 const CACHE: &str = "cache";
 const UNSYNCED: &str = "unsynced";
@@ -39,6 +42,8 @@ pub(crate) struct OffsetMarks {
     dir: PathBuf,
     flusher: Arc<Flusher>,
     present: Mutex<BTreeMap<LogKey, OffsetMark>>,
+    /// True if an earlier process has named another page cache.
+    follows_power_loss: bool,
     /// Held while a mark changes. Has the name of the page cache until that is in its file.
     unwritten_cache: Mutex<Option<String>>,
 }
@@ -49,7 +54,8 @@ impl OffsetMarks {
         let (dir, cache) = (data.join(RECOVERING), disk.page_cache_id(data));
         let (hook_disk, cache_file) = (Arc::clone(disk), dir.join(CACHE));
         let stored = sealed_file::read(&**disk, &cache_file, FileKind::Mark).ok().flatten();
-        let is_same_cache = stored.zip(cache.as_ref()).is_some_and(|(stored, cache)| stored.payload == *cache);
+        let is_same = stored.zip(cache.as_ref()).map(|(stored, cache)| stored.payload == *cache);
+        let is_same_cache = is_same == Some(true);
         // After a failed sync the kernel may drop pages that it never wrote.
         flusher.on_poison(Box::new(move |_| drop(hook_disk.remove(&cache_file))));
 
@@ -61,6 +67,7 @@ impl OffsetMarks {
             dir,
             flusher: Arc::clone(flusher),
             present: Mutex::default(),
+            follows_power_loss: is_same == Some(false),
             unwritten_cache: Mutex::new(Some(cache.unwrap_or_default())),
         };
         for &(key, mark) in &found {
@@ -92,10 +99,8 @@ impl OffsetMarks {
     /// Replaces or removes the marks of several logs, durably. After an error, each has its old mark or its new one.
     pub(crate) fn set_all(&self, marks: &[(LogKey, Option<OffsetMark>)]) -> Result<(), FileError> {
         let mut unwritten_cache = lock(&self.unwritten_cache);
-        if let Some(cache) = unwritten_cache.as_ref().filter(|_| marks.iter().any(|(_, mark)| mark.is_some())) {
-            self.disk.create_dir_all(&self.dir).map_err(FileError::io(FileStep::CreateDir, &self.dir))?;
-            sealed_file::write(&*self.disk, &self.dir.join(CACHE), FileKind::Mark, cache.as_bytes())?;
-            *unwritten_cache = None;
+        if marks.iter().any(|(_, mark)| matches!(mark, Some(OffsetMark::Unsynced(_)))) {
+            self.write_cache(&mut unwritten_cache)?;
         }
         let mut created = Vec::new();
         let changed = marks.iter().try_for_each(|&(key, mark)| {
@@ -109,6 +114,23 @@ impl OffsetMarks {
             self.flusher.sync_empty_files(&self.dir, &created)?;
         }
         changed
+    }
+
+    /// Marks a log that is about to drop a torn tail, if the machine has lost power since the last start.
+    pub(super) fn note_torn_tail(&self, key: LogKey) -> Result<(), FileError> {
+        if !self.follows_power_loss || self.get(key).is_some() {
+            return Ok(());
+        }
+        self.set(key, Some(OffsetMark::Lost(Offset::ZERO)))
+    }
+
+    fn write_cache(&self, unwritten: &mut Option<String>) -> Result<(), FileError> {
+        if let Some(cache) = unwritten {
+            self.disk.create_dir_all(&self.dir).map_err(FileError::io(FileStep::CreateDir, &self.dir))?;
+            sealed_file::write(&*self.disk, &self.dir.join(CACHE), FileKind::Mark, cache.as_bytes())?;
+            *unwritten = None;
+        }
+        Ok(())
     }
 
     fn path(&self, key: LogKey, mark: OffsetMark) -> PathBuf {
@@ -133,6 +155,18 @@ impl OffsetMarks {
             None => lock(&self.present).remove(&key),
         };
         Ok(())
+    }
+}
+
+impl DataDir {
+    /// Records durably which page cache is in use, so that the next start can tell a power loss from a kill. Call it when
+    /// the logs of the last process have been opened. Blocks.
+    ///
+    /// # Errors
+    /// When the file cannot be written.
+    pub fn note_page_cache(&self) -> Result<(), FileError> {
+        let marks = &self.marks.offsets;
+        marks.write_cache(&mut lock(&marks.unwritten_cache)).inspect_err(|error| self.flusher.poison_unless_full(error))
     }
 }
 

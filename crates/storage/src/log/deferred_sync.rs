@@ -57,6 +57,13 @@ impl Log {
     pub fn lost_below(&self) -> Option<Offset> {
         self.inner.lost_below()
     }
+
+    /// Returns whether the log has dropped a torn tail after a power loss, and has lost nothing else.
+    /// [`Log::end_recovery`] ends that.
+    #[must_use]
+    pub fn has_dropped_tail(&self) -> bool {
+        self.lost_below() == Some(Offset::ZERO)
+    }
 }
 
 impl Inner {

@@ -65,9 +65,22 @@ impl Log {
         flusher: &Arc<Flusher>,
         background: &Arc<Background>,
     ) -> Result<(Self, RecoveryReport), OpenLogError> {
+        Self::open_with(disk, dir, key, options, flusher, background, &|| Ok(()))
+    }
+
+    /// Like [`Log::open`], and calls `on_torn_tail` before it drops one.
+    pub(crate) fn open_with(
+        disk: &Arc<dyn Disk>,
+        dir: &Path,
+        key: LogKey,
+        options: LogOptions,
+        flusher: &Arc<Flusher>,
+        background: &Arc<Background>,
+        on_torn_tail: &dyn Fn() -> Result<(), FileError>,
+    ) -> Result<(Self, RecoveryReport), OpenLogError> {
         flusher.poison().check()?;
         let options = options.clamped();
-        let recovered = recover(&Place { disk, dir, key, options: &options, flusher })?;
+        let recovered = recover(&Place { disk, dir, key, options: &options, flusher, on_torn_tail })?;
         let writer = recovered.writer;
         let view = View { segments: recovered.segments, purged: writer.purged, log_start: writer.log_start };
         let inner = Arc::new_cyclic(|me| Inner {

@@ -73,6 +73,8 @@ pub(super) struct Place<'log> {
     pub(super) key: LogKey,
     pub(super) options: &'log LogOptions,
     pub(super) flusher: &'log Flusher,
+    /// Runs before a torn tail is dropped, after which no later start could see it.
+    pub(super) on_torn_tail: &'log dyn Fn() -> Result<(), FileError>,
 }
 
 type OpenFile = Arc<dyn DiskFile>;
@@ -107,6 +109,9 @@ pub(super) fn recover(place: &Place<'_>) -> Result<Recovered, OpenLogError> {
         None => None,
     };
     // All checks have passed. Files are changed only from here on.
+    if report.torn_tail.is_some() {
+        (place.on_torn_tail)()?;
+    }
     let written = match (&last, &end) {
         (Some((segment, file)), Some(end)) => adopt_end(&mut manifest, segment, file, end, &report)?,
         _ => None,
