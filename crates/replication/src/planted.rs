@@ -72,6 +72,8 @@ pub enum Bug {
     OffsetsReused,
     /// A replica deletes segments whose upload has begun, but is not committed.
     OnlyCopyDeleted,
+    /// A restored node opens its logs by the placement of the lost cluster.
+    OpenedBeforeFormed,
 }
 
 #[cfg(debug_assertions)]

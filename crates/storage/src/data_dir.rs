@@ -5,6 +5,7 @@
 //!   DATA/format      sealed: the version of this layout; written last when the directory is created
 //!   DATA/identity    sealed: the cluster and node that the directory belongs to
 //!   DATA/joining     sealed: the UUID with which the node asked to join a cluster
+//!   DATA/restoring   exists while a restore prepares the directory
 //!   DATA/votes       the term and vote of each log's replica
 //!   DATA/starts      how often the node was started, and what it stores about other nodes (see `starts`)
 //!   DATA/reserve     space for what must be written when the disk is full
@@ -52,6 +53,7 @@ pub(crate) mod generations;
 mod logs;
 pub(crate) mod power_loss;
 pub(crate) mod quarantine;
+mod restoring;
 pub(crate) mod scrub;
 #[cfg(test)]
 mod tests;
@@ -182,7 +184,7 @@ impl DataDir {
         let identity = Identity::read(&*disk, &path.join(IDENTITY))?;
         let ours = [LOCK, FORMAT, IDENTITY, JOINING, VOTES, STARTS, LOGS, RESERVE, GENERATIONS, RECOVERING, QUARANTINE];
         // `highwater dev` keeps its bucket here.
-        let of_the_node = [scrub::SCRUB, "bucket", LOCAL_SOCKET, FIRST_PASSWORD];
+        let of_the_node = [scrub::SCRUB, restoring::RESTORING, "bucket", LOCAL_SOCKET, FIRST_PASSWORD];
         let is_known = |name: &str| ours.contains(&name) || of_the_node.contains(&name);
         let foreign = foreign_names(&*disk, path, |entry| is_known(&entry.name))?;
         let mut data_dir = Self {

@@ -34,6 +34,7 @@ use highwater_types::{NodeId, TopicPartition};
 
 use super::error::GroupName;
 use crate::partition::log_key;
+use crate::planted::{Bug, is_planted};
 
 /// Retention deletes whole segments, so with a short retention they are closed before `segment.ms`, down to this age.
 const SEGMENT_AGE_MS_MIN: u64 = 1_000;
@@ -76,6 +77,11 @@ pub(super) fn desired_among<'a>(
     node: NodeId,
 ) -> BTreeMap<TopicPartition, DesiredPartition> {
     let mut desired = BTreeMap::new();
+    // Until a restored cluster is formed, its topics name the nodes of the lost one. A node sees that image again at every
+    // start before its next checkpoint, and would bootstrap a group on a log that it has not finished restoring.
+    if image.cluster().is_none() && !is_planted(Bug::OpenedBeforeFormed) {
+        return desired;
+    }
     for topic in topics {
         for (partition, assignment) in topic.numbered_partitions() {
             if assignment.holds(node) {

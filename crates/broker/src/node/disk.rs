@@ -17,6 +17,9 @@ pub(super) async fn open_data(options: &NodeOptions) -> Result<(Arc<DataDir>, Ve
         let options =
             DataDirOptions { starts_flusher, sync_filesystem, open_segments_max, ..DataDirOptions::default() };
         let data = DataDir::open(disk, &path, options)?;
+        if data.is_restoring()? {
+            return Err(StartError::UnfinishedRestore(path));
+        }
         let logs = data.logs()?;
         crate::simulated_threads::drive(&data);
         Ok((Arc::new(data), logs))

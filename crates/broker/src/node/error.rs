@@ -39,6 +39,9 @@ pub enum StartError {
         /// The reason.
         cause: Box<OpenLogError>,
     },
+    /// The restore that prepared the data directory did not finish.
+    #[error("the restore into {} was interrupted; run 'highwater restore --from-bucket' again", .0.display())]
+    UnfinishedRestore(PathBuf),
     /// The log of a restored partition cannot be begun.
     #[error("{of} cannot be restored: {cause}")]
     Restore {

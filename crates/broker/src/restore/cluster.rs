@@ -84,7 +84,9 @@ impl RestoreOptions {
         self.plan().await?;
         let (data, bucket) = (self.check_new(self.open_data(DataDirOptions::default())?)?, self.tier.bucket());
         let (cluster, uuid) = (ClusterId::new(self.clock.unique_id()), NodeUuid::new(self.clock.unique_id()));
-        bucket.take_over(cluster).await?;
+        // An interrupted restore may have written one.
+        let identity = data.identity().unwrap_or(Identity { cluster, node: NodeId::new(1), uuid });
+        bucket.take_over(identity.cluster).await?;
         // It may have run until now.
         let plan = self.read().await?;
         all(plan.topics.iter().map(|topic| topic.store_seeds(bucket).boxed()).collect()).await?;
@@ -92,9 +94,11 @@ impl RestoreOptions {
         // If the new cluster is lost before its first copy, the next restore still skips its offsets and producer ids.
         let copy = StateCopy { term: plan.term, taken: plan.stored_at, state: state.clone() };
         copy.store(bucket, copies::METADATA).await?;
-        let (node, voters) = (NodeId::new(1), Vec::from_iter((1..).map(NodeId::new).take(self.nodes)));
-        data.set_identity(Identity { cluster, node, uuid })?;
-        Seed { state, ..Seed::default() }.write(&data, METADATA_LOG, plan.term, node, &voters)?;
+        let voters = Vec::from_iter((1..).map(NodeId::new).take(self.nodes));
+        data.begin_restore()?;
+        data.set_identity(identity)?;
+        Seed { state, ..Seed::default() }.write(&data, METADATA_LOG, plan.term, identity.node, &voters)?;
+        data.end_restore()?;
         data.flusher().stop();
         Ok(plan)
     }
@@ -104,7 +108,11 @@ impl RestoreOptions {
     }
 
     fn check_new(&self, data: DataDir) -> Result<DataDir> {
-        if data.identity().is_some() { Err(RestoreError::NotEmpty(self.data_dir.clone())) } else { Ok(data) }
+        if data.identity().is_some() && !data.is_restoring()? {
+            Err(RestoreError::NotEmpty(self.data_dir.clone()))
+        } else {
+            Ok(data)
+        }
     }
 
     async fn read(&self) -> Result<ClusterPlan> {

@@ -24,6 +24,7 @@ mod network;
 mod panics;
 mod peers;
 mod power_loss;
+mod restore;
 mod tiered;
 mod trace;
 mod transactions;
@@ -151,6 +152,18 @@ fn leaders_stop_at_each_request_to_the_bucket() {
     run_seeds(ONE, tiered::leaders_die, 1);
     run_seeds(THREE, tiered::leaders_die, 1);
     run_seeds(THREE, tiered::leaders_are_paused, 1);
+}
+
+#[test]
+fn a_restore_that_is_interrupted_at_any_step_can_be_repeated() {
+    run_seeds(ONE, restore::restore_is_interrupted, 2);
+    run_seeds(THREE, restore::restore_is_interrupted, 1);
+}
+
+#[test]
+fn a_restored_cluster_survives_a_crash_at_any_step_of_its_first_start() {
+    run_seeds(ONE, restore::first_start_is_interrupted, 1);
+    run_seeds(THREE, restore::first_start_is_interrupted, 1);
 }
 
 /// Runs a schedule with `count` seeds, or with those that the environment names.

@@ -81,6 +81,13 @@ fn the_only_copy_is_deleted_before_the_bucket_has_it() {
 }
 
 #[test]
+fn logs_that_are_opened_before_a_restored_cluster_is_formed() {
+    let run = |seed, plan| run_life(seed, plan, restore::first_start_is_interrupted);
+    let invariants = ["nodes_start", "nodes_go_on", "nothing_panics", "restores_are_whole", "it_heals"];
+    caught_in(run, Bug::Broker(InBroker::OpenedBeforeFormed), THREE, &invariants);
+}
+
+#[test]
 fn an_ack_before_the_flush() {
     caught_as_a_loss(InStorage::AckBeforeSync, WITHOUT_GROUPS);
 }
