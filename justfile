@@ -78,13 +78,17 @@ upgrade *OLD="430fca7 8e21f5c":
         HIGHWATER_OLD_BINARY="$(realpath "$binary")" cargo test --locked --workspace --test system upgrade -- --ignored --nocapture
     done
 
-# run the simulation with many seeds: just simulate 1000, or just simulate 1000 5000 to start at seed 5000
+# run every schedule of the simulation with many seeds: just simulate 1000, or just simulate 1000 5000 to start at seed 5000
 simulate SEEDS FIRST="1":
-    HIGHWATER_SEEDS={{ SEEDS }} HIGHWATER_FIRST_SEED={{ FIRST }} cargo test --locked --workspace --test simulation three_nodes -- --nocapture
+    HIGHWATER_SEEDS={{ SEEDS }} HIGHWATER_FIRST_SEED={{ FIRST }} cargo test --locked --workspace --test simulation -- --nocapture --skip planted_bugs
 
-# repeat one seed of the simulation, and print its trace
-resimulate SEED:
-    HIGHWATER_SEED={{ SEED }} cargo test --locked --workspace --test simulation three_nodes -- --nocapture
+# repeat one seed of a schedule, named by its test, and print its trace: just resimulate 42 a_node_alone
+resimulate SEED TEST="three_nodes":
+    HIGHWATER_SEED={{ SEED }} cargo test --locked --workspace --test simulation -- --nocapture --exact {{ TEST }}
+
+# cut the power of real ext4 and XFS this many times for each way of acknowledging; needs root, loop devices and xfsprogs
+power-loss CUTS="50" SEED="1":
+    HIGHWATER_POWER_CUTS={{ CUTS }} HIGHWATER_SEED={{ SEED }} cargo test --locked --workspace --test system power_loss -- --nocapture
 
 # run a dev server with its data in ./highwater-data
 dev:

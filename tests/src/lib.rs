@@ -9,6 +9,7 @@
 #![allow(clippy::disallowed_methods, reason = "test data and deadlines come from the machine itself")]
 
 pub mod binary;
+pub mod cached_disk;
 pub mod calm;
 pub mod certificates;
 pub mod chaos;

@@ -16,6 +16,7 @@ mod kafka_clients;
 mod listeners;
 mod login;
 mod packages;
+mod power_loss;
 mod recover;
 mod restore;
 mod sqs_clients;
