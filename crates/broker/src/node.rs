@@ -19,6 +19,7 @@
 mod address_book;
 mod background_tasks;
 mod bucket;
+mod clock_watch;
 mod compaction;
 mod conditions;
 mod contact;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use rustls::client::WebPkiServerVerifier;
 use rustls::crypto::ring::{cipher_suite, kx_group};
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::server::danger::ClientCertVerifier;
@@ -11,6 +12,7 @@ use rustls::{ClientConfig, RootCertStore, ServerConfig};
 
 use crate::files::{Contents, File, TlsError, TlsFiles};
 use crate::port::{Port, Trust};
+use crate::validity::{NodeTime, ServerVerifier};
 use crate::verifier::{Authorities, Verifier, check_node_names};
 
 /// The configurations for all connections of a node.
@@ -26,7 +28,7 @@ pub(crate) struct Configs {
 
 impl Configs {
     /// Checks the content of the files, and converts it.
-    pub(crate) fn new(files: &TlsFiles, contents: &Contents) -> Result<Self, TlsError> {
+    pub(crate) fn new(files: &TlsFiles, contents: &Contents, time: &NodeTime) -> Result<Self, TlsError> {
         let provider = provider();
         let cluster_pair = contents.cluster.as_ref().unwrap_or(&contents.own);
         let (own, cluster) = (contents.own.certified(&provider)?, cluster_pair.certified(&provider)?);
@@ -40,14 +42,17 @@ impl Configs {
             let shown = if trust == Trust::Nodes { &cluster } else { &own };
             let mut config = ServerConfig::builder_with_provider(Arc::clone(&provider))
                 .with_safe_default_protocol_versions()?
-                .with_client_cert_verifier(verifier(trust, files, &nodes, clients.as_ref(), &provider))
+                .with_client_cert_verifier(verifier(trust, files, &nodes, clients.as_ref(), &provider, time))
                 .with_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(shown))));
             config.ignore_client_order = true;
             Ok(config)
         };
+        let chains = WebPkiServerVerifier::builder_with_provider(node_roots, Arc::clone(&provider)).build();
+        let chains = chains.map_err(|error| contents.authority.unsuitable(error.to_string()))?;
         let mut to_nodes = ClientConfig::builder_with_provider(Arc::clone(&provider))
             .with_safe_default_protocol_versions()?
-            .with_root_certificates(node_roots)
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(ServerVerifier { chains, time: time.clone() }))
             .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(&cluster))));
         to_nodes.alpn_protocols = Port::GRPC.protocols();
         Ok(Self {
@@ -100,6 +105,7 @@ fn verifier(
     nodes: &Authorities,
     clients: Option<&Authorities>,
     provider: &CryptoProvider,
+    time: &NodeTime,
 ) -> Arc<dyn ClientCertVerifier> {
     let clients = clients.filter(|_| trust != Trust::Nodes);
     if trust != Trust::Nodes && clients.is_none() {
@@ -112,6 +118,7 @@ fn verifier(
         clients: clients.cloned(),
         is_mandatory: trust != Trust::ClientsOrNobody,
         algorithms: provider.signature_verification_algorithms,
+        time: time.clone(),
     })
 }
 

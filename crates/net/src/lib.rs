@@ -24,6 +24,7 @@ mod stream;
 mod subject;
 mod tls;
 mod turns;
+mod validity;
 mod verifier;
 mod version_one;
 

@@ -231,3 +231,17 @@ async fn a_client_that_prefers_a_slower_cipher_gets_the_quickest() {
     let chosen = opened.unwrap().get_ref().1.negotiated_cipher_suite().unwrap();
     assert_eq!(chosen.suite(), CipherSuite::TLS13_AES_128_GCM_SHA256);
 }
+
+#[tokio::test]
+async fn a_certificate_may_be_valid_at_the_time_of_the_node_instead_of_the_system_clock() {
+    let (dir, authority, _) = node("127.0.0.1", Vec::new());
+    authority.issue(dir.path(), "127.0.0.1", (2001, 1, 1));
+    let in_year = |year: i64| {
+        let tls = Tls::load(files(dir.path()), Vec::new()).unwrap();
+        tls.set_node_time(move || Some(highwater_types::Timestamp::from_ms((year - 1970) * 365 * 86_400_000)));
+        tls
+    };
+    assert!(connect(&in_year(2000), &in_year(2000)).await.0.is_ok());
+    assert!(connect(&in_year(2002), &in_year(2000)).await.0.is_err());
+    assert!(connect(&in_year(2000), &in_year(2002)).await.0.is_err());
+}

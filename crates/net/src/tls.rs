@@ -2,11 +2,14 @@
 
 use std::sync::{Arc, PoisonError, RwLock};
 
+use highwater_types::Timestamp;
+
 use crate::acceptor::Acceptor;
 use crate::configs::Configs;
 use crate::connector::Connector;
 use crate::files::{Contents, TlsError, TlsFiles};
 use crate::port::Port;
+use crate::validity::NodeTime;
 
 /// The certificates of a node, or none. Cheap to clone; clones share state.
 #[derive(Clone, Debug, Default)]
@@ -15,6 +18,7 @@ pub struct Tls {
     current: Arc<RwLock<Option<Current>>>,
     /// The names of the ports that also take connections without encryption.
     plain: Vec<String>,
+    time: NodeTime,
 }
 
 #[derive(Debug)]
@@ -29,10 +33,16 @@ impl Tls {
     /// # Errors
     /// When a file cannot be used; the error names it.
     pub fn load(files: TlsFiles, plain: Vec<String>) -> Result<Self, TlsError> {
-        let contents = files.read()?;
-        let configs = Arc::new(Configs::new(&files, &contents)?);
+        let (contents, time) = (files.read()?, NodeTime::default());
+        let configs = Arc::new(Configs::new(&files, &contents, &time)?);
         let current = Arc::new(RwLock::new(Some(Current { contents, configs })));
-        Ok(Self { files: Some(Arc::new(files)), current, plain })
+        Ok(Self { files: Some(Arc::new(files)), current, plain, time })
+    }
+
+    /// Also accepts certificates that are valid at the time that `source` returns: the node's, while it does not use the
+    /// system clock. A second call has no effect.
+    pub fn set_node_time(&self, source: impl Fn() -> Option<Timestamp> + Send + Sync + 'static) {
+        self.time.set(Box::new(source));
     }
 
     /// Reads the files again, and uses them for new connections if they changed. Blocks on the disk. Returns whether
@@ -47,7 +57,7 @@ impl Tls {
         if self.current.read().unwrap_or_else(PoisonError::into_inner).as_ref().is_some_and(is_same) {
             return Ok(false);
         }
-        let configs = Arc::new(Configs::new(files, &contents)?);
+        let configs = Arc::new(Configs::new(files, &contents, &self.time)?);
         *self.current.write().unwrap_or_else(PoisonError::into_inner) = Some(Current { contents, configs });
         Ok(true)
     }

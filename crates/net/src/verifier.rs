@@ -12,6 +12,7 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, SignatureScheme};
 
 use crate::certificate::Certificate;
+use crate::validity::NodeTime;
 use crate::version_one::VersionOne;
 
 /// The CA certificates of one file.
@@ -40,6 +41,7 @@ pub(crate) struct Verifier {
     /// The subjects of all these CAs, by which a client chooses among its certificates.
     pub(crate) hints: Vec<DistinguishedName>,
     pub(crate) algorithms: WebPkiSupportedAlgorithms,
+    pub(crate) time: NodeTime,
 }
 
 /// Checks that a certificate has one of the nodes' names.
@@ -51,6 +53,21 @@ pub(crate) fn check_node_names(certificate: &Certificate<'_>, node_names: &[Stri
 }
 
 impl Verifier {
+    fn verify_at(&self, own: &CertificateDer<'_>, chain: &[CertificateDer<'_>], now: UnixTime) -> Result<(), Error> {
+        match (&self.clients, VersionOne::of(own, &self.algorithms)) {
+            (None, _) => self.verify_node(own, chain, now),
+            (Some(clients), Some(old)) => old.verify(&clients.certificates, now),
+            (Some(clients), None) => match clients.chains.verify_client_cert(own, chain, now) {
+                // Both CAs may have the same subject, and then it is the signature that does not match.
+                Err(Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature)) => {
+                    self.verify_node(own, chain, now)
+                }
+                Err(error) => self.verify_node(own, chain, now).map_err(|_| error),
+                Ok(_) => Ok(()),
+            },
+        }
+    }
+
     fn verify_node(&self, own: &CertificateDer<'_>, chain: &[CertificateDer<'_>], now: UnixTime) -> Result<(), Error> {
         self.nodes.chains.verify_client_cert(own, chain, now)?;
         let certificate = Certificate::parse(own).map_err(|_| CertificateError::BadEncoding)?;
@@ -74,19 +91,7 @@ impl ClientCertVerifier for Verifier {
         chain: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let verified = match (&self.clients, VersionOne::of(own, &self.algorithms)) {
-            (None, _) => self.verify_node(own, chain, now),
-            (Some(clients), Some(old)) => old.verify(&clients.certificates, now),
-            (Some(clients), None) => match clients.chains.verify_client_cert(own, chain, now) {
-                // Both CAs may have the same subject, and then it is the signature that does not match.
-                Err(Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature)) => {
-                    self.verify_node(own, chain, now)
-                }
-                Err(error) => self.verify_node(own, chain, now).map_err(|_| error),
-                Ok(_) => Ok(()),
-            },
-        };
-        verified.map(|()| ClientCertVerified::assertion())
+        self.time.verify(now, |now| self.verify_at(own, chain, now)).map(|()| ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(

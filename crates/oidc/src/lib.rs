@@ -12,6 +12,7 @@ mod signatures;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use highwater_types::Timestamp;
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::{Validation, decode, decode_header};
 use serde_json::{Map, Value};
@@ -129,8 +130,9 @@ impl Provider {
     /// When the authorities or the file with the keys cannot be read.
     pub fn new(options: ProviderOptions) -> Result<Self, ProviderError> {
         signatures::install();
+        // The library would check the dates against the system clock.
         let mut validation =
-            Validation { leeway: LEEWAY_SECONDS, validate_nbf: true, validate_aud: false, ..Validation::default() };
+            Validation { validate_exp: false, validate_nbf: false, validate_aud: false, ..Validation::default() };
         validation.set_required_spec_claims(&["exp", "iss"]);
         validation.set_issuer(&[&options.issuer]);
         let keys = Arc::new(Keys::new(&options)?);
@@ -142,11 +144,11 @@ impl Provider {
         self.0.keys.begin_fetch();
     }
 
-    /// Checks a token. May fetch the keys of the provider.
+    /// Checks a token, which has to be valid at one of `times`. May fetch the keys of the provider.
     ///
     /// # Errors
     /// When the token is not valid here and now.
-    pub async fn check(&self, token: &str) -> Result<Identity, TokenError> {
+    pub async fn check(&self, token: &str, times: &[Timestamp]) -> Result<Identity, TokenError> {
         let Inner { options, validation, keys } = &*self.0;
         let header = decode_header(token)?;
         if !ALGORITHMS.contains(&header.alg) {
@@ -156,6 +158,7 @@ impl Provider {
         let validation = Validation { algorithms: vec![header.alg], ..validation.clone() };
         let key = keys.find(&header.kid.unwrap_or_default()).await?;
         let claims = decode::<Map<String, Value>>(token, &key, &validation)?.claims;
+        let expires_at_seconds = check_dates(&claims, times).map_err(jsonwebtoken::errors::Error::from)?;
         let audiences = claims
             .get(&options.audience_claim)
             .map(|one| one.as_array().map_or(std::slice::from_ref(one), Vec::as_slice));
@@ -165,10 +168,23 @@ impl Provider {
         }
         let user = claims.get(&options.user_claim).and_then(Value::as_str).filter(|name| !name.is_empty());
         let user = user.ok_or_else(|| TokenError::NoUser { claim: options.user_claim.clone() })?.to_owned();
-        // Some providers write the time with a fraction.
-        let seconds = |end: &Value| end.to_string().split('.').next()?.parse().ok();
-        Ok(Identity { user, expires_at_seconds: claims.get("exp").and_then(seconds).unwrap_or_default() })
+        Ok(Identity { user, expires_at_seconds })
     }
+}
+
+/// Checks that a token is valid at one of `times`, and returns the end of its validity in seconds since 1970.
+fn check_dates(claims: &Map<String, Value>, times: &[Timestamp]) -> Result<u64, ErrorKind> {
+    let seconds = |name: &str| {
+        // Some providers write the time with a fraction.
+        let whole = |date: &Value| date.to_string().split('.').next()?.parse::<u64>().ok();
+        let date = claims.get(name).filter(|date| !date.is_null());
+        date.map_or(Some(0), whole).ok_or_else(|| ErrorKind::InvalidClaimFormat(name.to_owned()))
+    };
+    let (start, end) = (seconds("nbf")?, seconds("exp")?);
+    let times = times.iter().map(|time| time.ms_since(Timestamp::default()) / 1_000);
+    let mut unexpired = times.filter(|time| *time <= end.saturating_add(LEEWAY_SECONDS)).peekable();
+    unexpired.peek().ok_or(ErrorKind::ExpiredSignature)?;
+    unexpired.any(|time| start <= time + LEEWAY_SECONDS).then_some(end).ok_or(ErrorKind::ImmatureSignature)
 }
 
 #[cfg(test)]

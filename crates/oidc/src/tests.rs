@@ -6,6 +6,8 @@ use serde_json::json;
 
 use super::*;
 
+const NOW: &[Timestamp] = &[Timestamp::from_ms(1_800_000_000_000)];
+
 pub(crate) fn options(issuer: &str) -> ProviderOptions {
     ProviderOptions {
         issuer: issuer.to_owned(),
@@ -29,7 +31,7 @@ async fn only_a_token_of_the_provider_for_this_audience_names_a_user() {
     let provider = provider(&issuer);
     let right = issuer.token(&json!({}));
     let identity = Identity { user: "ann".to_owned(), expires_at_seconds: 4_000_000_000 };
-    assert_eq!(provider.check(&right).await.unwrap(), identity);
+    assert_eq!(provider.check(&right, NOW).await.unwrap(), identity);
 
     for changes in [
         json!({"iss": "http://other"}),
@@ -37,22 +39,23 @@ async fn only_a_token_of_the_provider_for_this_audience_names_a_user() {
         json!({"aud": null, "client_id": AUDIENCE}),
         json!({"exp": 1_000_000_000}),
         json!({"nbf": 4_000_000_000_u64}),
+        json!({"nbf": "tomorrow"}),
         json!({"sub": null}),
         json!({"sub": ""}),
         json!({"exp": null}),
     ] {
-        assert!(provider.check(&issuer.token(&changes)).await.is_err(), "{changes}");
+        assert!(provider.check(&issuer.token(&changes), NOW).await.is_err(), "{changes}");
     }
     let header = json!({"alg": "ES256", "kid": "one"});
     let forged = issuer.token_of(&SigningKey::create(), &header, &json!({}));
-    assert!(provider.check(&forged).await.is_err(), "another signature");
+    assert!(provider.check(&forged, NOW).await.is_err(), "another signature");
     for header in [json!({"alg": "none"}), json!({"alg": "HS256", "kid": "one"}), json!({"alg": "RS256", "kid": "one"})]
     {
         let wrong = issuer.token_of(&issuer.key, &header, &json!({}));
-        assert!(provider.check(&wrong).await.is_err(), "{header}");
+        assert!(provider.check(&wrong, NOW).await.is_err(), "{header}");
     }
     for text in ["", "a.b.c", "a", &right[..right.len() - 2]] {
-        assert!(provider.check(text).await.is_err(), "{text}");
+        assert!(provider.check(text, NOW).await.is_err(), "{text}");
     }
 }
 
@@ -62,11 +65,11 @@ async fn unknown_keys_are_looked_up_once_in_a_while() {
     let provider = provider(&issuer);
     for number in 0..5 {
         let token = issuer.token_of(&issuer.key, &json!({"alg": "ES256", "kid": format!("{number}")}), &json!({}));
-        assert!(matches!(provider.check(&token).await, Err(TokenError::UnknownKey { .. })));
+        assert!(matches!(provider.check(&token, NOW).await, Err(TokenError::UnknownKey { .. })));
     }
     assert_eq!(issuer.asked(), 2, "the description and the keys");
     let without_id = issuer.token_of(&issuer.key, &json!({"alg": "ES256"}), &json!({}));
-    assert!(provider.check(&without_id).await.is_ok(), "the provider has one key");
+    assert!(provider.check(&without_id, NOW).await.is_ok(), "the provider has one key");
 }
 
 #[tokio::test]
@@ -74,8 +77,8 @@ async fn the_audience_may_be_in_another_claim() {
     let issuer = Issuer::start();
     let provider =
         Provider::new(ProviderOptions { audience_claim: "client_id".to_owned(), ..options(&issuer.address) }).unwrap();
-    assert!(provider.check(&issuer.token(&json!({"aud": null, "client_id": AUDIENCE}))).await.is_ok());
-    let refused = provider.check(&issuer.token(&json!({"client_id": "payments"}))).await.unwrap_err();
+    assert!(provider.check(&issuer.token(&json!({"aud": null, "client_id": AUDIENCE})), NOW).await.is_ok());
+    let refused = provider.check(&issuer.token(&json!({"client_id": "payments"})), NOW).await.unwrap_err();
     assert!(refused.to_string().starts_with("the token's claim 'client_id' does not contain 'orders'"), "{refused}");
 }
 
@@ -90,7 +93,7 @@ async fn keys_come_from_an_address_or_a_file_that_is_not_the_issuers() {
     let refused = with(KeySource::File(file.clone()), None).unwrap_err().to_string();
     assert!(refused.contains("keys.json: it is not a JSON Web Key Set"), "{refused}");
     std::fs::write(&file, issuer.key_set()).unwrap();
-    assert!(with(KeySource::File(file), None).unwrap().check(&token).await.is_ok());
+    assert!(with(KeySource::File(file), None).unwrap().check(&token, NOW).await.is_ok());
 
     std::fs::write(&token_file, "service-account\n").unwrap();
     let at = |path: &str| KeySource::Address(format!("{}{path}", issuer.address));
@@ -108,7 +111,7 @@ async fn keys_come_from_an_address_or_a_file_that_is_not_the_issuers() {
         // This address reaches only this machine, but is no loopback address.
         (KeySource::Address(issuer.address.replace("127.0.0.1", "0.0.0.0") + "/keys"), false, false),
     ] {
-        let checked = with(keys.clone(), has_token.then(|| token_file.clone())).unwrap().check(&token).await;
+        let checked = with(keys.clone(), has_token.then(|| token_file.clone())).unwrap().check(&token, NOW).await;
         assert!(
             if is_valid { checked.is_ok() } else { matches!(checked, Err(TokenError::KeysUnavailable)) },
             "{keys:?}: {checked:?}"
@@ -152,6 +155,16 @@ async fn a_provider_with_a_private_ca_is_reached_through_a_proxy() {
         let (keys, is_trusted) = (KeySource::Address("https://localhost:1/keys".to_owned()), authority.is_some());
         let provider =
             Provider::new(ProviderOptions { keys, authority, proxy: proxy.clone(), ..options(&issuer.address) });
-        assert_eq!(provider.unwrap().check(&issuer.token(&json!({}))).await.is_ok(), is_trusted);
+        assert_eq!(provider.unwrap().check(&issuer.token(&json!({})), NOW).await.is_ok(), is_trusted);
+    }
+}
+
+#[tokio::test]
+async fn a_token_has_to_be_valid_at_one_of_the_times() {
+    let issuer = Issuer::start();
+    let (provider, token) = (provider(&issuer), issuer.token(&json!({"nbf": 1_000, "exp": 2_000.5})));
+    for (seconds, is_valid) in [([970, 9_000], true), ([0, 2_030], true), ([969, 2_031], false)] {
+        let times = seconds.map(|seconds| Timestamp::from_ms(seconds * 1_000));
+        assert_eq!(provider.check(&token, &times).await.is_ok(), is_valid, "{seconds:?}");
     }
 }

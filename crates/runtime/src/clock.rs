@@ -1,48 +1,88 @@
 //! Time and random IDs: the one place of a node that gets either from the machine.
 //!
-//! Owns: the wall clock that stamps records and ages segments, the monotonic clock for deadlines, and the random IDs
-//! that a node creates. All other code receives a [`Clock`], or a value that came from one.
+//! Owns: the node's time, which stamps and ages everything that has a date; the monotonic clock for deadlines; and the
+//! random IDs that a node creates. All other code receives a [`Clock`], or a value that came from one.
 //!
-//! Invariant: the wall time of a clock (and its clones) does not go back when the machine's clock is set back, unless
-//! it was ahead by more than a day. Such a time was wrong, and would otherwise stay wrong until the process ends.
+//! Invariant: the node's time goes back only when it follows a clock that was set back by more than two seconds.
 #![allow(clippy::disallowed_methods, reason = "this is the clock")]
 
-mod trusted;
+mod node_time;
 
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, SystemTime};
 
-use highwater_types::Timestamp;
+use highwater_types::{NodeId, Timestamp};
+use rustix::time::{ClockId, clock_gettime};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use self::trusted::TrustedClock;
+pub use self::node_time::Jump;
+use self::node_time::{NodeTime, Reading, STEP_MS_MAX};
 
-/// The maximum time that the returned time may be ahead of the machine's, in milliseconds. Beyond it, the clock goes
-/// back.
-const AHEAD_MS_MAX: i64 = 24 * 60 * 60 * 1_000;
+/// The value of `decided_at` that no clock shows.
+const UNDECIDED: i64 = i64::MIN;
 
 /// A clock. Cheap to clone; clones share state.
 #[derive(Clone, Debug)]
-pub struct Clock(Arc<Source>, Arc<Mutex<TrustedClock>>);
+pub struct Clock(Arc<Inner>);
+
+#[derive(Debug)]
+struct Inner {
+    source: Source,
+    time: Mutex<NodeTime>,
+    /// The last time of the node, and the system time at which it was decided. They spare most calls the lock.
+    decided: AtomicI64,
+    decided_at: AtomicI64,
+}
 
 #[derive(Debug)]
 enum Source {
-    /// The machine's clock, and the latest time returned from it, in milliseconds since the epoch.
-    System { latest: AtomicI64 },
-    /// A clock that stands still until a test moves it, and the number of IDs created so far.
-    Manual { now: AtomicI64, ids: AtomicU64 },
-    /// A simulated machine's clock, which can be set to any time, the latest time returned from it, and the number and
-    /// the seed of its IDs.
-    Simulated { machine: AtomicI64, latest: AtomicI64, ids: AtomicU64, seed: u64 },
+    System,
+    /// A simulated machine: its clocks in milliseconds, and the number and the seed of its IDs.
+    Simulated {
+        system: AtomicI64,
+        uptime: AtomicI64,
+        ids: AtomicU64,
+        seed: u64,
+    },
+}
+
+impl Source {
+    fn system_ms(&self) -> i64 {
+        match self {
+            Self::System => Timestamp::from(SystemTime::now()).as_ms(),
+            Self::Simulated { system, .. } => system.load(Ordering::Relaxed),
+        }
+    }
+
+    /// Unlike the monotonic clock, the uptime includes the time for which the machine was suspended.
+    fn uptime_ms(&self) -> i64 {
+        match self {
+            Self::System => {
+                let uptime = clock_gettime(ClockId::Boottime);
+                uptime.tv_sec * 1_000 + uptime.tv_nsec / 1_000_000
+            }
+            Self::Simulated { uptime, .. } => uptime.load(Ordering::Relaxed),
+        }
+    }
+
+    /// Reads both clocks at one moment. A thread that is stopped between the two would see a step.
+    fn read(&self) -> Reading {
+        loop {
+            let (uptime, system) = (self.uptime_ms(), self.system_ms());
+            if self.uptime_ms() - uptime <= 1 {
+                return Reading { system, uptime };
+            }
+        }
+    }
 }
 
 impl Clock {
     /// Returns the machine's clock.
     #[must_use]
     pub fn system() -> Self {
-        Self::of(Source::System { latest: AtomicI64::new(0) })
+        Self::of(Source::System)
     }
 
     /// Returns a clock that stands at `start` until [`Clock::advance`] moves it. Its IDs are the same in every run.
@@ -50,63 +90,107 @@ impl Clock {
     /// Its monotonic time is the runtime's, which a test can pause and move separately.
     #[must_use]
     pub fn manual(start: Timestamp) -> Self {
-        Self::of(Source::Manual { now: AtomicI64::new(start.as_ms()), ids: AtomicU64::new(0) })
+        Self::simulated(0, start)
     }
 
-    /// Returns the clock of a simulated machine, which [`Clock::set`] sets forward and back. Its IDs come from `seed`.
+    /// Does the same for one of several simulated machines. Its IDs come from `seed`.
     #[must_use]
     pub fn simulated(seed: u64, start: Timestamp) -> Self {
-        let (machine, latest) = (AtomicI64::new(start.as_ms()), AtomicI64::new(0));
-        Self::of(Source::Simulated { machine, latest, ids: AtomicU64::new(0), seed })
+        let (system, uptime) = (AtomicI64::new(start.as_ms()), AtomicI64::new(0));
+        Self::of(Source::Simulated { system, uptime, ids: AtomicU64::new(0), seed })
     }
 
     fn of(source: Source) -> Self {
-        Self(Arc::new(source), Arc::default())
+        let time = Mutex::new(NodeTime::new(source.read()));
+        Self(Arc::new(Inner { source, time, decided: AtomicI64::new(0), decided_at: AtomicI64::new(UNDECIDED) }))
     }
 
-    /// Returns the wall time. It never goes back, except to correct an error of more than a day.
+    /// Returns the node's time: that of the system clock, unless that has just jumped or the other nodes disagree.
     #[must_use]
     pub fn now(&self) -> Timestamp {
-        match &*self.0 {
-            Source::System { latest } => never_back(latest, machine_ms()),
-            Source::Simulated { machine, latest, .. } => never_back(latest, machine.load(Ordering::Relaxed)),
-            Source::Manual { now, .. } => Timestamp::from_ms(now.load(Ordering::Relaxed)),
+        let Inner { source, decided, decided_at, .. } = &*self.0;
+        if decided_at.load(Ordering::Acquire) == source.system_ms() {
+            return Timestamp::from_ms(decided.load(Ordering::Relaxed));
         }
+        self.with(|time, now| {
+            let time = time.time(now);
+            decided.store(time.as_ms(), Ordering::Relaxed);
+            decided_at.store(now.system, Ordering::Release);
+            time
+        })
     }
 
-    /// Returns the time that decides which records are old enough to be deleted: the machine's, unless it jumped ahead
-    /// or the other nodes' clocks disagree.
+    /// Returns the node's time and that of the system clock. When they differ, either may be the right one, so a date
+    /// from another machine is accepted if it fits one of them.
     #[must_use]
-    pub fn trusted(&self) -> Timestamp {
-        match self.machine() {
-            Some(wall) => self.trusted_clock().time(wall, self.instant()),
-            None => self.now(),
-        }
+    pub fn candidates(&self) -> [Timestamp; 2] {
+        [self.now(), self.machine()]
     }
 
-    /// Returns how far the machine's clock is ahead of the trusted time, in milliseconds.
+    /// Returns the time of the system clock, right or wrong.
     #[must_use]
-    pub fn ahead_ms(&self) -> u64 {
-        self.machine().map_or(0, |wall| self.trusted_clock().ahead_ms(wall, self.instant()))
+    pub fn machine(&self) -> Timestamp {
+        Timestamp::from_ms(self.0.source.system_ms())
     }
 
-    /// Notes the median of the nodes' clocks.
-    pub fn hear(&self, nodes: Timestamp) {
-        self.trusted_clock().hear(nodes, self.instant());
-    }
-
-    /// Returns the time of the machine's clock, right or wrong. `None` for a manual clock, which is always right.
+    /// Returns how far the system clock is ahead of the node's time in milliseconds, or behind it if negative. `None` if
+    /// they agree, and until [`Clock::confirm`].
     #[must_use]
-    pub fn machine(&self) -> Option<Timestamp> {
-        match &*self.0 {
-            Source::System { .. } => Some(Timestamp::from_ms(machine_ms())),
-            Source::Simulated { machine, .. } => Some(Timestamp::from_ms(machine.load(Ordering::Relaxed))),
-            Source::Manual { .. } => None,
-        }
+    pub fn error_ms(&self) -> Option<i64> {
+        let error_ms = self.with(|time, now| time.is_confirmed().then(|| now.system - time.time(now).as_ms()));
+        error_ms.filter(|ms| ms.unsigned_abs() > STEP_MS_MAX)
     }
 
-    fn trusted_clock(&self) -> MutexGuard<'_, TrustedClock> {
-        self.1.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Returns the jump that a restart has to know of.
+    #[must_use]
+    pub fn jump(&self) -> Option<Jump> {
+        self.with(NodeTime::jump)
+    }
+
+    /// Continues after a run of the node that ended at `last`, and was ignoring `jump`. The system clock may have jumped
+    /// since, so the node's time continues at `last` until [`Clock::confirm`].
+    pub fn resume(&self, last: Timestamp, jump: Option<Jump>) {
+        self.with(|time, now| time.resume(now, last, jump));
+    }
+
+    /// Ends the doubt of [`Clock::resume`]: another node has answered, or none is needed.
+    pub fn confirm(&self) {
+        self.with(|time, _| time.confirm());
+    }
+
+    /// Returns the time without regard to the other nodes, which is what they are told.
+    #[must_use]
+    pub fn own_time(&self) -> Timestamp {
+        self.with(NodeTime::own_time)
+    }
+
+    /// Returns the uptime of the machine in milliseconds, for [`Clock::hear`].
+    #[must_use]
+    pub fn uptime_ms(&self) -> i64 {
+        self.0.source.uptime_ms()
+    }
+
+    /// Notes the [`Clock::own_time`] of another node, which was requested at the uptime `asked_at_ms`.
+    pub fn hear(&self, node: NodeId, theirs: Timestamp, asked_at_ms: i64) {
+        self.with(|time, now| time.hear(now, node, theirs, asked_at_ms));
+    }
+
+    /// Notes the [`Clock::own_time`] in a request, whose age is unknown. It only counts until [`Clock::confirm`], so that a
+    /// follower does not date the entries of that node by the end of its own previous run.
+    pub fn hear_late(&self, theirs: Timestamp) {
+        self.with(|time, now| time.hear_late(now, theirs));
+    }
+
+    /// Forgets the time of the nodes for which `keeps` is false.
+    pub fn retain_nodes(&self, keeps: impl Fn(NodeId) -> bool) {
+        self.with(|time, _| time.retain_nodes(keeps));
+    }
+
+    fn with<T>(&self, act: impl FnOnce(&mut NodeTime, Reading) -> T) -> T {
+        // Each change leaves a usable state, so a panic elsewhere does no harm.
+        let mut time = self.0.time.lock().unwrap_or_else(PoisonError::into_inner);
+        self.0.decided_at.store(UNDECIDED, Ordering::Relaxed);
+        act(&mut time, self.0.source.read())
     }
 
     /// Returns the monotonic time, for deadlines and measured durations.
@@ -115,26 +199,26 @@ impl Clock {
         Instant::now()
     }
 
-    /// Moves a manual clock forward. Has no effect on other clocks.
+    /// Lets time pass on a simulated machine. Has no effect on other clocks.
     pub fn advance(&self, by: Duration) {
-        if let Source::Manual { now, .. } = &*self.0 {
-            now.fetch_add(i64::try_from(by.as_millis()).unwrap_or(i64::MAX), Ordering::Relaxed);
+        if let Source::Simulated { system, uptime, .. } = &self.0.source {
+            let ms = i64::try_from(by.as_millis()).unwrap_or(i64::MAX);
+            self.with(|_, _| [system, uptime].map(|clock| clock.fetch_add(ms, Ordering::Relaxed)));
         }
     }
 
     /// Sets the clock of a simulated machine, as an operator or a time server might. Has no effect on other clocks.
     pub fn set(&self, time: Timestamp) {
-        if let Source::Simulated { machine, .. } = &*self.0 {
-            machine.store(time.as_ms(), Ordering::Relaxed);
+        if let Source::Simulated { system, .. } = &self.0.source {
+            system.store(time.as_ms(), Ordering::Relaxed);
         }
     }
 
-    /// Returns an ID that no other node or run has created. The IDs of a manual clock follow a fixed sequence.
+    /// Returns an ID that no other node or run has created. The IDs of a simulated machine follow a fixed sequence.
     #[must_use]
     pub fn unique_id(&self) -> Uuid {
-        match &*self.0 {
-            Source::System { .. } => Uuid::new_v4(),
-            Source::Manual { ids, .. } => next_id(0, ids),
+        match &self.0.source {
+            Source::System => Uuid::new_v4(),
             Source::Simulated { ids, seed, .. } => next_id(*seed, ids),
         }
     }
@@ -147,51 +231,26 @@ fn next_id(seed: u64, ids: &AtomicU64) -> Uuid {
     uuid::Builder::from_random_bytes(bytes.to_be_bytes()).into_uuid()
 }
 
-/// Returns `now`, or the latest time returned so far if that may have been right.
-fn never_back(latest: &AtomicI64, now: i64) -> Timestamp {
-    let latest_ms = latest.fetch_max(now, Ordering::Relaxed).max(now);
-    if latest_ms.saturating_sub(now) > AHEAD_MS_MAX {
-        latest.store(now, Ordering::Relaxed);
-        return Timestamp::from_ms(now);
-    }
-    Timestamp::from_ms(latest_ms)
-}
-
-/// Returns the machine's time in milliseconds since the epoch; 0 if its clock is before 1970.
-fn machine_ms() -> i64 {
-    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    i64::try_from(since_epoch.as_millis()).unwrap_or(i64::MAX)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn wall_time_never_goes_back() {
+    #[tokio::test(start_paused = true)]
+    async fn the_system_clock_does_not_depend_on_the_time_of_the_runtime() {
         let clock = Clock::system();
         let first = clock.now();
-        if let Source::System { latest } = &*clock.0 {
-            // As if the machine's clock had been set back by an hour.
-            latest.fetch_add(3_600_000, Ordering::Relaxed);
-        }
-        let second = clock.now();
-        assert!(second.ms_since(first) >= 3_600_000, "{first} then {second}");
-        assert!(clock.clone().now() >= second);
+        tokio::time::advance(Duration::from_secs(3_600)).await;
+        assert!(clock.now().ms_since(first) < 3_600_000);
+        assert_eq!((clock.error_ms(), clock.jump()), (None, None));
     }
 
     #[test]
-    fn a_simulated_clock_that_is_set_back_goes_on_returning_the_latest_time() {
-        let clock = Clock::simulated(1, Timestamp::from_ms(5_000));
-        assert_eq!(clock.now(), Timestamp::from_ms(5_000));
-        clock.set(Timestamp::from_ms(1_000));
-        assert_eq!(clock.now(), Timestamp::from_ms(5_000));
-        clock.set(Timestamp::from_ms(9_000));
-        assert_eq!(clock.now(), Timestamp::from_ms(9_000));
-        clock.set(Timestamp::from_ms(9_001 + AHEAD_MS_MAX));
-        assert_eq!(clock.now(), Timestamp::from_ms(9_001 + AHEAD_MS_MAX));
-        clock.set(Timestamp::from_ms(9_000));
-        assert_eq!(clock.now(), Timestamp::from_ms(9_000), "more than a day ahead is a mistake that was corrected");
+    fn time_goes_on_while_a_step_is_ignored() {
+        let (clock, at) = (Clock::simulated(1, Timestamp::from_ms(50_000)), Timestamp::from_ms);
+        assert_eq!(clock.now(), at(50_000));
+        clock.set(at(10_000));
+        clock.advance(Duration::from_secs(1));
+        assert_eq!((clock.candidates(), clock.error_ms()), ([at(51_000), at(11_000)], Some(-40_000)));
         assert_ne!(clock.unique_id(), Clock::simulated(2, Timestamp::default()).unique_id());
     }
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use highwater_net::{Tls, TlsError};
 use highwater_runtime as runtime;
+use highwater_runtime::clock::Clock;
 use tokio::time::MissedTickBehavior;
 
 use crate::config::Config;
@@ -14,6 +15,12 @@ const INTERVAL: Duration = Duration::from_secs(5);
 /// Reads the certificates that the settings name, if any.
 pub(crate) fn load(config: &Config) -> Result<Tls, TlsError> {
     config.tls.clone().map_or_else(|| Ok(Tls::default()), |tls| Tls::load(tls.files, tls.also_plain))
+}
+
+/// Lets certificates pass that are valid at the node's time, while that is not the system clock's.
+pub(crate) fn use_clock(tls: &Tls, clock: Clock) {
+    // A restarted node needs its certificates before any other node can confirm its time.
+    tls.set_node_time(move || clock.error_ms().map(|_| clock.now()).or_else(|| clock.jump().map(|_| clock.own_time())));
 }
 
 /// Uses new certificates for new connections as soon as their files change, until `stop`. Open connections go on with

@@ -132,6 +132,7 @@ impl Server {
             host.add_metrics(Arc::new(BucketSource(tier.clone())));
         }
         let clock = options.clock.clone();
+        certificates::use_clock(&tls, clock.clone());
         host.add_metrics(Arc::new(ProcessSource::new(clock.now())));
         host.add_metrics(Arc::new(ConnectionSource::new(connections)));
         host.add_metrics(Arc::new(CertificateSource::new(tls.clone(), clock.clone())));

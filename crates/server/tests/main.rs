@@ -10,6 +10,7 @@
 
 mod amqp;
 mod batches;
+mod clocks;
 mod cluster;
 mod config;
 mod grpc;

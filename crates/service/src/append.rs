@@ -111,7 +111,7 @@ impl LocalReplica {
         };
         let keyed = if self.topic.settings.is_compacted() { self.check_keys(service, &batch).await } else { Ok(()) };
         let rules = self.topic.settings.timestamps();
-        let Timed { batch, stamped_at } = match (timed(batch, rules, service.clock.now()).await, keyed) {
+        let Timed { batch, stamped_at } = match (timed(batch, rules, service.clock.candidates()).await, keyed) {
             (Err(untimely), Err(keyless)) => return Err(untimely.and(&keyless)),
             (timed, keyed) => keyed.and(timed)?,
         };

@@ -226,7 +226,9 @@ impl Shared {
             },
             Proof::External(end) => *end,
         };
-        end.map(|end| Duration::from_millis(u64::try_from(end.as_ms() - self.clock.now().as_ms()).unwrap_or(0)))
+        let [now, machine] = self.clock.candidates();
+        let now = if matches!(by, Proof::External(_)) { now.min(machine) } else { now };
+        end.map(|end| Duration::from_millis(end.ms_since(now)))
     }
 
     /// Returns the time after which a connection of Kafka's protocol needs another login.

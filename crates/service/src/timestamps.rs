@@ -18,11 +18,12 @@ pub(crate) struct Timed {
 
 /// Applies the topic's timestamp rules to a batch. Rejects the whole batch if a record is too far in the future or the
 /// past; the error names all such records.
-pub(crate) async fn timed(batch: ValidBatch, rules: TimestampRules, now: Timestamp) -> Result<Timed> {
+pub(crate) async fn timed(batch: ValidBatch, rules: TimestampRules, [now, machine]: [Timestamp; 2]) -> Result<Timed> {
     if rules.kind == TimestampType::LogAppendTime {
         return Ok(Timed { batch: batch.stamped(now), stamped_at: Some(now) });
     }
-    let accepted = rules.accepted(now);
+    // The producer's clock may agree with the node's time or with its system clock.
+    let accepted = *rules.accepted(now.min(machine)).start()..=*rules.accepted(now.max(machine)).end();
     // The header contains only the latest timestamp; the earliest has to be searched in the records.
     if batch.header().max_timestamp > *accepted.end() || rules.behind_ms_max.is_some() {
         let within = accepted.clone();
@@ -74,7 +75,7 @@ mod tests {
             builder.append(Timestamp::from_ms(NOW_MS + ahead_ms), None, Some(b"v"), NO_HEADERS).unwrap();
         }
         let batch = ValidBatch::check(builder.finish().unwrap().to_vec().into(), 1 << 20).unwrap();
-        let timed = timed(batch, settings.timestamps(), Timestamp::from_ms(NOW_MS)).await;
+        let timed = timed(batch, settings.timestamps(), [Timestamp::from_ms(NOW_MS); 2]).await;
         timed.err().map(|error| (error.code, error.bad_records().to_vec()))
     }
 

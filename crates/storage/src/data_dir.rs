@@ -184,7 +184,8 @@ impl DataDir {
         let identity = Identity::read(&*disk, &path.join(IDENTITY))?;
         let ours = [LOCK, FORMAT, IDENTITY, JOINING, VOTES, STARTS, LOGS, RESERVE, GENERATIONS, RECOVERING, QUARANTINE];
         // `highwater dev` keeps its bucket here.
-        let of_the_node = [scrub::SCRUB, restoring::RESTORING, "bucket", LOCAL_SOCKET, FIRST_PASSWORD];
+        let of_the_node =
+            [scrub::SCRUB, crate::clock_jump::CLOCK, restoring::RESTORING, "bucket", LOCAL_SOCKET, FIRST_PASSWORD];
         let is_known = |name: &str| ours.contains(&name) || of_the_node.contains(&name);
         let foreign = foreign_names(&*disk, path, |entry| is_known(&entry.name))?;
         let mut data_dir = Self {

@@ -6,6 +6,7 @@
 //! Never: knows what a topic, a Raft group or an async runtime is; reads a clock; awaits.
 
 mod background;
+mod clock_jump;
 mod codec;
 mod data_dir;
 pub mod disk;
@@ -31,6 +32,7 @@ pub mod testing;
 mod votes;
 
 pub use background::{Background, BackgroundTask};
+pub use clock_jump::ClockJump;
 pub use data_dir::generations::Generation;
 pub use data_dir::scrub::ScrubProgress;
 pub use data_dir::{DataDir, DataDirOptions, DataDirReport, FIRST_PASSWORD, LOCAL_SOCKET, OpenError};

@@ -61,6 +61,8 @@ pub enum FileKind {
     Journal = 7,
     /// `scrub`: the progress of the background check.
     Scrub = 8,
+    /// `clock`: a jump of the system clock that the node ignores.
+    Clock = 9,
 }
 
 impl FileKind {
@@ -68,7 +70,8 @@ impl FileKind {
     #[must_use]
     pub const fn version(self) -> u16 {
         match self {
-            Self::Identity | Self::Checkpoint | Self::Mark | Self::Starts | Self::Journal | Self::Scrub => 1,
+            Self::Identity | Self::Checkpoint | Self::Mark | Self::Starts | Self::Journal => 1,
+            Self::Scrub | Self::Clock => 1,
             Self::Format | Self::Manifest => 2,
         }
     }

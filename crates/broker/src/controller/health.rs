@@ -203,7 +203,6 @@ impl<'a> Checks<'a> {
         }
         if let Some(heartbeat) = self.reports.get(&node).and_then(|report| report.heartbeat.as_ref()) {
             self.disk(node, heartbeat);
-            self.clock(node, heartbeat);
         }
         if let Some(seconds) = self.reports.get(&node).and_then(|report| report.certificate_seconds_left) {
             self.certificate(node, seconds);
@@ -226,16 +225,6 @@ impl<'a> Checks<'a> {
             let advice = "add a node; if one is drained or does not answer, bring it back or decommission it too: \
                           replicas wait for a successor, and for a node that keeps them spread over racks";
             self.note(Warning, "decommission-stuck", text, advice);
-        }
-    }
-
-    fn clock(&mut self, node: NodeId, heartbeat: &NodeHeartbeat) {
-        if heartbeat.clock_ahead_ms > 0 {
-            let ahead = humantime::format_duration(Duration::from_secs(heartbeat.clock_ahead_ms.div_ceil(1_000)));
-            let text = format!("the clock of node {node} is {ahead} ahead and is not used for retention");
-            let advice =
-                "correct it; after a forward jump, retention uses it again in an hour if the other nodes' clocks agree";
-            self.note(Warning, "clock-ahead", text, advice);
         }
     }
 

@@ -49,7 +49,7 @@ impl Heartbeats {
     }
 
     /// Returns the median clock of the nodes that are alive; of two, the earlier one. `None` if there is no second
-    /// clock to compare with.
+    /// clock to compare with. Only nodes of older versions, which do not compare clocks themselves, use it.
     pub(super) fn median_clock(&self, now: Instant) -> Option<Timestamp> {
         let heard = self.all(now).into_values().filter(|(age, heard)| *age < SILENCE_MAX && heard.clock_ms != 0);
         let clock = |(age, heard): (Duration, NodeHeartbeat)| {
@@ -96,9 +96,6 @@ pub(super) async fn run(controller: &ControllerHandle, facts: HeartbeatSource, s
         if leadership.is_leader && leadership.serves_writes {
             let now = controller.clock.instant();
             controller.heartbeats.note(controller.replica.node(), facts(), now);
-            if let Some(clock) = controller.heartbeats.median_clock(now) {
-                controller.clock.hear(clock);
-            }
             let image = Arc::clone(&controller.image().borrow());
             for command in detector.check(&image, &controller.heartbeats, leadership.term, now) {
                 let _failed = controller.submit_own(command).await;
@@ -117,9 +114,6 @@ async fn send(controller: &ControllerHandle, leader: NodeId, heartbeat: NodeHear
     match tokio::time::timeout(HEARTBEAT_TIMEOUT, asked).await {
         Ok(Ok(Some(Answer::Error(error)))) => {
             tracing::debug!(%leader, message = error.message, "the controller refused a heartbeat");
-        }
-        Ok(Ok(Some(Answer::NodeHeartbeatTaken(taken)))) if taken.clock_ms != 0 => {
-            controller.clock.hear(Timestamp::from_ms(taken.clock_ms));
         }
         Ok(Ok(_)) => {}
         Ok(Err(error)) => tracing::debug!(%leader, %error, "a heartbeat did not reach the controller"),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use highwater_proto::internal::v1::NodeHeartbeat;
 use highwater_storage::JournalOptions;
-use highwater_types::{FeatureLevel, Timestamp};
+use highwater_types::FeatureLevel;
 
 use super::metadata::Metadata;
 use super::partition_lifecycle::{maintain_metadata, share_checkpoints};
@@ -31,7 +31,7 @@ impl Node {
         let (images, controller) = (&self.metadata.image, &self.metadata.controller);
         let gate = self.router.disk_gate();
         failures.spawn_vital(tasks, "partitions", Arc::clone(&self.partitions).follow(tasks.requested()));
-        failures.spawn_vital(tasks, "place in the cluster", self.join_cluster());
+        failures.spawn_vital(tasks, "place in the cluster", self.join_cluster(clock.clone()));
         let idle = tasks.token().clone().run_until_cancelled_owned(self.partitions.wake_idle(gate.clone()));
         failures.spawn_vital(tasks, "idle partitions", idle.map(drop));
         let (options, peers, stop) = (self.local.options().clone(), self.peers.clone(), tasks.requested());
@@ -89,7 +89,7 @@ impl Node {
     }
 
     /// Returns a task that takes the node's place among the others, and then runs until the node stops.
-    fn join_cluster(&self) -> impl Future<Output = ()> + Send + 'static {
+    fn join_cluster(&self, clock: Clock) -> impl Future<Output = ()> + Send + 'static {
         let (metadata, local, partitions) =
             (Arc::clone(&self.metadata), Arc::clone(&self.local), Arc::clone(&self.partitions));
         let (failures, is_ready, stop) = (self.failures.clone(), self.is_ready.clone(), self.tasks.requested());
@@ -101,6 +101,8 @@ impl Node {
                     () = &mut stop => return,
                     joined = metadata.join_cluster(&local, identity) => match joined {
                         Ok(()) => {
+                            // The only voter of a cluster needs no other node for that.
+                            clock.confirm();
                             partitions.confirm();
                             is_ready.send_replace(true);
                             tracing::info!(node = %identity.node, "the cluster knows this node, and its metadata is current");
@@ -139,8 +141,7 @@ impl Node {
                 leaders,
                 version: env!("CARGO_PKG_VERSION").to_owned(),
                 feature_level: FeatureLevel::NEWEST.get(),
-                clock_ms: clock.machine().map_or(0, Timestamp::as_ms),
-                clock_ahead_ms: clock.ahead_ms(),
+                clock_ms: clock.machine().as_ms(),
             }
         })
     }

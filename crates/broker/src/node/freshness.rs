@@ -10,7 +10,8 @@
 //!                               └─► one remembers more ─► disconnect from the others, end
 //! ```
 //!
-//! Owns: the exchange about starts, and the decision when this node may vote.
+//! Owns: the exchange about starts, and the decision when this node may vote. The exchange also carries the time of each
+//! node, because that has to be known before the first vote, too.
 //! Never: waits longer than [`VOTE_TIMEOUT`] for nodes that do not answer. After that the node continues, because a
 //! cluster has to come up without the nodes that are down.
 //!
@@ -35,7 +36,7 @@ use highwater_proto::internal::v1::control_response::Kind as Answer;
 use highwater_proto::internal::v1::error::Reason;
 use highwater_proto::internal::v1::{ControlRequest, ControlResponse, KnownStarts, WhoAreYou};
 use highwater_storage::{DataDir, FileError, Identity, StartFile, StartMark, Starts, starts};
-use highwater_types::NodeId;
+use highwater_types::{NodeId, Timestamp};
 use tokio::sync::watch;
 
 use super::conditions::DiskProbe;
@@ -111,8 +112,15 @@ impl Freshness {
         self.0.probe.clone()
     }
 
+    /// Takes the time in the request of another node, and returns the one for the answer.
+    pub(super) fn exchange_time(&self, theirs: Timestamp) -> Timestamp {
+        self.0.clock.hear_late(theirs);
+        self.0.clock.own_time()
+    }
+
     /// Allows the node to vote at once, because it has no peers.
     pub(super) fn allow_alone(&self) {
+        self.0.clock.confirm();
         self.0.voting.allow();
     }
 
@@ -170,6 +178,7 @@ impl Freshness {
             }
             let image = Arc::clone(&images.borrow());
             self.0.file.note(|starts| starts.retain(|node| !image.is_removed(node)));
+            self.0.clock.retain_nodes(|node| !image.is_removed(node));
             self.0.probe.set(Some(self.0.clock.instant()));
             let written = self.0.write().await;
             self.0.probe.set(None);
@@ -212,7 +221,8 @@ impl Freshness {
 impl Inner {
     fn request(&self) -> ControlRequest {
         let starts = Some(self.file.with(message::known));
-        ControlRequest { kind: Some(Ask::WhoAreYou(WhoAreYou { starts })) }
+        let (uptime_ms, time_ms) = (self.clock.uptime_ms(), self.clock.own_time().as_ms());
+        ControlRequest { kind: Some(Ask::WhoAreYou(WhoAreYou { starts, uptime_ms, time_ms })) }
     }
 
     /// Raises the mark of this node, and makes the received marks durable.
@@ -238,6 +248,10 @@ impl Inner {
                     let refused = |refusal| PeerError::Refused { address: address(), refusal };
                     self.compare(node, theirs).map_err(refused)?;
                 }
+                if let Some(time_ms) = identified.time_ms {
+                    self.clock.hear(node, Timestamp::from_ms(time_ms), identified.asked_at_ms);
+                }
+                self.clock.confirm();
                 self.compared.send_if_modified(|compared| compared.insert(node));
                 Ok(())
             }

@@ -11,9 +11,9 @@ use highwater_proto::internal::v1::control_request::Kind as Ask;
 use highwater_proto::internal::v1::control_response::Kind as Answer;
 use highwater_proto::internal::v1::error::Reason;
 use highwater_proto::internal::v1::{
-    ControlRequest, ControlResponse, Error, Found, Join, Joined, KnownStarts, NodeAddress, RevisionConfirmed, WhoAreYou,
+    ControlRequest, ControlResponse, Error, Found, Join, Joined, NodeAddress, RevisionConfirmed, WhoAreYou,
 };
-use highwater_types::{ErrorCode, FeatureLevel, LogIndex, NodeId, NodeUuid};
+use highwater_types::{ErrorCode, FeatureLevel, LogIndex, NodeId, NodeUuid, Timestamp};
 use tokio::sync::watch;
 
 use super::StartError;
@@ -103,7 +103,7 @@ impl PeerRequestHandler {
             return Err(error(Reason::Refused, Refusal::Removed { node }));
         }
         match request.kind {
-            Some(Ask::WhoAreYou(WhoAreYou { starts })) => self.identify(from, starts).await,
+            Some(Ask::WhoAreYou(asked)) => self.identify(from, asked).await,
             Some(Ask::Found(found)) => self.accept_place(found).await,
             Some(Ask::Join(join)) => self.add_node(join).await,
             Some(Ask::ConfirmRevision(_)) => self.confirm_revision().await,
@@ -134,12 +134,14 @@ impl PeerRequestHandler {
         self.running.get().ok_or_else(|| error(Reason::Unavailable, otherwise))
     }
 
-    async fn identify(&self, from: Option<NodeId>, theirs: Option<KnownStarts>) -> Result<Answer, Error> {
+    async fn identify(&self, from: Option<NodeId>, asked: WhoAreYou) -> Result<Answer, Error> {
         let mut identified = wire::identified(&self.status());
-        if let (Some(from), Some(theirs)) = (from, theirs) {
+        if let (Some(from), Some(theirs)) = (from, asked.starts) {
             let freshness = self.freshness.get().ok_or_else(|| error(Reason::Unavailable, STARTING))?;
             let ours = freshness.answer(from, &theirs).await.map_err(|failed| error(Reason::Unavailable, failed))?;
             identified.starts = Some(ours);
+            let time = freshness.exchange_time(Timestamp::from_ms(asked.time_ms));
+            (identified.time_ms, identified.asked_at_ms) = (Some(time.as_ms()), asked.uptime_ms);
         }
         Ok(Answer::Identified(identified))
     }

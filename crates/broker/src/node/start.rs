@@ -18,7 +18,7 @@ use super::partitions::{Partitions, PartitionsSpec};
 use super::peer_requests::{PeerRequestHandler, PeerRequestService, Running};
 use super::reassignment::ReassignmentExecutor;
 use super::supervise::Failures;
-use super::{Node, NodeOptions, address_book};
+use super::{Node, NodeOptions, address_book, clock_watch};
 use crate::cluster_description::ClusterDescription;
 use crate::disk_gate::DiskGate;
 use crate::peer::Peers;
@@ -43,6 +43,7 @@ struct Base {
 impl Base {
     async fn open(options: &NodeOptions) -> Result<Self, StartError> {
         let (data, logs) = open_data(options).await?;
+        clock_watch::resume(&data, &options.clock).await?;
         let failures = Failures::new();
         failures.watch_disk(data.flusher());
         let new_uuid = NodeUuid::new(options.clock.unique_id());
@@ -110,6 +111,7 @@ impl Node {
         node.start_tasks(&options.clock, options.maintenance_pause);
         node.watch_bucket(&options);
         node.start_scrub(&options);
+        node.start_clock_watch(&options.clock);
         tracing::info!(node = %identity.node, cluster = %identity.cluster, "the node is up");
         Ok(node)
     }

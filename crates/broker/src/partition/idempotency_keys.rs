@@ -104,6 +104,14 @@ struct Expiring {
     forgotten: usize,
 }
 
+impl StoredKey {
+    /// A key from a clock that was ahead counts as old, too. It would otherwise drop messages, and keep all later keys in
+    /// the table, until its time has come.
+    fn age_ms(&self, now: Timestamp) -> u64 {
+        now.as_ms().abs_diff(self.at.as_ms())
+    }
+}
+
 impl Expiring {
     fn get(&self, digest: &Digest) -> Option<&StoredKey> {
         self.stored.get(self.places.get(digest)? - self.forgotten)
@@ -113,7 +121,7 @@ impl Expiring {
         let kept_ms = if self.stored.len() < KEYS_MAX { KEPT_MS } else { KEPT_MS_MIN };
         self.stored
             .front()
-            .is_some_and(|oldest| oldest.at.plus_ms(if oldest.key.is_brief() { BRIEF_MS } else { kept_ms }) <= now)
+            .is_some_and(|oldest| oldest.age_ms(now) >= if oldest.key.is_brief() { BRIEF_MS } else { kept_ms })
     }
 
     fn forget(&mut self, now: Timestamp) {
@@ -135,7 +143,7 @@ impl IdempotencyKeys {
     }
 
     pub(super) fn get(&self, digest: &Digest, now: Timestamp) -> Option<&StoredKey> {
-        self.lasting.get(digest).or_else(|| self.brief.get(digest).filter(|stored| now < stored.at.plus_ms(BRIEF_MS)))
+        self.lasting.get(digest).or_else(|| self.brief.get(digest).filter(|stored| stored.age_ms(now) < BRIEF_MS))
     }
 
     /// Returns whether a new key may be proposed.
@@ -265,6 +273,16 @@ mod tests {
             assert_eq!([299_999, 300_000].map(|ms| table.get(&key.digest, at.plus_ms(ms)).is_some()), [true, false]);
             assert_eq!((table.lasting.stored.len(), table.brief.stored.len()), (1, 1));
         }
+    }
+
+    #[test]
+    fn keys_from_a_clock_that_was_ahead_block_nothing() {
+        let (mut table, brief) = (IdempotencyKeys::default(), IdempotencyKey::brief([200; 16]));
+        (0..100).for_each(|number| store(&mut table, number, hour(1_000)));
+        table.apply_key(TERM, KeyEntry { key: brief, at: hour(1_000), batch_crc: 7 });
+        table.apply_batch(TERM, Some(7), Offset::ZERO);
+        assert!(table.get(&brief.digest, hour(1_000)).is_some() && table.get(&brief.digest, hour(1)).is_none());
+        assert!(table.has_room(entry(100, hour(1)).key, hour(1)));
     }
 
     #[test]

@@ -38,7 +38,7 @@ impl Partition {
 
     /// Warns about records that were already too old on arrival, once for each, while the setting can still be changed.
     fn warn_about_late_records(&self, policy: &RetentionPolicy) {
-        let end = self.handle.reader.log.came_too_old(policy, self.clock.trusted());
+        let end = self.handle.reader.log.came_too_old(policy, self.clock.now());
         let Some(below) = end.filter(|end| self.warned_below.fetch_max(end.get(), Ordering::Relaxed) < end.get())
         else {
             return;
@@ -53,7 +53,7 @@ impl Partition {
     /// # Errors
     /// When the log could not be cut.
     pub async fn apply_retention(&self, policy: RetentionPolicy, queues: &QueueRetention) -> Result<(), ReplicaError> {
-        let (log, now) = (&self.handle.reader.log, self.clock.trusted());
+        let (log, now) = (&self.handle.reader.log, self.clock.now());
         let end_by = |policy: &RetentionPolicy, below: Offset| log.retention_boundary(policy, now, below);
         self.trim(self.handle.end_of_retention(policy, queues, end_by, |boundary| boundary.next_offset).await).await
     }

@@ -65,7 +65,7 @@ impl Scrub {
         if let Some(Open::Partition(partition)) = self.logs.opened(replica.log().key()) {
             partition.forget_compaction();
         }
-        let (log, number, now) = (replica.log().clone(), segment.number, self.clock.trusted());
+        let (log, number, now) = (replica.log().clone(), segment.number, self.clock.now());
         let Some(mut repair) = on_disk(move || log.repair(number, now)).await? else { return Ok(false) };
         let mut supplied = None;
         let result = loop {

@@ -52,6 +52,13 @@ impl Client {
         Self::guest(fixture).await.opened(0, 0, 0).await
     }
 
+    /// Does the same for a server of another fixture.
+    pub(crate) async fn open_at(server: &Server) -> Self {
+        let mut client = Self::connect_to(server, &Tls::default()).await;
+        client.log_in("PLAIN", "\0guest\0guest").await;
+        client.opened(0, 0, 0).await
+    }
+
     /// Sends a login, and returns the mechanisms that the server has offered.
     pub(crate) async fn log_in(&mut self, mechanism: &str, response: &str) -> Bytes {
         self.write(PROTOCOL_HEADER).await;

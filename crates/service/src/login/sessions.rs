@@ -10,7 +10,7 @@ use highwater_types::Timestamp;
 use serde::{Deserialize, Serialize};
 use subtle::ConstantTimeEq as _;
 
-use super::{Digest, Login, Mechanism, Proof};
+use super::{CLOCK_SKEW_MAX, Digest, Login, Mechanism, Proof};
 use crate::service::Shared;
 
 /// The longest life of a session.
@@ -52,7 +52,10 @@ impl Shared {
         let expires_at = Timestamp::from_ms(session.expires_at_ms);
         let by = session.password_id.map(Proof::Password).or(session.token.map(Proof::Token));
         let login = Login::User { name: session.user.into(), by: by.unwrap_or(Proof::External(Some(expires_at))) };
-        (self.clock.now() < expires_at && self.is_valid(&login, &self.router.image())).then_some(login)
+        // A session that a clock far ahead has begun would otherwise last for as long as that was wrong.
+        let left = Duration::from_millis(expires_at.ms_since(self.clock.now()));
+        let is_current = !left.is_zero() && left <= SESSION_LIFETIME + CLOCK_SKEW_MAX;
+        (is_current && self.is_valid(&login, &self.router.image())).then_some(login)
     }
 
     fn session_signature(&self, content: &str) -> String {

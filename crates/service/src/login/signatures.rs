@@ -50,7 +50,7 @@ impl fmt::Debug for Signature<'_> {
 }
 
 impl Signature<'_> {
-    fn check(&self, secret: &str, now: Timestamp) -> Result<(), SignatureError> {
+    fn check_time(&self, now: Timestamp) -> Result<(), SignatureError> {
         let distance = Duration::from_millis(now.as_ms().abs_diff(self.signed_at.as_ms()));
         if self.signed_at < now && distance > self.lifetime {
             return Err(SignatureError::Expired(now));
@@ -58,6 +58,11 @@ impl Signature<'_> {
         if self.signed_at > now && distance > CLOCK_SKEW_MAX {
             return Err(SignatureError::Early(now));
         }
+        Ok(())
+    }
+
+    fn check(&self, secret: &str, [now, machine]: [Timestamp; 2]) -> Result<(), SignatureError> {
+        self.check_time(machine).or_else(|_| self.check_time(now))?;
         let sign = |key: Vec<u8>, text: &str| Mechanism::Sha256.sign(&key, text.as_bytes());
         let key = self.scope.split('/').fold(format!("AWS4{secret}").into_bytes(), sign);
         let is_signed = |text: &String| sign(key.clone(), text).ct_eq(self.value).into();
@@ -76,7 +81,7 @@ impl Service {
             Some(key) => {
                 let login =
                     Login::User { name: key.user.as_str().into(), by: Proof::AccessKey(key.id.as_str().into()) };
-                match signature.check(&key.secret, self.clock.now()) {
+                match signature.check(&key.secret, self.clock.candidates()) {
                     Ok(()) if self.is_valid(&login, &image) => return Ok(login),
                     Ok(()) => (key.user.as_str(), SignatureError::UnknownKey),
                     Err(error) => (key.user.as_str(), error),
@@ -94,6 +99,10 @@ mod tests {
     use super::*;
 
     fn check(secret: &str, bytes: usize, age_ms: i64) -> Result<(), SignatureError> {
+        check_at(secret, bytes, [age_ms; 2])
+    }
+
+    fn check_at(secret: &str, bytes: usize, ages_ms: [i64; 2]) -> Result<(), SignatureError> {
         // Computed with botocore.
         let value = from_base64("XIVP8puRbIZxqON86hPO0lL9r1TGBg/FYjXvVIhmQmA=").unwrap();
         let signature = Signature {
@@ -104,7 +113,7 @@ mod tests {
             texts: &|| vec!["text".to_owned()],
             value: &value[..bytes],
         };
-        signature.check(secret, Timestamp::from_ms(1_000_000 + age_ms))
+        signature.check(secret, ages_ms.map(|age_ms| Timestamp::from_ms(1_000_000 + age_ms)))
     }
 
     #[test]
@@ -113,6 +122,13 @@ mod tests {
         for (secret, bytes) in [("Secret", 32), ("secret", 31), ("secret", 0)] {
             assert!(matches!(check(secret, bytes, 0), Err(SignatureError::Mismatch)));
         }
+    }
+
+    #[test]
+    fn a_signature_may_fit_the_time_of_the_node_or_its_system_clock() {
+        check_at("secret", 32, [3_600_000, 0]).unwrap();
+        check_at("secret", 32, [0, 3_600_000]).unwrap();
+        assert!(check_at("secret", 32, [-3_600_000, 3_600_000]).is_err(), "but not a time between them");
     }
 
     #[test]

@@ -66,7 +66,7 @@ impl Service {
             .provider
             .as_ref()
             .filter(|_| !token.starts_with(PREFIX) && token.split('.').count() == 3)?;
-        Some(match provider.check(token).await {
+        Some(match provider.check(token, &self.clock.candidates()).await {
             Ok(identity) => {
                 let end = i64::try_from(identity.expires_at_seconds.saturating_mul(1_000)).unwrap_or(i64::MAX);
                 Ok(Login::User { name: identity.user.into(), by: Proof::External(Some(Timestamp::from_ms(end))) })

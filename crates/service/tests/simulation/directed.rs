@@ -2,6 +2,7 @@
 //! is chosen. They must pass without the bug.
 
 mod calls;
+mod clocks;
 pub mod gaps;
 pub mod moves;
 pub mod producers;

@@ -70,8 +70,18 @@ pub type Files = Vec<(PathBuf, Vec<u8>)>;
 struct Running {
     runtime: Runtime,
     clock: Clock,
+    /// The time of the world at which the machine started.
+    booted_at: u64,
     seen: Arc<Seen>,
     stop: Option<oneshot::Sender<()>>,
+}
+
+impl Running {
+    /// Brings the machine's uptime to the time of the world, and sets its system clock.
+    fn set_time(&self, now: u64, wall: Timestamp) {
+        self.clock.advance(Duration::from_millis(now - self.booted_at - self.clock.uptime_ms().unsigned_abs()));
+        self.clock.set(wall);
+    }
 }
 
 /// The way into a running node for clients that call its service.
@@ -220,7 +230,7 @@ impl Host {
         let _guard = runtime.enter();
         runtime.spawn(live(options, self.machine, self.network.clone(), Arc::clone(&seen), stopping));
         drop(_guard);
-        self.running = Some(Running { runtime, clock, seen, stop: Some(stop) });
+        self.running = Some(Running { runtime, clock, booted_at: now, seen, stop: Some(stop) });
     }
 
     /// Runs the machine for one millisecond, unless it is paused.
@@ -230,7 +240,7 @@ impl Host {
         if self.held_since.is_some() {
             return;
         }
-        running.clock.set(wall);
+        running.set_time(now, wall);
         running.runtime.block_on(async { tokio::time::sleep(Duration::from_millis(1)).await });
         let end = running.seen.end.lock().unwrap().take();
         if self.disk.is_crashed() {
@@ -272,8 +282,9 @@ impl Host {
     pub fn release(&mut self, now: u64) {
         let Some(since) = self.held_since.take() else { return };
         note!("machine {} continues after {} ms", self.machine, now - since);
+        let wall = self.wall(now);
         if let Some(running) = &mut self.running {
-            running.clock.set(Timestamp::from_ms(START_MS + i64::try_from(now).unwrap() + self.clock_ahead_ms));
+            running.set_time(now, wall);
             running.runtime.block_on(async { tokio::time::advance(Duration::from_millis(now - since)).await });
         }
     }

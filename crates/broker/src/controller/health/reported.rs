@@ -44,6 +44,12 @@ impl NodeProblem {
         severity: Severity::Warning,
         advice: "check the disk; nothing is lost that retention would keep",
     };
+    pub(crate) const CLOCK_WRONG: Self = Self {
+        kind: "clock-wrong",
+        severity: Severity::Warning,
+        advice: "compare the clocks of all nodes, and correct the wrong ones; a node follows a jump after a minute, or after \
+                 an hour if it leads more than five minutes ahead (clocks.md)",
+    };
     /// Stands for the kinds of newer versions.
     const OTHER: Self = Self { kind: "node-problem", severity: Severity::Warning, advice: "check the log of the node" };
 
@@ -54,6 +60,7 @@ impl NodeProblem {
         Self::SEGMENT_DAMAGED,
         Self::ONLY_COPY_DAMAGED,
         Self::EXPIRED_DAMAGED,
+        Self::CLOCK_WRONG,
     ];
 }
 

@@ -72,7 +72,7 @@ pub(in crate::node) fn identified(status: &FormationStatus) -> Identified {
         is_formed: formed.is_some(),
         nodes: formed.iter().flatten().map(address).collect(),
         first_voters: first_voters.clone(),
-        starts: None,
+        ..Identified::default()
     }
 }
 

@@ -56,8 +56,8 @@ async fn a_clock_that_jumps_ahead_empties_nothing() {
     run.rig.clock.set(start.plus_ms(30 * DAY_MS));
     run.partition.apply_settings(&TopicSettings::default()).await.unwrap();
     assert_eq!(run.handle.watermarks().log_start, Offset::ZERO);
-    assert!(run.rig.clock.ahead_ms() > 29 * DAY_MS, "the clock reports how far it is ahead");
+    assert!(run.rig.clock.error_ms() > Some(29 * DAY_MS.cast_signed()), "the clock reports how far it is ahead");
     run.rig.clock.set(start);
     run.partition.apply_settings(&TopicSettings::default()).await.unwrap();
-    assert_eq!(run.rig.clock.ahead_ms(), 0);
+    assert_eq!(run.rig.clock.error_ms(), None);
 }

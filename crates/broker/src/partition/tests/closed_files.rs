@@ -15,7 +15,7 @@ async fn a_file_that_cannot_be_opened_is_not_reported_as_a_full_disk() {
     run.rig.disk.rename(&folder, away).unwrap();
     let log = &run.handle.reader.log;
     while !log.is_at_rest() {
-        log.maintain(run.rig.clock.trusted()).unwrap();
+        log.maintain(run.rig.clock.now()).unwrap();
         tokio::task::yield_now().await;
     }
 
