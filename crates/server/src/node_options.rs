@@ -32,12 +32,13 @@ pub(crate) fn node_options(
         listeners.iter().filter_map(advertised).collect()
     };
     let kafka_address = kafka.main.map(|bound| or_bound(&config.kafka.advertised, bound));
-    let ClusterConfig { first_voters, join, rack, .. } = config.cluster.clone();
+    let ClusterConfig { first_voters, join, addresses, rack, .. } = config.cluster.clone();
     NodeOptions {
         cluster: ClusterOptions {
             peer_address: or_bound(&config.cluster.advertised, peers.address()),
             first_voters,
             join,
+            addresses,
             rack,
             kafka_address: kafka_address.unwrap_or_default(),
             kafka_listeners: named(&config.kafka.listeners, &kafka.named),

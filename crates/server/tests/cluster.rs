@@ -2,6 +2,7 @@
 //! restarts, and rejected requests.
 
 mod absence;
+mod addresses;
 mod bucket;
 mod catch_up;
 mod clients;

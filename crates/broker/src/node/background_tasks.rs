@@ -97,9 +97,13 @@ impl Node {
         async move {
             tokio::pin!(stop);
             if !*is_ready.borrow() {
+                let join = async {
+                    metadata.join_cluster(&local, identity).await?;
+                    address_book::until_moved(local.options(), metadata.image.clone(), &clock).await
+                };
                 tokio::select! {
                     () = &mut stop => return,
-                    joined = metadata.join_cluster(&local, identity) => match joined {
+                    joined = join => match joined {
                         Ok(()) => {
                             // The only voter of a cluster needs no other node for that.
                             clock.confirm();

@@ -269,6 +269,8 @@ impl Inner {
     /// Notes the marks of another node.
     fn compare(&self, from: NodeId, theirs: &KnownStarts) -> Result<(), Refusal> {
         let (own, others) = message::read(theirs);
+        // The copy of a whole cluster remembers starts that the originals never had, and must not end them by that.
+        self.file.with(|starts| check_current(starts, from, &own))?;
         let remembered = others.iter().filter(|(node, _)| *node == self.node).map(|(_, mark)| *mark);
         let lacking = |starts: &Starts| remembered.into_iter().find_map(|mark| Some((mark, lacks(starts, mark)?)));
         if let Some((remembered, found)) = self.file.with(lacking) {
@@ -307,6 +309,14 @@ fn is_overtaken(earlier: StartMark, later: StartMark) -> bool {
     is_same_start && later.beat.saturating_sub(earlier.beat) <= BEATS_MAX
 }
 
+/// Checks that the directory of `from`, whose marks are `own`, has every mark that was seen of it.
+fn check_current(starts: &Starts, from: NodeId, own: &[StartMark]) -> Result<(), Refusal> {
+    let Some(newest) = own.last().filter(|_| !is_check_disabled()) else { return Ok(()) };
+    let is_there = |mark: StartMark| starts::holds(own, mark) || is_overtaken(*newest, mark);
+    let lacking = starts.of(from).iter().copied().find(|mark| !is_there(*mark));
+    lacking.map_or(Ok(()), |remembered| Err(Refusal::OlderCopy { node: from, found: *newest, remembered }))
+}
+
 /// Remembers what `from` reports about itself and about others, unless its directory lacks a mark that was seen before.
 fn remember(
     starts: &mut Starts,
@@ -315,12 +325,8 @@ fn remember(
     own: &[StartMark],
     others: &[(NodeId, StartMark)],
 ) -> Result<(), Refusal> {
+    check_current(starts, from, own)?;
     if let Some(newest) = own.last() {
-        let is_there = |mark: StartMark| starts::holds(own, mark) || is_overtaken(*newest, mark);
-        let lacking = starts.of(from).iter().copied().find(|mark| !is_there(*mark));
-        if let Some(remembered) = lacking.filter(|_| !is_check_disabled()) {
-            return Err(Refusal::OlderCopy { node: from, found: *newest, remembered });
-        }
         starts.confirm(from, *newest);
     }
     for (node, mark) in others {

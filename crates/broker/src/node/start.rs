@@ -43,6 +43,7 @@ struct Base {
 impl Base {
     async fn open(options: &NodeOptions) -> Result<Self, StartError> {
         let (data, logs) = open_data(options).await?;
+        address_book::check_listed(&options.cluster, data.identity())?;
         clock_watch::resume(&data, &options.clock).await?;
         let failures = Failures::new();
         failures.watch_disk(data.flusher());

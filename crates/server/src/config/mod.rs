@@ -26,6 +26,7 @@ mod reference;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -38,6 +39,7 @@ use highwater_service::TrustedProxies;
 use highwater_service::login::{CertificateRule, ProviderOptions};
 use highwater_service::sqs::Account;
 use highwater_storage::SyncFilesystem;
+use highwater_types::NodeId;
 pub use layer::{Flag, Sources};
 pub use rabbitmq::Password;
 pub use raw::{ConfigOption, LogFormat, OPTIONS};
@@ -176,6 +178,8 @@ pub struct ClusterConfig {
     pub first_voters: Vec<String>,
     /// The nodes through which a new node joins a cluster.
     pub join: Vec<String>,
+    /// The addresses of the nodes for each other, while the cluster moves.
+    pub addresses: BTreeMap<NodeId, String>,
     /// The failure domain of the node, such as its rack; empty if it is unknown.
     pub rack: String,
 }

@@ -223,6 +223,10 @@ options! {
         /// reachable node is enough. Used only while the data directory is new. In an environment variable or a flag,
         /// use a comma-separated list.
         join: List = "[]";
+        /// The new addresses of a cluster whose nodes have all moved: each node as ID=HOST:PORT, with its
+        /// `cluster.advertised`. They replace the addresses that the cluster has stored. Unset it once the cluster serves
+        /// again.
+        addresses: List = "[]";
         /// The failure domain of this node, such as a rack or a zone. Replicas are placed in different domains where
         /// possible.
         rack: String = "\"\"";

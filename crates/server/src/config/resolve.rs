@@ -4,7 +4,7 @@ mod bucket;
 mod proxies;
 mod security;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
@@ -14,7 +14,7 @@ use figment::Figment;
 use highwater_broker::usage;
 use highwater_service::sqs::Account;
 use highwater_storage::SyncFilesystem;
-use highwater_types::limits;
+use highwater_types::{NodeId, limits};
 
 use super::error::ConfigError;
 use super::layer::Layer;
@@ -191,7 +191,10 @@ impl Check {
         if raw.rack.len() > RACK_BYTES_MAX {
             return Err(self.not_allowed("cluster.rack", format!("at most {RACK_BYTES_MAX} bytes long")));
         }
-        Ok(ClusterConfig { listen, advertised, first_voters, join, rack: raw.rack })
+        let addresses = addresses_by_node(&raw.addresses.0).ok_or_else(|| {
+            self.not_allowed("cluster.addresses", "empty, or ID=HOST:PORT with different ids and addresses".to_owned())
+        })?;
+        Ok(ClusterConfig { listen, advertised, first_voters, join, addresses, rack: raw.rack })
     }
 
     fn listen(
@@ -408,6 +411,16 @@ impl Check {
 fn are_addresses(addresses: &[String]) -> bool {
     let different: BTreeSet<&String> = addresses.iter().collect();
     different.len() == addresses.len() && addresses.iter().all(|address| is_host_and_port(address))
+}
+
+/// Parses a list of `ID=HOST:PORT`.
+fn addresses_by_node(entries: &[String]) -> Option<BTreeMap<NodeId, String>> {
+    let parse = |entry: &String| {
+        let (id, address) = entry.split_once('=')?;
+        Some((NodeId::new(id.parse().ok().filter(|id| *id > 0)?), address.to_owned()))
+    };
+    let by_node: BTreeMap<NodeId, String> = entries.iter().map(parse).collect::<Option<_>>()?;
+    (by_node.len() == entries.len() && are_addresses(&Vec::from_iter(by_node.values().cloned()))).then_some(by_node)
 }
 
 /// Returns the number of replicas that the machine has room for: half of the memory that requests leave, and the open

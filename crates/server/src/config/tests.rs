@@ -268,6 +268,10 @@ fn the_nodes_of_a_cluster_are_lists() {
     let text = message(from_file("[cluster]\nfirst_voters = ['a:1', 'b:1']"));
     assert!(text.contains("1, 3 or 5") && text.contains("[\"a:1\", \"b:1\"]"), "{text}");
     assert!(message(from_file("[cluster]\nfirst_voters = ['a:1', 'b:1', 'a:1']")).contains("different"));
+    assert_eq!(from_file("[cluster]\naddresses = '1=a:1, 4=[::1]:2'").unwrap().cluster.addresses.len(), 2);
+    for wrong in ["a:1", "0=a:1", "1=a", "1=a:1,1=b:1", "1=a:1,2=a:1"] {
+        assert!(message(from_file(&format!("[cluster]\naddresses = '{wrong}'"))).contains("ID=HOST:PORT"), "{wrong}");
+    }
     assert!(message(from_file("[cluster]\njoin = ['a']")).contains("HOST:PORT"));
     assert!(message(from_file("[cluster]\njoin = 'a:1'\nfirst_voters = 'b:1'")).contains("unset one of them"));
     let open = "[cluster]\nlisten = '0.0.0.0:7401'";

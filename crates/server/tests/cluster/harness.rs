@@ -300,6 +300,14 @@ pub(crate) struct Starting {
     started: tokio::task::JoinHandle<Result<Server, StartError>>,
 }
 
+impl Starting {
+    /// Ends a node that cannot become ready.
+    pub(crate) async fn abandon(self) {
+        assert!(!matches!(futures_util::FutureExt::now_or_never(self.started), Some(Ok(Ok(_)))), "it has become ready");
+        end(self.runtime).await;
+    }
+}
+
 /// Returns a free address, which stays reserved while its node is down.
 fn free_address() -> String {
     format!("127.0.0.1:{}", ports::free())

@@ -19,6 +19,23 @@ pub enum FormationError {
         /// The address of this node.
         own: String,
     },
+    /// The new addresses of a cluster lack that of this node.
+    #[error(
+        "cluster.addresses must contain {node}={own}, because this is node {node} and other nodes reach it there; correct \
+         it or cluster.advertised, or unset it if the cluster has finished its move"
+    )]
+    NotListed {
+        /// This node.
+        node: NodeId,
+        /// Its address.
+        own: String,
+    },
+    /// The new addresses of a cluster are set on a node that has none.
+    #[error(
+        "cluster.addresses is set, but the data directory belongs to no cluster; put the node's directory in place, or \
+         unset it for a new node"
+    )]
+    NothingToMove,
     /// Two nodes have different lists.
     #[error(
         "the node at {address} has cluster.first_voters [{}], this node [{}]; give all of them the same list in the \

@@ -44,6 +44,8 @@ pub struct ClusterOptions {
     pub first_voters: Vec<String>,
     /// The nodes from which a new node requests a place, each by its `peer_address`.
     pub join: Vec<String>,
+    /// The `peer_address` of nodes that have moved, which replaces the one in the metadata.
+    pub addresses: BTreeMap<NodeId, String>,
     /// The failure domain of this node; empty: the node itself.
     pub rack: String,
     /// The address for Kafka clients, as `HOST:PORT`; empty if Kafka's protocol is disabled.
