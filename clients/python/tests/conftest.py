@@ -54,6 +54,10 @@ class Node:
             self._process.kill()
             self._process.communicate()
 
+    def freeze(self) -> None:
+        """Stop the node without closing its connections."""
+        self._process.send_signal(signal.SIGSTOP)
+
     def run(self, *arguments: str) -> list[Any]:
         """Run a command of the binary, and return the objects that it prints."""
         command = [BINARY, *arguments, "--server", self.address, "-o", "json"]

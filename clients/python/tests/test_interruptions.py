@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import threading
+import time
 from collections.abc import Callable
 
 import pytest
@@ -127,3 +128,27 @@ def test_one_node_answers_for_all(start: Callable[..., Node]) -> None:
 
         worker.run(handle)
         assert sorted(worked) == expected
+
+
+def test_a_worker_leaves_a_frozen_node_within_seconds(start: Callable[..., Node]) -> None:
+    """Two separate nodes stand for a cluster. Each has one message."""
+    frozen, other = start(), start()
+    for node in (frozen, other):
+        with highwater.Client(node.address) as client:
+            client.create_topic("jobs", 1)
+            client.publish("jobs", node.address)
+    worked: set[str] = set()
+    with highwater.Client(f"{frozen.address},{other.address}") as client:
+        worker = client.worker("jobs", "workers")
+        thread = threading.Thread(target=worker.run, args=(lambda message: worked.add(message.text),))
+        thread.start()
+        try:
+            until("the first node delivers", lambda: worked)
+            frozen.freeze()
+            began = time.monotonic()
+            until("the other node delivers", lambda: other.address in worked)
+            assert time.monotonic() - began < 20
+        finally:
+            frozen.kill()
+            worker.stop()
+            thread.join()

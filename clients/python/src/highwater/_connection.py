@@ -27,8 +27,9 @@ _OPTIONS = (
     ("grpc.max_send_message_length", 18 << 20),
     ("grpc.enable_http_proxy", 0),
     # A node that does not answer a ping is given up: it may be cut off, and others serve meanwhile.
-    ("grpc.keepalive_time_ms", 5_000),
-    ("grpc.keepalive_timeout_ms", 5_000),
+    ("grpc.keepalive_time_ms", 3_000),
+    ("grpc.keepalive_timeout_ms", 3_000),
+    ("grpc.http2.ping_timeout_ms", 3_000),  # gRPC waits for this, by default a minute, whatever the line above says
     ("grpc.http2.max_pings_without_data", 0),
     ("grpc.min_reconnect_backoff_ms", 2_000),
     ("grpc.max_reconnect_backoff_ms", 1_000),
