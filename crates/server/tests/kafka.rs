@@ -11,6 +11,7 @@ mod consumer_groups;
 mod deletions;
 mod described;
 mod documented;
+mod gaps;
 mod groups;
 pub(crate) mod harness;
 mod interruptions;

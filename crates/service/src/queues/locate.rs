@@ -8,7 +8,7 @@ use highwater_broker::partition::{PartitionHandle, ReadFrom};
 use highwater_proto::{methods, v1};
 use highwater_runtime::blocking;
 use highwater_types::queue::headers::MESSAGE_ID;
-use highwater_types::{Offset, batch};
+use highwater_types::{Offset, OffsetRange, batch};
 
 use super::limits::{ANSWER_BYTES, Part, fitting};
 use super::partitions::{LedPartition, offset_of};
@@ -105,7 +105,7 @@ fn found_max(request: &v1::LocateRequest) -> usize {
 async fn search(request: &v1::LocateRequest, handle: &PartitionHandle) -> Result<Vec<v1::Record>> {
     let marks = handle.watermarks();
     let back = if request.look_back == 0 { SEARCHED_DEFAULT } else { request.look_back.min(SEARCHED_MAX) };
-    let first = Offset::new(marks.committed.get().saturating_sub(back)).unwrap_or(Offset::ZERO).max(marks.log_start);
+    let first = handle.holes().before_last(OffsetRange::new(marks.log_start, marks.committed), back);
     if request.look_back > SEARCHED_MAX && first > marks.log_start {
         let message = format!("the look-back must be at most {SEARCHED_MAX} records, not {}", request.look_back);
         return Err(ApiError::invalid(message));

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use highwater_routing::topology::QueueOptions;
-use highwater_types::Offset;
+use highwater_types::{Offset, OffsetRange};
 
 use super::store::Store;
 use crate::Result;
@@ -81,19 +81,22 @@ impl Sizes {
 
     async fn read_new(&mut self, store: &mut Store) -> Result<()> {
         let (start, end) = store.inspect(|_, queue, context| (queue.first_open(), context.log_end)).await?;
-        for offset in (start.max(self.read_to).get()..end.get()).filter_map(Offset::new) {
-            self.read_to = offset;
+        self.read_to = self.read_to.max(start);
+        while self.read_to < end {
+            let offset = self.read_to;
             tokio::task::coop::consume_budget().await;
-            if store.is_open(offset)
-                && let Some(message) = store.message(offset).await?
-            {
-                match self.held.get_mut(&offset) {
-                    Some(bytes) => *bytes = message.body.len() as u64,
-                    None => self.insert(offset, message.body.len() as u64),
-                }
+            let message = if store.is_open(offset) { store.message(offset).await? } else { None };
+            let rest = OffsetRange::new(offset.saturating_add(1), end);
+            let Some(bytes) = message.map(|message| message.body.len() as u64) else {
+                self.read_to = store.first_candidate(rest);
+                continue;
+            };
+            match self.held.get_mut(&offset) {
+                Some(held) => *held = bytes,
+                None => self.insert(offset, bytes),
             }
+            self.read_to = rest.start;
         }
-        self.read_to = end;
         Ok(())
     }
 }

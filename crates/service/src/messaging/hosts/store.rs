@@ -16,7 +16,7 @@ use highwater_groups::queue::{
 };
 use highwater_routing::message::Message;
 use highwater_routing::topology::{Home, Queue, QueueOptions};
-use highwater_types::{Holes, Offset};
+use highwater_types::{Holes, Offset, OffsetRange};
 use tokio::time::Instant;
 
 use self::log::LogStore;
@@ -215,7 +215,7 @@ impl Store {
                 ready: (stats.ready + stats.blocked + stats.resting) as u64 + stats.unseen,
                 unacked: stats.leased as u64,
                 dead: stats.dead as u64,
-                published: context.log_end.get(),
+                published: holes.records(OffsetRange::new(Offset::ZERO, context.log_end)),
                 delivered: stats.acked + stats.leased as u64,
                 acked: stats.acked,
                 ..QueueStatus::default()
@@ -258,6 +258,15 @@ impl Store {
             Medium::Log(log) => log.queues().is_open(&self.group, offset),
             Medium::Memory(memory) => memory.message(offset).is_some(),
         }
+    }
+
+    /// Returns the first offset of a range that is not known to be done or without a record; its end if there is none. A
+    /// gap can have trillions of offsets.
+    pub(super) fn first_candidate(&self, range: OffsetRange) -> Offset {
+        let Medium::Log(log) = &self.medium else { return range.start };
+        let done = log.queues().image().queue(&self.group).and_then(|queue| queue.done().range_of(range.start));
+        let start = done.map_or(range.start, |done| done.end);
+        self.holes().empty_ranges().find(|empty| empty.contains(start)).map_or(start, |empty| empty.end).min(range.end)
     }
 
     fn holes(&self) -> Holes {
