@@ -35,11 +35,7 @@ const SOON_MS: u64 = 10_000;
 pub fn damage_in_the_middle(world: &mut World) {
     let Some((_, [leader, damaged, away])) = world.prepare() else { return };
     world.crash(away, CrashMode::KeepAll);
-    // A log that ends before the position of its checkpoint is recognised as damaged. So the damage comes after a
-    // checkpoint, and long before the next one.
-    let checkpoint = world.checkpoint(damaged);
-    world.store(1);
-    if !world.until("the record is in a checkpoint", |world| world.checkpoint(damaged) != checkpoint) {
+    if !world.store_a_checkpoint(damaged) {
         return;
     }
     world.store(1);
@@ -47,10 +43,39 @@ pub fn damage_in_the_middle(world: &mut World) {
     world.store(4);
     world.crash(damaged, CrashMode::KeepAll);
     world.crash(leader, CrashMode::KeepAll);
-    let disk = world.host(damaged).disk.reboot();
-    disk.flip_bit(&path, position, 3).unwrap();
+    // Without a power loss, a replica does not doubt a tail that it drops.
+    world.host(damaged).disk.flip_bit(&path, position, 3).unwrap();
     note!("a bit of {} at {position} is flipped on machine {damaged}", path.display());
-    world.host(damaged).disk = disk;
+    world.start(damaged);
+    world.start(away);
+    world.go_on_without(leader);
+}
+
+/// The disk of a follower damages its last entry during a power loss, so that it looks like a torn tail. This follower and
+/// one that was down must not elect a leader without that entry while the old leader starts again.
+pub fn damage_at_the_end(world: &mut World) {
+    let Some((_, [leader, damaged, away])) = world.prepare() else { return };
+    world.crash(away, CrashMode::KeepAll);
+    if !world.store_a_checkpoint(damaged) {
+        return;
+    }
+    world.store(1);
+    let (path, position) = world.end_of_log(damaged);
+    world.crash(leader, CrashMode::LosePending);
+    // Otherwise the journal would have a second copy.
+    world.host(damaged).disk.settle();
+    world.crash(damaged, CrashMode::LosePending);
+    let host = world.host(damaged);
+    host.disk = host.disk.reboot();
+    for (journal, _) in host.files().iter().filter(|(path, _)| path.to_string_lossy().contains("journal")) {
+        host.disk.remove(journal).unwrap();
+    }
+    host.disk.settle();
+    host.disk.flip_bit(&path, position, 3).unwrap();
+    world.start(damaged);
+    // The tail is gone after this start, but the replica has to remember it.
+    world.steps(1_000);
+    world.crash(damaged, CrashMode::KeepAll);
     world.start(damaged);
     world.start(away);
     world.go_on_without(leader);
@@ -276,6 +301,14 @@ impl World {
                 return;
             }
         }
+    }
+
+    /// Stores a record, and waits until a machine has written a checkpoint. A log that ends before its checkpoint is
+    /// recognised as damaged, so damage that is to go unnoticed comes after one, and long before the next.
+    fn store_a_checkpoint(&mut self, machine: Machine) -> bool {
+        let checkpoint = self.checkpoint(machine);
+        self.store(1);
+        self.until("the record is in a checkpoint", |world| world.checkpoint(machine) != checkpoint)
     }
 
     fn ask_for_the_end(&mut self, machine: Machine, (name, partition): &Topic) {

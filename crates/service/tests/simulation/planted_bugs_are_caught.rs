@@ -197,6 +197,12 @@ fn a_vote_at_once_after_a_power_loss() {
 }
 
 #[test]
+fn a_vote_at_once_after_a_tail_was_dropped() {
+    let invariants = ["one_value_an_offset", "acked_is_kept", "nodes_go_on"];
+    directed(Bug::Broker(InBroker::VoteAfterPowerLoss), directed::damage_at_the_end, &invariants);
+}
+
+#[test]
 fn offsets_that_are_given_again_after_a_power_loss() {
     let run = |seed, plan| run_life(seed, plan, power_loss::random_faults);
     caught_in(run, Bug::Broker(InBroker::OffsetsReused), ONE, &["one_value_an_offset"]);
