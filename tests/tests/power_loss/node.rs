@@ -36,12 +36,12 @@ impl Client<'_> {
         self.records += 1;
         self.change(&format!("/v1/topics/{topic}/batch"), json!({"messages": messages}), 201).await?;
 
-        let taken = self.http.post(&format!("/v1/queues/{topic}/work/receive"), json!({"wait": "20s"})).await.is(200);
+        let taken = self.http.post(&format!("/v1/queues/{topic}/mail/receive"), json!({"wait": "20s"})).await.is(200);
         let (outcome, count) =
             if self.records.is_multiple_of(3) { ("reject", &mut self.dead) } else { ("ack", &mut self.acked) };
         *count += 1;
         let settle = json!({outcome: [taken["messages"][0]["lease"]]});
-        self.change(&format!("/v1/queues/{topic}/work/settle"), settle, 200).await?;
+        self.change(&format!("/v1/queues/{topic}/mail/settle"), settle, 200).await?;
 
         self.committed = self.records;
         let commit = json!({"topic": topic, "partition": 0, "offset": self.committed});
@@ -54,7 +54,7 @@ impl Client<'_> {
             let end = get(format!("/v1/topics/{topic}/{partition}/messages?from=end")).await;
             assert_eq!(end["high_watermark"], self.records, "partition {partition} of {topic}");
         }
-        let queue = get(format!("/v1/queues/{topic}/work")).await;
+        let queue = get(format!("/v1/queues/{topic}/mail")).await;
         assert_eq!([&queue["acked"], &queue["dead"]], [self.acked, self.dead], "{queue}");
         assert_eq!(get(format!("/v1/groups/{topic}")).await["partitions"][0]["offset"], self.committed);
     }
