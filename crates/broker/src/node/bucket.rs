@@ -146,6 +146,7 @@ async fn report(bucket: Bucket, description: ClusterDescription) {
         sleep(REPORT_INTERVAL).await;
         description.set_problems(&NodeProblem::BUCKET_FAILING, bucket.failures());
         description.set_problems(&NodeProblem::BUCKET_SLOW, Vec::from_iter(bucket.slowness()));
+        description.set_problems(&NodeProblem::BUCKET_VERSIONED, Vec::from_iter(bucket.versioning()));
         description.set_problems(&NodeProblem::OBJECT_DAMAGED, bucket.damage());
     }
 }

@@ -105,16 +105,27 @@ options! {
         /// Asks the metadata service of the machine or the container for credentials if the variables and files of AWS
         /// have none.
         instance_role: bool = "false";
+        /// Puts the name of the bucket before the host of `bucket.endpoint`, as in `https://BUCKET.s3.example.com`, for
+        /// a server that does not accept it in the path.
+        virtual_hosted: bool = "false";
+        /// The checksum that is sent with each upload to S3: "sha256", "crc64nvme", which takes less CPU time, or
+        /// "none". A bucket with Object Lock requires one.
+        checksum: String = "\"sha256\"";
+        /// Confirms that a lifecycle rule removes the noncurrent versions from a bucket with versioning. Without it,
+        /// `highwater cluster health` warns that deletions free no space.
+        versions_expire: bool = "false";
         /// The longest time that records, the positions of groups and queues, and changes of the metadata wait before
         /// their upload begins, from 100ms to 1d. A restore lacks what was still waiting.
         interval: Period = "\"5m\"";
+        /// The longest time by which a stop is delayed to upload what still waits, up to 10m. 0s: it uploads nothing.
+        stop_timeout: Period = "\"10s\"";
         /// The time for which a deleted topic stays in the bucket and can be restored, up to ten years.
         grace: Period = "\"7d\"";
         /// The memory for records that were read from the bucket, in addition to `limits.memory_bytes`. The minimum is
         /// 64MiB.
         cache_bytes: ByteSize = "\"128MiB\"";
-        /// The id of a lost bucket, as `highwater cluster health` names it. The cluster then continues with the empty
-        /// bucket in `bucket.url`, without the records that only the lost one had.
+        /// The id of a bucket that is lost or has lost its claim, as `highwater cluster health` names it. The cluster
+        /// then claims the bucket in `bucket.url`, which must be empty or have this cluster's objects.
         replaces: String = "\"\"";
     }
     node: Node {

@@ -23,6 +23,12 @@ impl NodeProblem {
         severity: Severity::Warning,
         advice: "check the bucket's server and the network; uploads and readers of old records wait, producers do not",
     };
+    pub(crate) const BUCKET_VERSIONED: Self = Self {
+        kind: "bucket-versioned",
+        severity: Severity::Warning,
+        advice: "add a lifecycle rule that expires noncurrent versions, and then set bucket.versions_expire = true \
+                 (tiered-storage.md, \"Versioning and Object Lock\")",
+    };
     pub(crate) const OBJECT_DAMAGED: Self = Self {
         kind: "object-damaged",
         severity: Severity::Critical,
@@ -56,6 +62,7 @@ impl NodeProblem {
     const ALL: &[Self] = &[
         Self::BUCKET_FAILING,
         Self::BUCKET_SLOW,
+        Self::BUCKET_VERSIONED,
         Self::OBJECT_DAMAGED,
         Self::SEGMENT_DAMAGED,
         Self::ONLY_COPY_DAMAGED,
