@@ -5,7 +5,8 @@
 //! ```text
 //!   start:  data directory ─► peers ─► identity (formation) ─► record the start ─► metadata group ─► partitions
 //!           ─► tasks ─► ready ─► (front ends)
-//!   stop:   (front ends) ─► tasks ─► partitions: drain, close ─► controller ─► metadata group ─► peers ─► disk
+//!   stop:   uploads ─► hand over ─► (front ends) ─► tasks ─► partitions: drain, close ─► controller
+//!           ─► metadata group ─► peers ─► disk
 //! ```
 //!
 //! A node that already has its place in a cluster opens its logs without the help of other nodes, from the image on its
@@ -19,6 +20,7 @@
 mod address_book;
 mod background_tasks;
 mod bucket;
+mod bucket_waits;
 mod clock_watch;
 mod compaction;
 mod conditions;
@@ -31,6 +33,7 @@ mod formation;
 mod freshness;
 mod idle_partitions;
 mod journal;
+mod last_uploads;
 mod local_node;
 mod local_replicas;
 mod long_wait;
@@ -79,6 +82,7 @@ pub use supervise::NodeFailure;
 
 use disk::{on_disk, open_log};
 use freshness::Freshness;
+use last_uploads::LastUploads;
 use local_node::LocalNode;
 use metadata::Metadata;
 use partitions::Partitions;
@@ -111,6 +115,7 @@ pub struct Node {
     replicas: LocalReplicas,
     reassignment: Arc<ReassignmentExecutor>,
     scrub_counts: watch::Sender<crate::scrub::ScrubCounts>,
+    last_uploads: LastUploads,
     failures: Failures,
     /// The tasks of the node, which end before its partitions are closed.
     tasks: Shutdown,
@@ -207,7 +212,8 @@ impl Node {
         self.failures.first().await
     }
 
-    /// Hands over every leadership that another node can take, and accepts none afterwards: the first step of stopping.
+    /// Uploads what waits for the bucket, hands over every leadership that another node can take, and accepts none
+    /// afterwards: the first step of stopping. It is repeated when the front ends have stopped.
     pub fn hand_over(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.cluster_description.note_stop();
@@ -215,6 +221,7 @@ impl Node {
             if self.failures.noted().is_some() {
                 return;
             }
+            self.last_uploads.everywhere(&self.router, &self.peers).await;
             let left = self.reassignment.hand_over_all(HAND_OVER_TIMEOUT.min(self.grace)).await;
             if left > 0 {
                 tracing::warn!(left, "some Raft groups were not handed over; the other nodes will elect leaders");

@@ -3,13 +3,14 @@
 //! | files | |
 //! |---|---|
 //! | `archive`, `copies` | stores the metadata, the groups and the ends of partitions |
+//! | `urgency` | how a stop makes these and the records go to the bucket at once |
 //! | `plan` | finds how far each partition comes back |
 //! | `seed` | what the first replicas of a restored partition begin their logs with |
 //! | `cluster` | prepares the data directory of a new cluster's first node |
 //! | `deleted` | restores a deleted topic, or removes its objects after the grace period |
 //!
 //! Invariants:
-//! - A restore copies no record and deletes no object, so it may be repeated.
+//! - A restore deletes no object, so it may be repeated. It copies only the records of compacted topics.
 //! - A restored log continues after a gap, in a term above all that the bucket knows. Keys contain the term, so a late
 //!   upload of the old leader replaces nothing.
 
@@ -20,15 +21,17 @@ mod deleted;
 mod error;
 mod plan;
 mod seed;
+mod urgency;
 
 pub(crate) use self::archive::Archive;
 pub use self::cluster::{ClusterPlan, RestoreOptions};
 pub(crate) use self::copies::is_stored_by;
 pub use self::deleted::DeletedTopics;
-pub(crate) use self::deleted::upload_last_records;
+pub(crate) use self::deleted::LastRecords;
 pub use self::error::RestoreError;
 pub use self::plan::{PartitionPlan, SKIPPED_OFFSETS, TopicPlan};
-pub(crate) use self::seed::seed_replica;
+pub(crate) use self::seed::Seeding;
+pub(crate) use self::urgency::Urgency;
 
 type Result<T, E = RestoreError> = std::result::Result<T, E>;
 

@@ -42,6 +42,7 @@ pub use self::monitor::{Counts, Operation};
 use self::owner::Ownership;
 use self::store::{Server, Store};
 use self::threads::Threads;
+pub use self::threads::now;
 
 type Result<T> = std::result::Result<T, BucketError>;
 

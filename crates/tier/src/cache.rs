@@ -15,8 +15,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::Shared;
-use highwater_bucket::Bucket;
+use highwater_bucket::{Bucket, now};
 use tokio::sync::{Semaphore, oneshot};
+use tokio::time::Instant;
 
 pub(crate) use self::download::Download;
 use crate::TierError;
@@ -55,6 +56,10 @@ struct Slots {
     bytes: usize,
     /// By how much the distance for reading ahead is reduced.
     wasted_bytes: usize,
+    /// The requests that have not ended.
+    requests: usize,
+    /// While there are any: since when no extent has arrived.
+    silent_since: Option<Instant>,
 }
 
 struct Slot {
@@ -88,6 +93,11 @@ impl Cache {
 
     pub(crate) fn bytes(&self) -> usize {
         self.slots().bytes
+    }
+
+    /// Returns for how long requests have been waiting without the arrival of any extent.
+    pub(crate) fn silence(&self) -> Duration {
+        self.slots().silent_since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
     fn ahead_bytes_max(&self) -> usize {
@@ -146,6 +156,8 @@ impl Cache {
             sum += extent.bytes;
         }
         if !requested.is_empty() {
+            slots.requests += 1;
+            slots.silent_since.get_or_insert_with(now);
             drop(self.bucket.spawn(Arc::clone(self).load(Arc::clone(object), requested, senders)));
         }
     }
@@ -167,15 +179,23 @@ impl Cache {
             let _has_no_reader = sender.send(result.map(|()| content.into()));
         }
         drop((turn, download));
+        self.end_request();
         if !failed.is_empty() {
             tokio::time::sleep(FAILURE_KEPT).await;
             failed.iter().for_each(|key| drop(self.slots().all.remove(key)));
         }
     }
 
+    fn end_request(&self) {
+        let slots = &mut *self.slots();
+        slots.requests -= 1;
+        slots.silent_since.take_if(|_| slots.requests == 0);
+    }
+
     /// Counts an extent that has arrived, and evicts others for it.
     fn admit(&self, key: Key, extent: &Extent) {
         let slots = &mut *self.slots();
+        slots.silent_since = Some(now());
         slots.mark_used(key, extent);
         while slots.bytes > self.bytes_max
             && let Some((_, (key, bytes))) = slots.by_use.pop_first()

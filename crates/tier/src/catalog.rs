@@ -18,8 +18,10 @@ pub(crate) const PAGE_SPANS: usize = 32;
 /// The name of an object among those of its partition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Name {
-    revision: u64,
-    term: u64,
+    /// The revision of the catalog that named it.
+    pub revision: u64,
+    /// The term of the leader that uploaded it.
+    pub term: u64,
 }
 
 message! { Name { revision = 1, term = 2 } }

@@ -1,6 +1,8 @@
 //! The objects of one partition in the bucket: their keys, uploads and deletions.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_bucket::Bucket;
@@ -11,6 +13,8 @@ use crate::object::Extent;
 use crate::{Catalog, FORMAT, Name, ObjectBuilder, Span, TierError};
 
 const RECORDS: &str = "records";
+/// The directory with the copies of compacted topics.
+pub const COPIES: &str = "compacted";
 
 /// A bucket, and the cache of a node for it. Cheap to clone; clones share state.
 #[derive(Clone, Debug)]
@@ -41,11 +45,18 @@ impl Tier {
         self.0.bytes()
     }
 
+    /// Returns how much of a limited wait for the bucket is worth waiting. The time counts in which the node's downloads
+    /// have brought nothing, so a stalled bucket delays the first readers, and not each of them again.
+    #[must_use]
+    pub fn patience(&self, limit: Duration) -> Duration {
+        limit.saturating_sub(self.0.silence())
+    }
+
     /// Returns the objects of a partition.
     #[must_use]
     pub fn folder(&self, partition: TopicPartition) -> Folder {
         let partition = TopicPartition { topic: self.1.unwrap_or(partition.topic), ..partition };
-        Folder { cache: Arc::clone(&self.0), partition }
+        Folder { cache: Arc::clone(&self.0), partition, is_copy: false }
     }
 }
 
@@ -55,11 +66,18 @@ pub fn topic_prefix(topic: TopicId) -> String {
     format!("topics/{topic}")
 }
 
+/// Returns the directory with the copy of a compacted topic.
+#[must_use]
+pub fn copy_prefix(topic: TopicId) -> String {
+    format!("{COPIES}/{topic}")
+}
+
 /// The objects of one partition.
 #[derive(Clone, Debug)]
 pub struct Folder {
     pub(crate) cache: Arc<Cache>,
     partition: TopicPartition,
+    is_copy: bool,
 }
 
 impl Folder {
@@ -69,8 +87,16 @@ impl Folder {
         &self.cache.bucket
     }
 
+    /// Returns the objects that are a copy of the compacted partition. They have the same formats, and only a restore
+    /// reads them.
+    #[must_use]
+    pub fn of_copy(self) -> Self {
+        Self { is_copy: true, ..self }
+    }
+
     pub(crate) fn directory(&self, name: &str) -> String {
-        format!("{}/{}/{name}", topic_prefix(self.partition.topic), self.partition.partition)
+        let prefix = if self.is_copy { copy_prefix } else { topic_prefix };
+        format!("{}/{}/{name}", prefix(self.partition.topic), self.partition.partition)
     }
 
     /// Returns the key of an object.
@@ -122,9 +148,14 @@ impl Folder {
     /// Lists the bucket for objects that retention has passed. It also finds those that the catalog does not know: an upload
     /// may arrive after its deletion, and a page may expire unread.
     pub async fn passed(&self, catalog: &Catalog, term: u64) -> Result<Vec<Name>, TierError> {
+        Ok(self.names().await?.into_iter().filter(|name| catalog.has_passed(*name, term)).collect())
+    }
+
+    /// Lists the objects with records and the pages that the bucket has.
+    pub async fn names(&self) -> Result<BTreeSet<Name>, TierError> {
         let keys = self.bucket().list(&self.directory(RECORDS)).await?;
         let named = |key: &String| Name::parse(key.rsplit_once('/')?.1).filter(|name| *self.key(*name) == **key);
-        Ok(keys.iter().filter_map(named).filter(|name| catalog.has_passed(*name, term)).collect())
+        Ok(keys.iter().filter_map(named).collect())
     }
 
     /// Deletes an object, which need not exist.

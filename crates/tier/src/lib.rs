@@ -19,7 +19,7 @@ mod tests;
 
 pub use catalog::{Catalog, Change, Name, Span, Step};
 pub use error::TierError;
-pub use folder::{Folder, Tier, topic_prefix};
+pub use folder::{COPIES, Folder, Tier, copy_prefix, topic_prefix};
 pub use manifest::Manifest;
 pub use object::{ObjectBuilder, Stored};
 

@@ -72,6 +72,7 @@ impl Node {
             self.partitions.tier().cloned(),
             failures.clone(),
             maintenance_pause,
+            self.last_uploads.records.clone(),
         );
         failures.spawn_vital(
             tasks,

@@ -1,12 +1,14 @@
 //! Gives the partitions that this node leads their turns at the bucket.
 //!
-//! Owns: how many work at a time, and the back-off after a failure. Never: delays producers, or other maintenance.
+//! Owns: how many work at a time, the back-off after a failure, and the last rounds before a stop.
+//! Never: delays producers, or other maintenance.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use highwater_metadata::TopicSettings;
 use highwater_tier::Tier;
 use highwater_types::{TopicId, TopicPartition};
 use tokio::sync::Semaphore;
@@ -14,6 +16,7 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use super::supervise::Failures;
 use crate::partition::{Offload, OffloadError, Progress, UPLOADS_BYTES_MAX};
+use crate::restore::Urgency;
 use crate::router::Router;
 
 /// The most partitions that work at a time.
@@ -27,58 +30,95 @@ struct Turn {
     progress: Progress,
     failures: u32,
     ticks_left: u32,
+    /// The request that its last round has served.
+    request: Option<u64>,
+    /// The tick since which it waits for a round.
+    due_since: u64,
+}
+
+/// What a partition does in its turn.
+#[derive(Clone, Copy)]
+enum Scope {
+    Everything,
+    /// For one that waits behind the uploads of others. A slow bucket must not keep expired records on disk.
+    Retention,
 }
 
 #[derive(Default)]
 struct Schedule {
     /// More than one if the bucket's interval is shorter than the pause of the node's maintenance.
     ticks_per_pause: u32,
+    ticks: u64,
+    request: Option<Request>,
     /// The partitions with work; `None` while one is in `due`, or working.
     resting: BTreeMap<TopicPartition, Option<Turn>>,
     due: VecDeque<(TopicPartition, Turn)>,
     failing: BTreeMap<TopicPartition, OffloadError>,
 }
 
+/// A request to upload everything that waits.
+struct Request {
+    number: u64,
+    /// The partitions that have yet to finish a round that began after it.
+    left: BTreeSet<TopicPartition>,
+    failure: Option<String>,
+}
+
 /// Runs a round for each partition after each pause or interval of the bucket, and again at once while it has more to do.
-pub(super) async fn run(router: Router, tier: Option<Tier>, failures: Failures, pause: Duration) {
+pub(super) async fn run(router: Router, tier: Option<Tier>, failures: Failures, pause: Duration, urgency: Urgency) {
     if tier.is_none() {
         router.until(|image| image.topics().any(|topic| topic.settings.tiering().is_some())).await;
     }
     let tick = tier.as_ref().map_or(pause, |tier| tier.bucket().options().pause(pause));
     let ticks_per_pause = u32::try_from(pause.as_nanos() / tick.as_nanos()).unwrap_or(1);
-    let (memory, mut ticks) = (Semaphore::new(UPLOADS_BYTES_MAX), interval(tick));
+    let (memory, mut ticks, mut requests) = (Semaphore::new(UPLOADS_BYTES_MAX), interval(tick), urgency.requests());
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (mut schedule, mut rounds) = (Schedule { ticks_per_pause, ..Schedule::default() }, FuturesUnordered::new());
+    let mut schedule = Schedule { ticks_per_pause, ..Schedule::default() };
+    let (mut rounds, mut expiries) = (FuturesUnordered::new(), FuturesUnordered::new());
+    let work = async |id, mut turn: Turn, scope| {
+        let result = round(&router, id, &memory, &mut turn.progress, scope).await;
+        (id, turn, result)
+    };
     loop {
         tokio::select! {
             biased;
+            Ok(()) = requests.changed() => {
+                let number = *requests.borrow_and_update();
+                schedule.hurry(number, with_work(&router, tier.is_some()));
+            }
             _ = ticks.tick() => {
-                schedule.renew(&with_work(&router));
+                schedule.renew(&with_work(&router, tier.is_some()));
                 failures.upkeep.note("tiered storage", schedule.failing.values().next().map_or(Ok(()), Err));
                 tier.iter().for_each(|tier| tier.bucket().note_failure("uploads", schedule.problem(&router)));
             }
             Some((id, turn, result)) = rounds.next() => schedule.finish(id, turn, result),
+            Some((id, turn, _reported_by_the_round)) = expiries.next() => schedule.due.push_back((id, turn)),
         }
         while rounds.len() < ROUNDS_MAX
-            && let Some((id, mut turn)) = schedule.due.pop_front()
+            && let Some((id, turn)) = schedule.next_round(tick)
         {
-            let (router, memory) = (&router, &memory);
-            turn.progress.pause = tick;
-            rounds.push(async move {
-                let result = round(router, id, memory, &mut turn.progress).await;
-                (id, turn, result)
-            });
+            rounds.push(work(id, turn, Scope::Everything));
+        }
+        while expiries.len() < ROUNDS_MAX
+            && let Some((id, turn)) = schedule.next_overdue()
+        {
+            expiries.push(work(id, turn, Scope::Retention));
+        }
+        if let Some(Request { number, failure, .. }) = schedule.request.take_if(|request| request.left.is_empty()) {
+            urgency.finish(number, failure);
         }
         tokio::task::consume_budget().await;
     }
 }
 
 /// Returns the partitions that this node leads, and that use the bucket or have used it.
-fn with_work(router: &Router) -> BTreeSet<TopicPartition> {
+fn with_work(router: &Router, has_bucket: bool) -> BTreeSet<TopicPartition> {
     let image = router.image();
-    let tiered: BTreeSet<TopicId> =
-        image.topics().filter(|topic| topic.settings.tiering().is_some()).map(|topic| topic.id).collect();
-    let open = router.open_partitions_where(|id, handle| tiered.contains(&id.topic) || handle.has_objects());
+    let copies = has_bucket && image.shared_bucket().is_some();
+    let uses_bucket = |settings: &TopicSettings| settings.tiering().is_some() || (copies && settings.is_copied());
+    let topics: BTreeSet<TopicId> =
+        image.topics().filter(|topic| uses_bucket(&topic.settings)).map(|topic| topic.id).collect();
+    let open = router.open_partitions_where(|id, handle| topics.contains(&id.topic) || handle.has_objects());
     open.into_iter().filter(|(_, handle)| handle.leads()).map(|(id, _)| id).collect()
 }
 
@@ -87,14 +127,20 @@ async fn round(
     id: TopicPartition,
     memory: &Semaphore,
     progress: &mut Progress,
+    scope: Scope,
 ) -> Result<bool, OffloadError> {
     let image = router.image();
     let Some((topic, handle)) = image.topic_by_id(id.topic).zip(router.open_partition(id)) else { return Ok(false) };
-    handle.offload(Offload { settings: &topic.settings, metadata: image.revision(), memory, progress }).await
+    let given = Offload { settings: &topic.settings, metadata: image.revision(), memory, progress };
+    match scope {
+        Scope::Everything => handle.offload(given).await,
+        Scope::Retention => handle.apply_tiered_retention(given).await,
+    }
 }
 
 impl Schedule {
     fn renew(&mut self, with_work: &BTreeSet<TopicPartition>) {
+        self.ticks += 1;
         self.resting.retain(|id, turn| turn.is_none() || with_work.contains(id));
         self.failing.retain(|id, _| with_work.contains(id));
         for id in with_work {
@@ -103,19 +149,47 @@ impl Schedule {
                 turn.ticks_left = turn.ticks_left.saturating_sub(1);
                 turn.ticks_left == 0
             };
-            self.due.extend(resting.take_if(has_rested).map(|turn| (*id, turn)));
+            self.due.extend(resting.take_if(has_rested).map(|turn| (*id, Turn { due_since: self.ticks, ..turn })));
         }
+    }
+
+    fn hurry(&mut self, number: u64, with_work: BTreeSet<TopicPartition>) {
+        self.resting.values_mut().flatten().for_each(|turn| turn.ticks_left = 0);
+        self.renew(&with_work);
+        self.request = Some(Request { number, left: with_work, failure: None });
+    }
+
+    fn next_round(&mut self, tick: Duration) -> Option<(TopicPartition, Turn)> {
+        let (id, mut turn) = self.due.pop_front()?;
+        turn.request = self.request.as_ref().filter(|request| request.left.contains(&id)).map(|request| request.number);
+        turn.progress.pause = if turn.request.is_some() { Duration::MAX } else { tick };
+        Some((id, turn))
+    }
+
+    /// Returns a partition that has waited for its round longer than a pause of the node's maintenance.
+    fn next_overdue(&mut self) -> Option<(TopicPartition, Turn)> {
+        let (now, pause) = (self.ticks, u64::from(self.ticks_per_pause));
+        let (id, turn) = self.due.pop_front_if(|(_, turn)| now - turn.due_since > pause)?;
+        Some((id, Turn { due_since: now, ..turn }))
     }
 
     fn finish(&mut self, id: TopicPartition, mut turn: Turn, result: Result<bool, OffloadError>) {
         turn.failures = if result.is_ok() { 0 } else { BACKOFF_PAUSES_MAX.min(turn.failures + 1) };
         turn.ticks_left = turn.failures * self.ticks_per_pause;
         self.failing.remove(&id);
+        let mut has_more = matches!(result, Ok(true));
+        if let Some(request) = self.request.as_mut().filter(|request| request.left.contains(&id)) {
+            has_more |= turn.request != Some(request.number);
+            if !has_more {
+                request.left.remove(&id);
+                request.failure = request.failure.take().or_else(|| result.as_ref().err().map(ToString::to_string));
+            }
+        }
         match result {
-            Ok(true) => return self.due.push_back((id, turn)),
+            _ if has_more => return self.due.push_back((id, Turn { due_since: self.ticks, ..turn })),
             // A single failure is usual when the leadership moves.
             Err(error) if turn.failures > 1 => drop(self.failing.insert(id, error)),
-            Ok(false) | Err(_) => {}
+            Ok(_) | Err(_) => {}
         }
         self.resting.insert(id, Some(turn));
     }

@@ -26,6 +26,7 @@ use highwater_storage::{DataDir, Log, LogKey, LogOptions, give_back_free_memory}
 use highwater_types::{NodeId, TopicPartition};
 use tokio::sync::watch;
 
+use super::bucket_waits::BucketWaits;
 use super::conditions::{Conditions, DiskProbe, Signs};
 use super::desired_partitions::{Bootstrap, DesiredPartition, desired_among, desired_partitions};
 use super::error::{GroupName, StartError};
@@ -40,7 +41,7 @@ use crate::disk_gate::DiskGate;
 use crate::partition::{ColdReads, Partition, PartitionSpec, ProducerLimits, log_key};
 use crate::peer::Peers;
 use crate::raft::{PeerNetwork, ReplicaError};
-use crate::restore;
+use crate::restore::{LastRecords, Seeding};
 use crate::router::{Open, OpenPartitions};
 use crate::runtime::{blocking, is_simulated};
 use crate::shutdown::Shutdown;
@@ -67,6 +68,9 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The time that closing a partition waits for its task, which has shorter timeouts of its own.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The time that a start waits for the logs of restored partitions. Those that take longer open afterwards.
+const SEEDING_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The interval at which the progress of a long start is logged.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
@@ -111,6 +115,7 @@ pub(super) struct Partitions {
     is_starting_alone: watch::Sender<bool>,
     /// The partitions that have given up their logs, and are to be opened with new ones.
     to_reopen: watch::Sender<Vec<TopicPartition>>,
+    bucket_waits: BucketWaits,
 }
 
 impl Partitions {
@@ -128,6 +133,7 @@ impl Partitions {
             is_current: watch::Sender::new(false),
             is_starting_alone: watch::Sender::new(false),
             to_reopen: watch::Sender::default(),
+            bucket_waits: BucketWaits::new(),
         }
     }
 
@@ -163,7 +169,11 @@ impl Partitions {
     pub(super) async fn start(&self) -> Result<(), StartError> {
         let image = Arc::clone(&self.spec.images.borrow());
         self.is_starting_alone.send_replace(*self.is_current.borrow());
-        let failed = self.reconcile(&image).await;
+        let mut failed = self.reconcile(&image).await;
+        if failed.is_none() && self.bucket_waits.has_work() {
+            let _is_too_slow = tokio::time::timeout(SEEDING_TIMEOUT, self.bucket_waits.until_idle()).await;
+            failed = self.reconcile(&image).await;
+        }
         self.is_starting_alone.send_replace(false);
         failed.map_or(Ok(()), Err)
     }
@@ -199,6 +209,7 @@ impl Partitions {
                 () = &mut stop => return,
                 changed = images.changed() => if changed.is_err() { return },
                 _confirmed = is_current.changed() => {},
+                () = self.bucket_waits.ended.notified() => reached = None,
                 _asked = to_reopen.wait_for(|ids| !ids.is_empty()).map(drop) => {},
                 () = tokio::time::sleep(RETRY_PAUSE), if is_failed => {},
                 () = tokio::time::sleep(SETTLED_AFTER), if has_freed_memory && !is_simulated() => {
@@ -211,6 +222,7 @@ impl Partitions {
 
     /// Closes all partitions, after they have finished accepted work.
     pub(super) async fn close_all(&self) {
+        self.bucket_waits.stop(CLOSE_TIMEOUT).await;
         let all: Vec<TopicPartition> = self.running().keys().copied().collect();
         stream::iter(all).for_each_concurrent(CONCURRENT_MAX, |id| self.close(id)).await;
     }
@@ -219,7 +231,8 @@ impl Partitions {
     /// current settings. No partition that serves is closed for a setting. Returns the first error of opening, after
     /// all were tried.
     async fn reconcile(&self, image: &MetadataImage) -> Option<StartError> {
-        let is_current = *self.is_current.borrow();
+        // Before the logs are listed, because this work creates some.
+        let (is_current, busy) = (*self.is_current.borrow(), self.bucket_waits.running());
         let logs = match self.logs().await {
             Ok(logs) => logs,
             Err(error) => return Some(error),
@@ -239,13 +252,15 @@ impl Partitions {
                 }
             }
         }
+        to_open.retain(|id, _| !busy.contains(&log_key(*id)));
         stream::iter(outdated).for_each_concurrent(CONCURRENT_MAX, |id| self.close(id)).await;
         if is_current {
-            let open = |id: &TopicPartition| Some((*id, self.spec.table.borrow().get(id)?.partition()?.clone()));
-            restore::upload_last_records(image, gone.iter().filter_map(open).collect(), &self.spec.clock).await;
+            gone.retain(|id| self.bucket_waits.upload(log_key(*id), || self.last_records(image, *id)));
             stream::iter(gone).for_each_concurrent(CONCURRENT_MAX, |id| self.close(id)).await;
             let stored: BTreeSet<LogKey> = logs.iter().copied().chain(self.spec.data.keys_with_generations()).collect();
-            let obsolete = stored.difference(&desired).copied();
+            let in_use: BTreeSet<LogKey> = self.running().keys().map(|id| log_key(*id)).chain(desired).collect();
+            self.bucket_waits.keep_only(&in_use);
+            let obsolete = stored.difference(&in_use).copied().filter(|key| !busy.contains(key));
             stream::iter(obsolete).for_each_concurrent(CONCURRENT_MAX, |key| self.delete_log(key)).await;
         } else {
             to_open.retain(|id, partition| logs.contains(&log_key(*id)) && is_prepared(partition));
@@ -258,6 +273,10 @@ impl Partitions {
             return Some(StartError::LogMissing { of: lost.name(), folder: self.spec.data.log_path(lost.key()) });
         }
         self.open_all(to_open).await
+    }
+
+    fn last_records(&self, image: &MetadataImage, id: TopicPartition) -> Option<LastRecords> {
+        LastRecords::of(image, id, self.spec.table.borrow().get(&id)?.partition()?, &self.spec.clock)
     }
 
     fn set_options(&self, id: TopicPartition, running: &mut Running, options: LogOptions) {
@@ -300,13 +319,17 @@ impl Partitions {
     }
 
     /// Opens a partition. The start of its Raft group is the first to read sealed segments. If it finds damage, the log
-    /// is set aside, and the partition is filled again by its other replicas.
+    /// is set aside, and the partition is filled again by its other replicas. A restored partition is left for a later
+    /// call while its log is begun.
     async fn open(&self, desired: DesiredPartition) -> Result<(), StartError> {
         let (name, key, is_alone) = (desired.name(), desired.key(), desired.is_alone());
         replica_generation::prepare(&self.spec.data, &desired, self.spec.node).await?;
-        if let Some(origin) = &desired.topic.origin {
-            let seeded = restore::seed_replica(&self.spec.data, self.tier(), origin, key, self.spec.node).await;
-            seeded.map_err(|cause| StartError::Restore { of: name.clone(), cause: Box::new(cause) })?;
+        if let Some(origin) = desired.topic.origin.clone() {
+            let (data, tier, node) = (Arc::clone(&self.spec.data), self.tier().cloned(), self.spec.node);
+            let seeding = Seeding { data, tier, origin, key, node };
+            if !self.bucket_waits.seed(seeding, name.clone(), self.spec.failures.upkeep.clone()) {
+                return Ok(());
+            }
         }
         match self.try_open(desired.clone()).await {
             Err(error) if !is_alone && self.spec.data.is_marked_damaged(key) => {

@@ -19,6 +19,7 @@ use tokio::sync::watch;
 use super::StartError;
 use super::formation::{FormationStatus, accept_offer, wire};
 use super::freshness::Freshness;
+use super::last_uploads::LastUploads;
 use super::local_node::LocalNode;
 use crate::cluster_description::ClusterDescription;
 use crate::controller::{ControllerError, ControllerHandle};
@@ -50,6 +51,7 @@ pub(super) struct Running {
     pub(super) controller: ControllerHandle,
     pub(super) cluster_description: ClusterDescription,
     pub(super) transactions: Transactions,
+    pub(super) last_uploads: LastUploads,
 }
 
 /// The handler as the links hold it: weakly, so that they do not keep the data directory open.
@@ -121,6 +123,10 @@ impl PeerRequestHandler {
                 Ok(Answer::EntriesCopied(logs.copy(request).await.unwrap_or_default()))
             }
             Some(Ask::CopyEntries(_)) => Err(error(Reason::Refused, "only the nodes of the cluster get entries")),
+            Some(Ask::UploadNow(_)) if from.is_some() => {
+                Ok(Answer::Uploaded(self.running(STARTING)?.last_uploads.answer().await))
+            }
+            Some(Ask::UploadNow(_)) => Err(error(Reason::Refused, "only the nodes of the cluster ask for uploads")),
             Some(Ask::NodeHeartbeat(beat)) => Ok(self.running(STARTING)?.controller.answer_heartbeat(beat)),
             None => {
                 let message = "this version does not support that request; upgrade all nodes";

@@ -22,9 +22,10 @@ impl Node {
             node: self.identity.uuid,
             router: self.router.clone(),
             deleted: self.deleted_topics(clock.clone()),
-            leadership: self.controller_leadership(),
+            metadata: self.metadata().clone(),
             clock: clock.clone(),
             pause,
+            urgency: self.last_uploads.state.clone(),
         };
         let upkeep = self.failures.upkeep.clone();
         let task = archive.run(move |work, error| {

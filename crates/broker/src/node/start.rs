@@ -11,6 +11,7 @@ use super::disk::open_data;
 use super::error::StartError;
 use super::formation::{self, FOUNDER, Role, role};
 use super::freshness::Freshness;
+use super::last_uploads::LastUploads;
 use super::local_node::LocalNode;
 use super::local_replicas::LocalReplicas;
 use super::metadata::{Metadata, MetadataSpec};
@@ -145,7 +146,9 @@ impl Node {
         let cluster_description =
             ClusterDescription::new(router.clone(), replicas.clone(), peers.clone(), clock.clone(), tls.clone());
         let transactions = Transactions::new(router.clone(), Some(peers.clone()));
+        let last_uploads = LastUploads::new(options);
         base.requests.set_running(Running {
+            last_uploads: last_uploads.clone(),
             router: router.clone(),
             transactions: transactions.clone(),
             replica,
@@ -183,6 +186,7 @@ impl Node {
             partitions: Arc::new(partitions),
             replicas,
             reassignment,
+            last_uploads,
             failures: base.failures.clone(),
             scrub_counts: watch::Sender::default(),
             tasks: Shutdown::new(),

@@ -19,6 +19,7 @@
 mod pass;
 
 use std::collections::VecDeque;
+use std::sync::{Arc, Weak};
 
 use highwater_metadata::CompactionPolicy;
 use highwater_storage::{LogError, Rewritable};
@@ -52,6 +53,8 @@ pub(crate) struct Progress {
     expired_below: Offset,
     /// How often the progress was forgotten. The result of a pass that began before does not count.
     resets: u64,
+    /// While it has an owner, no tombstone goes.
+    keeper: Weak<()>,
 }
 
 impl Progress {
@@ -110,7 +113,16 @@ impl PartitionHandle {
     /// Forgets the progress before a repair, which may bring records back from a replica that is not compacted as far.
     pub(crate) fn forget_compaction(&self) {
         let mut progress = self.compaction.lock();
-        *progress = Progress { resets: progress.resets + 1, ..Progress::default() };
+        *progress = Progress { resets: progress.resets + 1, keeper: progress.keeper.clone(), ..Progress::default() };
+    }
+
+    /// Keeps the tombstones of all records that can be read from now on, until the result is dropped. A pass that has begun
+    /// removes only tombstones whose older records an earlier pass has removed.
+    pub(super) fn keep_tombstones(&self) -> Arc<()> {
+        let mut progress = self.compaction.lock();
+        let keeper = progress.keeper.upgrade().unwrap_or_default();
+        progress.keeper = Arc::downgrade(&keeper);
+        keeper
     }
 
     /// Runs a pass if one is due, and returns whether it did. Every replica is compacted below `everywhere_below`.
@@ -127,7 +139,8 @@ impl PartitionHandle {
         let (last_stable, applied) = (self.reader.last_stable(), self.status().applied_index);
         // Readers that compare the offset of a record with the end of the log need the last record.
         let last_record = Offset::new(last_stable.get().saturating_sub(1)).unwrap_or_default();
-        let tombstones_below = progress.expired_below.min(everywhere_below).min(last_record);
+        let expired_below = if progress.keeper.strong_count() > 0 { Offset::ZERO } else { progress.expired_below };
+        let tombstones_below = expired_below.min(everywhere_below).min(last_record);
         let is_ready = |segment: &Rewritable| {
             let is_old = now.ms_since(segment.sealed.newest.min(segment.sealed.arrived_by)) >= policy.lag_ms_min;
             let end = segment.sealed.next_offset;

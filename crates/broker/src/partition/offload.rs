@@ -1,12 +1,15 @@
-//! The work of a leader for the bucket: uploads, retention, the manifest, and deletions of objects.
+//! The work of a leader for the bucket: uploads, retention, the manifest, and deletions of objects; or the
+//! copy of a compacted partition.
 //!
 //! Invariants:
 //! - Readers use an object, and replicas remove segments for it, only when it is verified and listed by a committed entry.
 //! - An object is deleted only when a committed entry has made it garbage or passed it, and a manifest without it is in the bucket.
 //! - Retention moves the first offset by an entry, as a client's deletion does, so all replicas agree on it.
 
+mod copy;
 mod last;
 mod manifest;
+mod object;
 mod retention;
 mod upload;
 
@@ -52,6 +55,7 @@ pub(crate) struct Progress {
     /// When the bucket was last listed for objects that the catalog does not know, and those that are still to be deleted.
     swept_at: Option<Instant>,
     unlisted: Vec<Name>,
+    copy: Option<copy::Copy>,
 }
 
 /// What a round is based on.
@@ -84,18 +88,28 @@ impl PartitionHandle {
 
     /// Does one round, with at most one upload of records. Returns whether another one should follow at once.
     pub(crate) async fn offload(&self, given: Offload<'_>) -> Result<bool> {
+        self.as_leader(given, |mut round| async move {
+            let tiered = round.keep_tiered().await;
+            Ok(round.keep_copy().await? | tiered?)
+        })
+        .await
+    }
+
+    /// Does only the first step of a round, which writes nothing to the bucket.
+    pub(crate) async fn apply_tiered_retention(&self, given: Offload<'_>) -> Result<bool> {
+        self.as_leader(given, |mut round| async move { Ok(round.is_tiered() && round.expire().await?) }).await
+    }
+
+    /// Runs some work for as long as this replica leads in the current term.
+    async fn as_leader<'a, F>(&'a self, given: Offload<'a>, work: impl FnOnce(Round<'a>) -> F) -> Result<bool>
+    where
+        F: Future<Output = Result<bool>>,
+    {
         let (led, catalog) = (self.leadership(), self.reader.catalog());
         if !led.serves_writes {
             return Ok(false);
         }
-        let mut round = Round { handle: self, given, term: led.term, is_last: false, catalog };
-        let work = async move {
-            // A failure of one step must not keep the others from freeing space.
-            let expired = round.expire().await;
-            let uploaded = round.upload().await;
-            let cleaned = round.store_manifest_and_clean().await;
-            Ok(uploaded? | expired? | cleaned?)
-        };
+        let work = work(Round { handle: self, given, term: led.term, is_last: false, catalog });
         let mut leadership = self.leaderships();
         tokio::select! {
             biased;
@@ -107,6 +121,21 @@ impl PartitionHandle {
 }
 
 impl Round<'_> {
+    fn is_tiered(&self) -> bool {
+        self.given.settings.tiering().is_some() || self.handle.has_objects()
+    }
+
+    async fn keep_tiered(&mut self) -> Result<bool> {
+        if !self.is_tiered() {
+            return Ok(false);
+        }
+        // A failure of one step must not keep the others from freeing space.
+        let expired = self.expire().await;
+        let uploaded = self.upload().await;
+        let cleaned = self.store_manifest_and_clean().await;
+        Ok(uploaded? | expired? | cleaned?)
+    }
+
     /// Returns whether a change that came after this time has to be uploaded now.
     fn is_due(&self, folder: &Folder, since: Option<Instant>) -> bool {
         since.is_none_or(|since| folder.bucket().options().is_due(since.elapsed(), self.given.progress.pause))

@@ -220,7 +220,7 @@ impl Reader {
                 Some(batches) => batches,
                 None => {
                     selection.result.is_downloaded = true;
-                    match self.read_remote(wanted, bytes_max, bucket_wait).await {
+                    match self.read_remote(wanted, bytes_max, self.patience(bucket_wait)).await {
                         Err(error) if error.is_of_bucket() && wanted.start > from => break,
                         batches => batches?,
                     }

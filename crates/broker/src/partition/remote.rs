@@ -1,7 +1,8 @@
 //! Reads the part of a partition that is in the bucket.
 //!
 //! A task that also serves other partitions, acks or producers limits its wait for the bucket, mostly to zero. After an
-//! error of the bucket, it does its other work until [`PartitionHandle::download`] resolves, and then reads again.
+//! error of the bucket, it does its other work until [`PartitionHandle::download`] resolves, and then reads again. While
+//! the bucket is stalled, such a task does not wait at all.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -21,6 +22,9 @@ use crate::decisions::SharedImage;
 
 /// The time after which a reader tries again if its records do not arrive.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// The longest wait for each step of a lookup by time. Its request may have other partitions, and holds up its connection.
+const LOOKUP_WAIT: Duration = Duration::from_secs(3);
 
 /// Readers keep the catalog that they began with while they wait for the bucket.
 pub(super) type SharedCatalog = SharedImage<Arc<Catalog>>;
@@ -102,6 +106,11 @@ impl Reader {
         Ok(self.cold.tier.as_ref().ok_or(TierError::NoBucket)?.folder(partition_of(self.log.key())))
     }
 
+    /// Returns how long to wait for the bucket within a limit; see [`highwater_tier::Tier::patience`].
+    pub(super) fn patience(&self, limit: Duration) -> Duration {
+        self.cold.tier.as_ref().filter(|_| limit < Duration::MAX).map_or(limit, |tier| tier.patience(limit))
+    }
+
     /// Reads batches from the bucket. The future is on the heap, so that other reads do not pay for its size.
     pub(super) fn read_remote(
         &self,
@@ -153,7 +162,10 @@ impl Reader {
         // A search for recent records must not depend on the bucket.
         catalog.spans.retain(|span| span.start < range.end);
         while from < range.end {
-            let batches = match self.folder()?.read_since(&catalog, from, *times.start()).await {
+            let folder = self.folder()?;
+            let read =
+                timeout(self.patience(LOOKUP_WAIT), unconstrained(folder.read_since(&catalog, from, *times.start())));
+            let batches = match read.await.map_err(|_| ReadError::Downloading)? {
                 // Retention may have deleted the object meanwhile.
                 Err(_) if self.log_start() > from => {
                     from = self.log_start();

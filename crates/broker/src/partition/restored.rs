@@ -27,7 +27,8 @@ impl PartitionHandle {
             queues.replay_entry(index, &changes.map(|change| QueueRecord { group: group.clone(), change }));
         }
         let queues = queues.revision().map_or_else(Bytes::new, |_| queues.to_bytes());
-        Manifest { term: self.leadership().term.get(), committed, queues, ..Manifest::default() }
+        let gaps = self.remembered_gaps().iter().map(|gap| (gap.start, gap.end)).collect();
+        Manifest { term: self.leadership().term.get(), committed, queues, gaps, ..Manifest::default() }
     }
 }
 
@@ -37,8 +38,9 @@ pub(crate) fn records(manifest: &Manifest) -> OffsetRange {
     OffsetRange::new(readable(manifest.catalog.start()), readable(manifest.catalog.end()))
 }
 
-/// Returns the state before the gap that ends at `continues_at`, after the index of the last entry that it includes.
-pub(crate) fn state(manifest: &Manifest, continues_at: Offset) -> Result<(u64, Bytes), DecodeError> {
+/// Returns the state before the gap that ends at `continues_at`, after the index of the last entry that it includes. It
+/// has the objects of `catalog`, which are none if the records are copied into the log.
+pub(crate) fn state(manifest: &Manifest, catalog: &Catalog, continues_at: Offset) -> Result<(u64, Bytes), DecodeError> {
     let (limits, queues, deleted_below) = (ProducerLimits::default(), SharedQueues::default(), DeletedBelow::default());
     let end = records(manifest).end;
     deleted_below.advance(manifest.log_start);
@@ -47,7 +49,7 @@ pub(crate) fn state(manifest: &Manifest, continues_at: Offset) -> Result<(u64, B
     }
     let index = queues.lock().revision().map_or(0, LogIndex::get);
     let state = PartitionState::new(SharedProducers::new(limits), queues, deleted_below, limits);
-    *state.catalog().lock() = Arc::new(Catalog { metadata: None, ..manifest.catalog.clone() });
+    *state.catalog().lock() = Arc::new(Catalog { metadata: None, ..catalog.clone() });
     if !manifest.transactions.is_empty() {
         *state.transactions().lock() =
             wire::decode::<Transactions>(transactions::FORMAT, &manifest.transactions)?.below(end);

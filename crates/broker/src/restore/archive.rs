@@ -3,22 +3,22 @@
 //!
 //! Never: makes a request while nothing changes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_bucket::Bucket;
 use highwater_metadata::{MetadataImage, Topic};
-use highwater_tier::TierError;
+use highwater_tier::{COPIES, TierError, copy_prefix};
 use highwater_types::{LogIndex, NodeUuid, wire};
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep};
 
 use super::copies::{self, StateCopy};
-use super::{DeletedTopics, RestoreError, Result};
+use super::{DeletedTopics, RestoreError, Result, Urgency};
 use crate::clock::Clock;
-use crate::raft::Leadership;
+use crate::raft::{Leadership, Replica};
 use crate::router::Router;
 use crate::runtime::blocking;
 
@@ -28,10 +28,11 @@ pub(crate) struct Archive {
     pub(crate) node: NodeUuid,
     pub(crate) router: Router,
     pub(crate) deleted: DeletedTopics,
-    /// The leadership of the metadata group.
-    pub(crate) leadership: watch::Receiver<Leadership>,
+    /// The replica of the metadata group.
+    pub(crate) metadata: Replica,
     pub(crate) clock: Clock,
     pub(crate) pause: Duration,
+    pub(crate) urgency: Urgency,
 }
 
 /// What this node has stored.
@@ -52,24 +53,34 @@ impl Archive {
         let image = watch::Sender::default();
         let storing = async {
             let pause = self.bucket.options().pause(self.pause);
-            let (mut stored, mut has_failed) = (Stored { pause, ..Stored::default() }, false);
+            let (mut stored, mut has_failed) = (Stored::default(), false);
+            let mut requests = self.urgency.requests();
             let mut ticks = interval_at(self.clock.instant() + pause, pause);
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
             loop {
-                ticks.tick().await;
+                let request = tokio::select! {
+                    biased;
+                    Ok(()) = requests.changed() => Some(*requests.borrow_and_update()),
+                    _ = ticks.tick() => None,
+                };
+                stored.pause = if request.is_some() { Duration::MAX } else { pause };
                 let metadata = self.store_metadata(&mut stored, &image).await;
                 let result =
                     metadata.and(self.store_groups(&mut stored).await).and(self.store_outlines(&mut stored).await);
+                if let Some(number) = request {
+                    self.urgency.finish(number, result.as_ref().err().map(ToString::to_string));
+                }
                 // A single failure is usual while the nodes agree on the bucket.
                 let is_repeated = std::mem::replace(&mut has_failed, result.is_err());
                 report("storing the metadata and the groups", result.err().filter(|_| is_repeated));
             }
         };
         let removing = async {
+            let mut swept = None;
             loop {
                 sleep(self.pause).await;
-                let (leads, stored) = (self.leadership.borrow().serves_writes, Arc::clone(&image.borrow()));
-                let result = if leads { self.deleted.remove_expired(&self.bucket, &stored).await } else { Ok(()) };
+                let stored = Arc::clone(&image.borrow());
+                let result = self.remove_unused(&stored, &mut swept).await;
                 report(
                     "removing deleted topics",
                     result.err().filter(|error| !matches!(error, RestoreError::Controller(_))),
@@ -79,8 +90,31 @@ impl Archive {
         let ((), ()) = tokio::join!(storing, removing);
     }
 
+    /// `swept` is the revision of the stored metadata for which the copies of compacted topics were last looked at.
+    async fn remove_unused(&self, stored: &MetadataImage, swept: &mut Option<LogIndex>) -> Result<()> {
+        if !self.metadata.leadership().borrow().serves_writes {
+            return Ok(());
+        }
+        self.deleted.remove_expired(&self.bucket, stored).await?;
+        if stored.revision() == *swept {
+            return Ok(());
+        }
+        let mut unused = self.bucket.directories(COPIES).await?;
+        // After that, the image has every topic that was in the list.
+        if !unused.is_empty() && self.metadata.read_barrier().await.is_err() {
+            return Ok(());
+        }
+        let used: BTreeSet<String> = used_copies(stored).chain(used_copies(&self.router.image())).collect();
+        unused.retain(|directory| !used.contains(directory));
+        for directory in unused {
+            self.bucket.delete_all(&directory).await?;
+        }
+        *swept = stored.revision();
+        Ok(())
+    }
+
     async fn store_metadata(&self, stored: &mut Stored, last: &watch::Sender<Arc<MetadataImage>>) -> Result<()> {
-        let (led, image) = (*self.leadership.borrow(), self.router.image());
+        let (led, image) = (*self.metadata.leadership().borrow(), self.router.image());
         if !led.serves_writes || last.borrow().revision() == image.revision() {
             return Ok(());
         }
@@ -156,10 +190,18 @@ impl Archive {
     }
 }
 
+/// Returns the directories of the copies that a restore needs, or a replica of a restored topic that has not started yet.
+fn used_copies(image: &MetadataImage) -> impl Iterator<Item = String> {
+    let is_used = |topic: &&Arc<Topic>| topic.settings.is_copied() || topic.origin.is_some();
+    image.topics().filter(is_used).map(|topic| copy_prefix(topic.home()))
+}
+
 /// Other changes wait for the interval. Without these, a restore would miss objects, or expect some that are removed.
 fn has_same_folders(one: &MetadataImage, other: &MetadataImage) -> bool {
     let folders = |image: &MetadataImage| {
-        let has_objects = |topic: &&Arc<Topic>| topic.is_internal() || topic.settings.tiering().is_some();
+        let has_objects = |topic: &&Arc<Topic>| {
+            topic.is_internal() || topic.settings.tiering().is_some() || topic.settings.is_copied()
+        };
         Vec::from_iter(image.topics().filter(has_objects).map(|topic| (topic.id, topic.partition_count())))
     };
     folders(one) == folders(other) && one.remains().eq(other.remains())

@@ -11,6 +11,8 @@ use super::{RestoreError, Result};
 
 /// The format of copies and seeds.
 pub(super) const FORMAT: u8 = 1;
+/// The format of a seed with records. An older version must refuse it, because it would begin another log.
+pub(super) const FORMAT_WITH_RECORDS: u8 = 2;
 /// The directory of the metadata's copies.
 pub(super) const METADATA: &str = "state/metadata";
 /// Has a directory for each node, whose copies list the ends of its replicas.
@@ -69,7 +71,7 @@ fn number_of(key: &str) -> Option<u64> {
 }
 
 pub(super) async fn get_sealed<T: Value>(bucket: &Bucket, key: &str) -> Result<T> {
-    sealed::decode(FORMAT, &bucket.get(key).await?).map_err(|error| match error {
+    sealed::decode(FORMAT_WITH_RECORDS, &bucket.get(key).await?).map_err(|error| match error {
         DecodeError::Empty | DecodeError::Malformed { .. } => {
             RestoreError::Damaged { key: key.to_owned(), reason: error.to_string() }
         }

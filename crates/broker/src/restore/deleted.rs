@@ -6,20 +6,21 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use futures_util::{FutureExt, StreamExt, stream};
+use futures_util::FutureExt;
 use highwater_bucket::Bucket;
-use highwater_metadata::{Command, CommandError, MetadataImage, Remains, RemainsCommand};
+use highwater_metadata::{Command, CommandError, MetadataImage, Remains, RemainsCommand, Topic};
 use highwater_tier::{Tier, TierError, topic_prefix};
 use highwater_types::{Timestamp, TopicName, TopicPartition};
 use tokio::sync::Semaphore;
+use tokio::time::Instant;
 
 use super::plan::{Source, TopicPlan};
-use super::{CONCURRENT_MAX, Result, SKIPPED_OFFSETS};
+use super::{Result, SKIPPED_OFFSETS};
 use crate::clock::Clock;
 use crate::controller::{ControllerError, ControllerHandle};
-use crate::partition::{Offload, PartitionHandle, Progress, UPLOADS_BYTES_MAX};
+use crate::partition::{Offload, PartitionHandle, Progress};
 
-/// The time for the last uploads of deleted topics. The node opens no partition meanwhile.
+/// The time for the last uploads of deleted topics.
 const LAST_UPLOADS_TIMEOUT: Duration = Duration::from_secs(5);
 /// The most deleted topics that are kept; beyond it the oldest expire early.
 const KEPT_MAX: usize = 10_000;
@@ -87,37 +88,41 @@ impl DeletedTopics {
     }
 }
 
-/// Uploads what the bucket lacks of these partitions, if this node leads them and their topics can be restored.
-pub(crate) async fn upload_last_records(
-    image: &MetadataImage,
-    closing: Vec<(TopicPartition, PartitionHandle)>,
-    clock: &Clock,
-) {
-    let (memory, deadline) = (&Semaphore::new(UPLOADS_BYTES_MAX), clock.instant() + LAST_UPLOADS_TIMEOUT);
-    let mut uploads = Vec::new();
-    for (id, handle) in closing {
-        let Some(remains) = image.remains_of(id.topic).filter(|remains| !remains.is_expired && handle.leads()) else {
-            continue;
-        };
-        let upload = async move {
-            let given = Offload {
-                settings: &remains.topic.settings,
-                metadata: None,
-                memory,
-                progress: &mut Progress::default(),
-            };
-            let reason = match tokio::time::timeout_at(deadline, handle.offload_last(given)).await {
-                Ok(Ok(())) => return,
-                Ok(Err(error)) => error.to_string(),
-                Err(_) => "the bucket is too slow".to_owned(),
-            };
-            tracing::warn!(
-                partition = handle.replica().group(),
-                reason,
-                "a restore of the deleted topic may lack its last records"
-            );
-        };
-        uploads.push(upload.boxed());
+/// The records of a deleted topic's partition that the bucket may lack.
+#[derive(Debug)]
+pub(crate) struct LastRecords {
+    topic: Arc<Topic>,
+    handle: PartitionHandle,
+    deadline: Instant,
+}
+
+impl LastRecords {
+    /// Returns `None` unless this node leads the partition and its topic can be restored.
+    pub(crate) fn of(
+        image: &MetadataImage,
+        id: TopicPartition,
+        handle: &PartitionHandle,
+        clock: &Clock,
+    ) -> Option<Self> {
+        let remains = image.remains_of(id.topic).filter(|remains| !remains.is_expired && handle.leads())?;
+        let deadline = clock.instant() + LAST_UPLOADS_TIMEOUT;
+        Some(Self { topic: Arc::clone(&remains.topic), handle: handle.clone(), deadline })
     }
-    stream::iter(uploads).buffer_unordered(CONCURRENT_MAX).count().boxed().await;
+
+    /// Uploads them when it has one of the `turns`, with bytes from `memory`.
+    pub(crate) async fn upload(self, turns: &Semaphore, memory: &Semaphore) {
+        let given =
+            Offload { settings: &self.topic.settings, metadata: None, memory, progress: &mut Progress::default() };
+        let upload = async {
+            let _turn = turns.acquire().await;
+            self.handle.offload_last(given).await
+        };
+        let reason = match tokio::time::timeout_at(self.deadline, upload.boxed()).await {
+            Ok(Ok(())) => return,
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => "the bucket is too slow".to_owned(),
+        };
+        let partition = self.handle.replica().group();
+        tracing::warn!(partition, reason, "a restore of the deleted topic may lack its last records");
+    }
 }

@@ -7,7 +7,7 @@ use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 use highwater_bucket::Bucket;
 use highwater_metadata::{Origin, Topic};
-use highwater_tier::{Manifest, Tier, TierError};
+use highwater_tier::{Catalog, Folder, Manifest, Tier, TierError};
 use highwater_types::{Offset, OffsetRange, PartitionId, Timestamp, TopicPartition};
 
 use super::copies::{StateCopy, get_sealed, keys};
@@ -28,6 +28,8 @@ pub struct PartitionPlan {
     pub records: OffsetRange,
     /// The largest timestamp of these records.
     pub newest: Option<Timestamp>,
+    /// The offsets that it is known to have had after these, and whose records the bucket lacks.
+    pub missing: Vec<OffsetRange>,
     pub(super) known_term: u64,
     pub(super) seed: Seed,
 }
@@ -119,22 +121,78 @@ impl Source {
     }
 
     async fn partition(&self, topic: &Topic, partition: PartitionId) -> Result<PartitionPlan> {
-        let stored = self.tier.folder(TopicPartition { topic: topic.home(), partition }).newest_manifest().await;
-        let stored = stored.or_else(|error| self.pass_over(error.into()).map(|()| None))?;
+        let folder = self.tier.folder(TopicPartition { topic: topic.home(), partition });
+        let stored = self.unless_damaged(folder.newest_manifest().await)?;
+        let copy =
+            if topic.settings.is_copied() { self.unless_damaged(whole_copy(folder.of_copy()).await)? } else { None };
         let outline = self.outlines.get(&TopicPartition { topic: topic.id, partition }).cloned().unwrap_or_default();
         // A topic that has left the bucket no longer updates its manifests.
         let is_current = |manifest: &&Manifest| topic.settings.tiering().is_some() || manifest.catalog.end().is_some();
-        let manifest = stored.as_ref().filter(is_current).unwrap_or(&outline);
+        let manifest = copy.as_ref().or(stored.as_ref().filter(is_current)).unwrap_or(&outline);
         let records = restored::records(manifest);
         let earlier = topic.origin.as_ref().map(|origin| origin.continued_at).unwrap_or_default();
-        let known = records.end.max(manifest.committed).max(outline.committed).max(earlier);
-        let continues_at = known.saturating_add(self.skip);
-        let (index, state) = restored::state(manifest, continues_at)?;
+        let known = records.end.max(manifest.committed).max(outline.committed);
+        let continues_at = known.max(earlier).saturating_add(self.skip);
+        let (mut copied, mut tiered) = (Catalog::default(), manifest.catalog.clone());
+        if copy.is_some() {
+            copied.spans =
+                std::mem::take(&mut tiered).spans.into_iter().filter(|span| span.end > records.start).collect();
+        }
+        let (index, state) = restored::state(manifest, &tiered, continues_at)?;
         Ok(PartitionPlan {
             records,
             newest: manifest.catalog.spans.iter().map(|span| span.newest).max().filter(|_| !records.is_empty()),
-            known_term: outline.term.max(stored.as_ref().map_or(0, |stored| stored.term)),
-            seed: Seed { index, state, end: records.end, continues_at, made: self.clock.now() },
+            missing: without_gaps(OffsetRange::new(records.end, known), [&manifest.gaps[..], &outline.gaps].concat()),
+            known_term: stored.iter().chain(&copy).map(|manifest| manifest.term).fold(outline.term, u64::max),
+            seed: Seed { index, state, end: records.end, continues_at, made: self.clock.now(), copied },
         })
+    }
+
+    fn unless_damaged(&self, manifest: Result<Option<Manifest>, TierError>) -> Result<Option<Manifest>> {
+        manifest.or_else(|error| self.pass_over(error.into()).map(|()| None))
+    }
+}
+
+/// Returns the manifest of a compacted partition's copy, whose objects must all exist: without one, no replica would start.
+async fn whole_copy(folder: Folder) -> Result<Option<Manifest>, TierError> {
+    let mut lost = None;
+    while let Some(manifest) = folder.newest_manifest().await? {
+        let names = folder.names().await?;
+        let Some(span) = manifest.catalog.spans.iter().find(|span| !names.contains(&span.name)) else {
+            return Ok(Some(manifest));
+        };
+        // A leader that still runs may have replaced it.
+        if lost.replace(span.name) == Some(span.name) {
+            return Err(TierError::Damaged {
+                key: folder.key(span.name).to_string(),
+                reason: "it is missing".to_owned(),
+            });
+        }
+    }
+    Ok(None)
+}
+
+/// Returns the parts of a range that lie in no gap.
+fn without_gaps(mut rest: OffsetRange, mut gaps: Vec<(Offset, Offset)>) -> Vec<OffsetRange> {
+    gaps.sort_unstable();
+    let mut parts = Vec::new();
+    for (start, end) in gaps {
+        parts.push(OffsetRange::new(rest.start, start.min(rest.end)));
+        rest = OffsetRange::new(rest.start.max(end), rest.end);
+    }
+    parts.into_iter().chain([rest]).filter(|part| !part.is_empty()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_gap_of_an_earlier_restore_is_not_missing() {
+        let at = |offset| Offset::new(offset).unwrap();
+        let range = |start, end| OffsetRange::new(at(start), at(end));
+        let gaps = Vec::from([(20, 30), (1, 3), (20, 30)].map(|(start, end)| (at(start), at(end))));
+        assert_eq!(without_gaps(range(10, 35), gaps.clone()), [range(10, 20), range(30, 35)]);
+        assert_eq!(without_gaps(range(20, 30), gaps), []);
     }
 }

@@ -9,6 +9,7 @@ use highwater_client::RestoredPartition;
 use highwater_runtime::clock::Clock;
 use highwater_server::config::{Config, Sources};
 use highwater_storage::disk::os::OsDisk;
+use highwater_types::OffsetRange;
 
 use super::report::Restored;
 use crate::console::remark;
@@ -75,8 +76,16 @@ fn first_nodes(Config { cluster, .. }: &Config) -> Result<usize, CliError> {
     )))
 }
 
+fn missing(topic: &str, partition: u32, offsets: OffsetRange) -> String {
+    let (first, last) = (offsets.start, offsets.end.saturating_sub(1));
+    format!(
+        "topic {topic}, partition {partition}: the records at offsets {first} to {last} are missing from the bucket"
+    )
+}
+
 fn report(plan: &ClusterPlan, nodes: usize) -> Restored {
     let (mut report, stored_at) = (Restored::default(), time(plan.stored_at));
+    report.missing = Some(Vec::new());
     let (users, groups) = (count(plan.image.users().len(), "user"), count(plan.groups, "consumer group"));
     report.notes.push(format!("the metadata was stored at {stored_at}; {users} and {groups} come back"));
     for TopicPlan { topic, partitions, .. } in plan.topics.iter().filter(|plan| !plan.topic.is_internal()) {
@@ -88,8 +97,17 @@ fn report(plan: &ClusterPlan, nodes: usize) -> Restored {
             continues_at: plan.continues_at(),
         });
         report.add(name, restored);
-        if topic.settings.tiering().is_none() && partitions.iter().all(|plan| plan.records.is_empty()) {
-            report.notes.push(format!("topic {name} comes back empty, because it has no tiered storage"));
+        let is_uploaded = topic.settings.tiering().is_some() || topic.settings.is_copied();
+        let is_left_out = !is_uploaded && partitions.iter().all(|plan| plan.records.is_empty());
+        if is_left_out {
+            let reason = if topic.settings.is_compacted() { "remote.log.copy.disable" } else { "no tiered storage" };
+            report.notes.push(format!("topic {name} comes back empty, because it has {reason}"));
+        }
+        for (partition, plan) in (0..).zip(partitions) {
+            for offsets in &plan.missing {
+                report.add_missing(name, partition, *offsets);
+                report.notes.extend((!is_left_out).then(|| missing(name, partition, *offsets)));
+            }
         }
         if topic.replicas as usize > nodes {
             report.notes.push(format!("topic {name} gets {} instead of {}", count(nodes, "replica"), topic.replicas));

@@ -1,6 +1,7 @@
 //! The output about restored partitions, and about topics that can be restored.
 
 use highwater_client::{DeletedTopic, RestoredPartition};
+use highwater_types::OffsetRange;
 use serde::Serialize;
 
 use crate::output::{Page, Report, Table, row};
@@ -9,7 +10,19 @@ use crate::text::time;
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct Restored {
     partitions: Vec<PartitionRow>,
+    /// The offsets whose records are known to be missing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) missing: Option<Vec<MissingRow>>,
     pub(crate) notes: Vec<String>,
+}
+
+row! {
+    pub(crate) struct MissingRow(topic: &str, partition: u32, offsets: OffsetRange) {
+        topic: String = topic.to_owned(),
+        partition: u32 = partition,
+        start: u64 = offsets.start.get(),
+        end: u64 = offsets.end.get(),
+    }
 }
 
 row! {
@@ -24,6 +37,10 @@ row! {
 }
 
 impl Restored {
+    pub(crate) fn add_missing(&mut self, topic: &str, partition: u32, offsets: OffsetRange) {
+        self.missing.get_or_insert_default().push(MissingRow::new(topic, partition, offsets));
+    }
+
     pub(crate) fn add(&mut self, topic: &str, partitions: impl IntoIterator<Item = RestoredPartition>) {
         self.partitions
             .extend((0..).zip(partitions).map(|(number, restored)| PartitionRow::new(topic, number, restored)));

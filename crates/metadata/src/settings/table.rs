@@ -207,7 +207,7 @@ settings! {
         "Has no effect.";
     /// `remote.log.copy.disable`
     RemoteLogCopyDisable: "remote.log.copy.disable", OneOf(BOOLEAN), Fixed("false"), 0 => 0, false, TEN,
-        "Stops uploads. The records in the bucket stay readable until retention deletes them.";
+        "Stops uploads. Tiered records stay readable until retention deletes them. A compacted topic loses its copy.";
     /// `remote.log.delete.on.disable`
     RemoteLogDeleteOnDisable: "remote.log.delete.on.disable", OneOf(BOOLEAN), Fixed("false"), 0 => 0, false, TEN,
         "Allows remote.storage.enable to be turned off, which deletes the topic's records from the bucket.";

@@ -76,6 +76,13 @@ impl TopicSettings {
         !self.is_on(Setting::RemoteStorageEnable) && self.is_on(Setting::RemoteLogDeleteOnDisable)
     }
 
+    /// Returns whether a cluster with a bucket keeps a copy of this compacted topic there. Kafka's applications create
+    /// such topics for their state, and set nothing that would ask for it.
+    #[must_use]
+    pub fn is_copied(&self) -> bool {
+        self.is_compacted() && !self.is_on(Setting::RemoteLogCopyDisable)
+    }
+
     /// Turns tiered storage on, unless the settings say otherwise or rule it out.
     pub(crate) fn tier_by_default(&mut self) {
         if self.is_default(Setting::RemoteStorageEnable) && !self.is_compacted() {

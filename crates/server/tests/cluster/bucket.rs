@@ -1,4 +1,13 @@
-//! Nodes with different buckets, with none, and with a new one after theirs was lost.
+//! Nodes with different buckets, with none, and with a new one after theirs was lost; and what a stop leaves in it.
+
+use std::sync::Arc;
+
+use highwater_broker::restore::RestoreOptions;
+use highwater_bucket::{Bucket, BucketOptions, Location};
+use highwater_client::TopicChange;
+use highwater_runtime::clock::Clock;
+use highwater_storage::disk::os::OsDisk;
+use highwater_tier::Tier;
 
 use super::harness::{Cluster, Wire, run, until};
 
@@ -43,5 +52,54 @@ fn nothing_is_uploaded_until_all_nodes_have_the_same_bucket() {
         until_health_says(&cluster, "this node has no bucket").await;
         cluster.kill(2).await;
         cluster.kill(1).await;
+    });
+}
+
+#[test]
+fn nodes_that_stop_one_after_the_other_lose_nothing_and_each_new_replica_gets_the_compacted_records() {
+    run(async {
+        let folder = tempfile::tempdir().unwrap();
+        let [mut old, mut new] = [(); 2].map(|()| Cluster::of(3, Wire::Memory));
+        for cluster in [&mut old, &mut new] {
+            cluster.set("bucket.url", folder.path().to_str().unwrap());
+        }
+        old.set("topic.default_remote_storage", "true");
+        old.start_all().await;
+        let (events, state) = (old.create_topic("events", 3, 3).await, old.create_topic("state", 3, 3).await);
+        let change = TopicChange::new().set("remote.storage.enable", "false").set("cleanup.policy", "compact");
+        let admin = old.client().await.admin();
+        admin.alter_topic("state", change.set("remote.log.delete.on.disable", "true")).await.unwrap();
+        drop(admin);
+        // The second stop ends the majority for the partitions that the third node leads.
+        for (number, value) in [(1, b"1"), (2, b"2")] {
+            for partition in 0..3 {
+                old.append(&events, partition, value).await;
+                old.append(&state, partition, value).await;
+            }
+            old.stop(number).await;
+        }
+        old.kill(3).await;
+
+        let bucket = Bucket::open(&Location::directory(folder.path()), BucketOptions::default()).unwrap();
+        let options = RestoreOptions {
+            tier: Tier::new(bucket, 0),
+            disk: Arc::new(OsDisk::new()),
+            data_dir: new.data_dir(1),
+            nodes: 3,
+            replicas_per_node_max: 100,
+            skip: 10,
+            skips_damaged: false,
+            clock: Clock::system(),
+        };
+        let plan = options.restore().await.unwrap();
+        let partitions = plan.topics.iter().filter(|plan| !plan.topic.is_internal()).flat_map(|plan| &plan.partitions);
+        assert_eq!(Vec::from_iter(partitions.map(|plan| (plan.records.len(), plan.missing.len()))), [(2, 0); 6]);
+        new.start_all().await;
+        for partition in 0..3 {
+            assert_eq!(new.append(&state, partition, b"3").await.get(), 12);
+            new.until_caught_up(&state, partition).await;
+            assert!((1..=3).all(|number| new.handle(number, &state, partition).unwrap().record_count() == 3));
+        }
+        new.stop_all().await;
     });
 }

@@ -1,7 +1,8 @@
-//! Tests of restores from a bucket: of a deleted topic, and of a cluster that is lost twice.
+//! Tests of restores from a bucket: of deleted topics and lost clusters; and of a node's starts and stops with a bucket.
 
-use highwater_bucket::object_store::ObjectStoreExt;
+use highwater_bucket::object_store::limit::LimitStore;
 use highwater_bucket::object_store::memory::InMemory;
+use highwater_bucket::object_store::{GetResult, ObjectStoreExt};
 use highwater_bucket::{Bucket, BucketOptions};
 use highwater_tier::Tier;
 
@@ -174,5 +175,161 @@ async fn only_the_owner_claims_a_bucket_again_and_only_once() {
     let bare = Arc::default();
     let (node, bucket) = replacing(&own, &bare, ids[0]).await;
     until_says(&bucket, "is not the one that this cluster uses").await;
+    node.shutdown().await.unwrap();
+}
+
+fn restore_into(dir: &TempDir, tier: Tier) -> RestoreOptions {
+    let NodeOptions { disk, data_dir, clock, .. } = options(dir);
+    RestoreOptions { tier, disk, data_dir, nodes: 1, replicas_per_node_max: 9, skip: 10, skips_damaged: false, clock }
+}
+
+fn with(mut topic: CreateTopic, settings: &str) -> CreateTopic {
+    let pairs = settings.split(' ').map(|word| word.split_once('=').unwrap());
+    topic.settings.extend(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    topic
+}
+
+async fn set(node: &Node, topic: &str, key: &str, value: Option<&str>) {
+    let partition = || node.router().partition(&name(topic), PartitionId::new(0));
+    until(async || partition().is_ok_and(|handle| handle.leadership().serves_writes)).await;
+    let (mut builder, now) = (BatchBuilder::new(Compression::None), Clock::system().now());
+    builder.append(now, Some(key.as_bytes()), value.map(str::as_bytes), highwater_types::batch::NO_HEADERS).unwrap();
+    let (batch, permit) = (ValidBatch::check(builder.finish().unwrap(), 1 << 20).unwrap(), ByteBudget::new(1 << 20));
+    let handle = partition().unwrap();
+    handle.append(batch, Acks::Quorum, permit.acquire(1).await.unwrap()).await.unwrap().await.unwrap();
+}
+
+/// Returns the offsets of all records of a topic.
+async fn offsets(node: &Node, topic: &str) -> Vec<u64> {
+    let (handle, mut found) = (node.router().partition(&name(topic), PartitionId::new(0)).unwrap(), Vec::new());
+    let mut from = handle.watermarks().log_start;
+    while from < handle.watermarks().committed {
+        let request = ReadFrom { from, bytes_max: 1 << 20, bytes_min: 0, wait: Duration::ZERO, may_follow: false };
+        let read = handle.read(request).await.unwrap();
+        let records = read.batches.into_iter().flat_map(|batch| highwater_types::batch::records(batch).unwrap());
+        found.extend(records.map(|record| record.unwrap().offset.get()));
+        from = read.next_offset;
+    }
+    found
+}
+
+#[tokio::test]
+async fn an_orderly_stop_uploads_what_waits_and_a_restore_names_what_it_lacks() {
+    let ([old, new], store) = ([(); 2].map(|()| TempDir::new().unwrap()), Arc::default());
+    let node = start(&old, &tier(&store, DAY, DAY)).await;
+    for topic in [tiered("kept"), with(tiered("paused"), "remote.log.copy.disable=true")] {
+        create(&node, topic).await;
+    }
+    // A new leader uploads at once.
+    until(async || tier(&store, DAY, DAY).bucket().list("topics").await.unwrap().len() == 2).await;
+    for named in ["kept", "kept", "paused"] {
+        send(&node, named, b"tea").await;
+    }
+    create(&node, topic("late", 1)).await;
+    node.shutdown().await.unwrap();
+    let plan = restore_into(&new, tier(&store, DAY, DAY)).plan().await.unwrap();
+    let found = ["kept", "paused", "late"].map(|named| {
+        let plan = &plan.topics.iter().find(|plan| plan.topic.name == name(named)).unwrap().partitions[0];
+        (plan.records.len(), Vec::from_iter(plan.missing.iter().map(|range| (range.start.get(), range.end.get()))))
+    });
+    assert_eq!(found, [(2, vec![]), (0, vec![(0, 1)]), (0, vec![])]);
+}
+
+#[tokio::test]
+async fn a_compacted_topic_comes_back_twice_is_compacted_further_and_leaves_nothing_when_it_is_deleted() {
+    let ([first, second, third], store) = ([(); 3].map(|()| TempDir::new().unwrap()), Arc::default());
+    let bucket = || tier(&store, DAY, DAY);
+    let node = start(&first, &bucket()).await;
+    create(&node, with(topic("state", 1), "cleanup.policy=compact")).await;
+    for (key, value) in [("a", "1"), ("b", "1"), ("c", "1")] {
+        set(&node, "state", key, Some(value)).await;
+    }
+    node.shutdown().await.unwrap();
+
+    restore_into(&second, bucket()).restore().await.unwrap();
+    let node = start(&second, &bucket()).await;
+    for (key, value) in [("a", None), ("b", Some("2"))] {
+        set(&node, "state", key, value).await;
+    }
+    assert_eq!(offsets(&node, "state").await, [0, 1, 2, 13, 14]);
+    node.shutdown().await.unwrap();
+
+    restore_into(&third, bucket()).restore().await.unwrap();
+    let last = bucket();
+    let node = start(&third, &last).await;
+    set(&node, "state", "d", Some("1")).await;
+    assert_eq!(offsets(&node, "state").await, [0, 1, 2, 13, 14, 25]);
+    let eager = with(topic("state", 1), "segment.ms=1 delete.retention.ms=0 min.cleanable.dirty.ratio=0").settings;
+    let change = AlterTopic { name: name("state"), set: eager, unset: vec![], partitions: None };
+    node.controller().alter_topic(change).await.unwrap();
+    until(async || offsets(&node, "state").await == [2, 14, 25]).await;
+    node.controller().delete_topic(name("state")).await.unwrap();
+    until(async || last.bucket().list("compacted").await.unwrap().is_empty()).await;
+    node.shutdown().await.unwrap();
+}
+
+/// A bucket that takes one request at a time.
+struct Stalling(Arc<LimitStore<InMemory>>);
+
+impl Stalling {
+    fn new() -> Self {
+        Self(Arc::new(LimitStore::new(InMemory::new(), 1)))
+    }
+
+    fn tier(&self) -> Tier {
+        let options = BucketOptions { interval: DAY, grace: DAY, stop_timeout: Duration::from_millis(500) };
+        Tier::new(Bucket::on(self.0.clone(), options), 64 << 20)
+    }
+
+    /// Keeps it from answering until the result is dropped.
+    async fn stall(&self) -> GetResult {
+        self.0.put(&"stall".into(), "x".into()).await.unwrap();
+        self.0.get(&"stall".into()).await.unwrap()
+    }
+}
+
+#[tokio::test]
+async fn a_stalled_bucket_delays_neither_other_topics_after_a_deletion_nor_retention() {
+    let (dir, store) = (TempDir::new().unwrap(), Stalling::new());
+    let node = start(&dir, &store.tier()).await;
+    let deleted = create(&node, tiered("deleted")).await;
+    send(&node, "deleted", b"last").await;
+    let stall = store.stall().await;
+    node.controller().delete_topic(name("deleted")).await.unwrap();
+    // Their first manifests take all the turns.
+    create(&node, CreateTopic { partitions: 16, ..tiered("busy") }).await;
+    let id = highwater_types::TopicPartition { topic: deleted.id, partition: PartitionId::new(0) };
+    assert!(node.router().open_partition(id).is_some(), "the other topic has opened while the last upload waits");
+
+    let began = highwater_bucket::now();
+    create(&node, with(tiered("short"), "segment.ms=1 retention.ms=1")).await;
+    send(&node, "short", b"expired").await;
+    let handle = node.router().partition(&name("short"), PartitionId::new(0)).unwrap();
+    until(async || handle.watermarks().log_start.get() == 1).await;
+    assert!(began.elapsed() < Duration::from_secs(15), "it has waited for the timeout of the other requests");
+    drop((stall, handle));
+    until(async || node.router().open_partition(id).is_none()).await;
+    node.shutdown().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_stalled_bucket_delays_neither_a_start_with_a_restored_partition_nor_a_stop() {
+    let ([old, new], store) = ([(); 2].map(|()| TempDir::new().unwrap()), Stalling::new());
+    let node = start(&old, &store.tier()).await;
+    create(&node, tiered("kept")).await;
+    send(&node, "kept", b"old").await;
+    node.last_uploads.answer().await;
+    node.shutdown().await.unwrap();
+    restore_into(&new, store.tier()).restore().await.unwrap();
+
+    let (stall, began) = (store.stall().await, highwater_bucket::now());
+    let node = Node::start(NodeOptions { tier: Some(store.tier()), ..options(&new) }).await.unwrap();
+    create(&node, tiered("new")).await;
+    send(&node, "new", b"tea").await;
+    node.shutdown().await.unwrap();
+    assert!(began.elapsed() < Duration::from_secs(15), "it has waited for the timeout of a request");
+    drop(stall);
+    let node = start(&new, &store.tier()).await;
+    assert_eq!(send(&node, "kept", b"new").await, 11);
     node.shutdown().await.unwrap();
 }

@@ -12,7 +12,7 @@ use crate::partition::ReadError;
 use crate::runtime::blocking;
 
 /// The most objects that one round deletes, so that uploads do not wait long.
-const DELETIONS_MAX: usize = 64;
+pub(super) const DELETIONS_MAX: usize = 64;
 /// The time between two lists of all objects of a partition.
 const SWEEP_PAUSE: Duration = Duration::from_hours(24);
 
@@ -22,9 +22,12 @@ pub(super) struct Written {
     term: Term,
     at: Instant,
     objects: Vec<Name>,
-    /// The first offset, and the revision of the queues. These changes wait for the bucket's interval.
-    positions: (Offset, Option<LogIndex>),
+    /// These changes wait for the bucket's interval.
+    positions: Positions,
 }
+
+/// The first offset, and the revision of the queues.
+pub(super) type Positions = (Offset, Option<LogIndex>);
 
 impl Round<'_> {
     /// Returns whether more objects are to be deleted.
@@ -70,35 +73,39 @@ impl Round<'_> {
     }
 
     pub(super) async fn store_manifest(&mut self, folder: &Folder) -> Result<()> {
-        let (reader, queues) = (&self.handle.reader, self.handle.queues.image());
         let objects = self.catalog.spans.iter().map(|span| span.name).collect();
-        let now = Written {
-            term: self.term,
-            at: self.handle.clock.instant(),
-            objects,
-            positions: (reader.log_start(), queues.revision()),
-        };
+        let now = Written { term: self.term, at: self.handle.clock.instant(), objects, positions: self.positions() };
         let last = self.given.progress.manifest.as_ref().filter(|last| last.term == now.term);
         let may_wait = |last: &Written| last.positions == now.positions || !self.is_due(folder, Some(last.at));
         if last.is_some_and(|last| last.objects == now.objects && may_wait(last)) {
             return Ok(());
         }
-        let encode = move || queues.revision().map_or_else(Bytes::new, |_| queues.to_bytes());
-        let queues = blocking(encode).await.map_err(|_| ReadError::Stopped)?;
-        let transactions = reader.transactions.lock().to_bytes().unwrap_or_default();
-        let committed = *reader.committed.borrow();
-        let manifest = Manifest {
-            term: self.term.get(),
-            taken: self.handle.clock.now(),
-            catalog: Catalog::clone(&self.catalog),
-            log_start: now.positions.0,
-            committed,
-            queues,
-            transactions,
-            gaps: self.handle.remembered_gaps().iter().map(|gap| (gap.start, gap.end)).collect(),
-        };
-        folder.store_manifest(manifest).await?;
+        let transactions = self.handle.reader.transactions.lock().to_bytes().unwrap_or_default();
+        folder.store_manifest(Manifest { transactions, ..self.manifest(Catalog::clone(&self.catalog)).await? }).await?;
         self.given.progress.manifest = Some(now);
         Ok(())
+    }
+
+    pub(super) fn positions(&self) -> Positions {
+        (self.handle.reader.log_start(), self.handle.queues.image().revision())
+    }
+
+    /// Returns the state of the partition with these objects, and without its transactions.
+    pub(super) async fn manifest(&self, catalog: Catalog) -> Result<Manifest> {
+        let (reader, queues) = (&self.handle.reader, self.handle.queues.image());
+        let log_start = reader.log_start();
+        let encode = move || queues.revision().map_or_else(Bytes::new, |_| queues.to_bytes());
+        let queues = blocking(encode).await.map_err(|_| ReadError::Stopped)?;
+        let committed = *reader.committed.borrow();
+        Ok(Manifest {
+            term: self.term.get(),
+            taken: self.handle.clock.now(),
+            catalog,
+            log_start,
+            committed,
+            queues,
+            transactions: Bytes::new(),
+            gaps: self.handle.remembered_gaps().iter().map(|gap| (gap.start, gap.end)).collect(),
+        })
     }
 }

@@ -1,5 +1,7 @@
 //! A partition with a bucket in memory. The tests run the leader's rounds themselves.
 
+use highwater_bucket::object_store::memory::InMemory;
+use highwater_bucket::object_store::throttle::{ThrottleConfig, ThrottledStore};
 use highwater_bucket::{Bucket, Operation};
 use highwater_metadata::{Setting, TopicSettings};
 use highwater_storage::disk::DiskSpace;
@@ -12,6 +14,7 @@ use super::transactions::{AT_ONCE, transaction, until_applied};
 use super::*;
 use crate::disk_gate::DiskGate;
 
+mod copy;
 mod retention;
 
 const HOUR: Duration = Duration::from_hours(1);
@@ -183,7 +186,7 @@ async fn gaps_and_what_compaction_has_left_are_uploaded() {
 
 #[tokio::test]
 async fn records_wait_for_the_interval_unless_their_segment_is_to_leave_the_disk() {
-    let objects = Arc::new(highwater_bucket::object_store::memory::InMemory::new());
+    let objects = Arc::new(InMemory::new());
     let bucket = Bucket::on(objects, highwater_bucket::BucketOptions::default());
     bucket.take_over(highwater_types::ClusterId::from_bytes([1; 16])).await.unwrap();
     let mut tiered = Tiered::on(Rig::new(), bucket, TopicSettings::default()).await;
@@ -240,4 +243,29 @@ async fn turning_it_on_again_before_the_bucket_is_empty_loses_nothing_that_the_d
     tiered.settle().await;
     assert_eq!((tiered.marks(), tiered.offsets(View::Committed).await), ([0, 130, 130], Vec::from_iter(0..130)));
     assert_eq!(tiered.objects().await.len(), 1);
+}
+
+#[tokio::test]
+async fn a_stalled_bucket_is_awaited_once_and_not_by_each_limited_read_or_lookup() {
+    let store = Arc::new(ThrottledStore::new(InMemory::new(), ThrottleConfig::default()));
+    let bucket = Bucket::on(store.clone(), highwater_bucket::BucketOptions::default());
+    bucket.take_over(highwater_types::ClusterId::from_bytes([1; 16])).await.unwrap();
+    let mut tiered = Tiered::on(Rig::new(), bucket, TopicSettings::default()).await;
+    tiered.set("remote.storage.enable=true retention.ms=-1 local.retention.bytes=0");
+    tiered.fill(2, HOUR).await;
+    store.config_mut(|config| config.wait_get_per_call = Duration::from_secs(5));
+    let (handle, limit) = (&tiered.run.handle, Duration::from_millis(500));
+    let by_time = || handle.resolve(Position::Timestamp(Timestamp::default()));
+    tokio::time::pause();
+    let began = highwater_bucket::now();
+    for _ in 0..3 {
+        assert!(handle.records_within(&[offset(1)], 1, limit).await.is_err());
+    }
+    assert!((limit..2 * limit).contains(&began.elapsed()), "{:?}", began.elapsed());
+    for _ in 0..3 {
+        assert!(matches!(by_time().await, Err(ReadError::Downloading)));
+    }
+    assert_eq!(began.elapsed().as_secs(), 3);
+    while !handle.download(offset(0)).await {}
+    assert_eq!(by_time().await.unwrap().offset, offset(0));
 }

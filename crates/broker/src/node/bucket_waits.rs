@@ -1,0 +1,166 @@
+//! The work that waits for the bucket before a partition can be opened or closed. It runs beside the task that opens and
+//! closes partitions, so that a slow bucket delays no other one.
+//!
+//! Invariant: while the work of a partition runs, nothing else opens, closes or deletes its log.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_storage::LogKey;
+use tokio::sync::{Notify, Semaphore, watch};
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use super::conditions::Upkeep;
+use super::error::{GroupName, StartError};
+use crate::partition::UPLOADS_BYTES_MAX;
+use crate::restore::{LastRecords, Seeding};
+use crate::shutdown::Shutdown;
+
+/// The most logs that are seeded at a time, and the most partitions that make their last uploads.
+const SEEDINGS_MAX: usize = 32;
+const UPLOADS_MAX: usize = 16;
+const RETRY_PAUSE: Duration = Duration::from_secs(5);
+const SEEDING: &str = "restoring partitions";
+
+#[derive(Debug)]
+enum Work {
+    Running(CancellationToken),
+    /// It has ended, or was cancelled.
+    Seeded,
+    Uploaded,
+}
+
+#[derive(Debug)]
+pub(super) struct BucketWaits {
+    work: watch::Sender<BTreeMap<LogKey, Work>>,
+    /// Is notified when some work has ended.
+    pub(super) ended: Arc<Notify>,
+    seedings: Arc<Semaphore>,
+    uploads: Arc<Semaphore>,
+    memory: Arc<Semaphore>,
+    tasks: Shutdown,
+}
+
+impl BucketWaits {
+    pub(super) fn new() -> Self {
+        let [seedings, uploads, memory] =
+            [SEEDINGS_MAX, UPLOADS_MAX, UPLOADS_BYTES_MAX].map(|permits| Arc::new(Semaphore::new(permits)));
+        Self {
+            work: watch::Sender::default(),
+            ended: Arc::default(),
+            seedings,
+            uploads,
+            memory,
+            tasks: Shutdown::new(),
+        }
+    }
+
+    /// Begins the log of a restored partition, and returns whether that is done. Failures are reported and retried.
+    pub(super) fn seed(&self, seeding: Seeding, of: GroupName, upkeep: Upkeep) -> bool {
+        if matches!(self.take(seeding.key), Some(Work::Running(_))) {
+            return false;
+        }
+        if !seeding.is_needed() {
+            return true;
+        }
+        let turns = Arc::clone(&self.seedings);
+        self.start(seeding.key, |stop| async move {
+            while let Some(turn) = stop.run_until_cancelled(turns.acquire()).await {
+                let result = seeding.clone().run(stop.clone()).await;
+                drop(turn);
+                let failed = result.err().filter(|_| !stop.is_cancelled());
+                let failed = failed.map(|cause| StartError::Restore { of: of.clone(), cause: Box::new(cause) });
+                let text = failed.as_ref().map(ToString::to_string);
+                seeding.tier.iter().for_each(|tier| tier.bucket().note_failure(SEEDING, text.clone()));
+                upkeep.note(SEEDING, failed.map_or(Ok(()), Err));
+                if text.is_none() {
+                    break;
+                }
+                stop.run_until_cancelled(sleep(RETRY_PAUSE)).await;
+            }
+            Work::Seeded
+        });
+        false
+    }
+
+    /// Uploads the last records of a deleted topic's partition, and returns whether that is over.
+    pub(super) fn upload(&self, key: LogKey, last: impl FnOnce() -> Option<LastRecords>) -> bool {
+        match self.take(key) {
+            Some(Work::Running(_)) => false,
+            Some(Work::Uploaded) => true,
+            _ => {
+                let Some(last) = last() else { return true };
+                let (turns, memory) = (Arc::clone(&self.uploads), Arc::clone(&self.memory));
+                // It has a short timeout, and the records have no other chance, so it is not cancelled.
+                self.start(key, |_| async move {
+                    last.upload(&turns, &memory).await;
+                    Work::Uploaded
+                });
+                false
+            }
+        }
+    }
+
+    /// Cancels the work for all other logs, and forgets what has ended.
+    pub(super) fn keep_only(&self, wanted: &BTreeSet<LogKey>) {
+        self.work.send_modify(|all| {
+            all.retain(|key, work| match work {
+                _ if wanted.contains(key) => true,
+                Work::Running(stop) => {
+                    stop.cancel();
+                    true
+                }
+                Work::Seeded | Work::Uploaded => false,
+            });
+        });
+    }
+
+    /// Returns the logs whose work runs.
+    pub(super) fn running(&self) -> BTreeSet<LogKey> {
+        self.work.borrow().iter().filter(|(_, work)| matches!(work, Work::Running(_))).map(|(key, _)| *key).collect()
+    }
+
+    pub(super) fn has_work(&self) -> bool {
+        !self.work.borrow().is_empty()
+    }
+
+    /// Waits until no work runs.
+    pub(super) async fn until_idle(&self) {
+        let is_idle = |all: &BTreeMap<LogKey, Work>| !all.values().any(|work| matches!(work, Work::Running(_)));
+        // `self` holds the sender, so the channel cannot close.
+        let _idle = self.work.subscribe().wait_for(is_idle).await.map(drop);
+    }
+
+    /// Ends all work.
+    pub(super) async fn stop(&self, within: Duration) {
+        if let Err(still_running) = self.tasks.finish(within).await {
+            tracing::warn!(%still_running, "shutdown timed out waiting for work with the bucket");
+        }
+    }
+
+    /// Returns the work for a log, and forgets it if it has ended.
+    fn take(&self, key: LogKey) -> Option<Work> {
+        let mut taken = None;
+        self.work.send_if_modified(|all| {
+            taken = match all.get(&key) {
+                Some(Work::Running(stop)) => Some(Work::Running(stop.clone())),
+                _ => all.remove(&key),
+            };
+            false
+        });
+        taken
+    }
+
+    fn start<F: Future<Output = Work> + Send + 'static>(&self, key: LogKey, work: impl FnOnce(CancellationToken) -> F) {
+        let (all, ended, stop) = (self.work.clone(), Arc::clone(&self.ended), self.tasks.token().child_token());
+        all.send_modify(|all| drop(all.insert(key, Work::Running(stop.clone()))));
+        let work = work(stop);
+        drop(self.tasks.spawn(async move {
+            let result = work.await;
+            all.send_modify(|all| drop(all.insert(key, result)));
+            ended.notify_one();
+        }));
+    }
+}
