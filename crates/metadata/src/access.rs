@@ -82,6 +82,13 @@ impl MetadataImage {
         denials.any(|rule| denies(rule.operation, access.operation) && concerns(rule, access))
     }
 
+    /// Returns whether a user is an administrator, or has a rule that allows something about some topic.
+    #[must_use]
+    pub fn has_use_for_topics(&self, user: &str, from: Option<IpAddr>) -> bool {
+        self.user(user).is_some_and(|user| user.is_admin)
+            || self.rules_for(user, from).any(|rule| !rule.is_denied && rule.resource == ResourceKind::Topic)
+    }
+
     fn has_permission(&self, user: &str, from: Option<IpAddr>, access: &Access<'_>) -> bool {
         let mut is_allowed = false;
         for rule in self.rules_for(user, from).filter(|rule| rule.resource == access.resource) {

@@ -109,7 +109,13 @@ pub(super) fn grow(name: &str) -> Command {
 
 fn bind(to: fn(String) -> Destination, name: &str, is_bound: bool) -> Command {
     let arguments = Table::from([("a", Value::I32(1))]);
-    let binding = Binding { source: "amq.topic".into(), destination: to(name.into()), key: "#".into(), arguments };
+    let binding = Binding {
+        source: "amq.topic".into(),
+        destination: to(name.into()),
+        key: "#".into(),
+        arguments,
+        creator: Default::default(),
+    };
     Command::Topology(Request::SetBinding { vhost: "/".into(), binding, is_bound })
 }
 

@@ -22,6 +22,7 @@ mod subscription;
 #[cfg(test)]
 mod tests;
 mod trie;
+mod usage;
 mod vhost;
 
 use std::sync::Arc;
@@ -37,6 +38,7 @@ pub use self::queue::{ConnectionId, DeclareQueue, Home, Queue, QueueId};
 pub use self::request::Request;
 pub use self::route::{Routed, Target, routing_keys};
 pub use self::subscription::{FIFO_SUFFIX, SNS_VHOST, no_subscription};
+pub use self::usage::Creator;
 use self::vhost::Vhost;
 use crate::refusal::{Refusal, RefusalKind};
 

@@ -2,7 +2,7 @@
 
 use highwater_amqp_wire::{Code, Exception, Method};
 use highwater_routing::table::Table;
-use highwater_routing::topology::{Binding, Destination};
+use highwater_routing::topology::{Binding, Creator, Destination};
 use highwater_service::topology::{DeclareExchange, DeclareQueue};
 
 use super::methods::{Reply, reply};
@@ -34,12 +34,25 @@ impl Task {
                 reply(no_wait, Method::ExchangeDeleteOk)
             }
             Method::ExchangeBind { destination, source, key, no_wait, arguments } => {
-                host.bind(Binding { source, destination: Destination::Exchange(destination), key, arguments }).await?;
+                host.bind(Binding {
+                    source,
+                    destination: Destination::Exchange(destination),
+                    key,
+                    arguments,
+                    creator: Creator::default(),
+                })
+                .await?;
                 reply(no_wait, Method::ExchangeBindOk)
             }
             Method::ExchangeUnbind { destination, source, key, no_wait, arguments } => {
-                host.unbind(Binding { source, destination: Destination::Exchange(destination), key, arguments })
-                    .await?;
+                host.unbind(Binding {
+                    source,
+                    destination: Destination::Exchange(destination),
+                    key,
+                    arguments,
+                    creator: Creator::default(),
+                })
+                .await?;
                 reply(no_wait, Method::ExchangeUnbindOk)
             }
             Method::QueueBind { queue, source, key, no_wait, arguments } => {
@@ -95,6 +108,12 @@ impl Task {
         arguments: Table,
     ) -> Result<Binding, Exception> {
         let key = if queue.is_empty() { self.queue_or_last(key)? } else { key };
-        Ok(Binding { source, destination: Destination::Queue(self.queue_or_last(queue)?), key, arguments })
+        Ok(Binding {
+            source,
+            destination: Destination::Queue(self.queue_or_last(queue)?),
+            key,
+            arguments,
+            creator: Creator::default(),
+        })
     }
 }

@@ -8,6 +8,9 @@ use highwater_types::wire;
 
 use super::{DEPTH_MAX, NAME_BYTES_MAX, Table, Value};
 
+/// The unused entries that the outermost table may keep.
+const SPARE_ENTRIES_MAX: usize = 8;
+
 /// The reason why bytes cannot be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Malformed {
@@ -190,12 +193,22 @@ fn decode_table(mut rest: &[u8], depth: usize) -> Result<Table, Malformed> {
     while !rest.is_empty() {
         entries.push((take_name(&mut rest)?.to_owned(), take_value(&mut rest, depth)?));
     }
-    Ok(Table(entries))
+    Ok(Table(fitted(entries, depth + 1 == DEPTH_MAX)))
 }
 
 fn decode_array(mut rest: &[u8], depth: usize) -> Result<Vec<Value>, Malformed> {
     let depth = depth.checked_sub(1).ok_or(Malformed::TooDeep)?;
-    std::iter::from_fn(|| (!rest.is_empty()).then(|| take_value(&mut rest, depth))).collect()
+    let values = std::iter::from_fn(|| (!rest.is_empty()).then(|| take_value(&mut rest, depth)));
+    Ok(fitted(values.collect::<Result<_, _>>()?, false))
+}
+
+/// Frees the spare capacity of a list, which [`Table::size`] does not count. The usual headers of a message keep theirs,
+/// because it is little.
+fn fitted<T>(mut list: Vec<T>, is_outermost: bool) -> Vec<T> {
+    if !is_outermost || list.capacity() - list.len() > SPARE_ENTRIES_MAX {
+        list.shrink_to_fit();
+    }
+    list
 }
 
 fn take_value(rest: &mut &[u8], depth: usize) -> Result<Value, Malformed> {

@@ -6,7 +6,7 @@ use std::fmt;
 use highwater_types::{message, oneof};
 
 use super::equivalence::{is_same, type_name};
-use super::{Exchange, ExchangeKind, failed, limits};
+use super::{Creator, Exchange, ExchangeKind, failed, limits};
 use crate::refusal::Refusal;
 use crate::table::{Table, Value};
 
@@ -44,7 +44,7 @@ impl Destination {
     }
 }
 
-/// A rule by which an exchange passes messages on. All of its fields together identify it.
+/// A rule by which an exchange passes messages on. All of its fields but the creator identify it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Binding {
     /// The name of the exchange.
@@ -55,9 +55,11 @@ pub struct Binding {
     pub key: String,
     /// The values that a headers exchange compares, or the attributes of a subscription.
     pub arguments: Table,
+    /// The user who has declared it.
+    pub creator: Creator,
 }
 
-message! { Binding { source = 1, destination = 2, key = 3, arguments = 4 } }
+message! { Binding { source = 1, destination = 2, key = 3, arguments = 4, creator = 5 } }
 
 impl fmt::Display for Binding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

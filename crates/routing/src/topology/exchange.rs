@@ -4,7 +4,7 @@ use highwater_types::{codes, message};
 
 use super::arguments::Arguments;
 use super::equivalence::Comparison;
-use super::{RESERVED_PREFIX, failed, limits, named};
+use super::{Creator, RESERVED_PREFIX, failed, limits, named};
 use crate::refusal::{Refusal, RefusalKind};
 use crate::table::{Table, Value};
 
@@ -72,10 +72,15 @@ pub struct Exchange {
     pub is_internal: bool,
     /// The arguments of its declaration, including unknown ones.
     pub arguments: Table,
+    /// The user who has declared it.
+    pub creator: Creator,
 }
 
 message! {
-    Exchange { name = 1, kind = 2, is_delayed = 3, is_durable = 4, is_auto_delete = 5, is_internal = 6, arguments = 7 }
+    Exchange {
+        name = 1, kind = 2, is_delayed = 3, is_durable = 4, is_auto_delete = 5, is_internal = 6, arguments = 7,
+        creator = 8,
+    }
 }
 
 impl Exchange {
@@ -165,6 +170,15 @@ impl DeclareExchange {
             ExchangeKind::from_name(&kind).ok_or_else(|| failed(format!("unknown exchange type '{kind}'")))?
         };
         limits::check_arguments(&arguments, kind.arguments_bytes_max())?;
-        Ok(Exchange { name, kind, is_delayed, is_durable, is_auto_delete, is_internal, arguments })
+        Ok(Exchange {
+            name,
+            kind,
+            is_delayed,
+            is_durable,
+            is_auto_delete,
+            is_internal,
+            arguments,
+            creator: Creator::default(),
+        })
     }
 }

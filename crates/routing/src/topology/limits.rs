@@ -1,4 +1,6 @@
 //! The limits on definitions. Every node keeps all of them in memory, and each snapshot of the metadata contains them.
+//!
+//! The limits on their number and size are the share of one user. The cluster has a quarter more.
 
 use highwater_types::wire;
 
@@ -8,20 +10,24 @@ use crate::table::Table;
 
 /// The most virtual hosts of a cluster.
 pub const VHOSTS_MAX: usize = 1_000;
-/// The most exchanges of a cluster.
+/// The most exchanges of a user.
 pub const EXCHANGES_MAX: usize = 100_000;
-/// The most queues of a cluster.
+/// The most queues of a user.
 pub const QUEUES_MAX: usize = 100_000;
-/// The most bindings of a cluster.
+/// The most bindings of a user.
 pub const BINDINGS_MAX: usize = 250_000;
-/// The size of all encoded definitions from which no further one is accepted.
+/// The size of a user's encoded definitions from which no further one is accepted.
 pub const DEFINITIONS_BYTES_MAX: usize = 32 << 20;
+/// The same for the memory of their arguments and of long binding keys.
+pub const DEFINITIONS_MEMORY_MAX: usize = 128 << 20;
 /// The longest name or binding key, in bytes. AMQP cannot carry a longer one.
 pub const NAME_BYTES_MAX: usize = 255;
 /// The largest size of the encoded arguments of one definition.
 pub const ARGUMENTS_BYTES_MAX: usize = 16 << 10;
 /// The same for a topic or a subscription of SNS, whose filter policy alone may have 256 KiB.
 pub const SNS_ARGUMENTS_BYTES_MAX: usize = (256 << 10) + ARGUMENTS_BYTES_MAX;
+/// In memory, arguments may take this many times their encoded limit. A value of one byte takes 40 there.
+const ARGUMENTS_MEMORY_FACTOR: usize = 4;
 /// The most routing keys in each of the headers `CC` and `BCC`.
 pub const EXTRA_KEYS_MAX: usize = 1_000;
 /// The highest `x-max-priority`.
@@ -43,7 +49,8 @@ pub(super) fn check_arguments(arguments: &Table, bytes_max: usize) -> Result<(),
     if !arguments.is_encodable() {
         return Err(failed("the arguments are nested too deeply, or have a name of more than 255 bytes"));
     }
-    check_size("table of arguments", encoded_bytes(arguments), bytes_max)
+    check_size("table of arguments", encoded_bytes(arguments), bytes_max)?;
+    check_size("decoded table of arguments", arguments.size(), bytes_max * ARGUMENTS_MEMORY_FACTOR)
 }
 
 fn check_size(what: &str, bytes: usize, max: usize) -> Result<(), Refusal> {

@@ -7,7 +7,7 @@ use highwater_types::{NodeId, TopicId, message, oneof};
 
 use super::arguments::{self, Arguments, QueueKind, QueueOptions, TopicOptions};
 use super::equivalence::Comparison;
-use super::{RESERVED_PREFIX, check_unreserved, failed, limits, named};
+use super::{Creator, RESERVED_PREFIX, check_unreserved, failed, limits, named};
 use crate::refusal::{Refusal, RefusalKind};
 use crate::table::Table;
 
@@ -100,11 +100,14 @@ pub struct Queue {
     pub options: QueueOptions,
     /// The place of its messages.
     pub home: Home,
+    /// The user who has declared it.
+    pub creator: Creator,
 }
 
 message! {
     Queue {
         id = 1, vhost = 2, name = 3, is_durable = 4, is_auto_delete = 5, owner = 6, arguments = 7, options = 8, home = 9,
+        creator = 10,
     }
 }
 
@@ -209,7 +212,18 @@ impl DeclareQueue {
         };
         let Self { is_auto_delete, is_exclusive, arguments, .. } = self;
         let (vhost, owner) = (vhost.to_owned(), is_exclusive.then_some(by));
-        Ok(Queue { id, vhost, name, is_durable, is_auto_delete, owner, arguments, options, home })
+        Ok(Queue {
+            id,
+            vhost,
+            name,
+            is_durable,
+            is_auto_delete,
+            owner,
+            arguments,
+            options,
+            home,
+            creator: Creator::default(),
+        })
     }
 
     /// Refuses the properties that quorum queues and streams cannot have.

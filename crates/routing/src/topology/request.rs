@@ -7,8 +7,9 @@ use std::sync::Arc;
 use highwater_types::{FeatureLevel, oneof};
 
 use super::limits::{self, check_room};
+use super::usage::Measure;
 use super::vhost::Vhost;
-use super::{Binding, Change, Destination, Exchange, ExchangeKind, Queue, QueueId, Topology};
+use super::{Binding, Change, Creator, Destination, Exchange, ExchangeKind, Queue, QueueId, Topology};
 use super::{DEFAULT_VHOST, RESERVED_PREFIX, check_unreserved, failed, named, no_exchange, no_queue, no_vhost};
 use crate::refusal::{Refusal, RefusalKind};
 use crate::table::Table;
@@ -82,6 +83,18 @@ oneof! {
 }
 
 impl Request {
+    /// Names the user who makes the request, against whose share its definition counts.
+    #[must_use]
+    pub fn by(mut self, creator: Creator) -> Self {
+        match &mut self {
+            Self::DeclareExchange { exchange, .. } => exchange.creator = creator,
+            Self::DeclareQueue { queue, .. } => Arc::make_mut(queue).creator = creator,
+            Self::SetBinding { binding, is_bound: true, .. } => binding.creator = creator,
+            _ => {}
+        }
+        self
+    }
+
     /// Returns the feature level from which all nodes know the request, and what needs that level.
     #[must_use]
     pub const fn needed_level(&self) -> (FeatureLevel, &'static str) {
@@ -139,7 +152,8 @@ impl Topology {
         }
         limits::check_name("name of the vhost", name)?;
         check_room("vhosts", self.vhosts.size(), limits::VHOSTS_MAX)?;
-        self.if_room(Change::VhostCreated(name.to_owned()))
+        self.check_size(&Creator::default())?;
+        Ok(Some(Change::VhostCreated(name.to_owned())))
     }
 
     pub(super) fn declare_exchange(&self, vhost: &str, exchange: &Exchange) -> Decided {
@@ -148,8 +162,8 @@ impl Topology {
             return current.exchange.check_equivalent(vhost, exchange).map(|()| None);
         }
         check_unreserved("exchange", &exchange.name)?;
-        check_room("exchanges", self.vhosts.values().map(Vhost::exchange_count).sum(), limits::EXCHANGES_MAX)?;
-        self.if_room(Change::ExchangeDeclared { vhost: vhost.to_owned(), exchange: exchange.clone() })
+        self.check_room_for(Measure::Exchanges, &exchange.creator)?;
+        Ok(Some(Change::ExchangeDeclared { vhost: vhost.to_owned(), exchange: exchange.clone() }))
     }
 
     fn delete_exchange(&self, vhost: &str, name: &str, if_unused: bool) -> Decided {
@@ -169,8 +183,8 @@ impl Topology {
         if let Some(current) = self.vhost(&queue.vhost)?.queue(&queue.name) {
             return current.check_equivalent(queue).map(|()| None);
         }
-        check_room("queues", self.queues.size(), limits::QUEUES_MAX)?;
-        self.if_room(Change::QueueDeclared(Arc::clone(queue)))
+        self.check_room_for(Measure::Queues, &queue.creator)?;
+        Ok(Some(Change::QueueDeclared(Arc::clone(queue))))
     }
 
     fn bind(&self, vhost: &str, received: &Binding) -> Decided {
@@ -187,8 +201,8 @@ impl Topology {
             ExchangeKind::Sns => source.check_subscription(&binding)?,
             _ => {}
         }
-        check_room("bindings", self.vhosts.values().map(Vhost::binding_count).sum(), limits::BINDINGS_MAX)?;
-        self.if_room(Change::Bound { vhost: vhost.to_owned(), binding })
+        self.check_room_for(Measure::Bindings, &binding.creator)?;
+        Ok(Some(Change::Bound { vhost: vhost.to_owned(), binding }))
     }
 
     fn unbind(&self, vhost: &str, received: &Binding) -> Decided {
@@ -202,15 +216,17 @@ impl Topology {
         binding.normalized(self.exchange(vhost, &binding.source).map(|source| source.kind).unwrap_or_default())
     }
 
-    fn if_room(&self, change: Change) -> Decided {
-        self.check_bytes().map(|()| Some(change))
+    fn check_room_for(&self, kind: Measure, creator: &Creator) -> Result<(), Refusal> {
+        self.check_measure(kind, creator)?;
+        self.check_size(creator)
     }
 
-    pub(super) fn check_bytes(&self) -> Result<(), Refusal> {
-        // The stored form of exchanges and bindings repeats the name of their virtual host.
-        let stored =
-            |(name, it): (&String, &Vhost)| it.bytes() + name.len() * (it.exchange_count() + it.binding_count());
-        let used = self.vhosts.iter().map(stored).sum();
-        check_room("bytes of exchanges, queues and bindings", used, limits::DEFINITIONS_BYTES_MAX)
+    pub(super) fn check_size(&self, creator: &Creator) -> Result<(), Refusal> {
+        [Measure::Bytes, Measure::Memory].into_iter().try_for_each(|measure| self.check_measure(measure, creator))
+    }
+
+    fn check_measure(&self, measure: Measure, creator: &Creator) -> Result<(), Refusal> {
+        measure
+            .check(creator, |user| self.vhosts.iter().map(|(name, it)| it.accounts.of(user).get(measure, name)).sum())
     }
 }

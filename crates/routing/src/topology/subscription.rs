@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use super::vhost::Source;
-use super::{Binding, Change, Destination, Exchange, ExchangeKind, Topology, failed, limits, no_exchange};
+use super::{Binding, Change, Creator, Destination, Exchange, ExchangeKind, Topology, failed, limits, no_exchange};
 use crate::filter::{Content, Filter};
 use crate::refusal::{Refusal, RefusalKind};
 use crate::table::{Table, Value};
@@ -107,18 +107,20 @@ impl Topology {
         let (source, vhost) =
             (self.sns_source(topic).ok_or_else(|| no_exchange(SNS_VHOST, topic))?, SNS_VHOST.to_owned());
         let Some(destination) = destination else {
-            let Some(arguments) = self.merged(&source.exchange.arguments, values)? else { return Ok(Vec::new()) };
+            let Some(arguments) = self.merged(&source.exchange.arguments, values, &source.exchange.creator)? else {
+                return Ok(Vec::new());
+            };
             return Ok(vec![Change::ExchangeAltered { vhost, name: topic.to_owned(), arguments }]);
         };
         let old = Binding::clone(source.subscription(destination).ok_or_else(no_subscription)?);
-        let Some(arguments) = self.merged(&old.arguments, values)? else { return Ok(Vec::new()) };
+        let Some(arguments) = self.merged(&old.arguments, values, &old.creator)? else { return Ok(Vec::new()) };
         Filter::of(&arguments).map_err(failed)?;
         let new = Binding { arguments, ..old.clone() }.normalized(ExchangeKind::Sns)?;
         Ok(vec![Change::Unbound { vhost: vhost.clone(), binding: old }, Change::Bound { vhost, binding: new }])
     }
 
     /// Returns arguments with new values; `None` if these change nothing.
-    fn merged(&self, old: &Table, values: &Table) -> Result<Option<Table>, Refusal> {
+    fn merged(&self, old: &Table, values: &Table, creator: &Creator) -> Result<Option<Table>, Refusal> {
         let mut new = old.clone();
         for (name, value) in values.iter() {
             match value {
@@ -128,7 +130,7 @@ impl Topology {
         }
         limits::check_arguments(&new, limits::SNS_ARGUMENTS_BYTES_MAX)?;
         if new.size() > old.size() {
-            self.check_bytes()?;
+            self.check_size(creator)?;
         }
         Ok((new != *old).then_some(new))
     }

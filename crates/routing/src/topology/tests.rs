@@ -1,6 +1,7 @@
 //! Declarations, their refusals, and routing by example. `model` compares routing with a naive implementation.
 
 mod model;
+mod shares;
 mod subscriptions;
 
 use super::*;
@@ -29,7 +30,13 @@ fn exchange(name: &str, kind: &str, arguments: &str) -> DeclareExchange {
 /// The names of exchanges begin with `x`.
 fn binding(source: &str, to: &str, key: &str) -> Binding {
     let destination = if to.starts_with('x') { Destination::Exchange } else { Destination::Queue }(to.into());
-    Binding { source: source.into(), destination, key: key.into(), arguments: Table::default() }
+    Binding {
+        source: source.into(),
+        destination,
+        key: key.into(),
+        arguments: Table::default(),
+        creator: Creator::default(),
+    }
 }
 
 impl Topology {

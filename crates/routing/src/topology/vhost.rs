@@ -2,14 +2,11 @@
 
 use std::sync::Arc;
 
-use super::limits::encoded_bytes;
 use super::subscription::Subscription;
 use super::trie::{self, Bindings, Trie};
+use super::usage::{Accounts, Usage};
 use super::{Binding, Destination, Exchange, ExchangeKind, Map, Queue};
 use crate::table::Table;
-
-/// What each node of the trie adds to the size of a binding. A word takes far more memory than its encoding.
-const WORD_BYTES: usize = 24;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Vhost {
@@ -17,8 +14,7 @@ pub(super) struct Vhost {
     queues: Map<String, Arc<Queue>>,
     /// The same bindings as in `sources`. No set is empty.
     by_destination: Map<Destination, Bindings>,
-    binding_count: usize,
-    bytes: usize,
+    pub(super) accounts: Accounts,
 }
 
 /// An exchange with the bindings of which it is the source.
@@ -54,19 +50,6 @@ impl Vhost {
         self.queues.values()
     }
 
-    pub(super) fn exchange_count(&self) -> usize {
-        self.sources.size()
-    }
-
-    pub(super) const fn binding_count(&self) -> usize {
-        self.binding_count
-    }
-
-    /// Returns the size of its definitions.
-    pub(super) const fn bytes(&self) -> usize {
-        self.bytes
-    }
-
     pub(super) fn has_binding(&self, binding: &Binding) -> bool {
         self.source(&binding.source).is_some_and(|source| source.bindings.contains(binding))
     }
@@ -77,7 +60,7 @@ impl Vhost {
 
     pub(super) fn add_exchange(&mut self, exchange: Exchange) {
         if !self.sources.contains_key(&exchange.name) {
-            self.bytes += encoded_bytes(&exchange);
+            self.accounts.add(&exchange.creator, Usage::of_exchange(&exchange));
             self.sources
                 .insert_mut(exchange.name.clone(), Source { exchange: Arc::new(exchange), ..Source::default() });
         }
@@ -85,24 +68,23 @@ impl Vhost {
 
     pub(super) fn alter_exchange(&mut self, name: &str, arguments: &Table) {
         if let Some(Source { exchange, .. }) = self.sources.get_mut(name) {
-            self.bytes -= encoded_bytes(exchange);
+            self.accounts.remove(&exchange.creator, Usage::of_exchange(exchange));
             Arc::make_mut(exchange).arguments.clone_from(arguments);
-            self.bytes += encoded_bytes(exchange);
+            self.accounts.add(&exchange.creator, Usage::of_exchange(exchange));
         }
     }
 
     /// Adds a queue whose name is free.
     pub(super) fn add_queue(&mut self, queue: &Arc<Queue>) {
-        self.bytes += encoded_bytes(queue);
+        self.accounts.add(&queue.creator, Usage::of_queue(queue));
         self.queues.insert_mut(queue.name.clone(), Arc::clone(queue));
     }
 
     pub(super) fn bind(&mut self, binding: &Binding) {
         if !self.has_binding(binding) {
             let binding = Arc::new(binding.clone());
-            if let Some(bytes) = self.change_sets(&binding, &|set| set.insert_mut(Arc::clone(&binding))) {
-                self.bytes += bytes;
-                self.binding_count += 1;
+            if let Some(usage) = self.change_sets(&binding, &|set| set.insert_mut(Arc::clone(&binding))) {
+                self.accounts.add(&binding.creator, usage);
             }
         }
     }
@@ -122,7 +104,9 @@ impl Vhost {
             gone.extend(incoming.iter().filter_map(|binding| self.take_binding(binding)));
             match &destination {
                 Destination::Queue(name) => {
-                    self.bytes -= self.queue(name).map_or(0, encoded_bytes);
+                    if let Some(queue) = self.queues.get(name) {
+                        self.accounts.remove(&queue.creator, Usage::of_queue(queue));
+                    }
                     self.queues.remove_mut(name);
                 }
                 Destination::Exchange(name) => self.take_exchange(name),
@@ -136,23 +120,22 @@ impl Vhost {
         for binding in &bindings {
             self.take_binding(binding);
         }
-        self.bytes -= encoded_bytes(&exchange);
+        self.accounts.remove(&exchange.creator, Usage::of_exchange(&exchange));
         self.sources.remove_mut(name);
     }
 
     /// Removes a binding. Returns its source if that has to be deleted now.
     fn take_binding(&mut self, binding: &Binding) -> Option<Destination> {
-        if !self.has_binding(binding) {
-            return None;
-        }
-        self.bytes -= self.change_sets(binding, &|set| _ = set.remove_mut(binding))?;
-        self.binding_count -= 1;
+        // Only the stored binding knows its creator.
+        let binding = Arc::clone(self.source(&binding.source)?.bindings.get(binding)?);
+        let usage = self.change_sets(&binding, &|set| _ = set.remove_mut(&binding))?;
+        self.accounts.remove(&binding.creator, usage);
         let Source { exchange, bindings, .. } = self.source(&binding.source)?;
         (exchange.is_auto_delete && bindings.is_empty()).then(|| Destination::Exchange(exchange.name.clone()))
     }
 
-    /// Changes each set that a binding belongs in, if its source exists. Returns the size of the binding.
-    fn change_sets(&mut self, binding: &Binding, change: &dyn Fn(&mut Bindings)) -> Option<usize> {
+    /// Changes each set that a binding belongs in, if its source exists. Returns what the binding uses.
+    fn change_sets(&mut self, binding: &Binding, change: &dyn Fn(&mut Bindings)) -> Option<Usage> {
         let source = self.sources.get_mut(&binding.source)?;
         let path = trie::path(source.exchange.kind, &binding.key);
         change(&mut source.bindings);
@@ -170,6 +153,6 @@ impl Vhost {
         } else {
             self.by_destination.insert_mut(binding.destination.clone(), incoming);
         }
-        Some(encoded_bytes(binding) + path.len() * WORD_BYTES)
+        Some(Usage::of_binding(binding, path.len()))
     }
 }

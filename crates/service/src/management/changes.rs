@@ -87,5 +87,11 @@ fn binding_of(binding: v1::Binding) -> Result<Binding> {
         }
     };
     let arguments = table_of("arguments", &binding.arguments)?;
-    Ok(Binding { source: binding.source, destination, key: binding.routing_key, arguments })
+    Ok(Binding {
+        source: binding.source,
+        destination,
+        key: binding.routing_key,
+        arguments,
+        creator: Default::default(),
+    })
 }

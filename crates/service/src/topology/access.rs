@@ -60,6 +60,11 @@ impl VirtualHost {
         Ok(())
     }
 
+    /// Checks that the client may consume its direct replies, which have this name.
+    pub(crate) fn check_replies(&self, name: &str) -> Result<()> {
+        self.check("consume", self.of_queue(Read, name))
+    }
+
     /// Returns the permission that it takes to do something to a queue, if it takes one.
     pub(crate) fn queue_access(&self, operation: Operation, name: &str) -> Option<Access<'static>> {
         self.of_queue(operation, name).map(|need| need.access)
@@ -183,7 +188,8 @@ impl VirtualHost {
     }
 
     /// An exclusive queue with a generated name needs no rule, unless one denies it: its connection may do everything, and
-    /// whoever was told its name may reply to it, even after it is gone. Such a queue never has a topic.
+    /// whoever was told its name may reply to it, even after it is gone. Such a queue never has a topic. A user whom no rule
+    /// allows anything has no use for one, and could only hold memory with it.
     pub(super) fn of_known_queue<'a>(
         &self,
         operation: Operation,
@@ -193,7 +199,10 @@ impl VirtualHost {
         let (need, service) = (self.of_name(operation, name), &self.service);
         let is_open =
             |queue: &Arc<Queue>| queue.owner.is_some() && (operation == Write || queue.owner == self.connection);
-        let is_denied = |user| service.router.image().denies(user, service.address(), &need.access);
+        let is_denied = |user| {
+            let (image, from) = (service.router.image(), service.address());
+            image.denies(user, from, &need.access) || !image.has_use_for_topics(user, from)
+        };
         let is_free = name.starts_with(RESERVED_PREFIX) && queue.is_none_or(is_open);
         (!is_free || service.login().name().is_some_and(is_denied)).then_some(need)
     }

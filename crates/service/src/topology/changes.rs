@@ -8,7 +8,7 @@ use std::pin::pin;
 use futures_util::future::BoxFuture;
 use highwater_metadata::{Access, Command, Context, MetadataImage, Reply, decide};
 use highwater_routing::refusal::{Refusal, RefusalKind};
-use highwater_routing::topology::{Binding, Destination, Request};
+use highwater_routing::topology::{Binding, Creator, Destination, Request};
 use highwater_types::{ErrorCode, FeatureLevel, TopicId};
 
 use super::{Result, VirtualHost};
@@ -31,7 +31,7 @@ impl VirtualHost {
         &self,
         request: Request,
     ) -> std::result::Result<Reply, E> {
-        let image = self.service.router.image();
+        let (image, request) = (self.service.router.image(), request.by(self.creator()));
         let allowed = self.authorize(&image, &request)?;
         let decided = image.topology().decide(&request);
         if decided.as_ref().is_ok_and(Vec::is_empty) {
@@ -59,10 +59,15 @@ impl VirtualHost {
         let (clock, policy) = (&self.service.clock, self.service.controller.policy());
         let topic_id = TopicId::new(clock.unique_id());
         let context = Context { now: clock.now(), topic_id, seed: 0, policy, levels: Default::default() };
-        let decided = decide(image, &Command::Topology(request), &context);
+        let decided = decide(image, &Command::Topology(request.by(self.creator())), &context);
         let decision = decided.map_err(|error| ApiError::new(error.code(), error.to_string()))?;
         decision.records.iter().for_each(|record| image.replay(record));
         if let Reply::Refused(refusal) = decision.reply { Err(refusal) } else { Ok(()) }
+    }
+
+    /// Returns the user against whose share the client's declarations count.
+    pub(crate) fn creator(&self) -> Creator {
+        Creator(self.service.login().name().map(Into::into))
     }
 
     /// Checks the permissions of a request, and returns them.

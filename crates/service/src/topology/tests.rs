@@ -94,5 +94,6 @@ fn binding(source: &str, queue: &str, key: &str) -> Binding {
         destination: Destination::Queue(queue.into()),
         key: key.into(),
         arguments: Table::default(),
+        creator: Default::default(),
     }
 }

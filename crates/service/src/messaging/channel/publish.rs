@@ -73,6 +73,7 @@ impl Channel {
         if message.exchange.is_empty()
             && let Some(address) = replies::address_of(&message.routing_key)
         {
+            vhost.check_publish("", &message.routing_key, None)?;
             return Ok(Outgoing { publish, addresses: vec![address], delay_ms: 0 });
         }
         let (image, headers) = (self.service.router.image(), message.properties.headers.as_ref());

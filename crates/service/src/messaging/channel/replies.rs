@@ -1,6 +1,6 @@
 //! Direct reply-to: a queue in memory for the replies to one channel, which costs no change of the metadata.
 //!
-//! Its address is random, and knowing it is the permission to reply.
+//! Its address is random. As for an exclusive queue with a generated name, a user needs no rule of its own to reply to it.
 
 use std::sync::Arc;
 
@@ -30,6 +30,7 @@ pub(super) fn address_of(name: &str) -> Option<Address> {
 impl Channel {
     /// Starts the queue for a consumer of replies.
     pub(super) fn open_replies(&self, request: &Consume) -> Result<(Arc<Queue>, Address)> {
+        self.connection.virtual_host().check_replies(REPLY_TO)?;
         if request.needs_ack {
             return Err(precondition("reply consumer cannot acknowledge"));
         }
@@ -44,6 +45,7 @@ impl Channel {
 
     /// Answers a declaration, with which a server finds out whether its client still waits.
     pub(super) async fn declare_replies(&mut self, name: String) -> Result<(Arc<Queue>, QueueStatus)> {
+        self.connection.virtual_host().check_publish("", &name, None)?;
         let exists = match address_of(&name) {
             Some(address) => self.links.call(address, Call::Status { is_use: false }).await?.is_some(),
             None => name == REPLY_TO,
@@ -79,6 +81,7 @@ impl Channel {
             arguments: Table::default(),
             options: QueueOptions::default(),
             home: Home::Memory { node: self.service.router.node(), incarnation: self.service.incarnation() },
+            creator: self.connection.virtual_host().creator(),
         })
     }
 }

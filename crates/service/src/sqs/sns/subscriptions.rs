@@ -44,7 +44,13 @@ impl Sqs {
                 (Destination::Topic(queue.to_owned()), Holder::Subscription.arguments(attributes)?);
             self.service.check("bind", &Access::topic(Write, queue))?;
             let current = self.service.router.image().topology().subscription(&topic.name, queue).cloned();
-            let binding = Binding { source: topic.name.clone(), destination, key: String::new(), arguments };
+            let binding = Binding {
+                source: topic.name.clone(),
+                destination,
+                key: String::new(),
+                arguments,
+                creator: Default::default(),
+            };
             match current {
                 // The client that has made the subscription may still wait for the other nodes.
                 Some(current) if Holder::Subscription.agrees(&current.arguments, attributes)? => {

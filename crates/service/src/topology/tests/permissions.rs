@@ -1,12 +1,14 @@
 //! A user with rules for one prefix finds no way to other topics.
 
 use highwater_proto::v1;
+use highwater_routing::message::Message;
 use highwater_routing::table::Value;
 use highwater_types::Operation::{All, Create, Read};
 use highwater_types::{AccessRule, ResourceKind};
 
 use super::*;
 use crate::RequestHead;
+use crate::messaging::{Consume, Peer, Publish};
 
 fn rule(operation: Operation, name: &str) -> AccessRule {
     AccessRule::allow("team", operation, ResourceKind::Topic, name)
@@ -129,5 +131,31 @@ fn an_exclusive_queue_with_a_generated_name_needs_no_rule() {
         assert_needs(owner.declare_queue(exclusive("named")).await, "'create'");
         admin.add_access_rules(Ok(vec![rule(All, "amq.gen-*").denied()])).await.unwrap();
         assert_needs(owner.declare_queue(exclusive("")).await, "'create'");
+    });
+}
+
+#[test]
+fn a_user_whom_no_rule_allows_anything_gets_no_queue_and_sends_no_reply() {
+    with_user(&[rule(All, "other").denied()], async |admin, client| {
+        let (user, (queue, _)) = (connect(client), connect(admin).declare_queue(exclusive("")).await.unwrap());
+        assert_needs(user.declare_queue(exclusive("")).await, "'create'");
+        assert_needs(user.check_publish("", &queue.name, None), "'write'");
+
+        let connection = client.virtual_host("/").unwrap().connect(Peer::default());
+        let reply = async || {
+            let mut channel = connection.open_channel(1);
+            channel.select_transactions().unwrap();
+            let message = Message { routing_key: "amq.rabbitmq.reply-to.1.0".into(), ..Message::default() };
+            let consume = Consume { queue: "amq.rabbitmq.reply-to".into(), ..Consume::default() };
+            let published = channel.publish(Publish { message, is_mandatory: false, permits: Vec::new() }).await;
+            (published, channel.consume(consume).await)
+        };
+        let (published, consumed) = reply().await;
+        assert_needs(published, "'write'");
+        assert_needs(consumed, "'read'");
+        admin.add_access_rules(Ok(vec![rule(Read, "requests")])).await.unwrap();
+        assert!(matches!(reply().await, (Ok(()), Ok(_))));
+        admin.add_access_rules(Ok(vec![rule(All, "amq.rabbitmq.reply-to*").denied()])).await.unwrap();
+        assert_needs(reply().await.0, "'write'");
     });
 }
