@@ -154,14 +154,14 @@ impl Assembler {
         let overdraft = async {
             let permit = match self.overdraft.upgrade().filter(|_| !self.waits.is_empty()) {
                 Some(permit) => permit,
-                None => Arc::new(take(&link.front.overdraft, 1).await?),
+                None => Arc::new(take(&link.overdraft, 1).await?),
             };
             self.overdraft = Arc::downgrade(&permit);
             Ok(permit)
         };
         tokio::select! {
             biased;
-            permit = take(&link.front.large_budget, bytes) => permit.map(Arc::new),
+            permit = take(&link.large_budget, bytes) => permit.map(Arc::new),
             permit = overdraft => permit,
         }
     }

@@ -92,10 +92,16 @@ struct Task {
 }
 
 /// Serves a channel until its commands end.
-pub(crate) async fn serve(link: Arc<Link>, connection: Connection, number: u16, queue: mpsc::Receiver<Queued>) {
+pub(crate) async fn serve(
+    link: Arc<Link>,
+    connection: Connection,
+    channel: Channel,
+    number: u16,
+    queue: mpsc::Receiver<Queued>,
+) {
     let task = Task {
         link: Arc::clone(&link),
-        channel: connection.open_channel(number),
+        channel,
         connection,
         number,
         inbox: Inbox { overtaken: VecDeque::new(), queue },

@@ -141,8 +141,9 @@ impl Dispatcher {
         if self.tasks.len() >= limit {
             self.tasks.join_next().await;
         }
+        let opened = self.connection.open_channel(number)?;
         let (commands, inbox) = mpsc::channel(BACKLOG_BYTES_MAX);
-        self.tasks.spawn(channel::serve(Arc::clone(&self.link), self.connection.clone(), number, inbox));
+        self.tasks.spawn(channel::serve(Arc::clone(&self.link), self.connection.clone(), opened, number, inbox));
         self.channels.insert(number, OpenChannel { commands, expected: Expected::Method });
         self.hand_over(number, Command::Method(Method::ChannelOpen)).await
     }

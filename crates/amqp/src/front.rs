@@ -7,7 +7,6 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use highwater_amqp_wire::Code;
 use highwater_net::{LogOnce, Port, Trust};
-use highwater_runtime::admission::ByteBudget;
 use highwater_service::front::{Connection, Front, Protocol, Resources, Throttling};
 
 use crate::connection::{self, End};
@@ -24,13 +23,6 @@ const PROTOCOL: Protocol = Protocol {
 /// The state that all connections share.
 #[derive(Debug)]
 pub(crate) struct Amqp {
-    /// For complete messages until they are stored. All fronts share it, so nothing that waits for a client holds it.
-    pub(crate) produce_budget: ByteBudget,
-    /// For large messages while they arrive.
-    pub(crate) large_budget: ByteBudget,
-    /// One permit, with which a connection completes its messages although `large_budget` is used up. Without it,
-    /// incomplete messages could wait for each other for ever.
-    pub(crate) overdraft: ByteBudget,
     pub(crate) client_timeout: Duration,
     logged: LogOnce<(Option<IpAddr>, Option<u16>)>,
 }
@@ -38,13 +30,7 @@ pub(crate) struct Amqp {
 /// Returns the front.
 #[must_use]
 pub fn front(resources: &Resources) -> Arc<dyn Front> {
-    Arc::new(Amqp {
-        produce_budget: resources.produce_budget.clone(),
-        large_budget: ByteBudget::new(resources.produce_budget.total() / 2),
-        overdraft: ByteBudget::new(1),
-        client_timeout: resources.client_timeout,
-        logged: LogOnce::default(),
-    })
+    Arc::new(Amqp { client_timeout: resources.client_timeout, logged: LogOnce::default() })
 }
 
 impl Amqp {

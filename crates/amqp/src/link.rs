@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use highwater_amqp_wire::{Exception, Method};
 use highwater_routing::refusal::Refusal;
-use highwater_runtime::admission::{ByteBudget, BytePermit};
-use highwater_service::{RequestHead, Session};
+use highwater_runtime::admission::{ByteBudget, BytePermit, Holder};
+use highwater_service::{Budget, RequestHead, Session};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
@@ -21,6 +21,10 @@ pub(crate) struct Link {
     pub(crate) terms: Terms,
     pub(crate) session: Session,
     pub(crate) outbox: Arc<Outbox>,
+    /// For complete messages until they are stored. All fronts share it, so nothing that waits for a client holds it.
+    produce_budget: ByteBudget,
+    pub(crate) large_budget: ByteBudget,
+    pub(crate) overdraft: ByteBudget,
     unconfirmed: ByteBudget,
     /// The number of tasks that hold a [`Blocked`].
     blocked: Mutex<usize>,
@@ -46,9 +50,24 @@ impl Link {
         outbox: Arc<Outbox>,
         failures: mpsc::Sender<Exception>,
     ) -> Self {
+        let [produce_budget, large_budget, overdrafts] =
+            [Budget::ProduceRequests, Budget::LargeMessages, Budget::Overdrafts].map(|budget| session.budget(budget));
+        // Clients without a user have one overdraft together, because each is as large as a connection's messages.
+        let overdraft = overdrafts.share_of(Some(session.holder().unwrap_or(&Holder::User("".into()))));
         // A publisher whose queue has no leader must leave most of a small node's budget to the others.
-        let unconfirmed = ByteBudget::new(UNCONFIRMED_BYTES_MAX.min(front.produce_budget.total() / 4));
-        Self { front, terms, session, outbox, unconfirmed, blocked: Mutex::new(0), failures }
+        let unconfirmed = ByteBudget::new(UNCONFIRMED_BYTES_MAX.min(produce_budget.share_of(None).total() / 4));
+        Self {
+            front,
+            terms,
+            session,
+            outbox,
+            produce_budget,
+            large_budget,
+            overdraft,
+            unconfirmed,
+            blocked: Mutex::new(0),
+            failures,
+        }
     }
 
     /// Closes the connection. Only the first error counts.
@@ -69,13 +88,13 @@ impl Link {
 
     /// Returns the permits for a message until it is stored, if they are free now.
     pub(crate) fn try_admit(&self, bytes: usize) -> Option<Vec<BytePermit>> {
-        Some(vec![self.unconfirmed.try_acquire(bytes)?, self.front.produce_budget.try_acquire(bytes)?])
+        Some(vec![self.unconfirmed.try_acquire(bytes)?, self.produce_budget.try_acquire(bytes)?])
     }
 
     /// Waits for the same permits.
     pub(crate) async fn admit(&self, bytes: usize) -> Result<Vec<BytePermit>, Exception> {
         let own = take(&self.unconfirmed, bytes).await?;
-        Ok(vec![own, take(&self.front.produce_budget, bytes).await?])
+        Ok(vec![own, take(&self.produce_budget, bytes).await?])
     }
 
     /// Tells the client that it is blocked.

@@ -40,20 +40,25 @@ async fn by_mechanism(guest: &Guest, mechanism: &str, response: &Bytes) -> Resul
             by_password(guest, name, password).await
         }
         "AMQPLAIN" => {
-            // The response is a table without its length.
-            let mut sized = Vec::new();
-            response.put(&mut sized);
-            let table = Table::from_all(&sized).unwrap_or_default();
-            match ["LOGIN", "PASSWORD"].map(|name| table.get(name).and_then(Value::as_str)) {
-                [Some(name), Some(password)] => by_password(guest, name, password).await,
-                _ => Err(ApiError::invalid("the response must be a table with the strings LOGIN and PASSWORD")),
-            }
+            let invalid = || ApiError::invalid("the response must be a table with the strings LOGIN and PASSWORD");
+            let (name, password) = credentials_in_table(response).ok_or_else(invalid)?;
+            by_password(guest, &name, &password).await
         }
         "EXTERNAL" => guest.login_without_password().ok_or_else(|| {
             ApiError::invalid("the connection has no certificate that stands for a user; see auth.certificate_users")
         }),
         _ => Err(ApiError::invalid("the mechanism is unknown; use PLAIN")),
     }
+}
+
+/// Reads the response of `AMQPLAIN`, which is a table without its length. A table can take 40 times its encoded size in
+/// memory, so it must be gone before the login waits.
+fn credentials_in_table(response: &Bytes) -> Option<(String, String)> {
+    let mut sized = Vec::new();
+    response.put(&mut sized);
+    let table = Table::from_all(&sized).ok()?;
+    let text = |name| table.get(name).and_then(Value::as_str).map(str::to_owned);
+    text("LOGIN").zip(text("PASSWORD"))
 }
 
 async fn by_password(guest: &Guest, name: &str, password: &str) -> Result<Session, ApiError> {

@@ -39,20 +39,23 @@ async fn call(grpc: &Grpc, guest: &Guest, request: http::Request<Body>) -> Resul
     let (head, body) = request.into_parts();
     let (client, path) = (log_in(guest, &head.headers).await?, head.uri.path());
     let answer = if path == PRODUCE {
-        let call = produce_call(one_message(body, grpc.data_messages.clone()).await?)?;
+        let call = produce_call(one_message(body, grpc.data_messages(&client)).await?)?;
         encode(client.produce(call).await?.into())
     } else if path == SQS_STORE.path() {
         // Holds the permit for the records until they are stored.
-        let message = one_message(body, grpc.data_messages.clone()).await?;
+        let message = one_message(body, grpc.data_messages(&client)).await?;
         encode(client.call_sqs_leader(decode(message.bytes.clone())?).await?.into())
     } else if let Some(stream) = stream_of(path) {
         return Ok(stream(grpc, client, body));
     } else {
         let Some(call) = call_of(path) else { return Ok(unknown_method(path)) };
         // A file of definitions may have megabytes.
-        let limits =
-            if path == methods::IMPORT_DEFINITIONS.path() { &grpc.data_messages } else { &grpc.control_messages };
-        let answer = call(&client, one_message(body, limits.clone()).await?.bytes)?;
+        let limits = if path == methods::IMPORT_DEFINITIONS.path() {
+            grpc.data_messages(&client)
+        } else {
+            grpc.control_messages(&client)
+        };
+        let answer = call(&client, one_message(body, limits).await?.bytes)?;
         answer.await?
     };
     Ok(wire::single(&grpc.resources, answer))

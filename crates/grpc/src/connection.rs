@@ -8,6 +8,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use highwater_net::Stream;
+use highwater_service::Budget;
 use highwater_service::front::Connection;
 use hyper::body::Incoming;
 use hyper::server::conn::http2::Builder;
@@ -17,7 +18,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
 use tonic::body::Body;
 
-use crate::windows::Window;
+use crate::windows::{Window, Windows};
 use crate::{Grpc, OPENING_TIMEOUT, calls};
 
 /// Large frames have less overhead per byte; in measurements they doubled the throughput of one connection.
@@ -35,7 +36,9 @@ const OPENING_BYTES: usize = 24 + 9;
 /// Serves the calls of a connection.
 pub(crate) async fn serve(grpc: Arc<Grpc>, connection: Connection) {
     let Connection { stream, peer, guest, closing, .. } = connection;
-    let Some(window) = peer.map_or(Some(Window::LOCAL), |_| grpc.windows.take()) else {
+    let holder = guest.holder().filter(|_| guest.needs_login());
+    let windows = Windows(grpc.resources.budgets.share(Budget::ReceiveWindows, holder.as_ref()));
+    let Some(window) = peer.map_or(Some(Window::LOCAL), |_| windows.take()) else {
         let peer = peer.map(tracing::field::display);
         return tracing::warn!(
             peer,

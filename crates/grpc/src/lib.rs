@@ -16,20 +16,17 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use highwater_net::Port;
-use highwater_runtime::admission::ByteBudget;
 use highwater_service::front::{Connection, Front, Protocol, Resources, Stage, Throttling};
+use highwater_service::{Budget, Client};
 use highwater_types::limits;
 
 use crate::standard::StandardServices;
-use crate::windows::Windows;
 use crate::wire::MessageLimits;
 
 /// The time limit for a new connection to open HTTP/2.
 const OPENING_TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum size of a message without records, such as a request to create a topic with all its settings.
 const CONTROL_MESSAGE_BYTES_MAX: usize = 256 * 1024;
-/// The budget for all such messages together.
-const CONTROL_BYTES: usize = 16 * 1024 * 1024;
 
 const PROTOCOL: Protocol = Protocol {
     port: Port::GRPC,
@@ -44,8 +41,6 @@ const PROTOCOL: Protocol = Protocol {
 pub struct Options {
     /// Concurrent calls on one connection.
     pub streams_per_connection: u32,
-    /// Bytes of the receive windows of all connections together.
-    pub window_bytes: usize,
 }
 
 /// The state that all calls share.
@@ -53,26 +48,31 @@ pub struct Options {
 struct Grpc {
     resources: Resources,
     streams_per_connection: u32,
-    windows: Windows,
-    /// Bounds the messages that carry records.
-    data_messages: MessageLimits,
-    /// Bounds all other messages. A separate budget, so that a full produce budget does not block read requests.
-    control_messages: MessageLimits,
     standard: StandardServices,
 }
 
 /// Returns the front.
 #[must_use]
 pub fn front(options: Options, resources: &Resources) -> Arc<dyn Front> {
-    let messages = |budget, bytes_max| MessageLimits { budget, bytes_max, timeout: resources.client_timeout };
     Arc::new(Grpc {
         resources: resources.clone(),
         streams_per_connection: options.streams_per_connection,
-        windows: Windows::new(options.window_bytes),
-        data_messages: messages(resources.produce_budget.clone(), limits::MESSAGE_BYTES_MAX),
-        control_messages: messages(ByteBudget::new(CONTROL_BYTES), CONTROL_MESSAGE_BYTES_MAX),
         standard: StandardServices::new(),
     })
+}
+
+impl Grpc {
+    /// Returns the limits on a client's messages that carry records.
+    fn data_messages(&self, client: &Client) -> MessageLimits {
+        let (budget, timeout) = (client.budget(Budget::ProduceRequests), self.resources.client_timeout);
+        MessageLimits { budget, bytes_max: limits::MESSAGE_BYTES_MAX, timeout }
+    }
+
+    /// Returns the limits on its other messages.
+    fn control_messages(&self, client: &Client) -> MessageLimits {
+        let (budget, timeout) = (client.budget(Budget::GrpcRequests), self.resources.client_timeout);
+        MessageLimits { budget, bytes_max: CONTROL_MESSAGE_BYTES_MAX, timeout }
+    }
 }
 
 impl Front for Grpc {

@@ -26,23 +26,23 @@ pub(crate) type Stream = fn(&Grpc, Client, Body) -> http::Response<Body>;
 pub(crate) fn stream_of(path: &str) -> Option<Stream> {
     Some(match path {
         "/highwater.v1.ProduceService/ProduceStream" => |grpc, client, body| {
-            let requests = wire::requests(body, grpc.data_messages.clone(), produce_call);
+            let requests = wire::requests(body, grpc.data_messages(&client), produce_call);
             grpc.stream(encode_acks, |answers| client.produce_stream(requests, answers))
         },
         "/highwater.v1.ReadService/ReadStream" => |grpc, client, body| {
-            let limits = MessageLimits { bytes_max: READ_STREAM_REQUEST_BYTES_MAX, ..grpc.control_messages.clone() };
+            let limits = MessageLimits { bytes_max: READ_STREAM_REQUEST_BYTES_MAX, ..grpc.control_messages(&client) };
             grpc.stream(encode_read, |answers| client.read_stream(requests(body, limits, "read stream"), answers))
         },
         "/highwater.v1.GroupService/Session" => |grpc, client, body| {
-            let requests = requests(body, grpc.control_messages.clone(), "session");
+            let requests = requests(body, grpc.control_messages(&client), "session");
             grpc.stream(encode_session, |answers| client.group_session(requests, answers))
         },
         "/highwater.v1.QueueService/Work" => |grpc, client, body| {
-            let requests = requests(body, grpc.control_messages.clone(), "worker");
+            let requests = requests(body, grpc.control_messages(&client), "worker");
             grpc.stream(encode_work, |answers| client.work(requests, answers))
         },
         _ if path == LINK_QUEUES.path() => |grpc, client, body| {
-            let requests = requests(body, grpc.control_messages.clone(), "link");
+            let requests = requests(body, grpc.control_messages(&client), "link");
             grpc.stream(wire::encode, |answers| client.link_queues(requests, answers))
         },
         _ => return None,

@@ -22,9 +22,9 @@ struct Class {
     leaves_one_in: usize,
 }
 
-/// The budget for the windows of all connections.
+/// The budget for the windows of all connections, or the share of one address.
 #[derive(Debug)]
-pub(crate) struct Windows(ByteBudget);
+pub(crate) struct Windows(pub(crate) ByteBudget);
 
 /// The window of one connection, free again when this is dropped.
 #[derive(Debug)]
@@ -39,15 +39,12 @@ impl Window {
 }
 
 impl Windows {
-    pub(crate) fn new(bytes: usize) -> Self {
-        Self(ByteBudget::new(bytes))
-    }
-
     /// Returns the largest window that the budget has room for.
     pub(crate) fn take(&self) -> Option<Window> {
         CLASSES.iter().find_map(|class| {
             let bytes = usize::try_from(class.bytes).ok()?;
-            let has_room = self.0.available() >= bytes.saturating_add(self.0.total() / class.leaves_one_in);
+            let kept_free = self.0.total() / class.leaves_one_in;
+            let has_room = kept_free == 0 || self.0.available() >= bytes.saturating_add(kept_free);
             let permit = has_room.then(|| self.0.try_acquire(bytes))??;
             Some(Window { bytes: class.bytes, _permit: Some(permit) })
         })

@@ -8,14 +8,15 @@ use axum::body::Body;
 use axum::http::StatusCode;
 use axum::response::Response;
 use bytes::{Bytes, BytesMut};
-use highwater_runtime::admission::{ByteBudget, BytePermit};
-use highwater_service::ApiError;
+use highwater_runtime::admission::{ByteBudget, BytePermit, Holder};
+use highwater_service::{ApiError, Budget, Guest};
 use highwater_types::ErrorCode;
 use http_body_util::BodyExt as _;
 use hyper::body::Body as _;
 use tokio::time::timeout;
 
 use crate::Context;
+use crate::client::Client;
 use crate::problem::{Problem, Result};
 
 pub(crate) use self::coding::decoded;
@@ -30,90 +31,135 @@ const BEFORE_LOGIN_BYTES_MAX: usize = 32 << 10;
 const UNCOUNTED_BYTES_MAX: usize = 16 << 10;
 
 /// Reads a body with messages.
-pub(crate) async fn with_messages(context: &Context, body: Body) -> Result<(Bytes, BytePermit)> {
-    read(body, &context.resources.produce_budget, MESSAGES_BYTES_MAX, context.resources.client_timeout).await
+pub(crate) async fn with_messages(client: &Client, body: Body) -> Result<(Bytes, BytePermit)> {
+    let budget = client.budget(Budget::ProduceRequests);
+    Reading::new(body, MESSAGES_BYTES_MAX, client.context.resources.client_timeout)?.within(&budget).await
 }
 
 /// Reads any other body.
-pub(crate) async fn small(context: &Context, body: Body) -> Result<Bytes> {
-    Ok(read(body, &context.control_budget, CONTROL_BYTES_MAX, context.resources.client_timeout).await?.0)
+pub(crate) async fn small(client: &Client, body: Body) -> Result<Bytes> {
+    let reading = Reading::new(body, CONTROL_BYTES_MAX, client.context.resources.client_timeout)?;
+    Ok(reading.within(&client.budget(Budget::HttpRequests)).await?.0)
 }
 
 /// Reads the body of somebody who has not logged in, and who may take nothing from the budgets of those who have.
 pub(crate) async fn before_login(body: Body) -> Result<Bytes> {
-    Ok(read(body, &ByteBudget::new(2 * BEFORE_LOGIN_BYTES_MAX), BEFORE_LOGIN_BYTES_MAX, Duration::from_secs(5))
-        .await?
-        .0)
+    let reading = Reading::new(body, BEFORE_LOGIN_BYTES_MAX, Duration::from_secs(5))?;
+    Ok(reading.within(&ByteBudget::new(2 * BEFORE_LOGIN_BYTES_MAX)).await?.0)
 }
 
-/// Reads a body that is needed to verify its sender's signature. Strangers who use up their budget hold up neither
-/// small requests nor those of users.
+/// Reads a body that is needed to verify its sender's signature. Its beginning takes nothing from the budgets, so small
+/// requests never wait, and announcing a large one holds nothing. `known_key` returns the access key that it names.
 pub(crate) async fn signed(
     context: &Context,
+    guest: &Guest,
     body: Body,
-    names_known_key: impl FnOnce() -> bool,
-) -> Result<(Bytes, BytePermit)> {
+    known_key: impl FnOnce() -> Option<String>,
+) -> Result<(Bytes, Vec<BytePermit>)> {
     // 1 MiB of messages, each byte of which may be escaped as six.
     const BYTES_MAX: usize = 7 << 20;
-    let budget = match body.size_hint().exact() {
-        Some(_) if size_of(&body) <= BEFORE_LOGIN_BYTES_MAX => &ByteBudget::new(2 * BEFORE_LOGIN_BYTES_MAX),
-        _ if names_known_key() => &context.known_keys_budget,
-        _ => &context.strangers_budget,
+    let (budgets, is_sized) = (&context.resources.budgets, body.size_hint().exact().is_some());
+    let mut reading = Reading::new(body, BYTES_MAX, context.resources.client_timeout)?;
+    if reading.read_beginning().await? {
+        return Ok((reading.bytes.freeze(), Vec::new()));
+    }
+    let (address, mut permits) = (guest.holder(), Vec::new());
+    let budget = match known_key() {
+        Some(key) => {
+            let of_key = budgets.share(Budget::BodiesOfKey, address.as_ref().map(|it| it.part(&key)).as_ref());
+            permits.push(of_key.acquire(if is_sized { reading.announced } else { BYTES_MAX }).await?);
+            Budget::SignedBodies
+        }
+        None => Budget::StrangersBodies,
     };
-    read(body, budget, BYTES_MAX, context.resources.client_timeout).await
+    let (bytes, permit) = reading.within(&budgets.share(budget, address.as_ref())).await?;
+    permits.push(permit);
+    Ok((bytes, permits))
 }
 
-async fn read(mut body: Body, budget: &ByteBudget, bytes_max: usize, limit: Duration) -> Result<(Bytes, BytePermit)> {
-    // The rest of a compressed or chunked body is not read just to learn its size.
-    let within_limit = |bytes: usize, is_whole: bool| match bytes <= bytes_max {
-        true => Ok(bytes),
-        false => {
-            let size = if is_whole { format!("{bytes} bytes") } else { format!("at least {bytes} bytes, decoded,") };
-            let text = format!("request body of {size} exceeds the fixed limit of {bytes_max} bytes");
-            Err(Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "body-too-large", text))
-        }
-    };
-    let announced = within_limit(size_of(&body), true)?;
-    let mut permit = budget.acquire(announced).await?;
-    let reading = async {
-        let mut bytes = BytesMut::with_capacity(announced);
-        while let Some(frame) = body.frame().await {
-            let frame = frame.map_err(|error| Problem::invalid(format!("request body cannot be read: {error}")))?;
-            let piece = frame.into_data().unwrap_or_default();
-            let needed = within_limit(bytes.len() + piece.len(), false)?;
-            if needed > permit.bytes() {
-                // Without waiting, because bodies of unknown length that each hold a part could wait for each other.
-                let busy = || {
-                    ApiError::new(
-                        ErrorCode::Overloaded,
-                        "the node is busy: retry, or send the body uncompressed and with Content-Length",
-                    )
-                };
-                permit = budget.try_acquire(needed).ok_or_else(busy)?;
+/// A body that is being read.
+struct Reading {
+    body: Body,
+    bytes: BytesMut,
+    /// Its size; 0 if that is not known in advance.
+    announced: usize,
+    bytes_max: usize,
+    time_limit: Duration,
+}
+
+impl Reading {
+    fn new(body: Body, bytes_max: usize, time_limit: Duration) -> Result<Self> {
+        let announced = check_size(size_of(&body), bytes_max, true)?;
+        Ok(Self { body, bytes: BytesMut::new(), announced, bytes_max, time_limit })
+    }
+
+    /// Reads what a connection may hold outside the budgets. Returns whether that is the whole body.
+    async fn read_beginning(&mut self) -> Result<bool> {
+        in_time(self.time_limit, async {
+            while self.bytes.len() <= BEFORE_LOGIN_BYTES_MAX {
+                let Some(piece) = self.next_piece().await? else { return Ok(true) };
+                self.bytes.extend_from_slice(&piece);
             }
-            bytes.extend_from_slice(&piece);
-        }
-        Ok((bytes.freeze(), permit))
-    };
+            Ok(false)
+        })
+        .await
+    }
+
+    /// Reads the rest, with a permit for the whole body.
+    async fn within(mut self, budget: &ByteBudget) -> Result<(Bytes, BytePermit)> {
+        let mut permit = budget.acquire(self.announced.max(self.bytes.len())).await?;
+        self.bytes.reserve(permit.bytes() - self.bytes.len());
+        in_time(self.time_limit, async {
+            while let Some(piece) = self.next_piece().await? {
+                let missing = (self.bytes.len() + piece.len()).saturating_sub(permit.bytes());
+                // Without waiting, because bodies of unknown length that each hold a part could wait for each other.
+                if missing > 0 && !permit.try_grow(missing) {
+                    let text = "the node is busy: retry, or send the body uncompressed and with Content-Length";
+                    return Err(ApiError::new(ErrorCode::Overloaded, text).into());
+                }
+                self.bytes.extend_from_slice(&piece);
+            }
+            Ok((self.bytes.freeze(), permit))
+        })
+        .await
+    }
+
+    async fn next_piece(&mut self) -> Result<Option<Bytes>> {
+        let Some(frame) = self.body.frame().await else { return Ok(None) };
+        let frame = frame.map_err(|error| Problem::invalid(format!("request body cannot be read: {error}")))?;
+        let piece = frame.into_data().unwrap_or_default();
+        check_size(self.bytes.len() + piece.len(), self.bytes_max, false)?;
+        Ok(Some(piece))
+    }
+}
+
+/// The rest of a compressed or chunked body is not read just to learn its size.
+fn check_size(bytes: usize, bytes_max: usize, is_whole: bool) -> Result<usize> {
+    if bytes <= bytes_max {
+        return Ok(bytes);
+    }
+    let size = if is_whole { format!("{bytes} bytes") } else { format!("at least {bytes} bytes, decoded,") };
+    let text = format!("request body of {size} exceeds the fixed limit of {bytes_max} bytes");
+    Err(Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "body-too-large", text))
+}
+
+async fn in_time<T>(limit: Duration, reading: impl Future<Output = Result<T>>) -> Result<T> {
     timeout(limit, reading).await.unwrap_or_else(|_| {
-        let mut late = Problem::new(
-            StatusCode::REQUEST_TIMEOUT,
-            "body-too-slow",
-            format!("request body did not arrive within {limit:?}"),
-        );
+        let text = format!("request body did not arrive within {limit:?}");
+        let mut late = Problem::new(StatusCode::REQUEST_TIMEOUT, "body-too-slow", text);
         late.retryable = true;
         Err(late)
     })
 }
 
 /// Counts a large answer as memory of readers until its client has taken it.
-pub(crate) async fn within_budget(context: &Context, response: Response) -> Result<Response> {
+pub(crate) async fn within_budget(context: &Context, holder: Option<&Holder>, response: Response) -> Result<Response> {
     if size_of(response.body()) <= UNCOUNTED_BYTES_MAX {
         return Ok(response);
     }
     let (head, body) = response.into_parts();
     let bytes = body.collect().await.map_err(Problem::internal)?.to_bytes();
-    let permit = context.resources.reader_memory.acquire(bytes.len()).await?;
+    let permit = context.resources.reader_memory.share_of(holder).acquire(bytes.len()).await?;
     Ok(Response::from_parts(head, holding(bytes, permit).into()))
 }
 

@@ -208,6 +208,7 @@ impl Gate {
             return Ok(call(&self.console, head, body).await);
         }
         let service = visitor.admit(&self.login(area, caller, &head).await?, &head).await?;
+        let holder = service.holder().cloned();
         head.extensions.insert(Client { service, context, path_prefix: Arc::clone(&caller.site.prefix) });
         let body = body::decoded(&head.headers, body)?;
         let response = match area {
@@ -215,7 +216,7 @@ impl Gate {
             Area::Api => call(&self.api, head, body).await,
             _ => call(&self.console, head, body).await,
         };
-        body::within_budget(&self.context, response).await
+        body::within_budget(&self.context, holder.as_ref(), response).await
     }
 
     async fn monitor(&self, area: Area, guest: &Guest, mut head: Parts, body: Body) -> Result<Response> {

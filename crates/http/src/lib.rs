@@ -32,17 +32,11 @@ use futures_util::future::BoxFuture;
 use gate::Gate;
 pub use gate::{is_own_path, path_prefix};
 use highwater_net::{Port, Trust};
-use highwater_runtime::admission::ByteBudget;
 use highwater_service::Client;
 use highwater_service::front::{Connection, Front, Protocol, Resources, SignedFront, Stage, Throttling};
 
 /// The time limit for a client to send the head of its first request.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(5);
-/// The budget for all bodies without messages together.
-const CONTROL_BYTES: usize = 16 << 20;
-/// The size of each of the two budgets for bodies whose signatures are not verified yet.
-const UNVERIFIED_BYTES: usize = 16 << 20;
-const SEARCHES_MAX: usize = 2;
 
 const PROTOCOL: Protocol = Protocol {
     port: Port { name: "http", alpn: Some("http/1.1"), trust: Trust::ClientsOrNobody },
@@ -76,14 +70,7 @@ struct Context {
     options: Options,
     resources: Resources,
     signed: Box<dyn SignedFront>,
-    control_budget: ByteBudget,
-    /// For unverified bodies that name an existing access key.
-    known_keys_budget: ByteBudget,
-    /// For all other unverified bodies.
-    strangers_budget: ByteBudget,
     history: console::History,
-    /// The turns of the console's searches, each of which holds megabytes.
-    searches: tokio::sync::Semaphore,
 }
 
 /// Returns the front, which shares its port with `signed`.
@@ -92,11 +79,7 @@ pub fn front(options: Options, signed: Box<dyn SignedFront>, resources: &Resourc
     Arc::new(Gate::new(Arc::new(Context {
         resources: resources.clone(),
         signed,
-        control_budget: ByteBudget::new(CONTROL_BYTES),
-        known_keys_budget: ByteBudget::new(UNVERIFIED_BYTES),
-        strangers_budget: ByteBudget::new(UNVERIFIED_BYTES),
         history: console::History::default(),
-        searches: tokio::sync::Semaphore::new(SEARCHES_MAX),
         options,
     })))
 }

@@ -52,7 +52,7 @@ pub(super) async fn serve(front: Arc<Kafka>, connection: Connection) {
     let Connection { stream, peer: Some(peer), guest, closing, .. } = connection else { return };
     let (receiving, sending) = stream.into_split();
     let (answers, pending) = mpsc::channel(REQUESTS_MAX);
-    let frames = Frames::new(receiving, front.budgets.clone());
+    let frames = Frames::new(receiving);
     let info = ConnectionInfo { peer, listener: guest.listener() };
     let turned_away = guest.turned_away();
     let turned_away = Seldom::new(async move {
@@ -97,7 +97,7 @@ async fn accept_requests(
                 () = &mut closing => return,
             }
         }
-        frames.set_login(sasl.session().is_some(), sasl.expects_bare_message());
+        frames.set_login(sasl.session(), sasl.expects_bare_message());
         let frame = tokio::select! {
             frame = frames.next() => frame,
             () = &mut closing => return,

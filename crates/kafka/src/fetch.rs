@@ -19,7 +19,7 @@ pub(super) async fn answer(mut call: Call, context: &Context, slot: &mut Session
     let Context { client, front } = context;
     let turn = front.turns.fetch_add(1, Ordering::Relaxed);
     let request = request::read(&mut call.body, call.version, turn, &mut slot.rack)?;
-    Ok(match slot.enter(&request, client.user(), &front.fetch_sessions, client.clock().instant()) {
+    Ok(match slot.enter(&request, client.holder(), &front.fetch_sessions, client.clock().instant()) {
         Ok(Some(Session { id, partitions, .. })) => {
             let changes = client.fetch_in(partitions, &request.fetch).await;
             response::changed(call.writer(), call.version, throttle_ms(client), *id, changes)

@@ -13,7 +13,8 @@ use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use highwater_net::ReadHalf;
-use highwater_runtime::admission::{AdmissionError, ByteBudget, BytePermit};
+use highwater_runtime::admission::{AdmissionError, ByteBudget, BytePermit, Holder};
+use highwater_service::{Budget, Session};
 use highwater_types::limits;
 use tokio::io::{AsyncReadExt, BufReader};
 use tokio::time::timeout;
@@ -35,8 +36,6 @@ const DATA_SHARE: usize = 4;
 const CONTROL_BYTES_MAX: usize = 8 << 20;
 /// A decoded request needs this many times its size in memory.
 const CONTROL_COST: usize = 4;
-/// The budget for all requests without records together.
-const CONTROL_BYTES: usize = 64 << 20;
 /// The size of an API key, a version and a correlation id: no request is shorter.
 const FRAME_BYTES_MIN: usize = 8;
 /// The initial buffer size beyond that of recent requests; the buffer grows as bytes arrive.
@@ -54,17 +53,25 @@ const LENGTH_BYTES: usize = 4;
 /// The length and the API key, which selects the budget for the rest.
 const HEAD_BYTES: usize = 6;
 
-/// The memory budgets for requests in flight, with and without records.
-#[derive(Clone, Debug)]
-pub(super) struct Budgets {
-    /// Shared with the other fronts.
-    pub(super) produce: ByteBudget,
+/// The memory budgets for the requests of a connection, with and without records.
+#[derive(Debug)]
+struct Budgets {
+    /// `None` before the login.
+    holder: Option<Option<Holder>>,
+    produce: ByteBudget,
     control: ByteBudget,
+    /// The part of the node's budget that one request with records may use.
+    request_bytes: usize,
 }
 
 impl Budgets {
-    pub(super) fn new(produce: ByteBudget) -> Self {
-        Self { produce, control: ByteBudget::new(CONTROL_BYTES) }
+    fn of(session: Option<&Session>) -> Self {
+        // A stranger takes nothing from users. The limit on connections without a login bounds its memory.
+        let own = || ByteBudget::new(LOGIN_BYTES_MAX * CONTROL_COST);
+        let [produce, control] = [Budget::ProduceRequests, Budget::KafkaRequests]
+            .map(|budget| session.map_or_else(own, |session| session.budget(budget)));
+        let request_bytes = produce.share_of(None).total() / DATA_SHARE;
+        Self { request_bytes, holder: session.map(|session| session.holder().cloned()), produce, control }
     }
 }
 
@@ -120,16 +127,19 @@ pub(super) struct Frames {
 }
 
 impl Frames {
-    pub(super) fn new(stream: ReadHalf, budgets: Budgets) -> Self {
-        let stream = BufReader::with_capacity(READ_AHEAD_BYTES, stream);
+    pub(super) fn new(stream: ReadHalf) -> Self {
+        let (stream, budgets) = (BufReader::with_capacity(READ_AHEAD_BYTES, stream), Budgets::of(None));
         Self { stream, budgets, bytes_min: FRAME_BYTES_MIN, bytes_max: REQUEST_BYTES_MAX, recent_bytes: 0 }
     }
 
     /// Limits the size of the next requests: before a login, nobody needs much. `is_bare` says that the next frame is a
     /// SASL message, which has no header.
-    pub(super) fn set_login(&mut self, is_open: bool, is_bare: bool) {
+    pub(super) fn set_login(&mut self, session: Option<&Session>, is_bare: bool) {
+        if self.budgets.holder.as_ref().map(Option::as_ref) != session.map(Session::holder) {
+            self.budgets = Budgets::of(session);
+        }
         self.bytes_min = if is_bare { HEAD_BYTES - LENGTH_BYTES } else { FRAME_BYTES_MIN };
-        self.bytes_max = if is_open && !is_bare { REQUEST_BYTES_MAX } else { LOGIN_BYTES_MAX };
+        self.bytes_max = if session.is_some() && !is_bare { REQUEST_BYTES_MAX } else { LOGIN_BYTES_MAX };
     }
 
     /// Returns the next request; `None` when the client has disconnected or was idle for too long.
@@ -158,7 +168,7 @@ impl Frames {
         let [.., k0, k1] = head;
         let is_data = i16::from_be_bytes([k0, k1]) == Api::Produce.key();
         let length = check(length, self.bytes_min, if is_data { REQUEST_BYTES_MAX } else { CONTROL_BYTES_MAX })?;
-        let share = DATA_BYTES.max(self.budgets.produce.total() / DATA_SHARE);
+        let share = DATA_BYTES.max(self.budgets.request_bytes);
         if is_data && length > share {
             let mut permit = self.budgets.produce.acquire(share).await?;
             let PartialRequest { bytes, omitted } = read_oversized(&mut self.stream, &[k0, k1], length, share).await?;

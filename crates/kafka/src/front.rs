@@ -12,7 +12,7 @@ use highwater_service::front::{Connection, Front, Protocol, Resources, Throttlin
 
 use crate::connection;
 use crate::fetch::SessionLimits;
-use crate::frame::{Budgets, IDLE_TIMEOUT};
+use crate::frame::IDLE_TIMEOUT;
 
 const PROTOCOL: Protocol = Protocol {
     port: Port { name: "kafka", alpn: None, trust: Trust::Clients },
@@ -50,7 +50,6 @@ pub struct TopicDefaults {
 #[derive(Debug)]
 pub(crate) struct Kafka {
     pub(crate) options: Options,
-    pub(crate) budgets: Budgets,
     /// Counts fetches, so that partitions take turns at being read first.
     pub(crate) turns: AtomicUsize,
     pub(crate) fetch_sessions: SessionLimits,
@@ -73,12 +72,10 @@ pub(super) struct Logged {
 pub fn front(mut options: Options, resources: &Resources) -> Arc<dyn Front> {
     // Absolute, because clients on other machines do not know the working directory.
     options.data_dir = std::path::absolute(&options.data_dir).unwrap_or(options.data_dir);
-    let budgets = Budgets::new(resources.produce_budget.clone());
     Arc::new(Kafka {
         options,
-        budgets,
         turns: AtomicUsize::new(0),
-        fetch_sessions: SessionLimits::default(),
+        fetch_sessions: SessionLimits::of(&resources.budgets),
         logged: Logged::default(),
     })
 }

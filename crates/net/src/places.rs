@@ -133,6 +133,13 @@ impl Places {
         }
     }
 
+    /// Returns whether less than a fiftieth of the places is free.
+    #[must_use]
+    pub fn is_crowded(&self) -> bool {
+        let is_crowded = |pool: &Pool| pool.free.available_permits() < pool.places / 50;
+        is_crowded(&self.0.own) || self.0.together.as_deref().is_some_and(is_crowded)
+    }
+
     /// Returns the name of the front.
     #[must_use]
     pub fn name(&self) -> &'static str {

@@ -34,10 +34,9 @@ use highwater_broker::node::{Node, NodeFailure, NodeOptions};
 use highwater_broker::peer::grpc::PeerListener;
 use highwater_net::TlsError;
 use highwater_runtime::admission::ByteBudget;
-use highwater_runtime::shutdown::Shutdown;
 use highwater_service::front::Resources;
 use highwater_service::login::{LoginOptions, Provider, ProviderError};
-use highwater_service::{Host, ReaderMemory, ServiceOptions};
+use highwater_service::{Budget, Budgets, Host, ServiceOptions, Sizes};
 
 use crate::config::{AuthConfig, Config};
 use crate::connections::Connections;
@@ -143,11 +142,10 @@ impl Server {
             return Err(highwater_broker::node::StartError::Failed(failure).into());
         }
         resources.shutdown.spawn(certificates::follow(tls, resources.shutdown.requested()));
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let audit_topic = config.auth.audit_topic.clone();
         let transaction_timeout_max = config.limits.transaction_timeout;
         let options =
-            ServiceOptions { clock, cores, resources: resources.clone(), login, audit_topic, transaction_timeout_max };
+            ServiceOptions { clock, resources: resources.clone(), login, audit_topic, transaction_timeout_max };
         let service = host.open(&node, options);
         ports.start(&service);
         first_user::begin(&config, &service, &resources.shutdown).await;
@@ -186,7 +184,13 @@ impl Server {
     /// Returns the budget for the bytes of produce requests in progress.
     #[must_use]
     pub fn produce_budget(&self) -> &ByteBudget {
-        &self.resources.produce_budget
+        self.resources.budgets.whole(Budget::ProduceRequests)
+    }
+
+    /// Returns the budgets that clients share.
+    #[must_use]
+    pub const fn budgets(&self) -> &Budgets {
+        &self.resources.budgets
     }
 
     /// Returns the budget for the answers that clients have not received yet.
@@ -254,10 +258,14 @@ fn login_options(auth: &AuthConfig) -> Result<LoginOptions, ProviderError> {
 }
 
 fn resources(config: &Config) -> Resources {
-    Resources {
-        produce_budget: ByteBudget::new(config.limits.produce_in_flight_bytes),
-        reader_memory: ReaderMemory::new(config.limits.read_decoded_bytes),
-        client_timeout: config.limits.message_timeout,
-        shutdown: Shutdown::new(),
-    }
+    let limits = &config.limits;
+    let sizes = Sizes {
+        produce_bytes: limits.produce_in_flight_bytes,
+        answer_bytes: limits.read_decoded_bytes,
+        window_bytes: limits.receive_window_bytes,
+        front_connections: limits.connections,
+        node_connections: limits.connections_together,
+        cores: std::thread::available_parallelism().map_or(1, usize::from),
+    };
+    Resources::new(sizes, limits.message_timeout)
 }

@@ -158,6 +158,9 @@ impl Listener {
         match &mut self.socket {
             Socket::Tcp { socket, name } => {
                 let (stream, peer) = socket.accept().await?;
+                if self.entrance.places.is_crowded() {
+                    host.make_room(protocol);
+                }
                 let Some(place) = self.entrance.places.take(peer) else { return Ok(None) };
                 // Here, because the tasks of connections may start in another order, and the oldest is closed first.
                 let guest = host.guest(protocol, name.clone(), peer.ip());

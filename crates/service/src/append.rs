@@ -79,7 +79,7 @@ impl LocalReplica {
     ) -> Result<PendingAppend, ApiError> {
         let mut span = service.tracer().publish(self.topic.name.as_str(), self.partition, Some(&batch));
         let queued = async {
-            let batch = service.intake.check(batch, self.message_bytes_max()).await?;
+            let batch = service.intake.check(batch, self.message_bytes_max(), service.holder()).await?;
             self.append_checked(service, batch, None, options).await
         };
         match queued.await {
@@ -124,7 +124,7 @@ impl LocalReplica {
     async fn check_keys(&self, service: &Service, batch: &ValidBatch) -> Result<(), ApiError> {
         let _place = match batch.header().compression {
             Compression::None => None,
-            _ => Some(service.intake.place().await?),
+            _ => Some(service.intake.place(service.holder()).await?),
         };
         let keyless = decode_batches(vec![batch.bytes().clone()], |batches| {
             let mut has_keys = Vec::new();

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use highwater_metadata::Access;
 use highwater_proto::v1;
+use highwater_runtime::admission::{BytePermit, Holder};
 use highwater_types::{ErrorCode, ResourceKind, TopicName};
 use serde::Serialize;
 use tokio::sync::mpsc;
@@ -18,9 +19,8 @@ use tokio::sync::mpsc;
 use super::login::{Login, looks_like_token};
 use super::permissions::is_change;
 use super::{ApiError, ProduceCall, Result, Service};
+use crate::Budget;
 
-/// The events that wait to be stored.
-const WAITING_MAX: usize = 1_000;
 /// The pause after a record, which bounds their rate to 200 a second and node.
 const PAUSE: Duration = Duration::from_millis(5);
 /// The first pause after the topic could not be written; it doubles with each further failure.
@@ -35,14 +35,14 @@ pub(crate) struct Audit(Option<Arc<Sender>>);
 
 #[derive(Debug)]
 struct Sender {
-    events: mpsc::Sender<Event>,
+    events: mpsc::Sender<(Event, BytePermit)>,
     skipped: AtomicU64,
 }
 
 /// The events that are not stored yet.
 #[derive(Debug)]
 pub(crate) struct AuditTrail {
-    events: mpsc::Receiver<Event>,
+    events: mpsc::Receiver<(Event, BytePermit)>,
     sender: Arc<Sender>,
     topic: String,
 }
@@ -84,18 +84,9 @@ enum Outcome {
 }
 
 impl Audit {
-    fn send(&self, mut event: Event) {
-        [&mut event.user, &mut event.resource, &mut event.about].into_iter().for_each(shorten);
-        if let Some(sender) = &self.0
-            && sender.events.try_send(event).is_err()
-        {
-            sender.skipped.fetch_add(1, Ordering::Relaxed);
-        }
-    }
-
     /// Creates the audit that a topic records, and the events to store.
-    pub(crate) fn new(topic: String) -> (Self, AuditTrail) {
-        let (events, receiver) = mpsc::channel(WAITING_MAX);
+    pub(crate) fn new(topic: String, waiting_max: usize) -> (Self, AuditTrail) {
+        let (events, receiver) = mpsc::channel(waiting_max);
         let sender = Arc::new(Sender { events, skipped: AtomicU64::new(0) });
         (Self(Some(Arc::clone(&sender))), AuditTrail { events: receiver, sender, topic })
     }
@@ -139,7 +130,7 @@ impl Grant<'_> {
 
 impl Drop for Grant<'_> {
     fn drop(&mut self) {
-        self.changes.drain(..).for_each(|change| self.service.audit.send(change));
+        self.changes.drain(..).for_each(|change| self.service.send_to_audit(change));
     }
 }
 
@@ -153,7 +144,7 @@ impl Service {
 
     /// Records something that the client may not do.
     pub(crate) fn audit_refusal(&self, action: &'static str, access: &Access<'_>, about: &dyn Fn() -> String) {
-        self.event_of(action, access, about, Outcome::Denied).into_iter().for_each(|event| self.audit.send(event));
+        self.event_of(action, access, about, Outcome::Denied).into_iter().for_each(|event| self.send_to_audit(event));
     }
 
     /// Records a login that failed.
@@ -162,7 +153,18 @@ impl Service {
             // `curl -u TOKEN:` sends a valid token as the name.
             let is_token = looks_like_token(user) && self.router.image().user(user).is_none();
             let user = if is_token { "(a token)" } else { user };
-            self.audit.send(Event { resource: format!("user:{user}"), ..event });
+            self.send_to_audit(Event { resource: format!("user:{user}"), ..event });
+        }
+    }
+
+    /// Queues an event within the share of the client's user, or of its address if it has none.
+    fn send_to_audit(&self, mut event: Event) {
+        let Some(sender) = &self.audit.0 else { return };
+        [&mut event.user, &mut event.resource, &mut event.about].into_iter().for_each(shorten);
+        let holder = self.holder().cloned().or_else(|| self.address().map(Holder::at));
+        let place = self.budgets.share(Budget::AuditEvents, holder.as_ref()).try_acquire(1);
+        if place.is_none_or(|place| sender.events.try_send((event, place)).is_err()) {
+            sender.skipped.fetch_add(1, Ordering::Relaxed);
         }
     }
 
@@ -216,7 +218,7 @@ impl Service {
 
     async fn store_all(&self, trail: AuditTrail) {
         let AuditTrail { mut events, sender, topic } = trail;
-        'events: while let Some(mut event) = events.recv().await {
+        'events: while let Some((mut event, _place)) = events.recv().await {
             event.skipped = Some(sender.skipped.swap(0, Ordering::Relaxed)).filter(|skipped| *skipped > 0);
             let Ok(value) = serde_json::to_string(&event) else { continue };
             let mut retry = RETRY;
@@ -256,7 +258,7 @@ impl Service {
         let records = v1::PlainRecords { records: vec![record] };
         let payload = Some(v1::produce_request::Payload::Records(records));
         let request = v1::ProduceRequest { topic: topic.to_owned(), payload, ..v1::ProduceRequest::default() };
-        let permit = self.produce_budget.acquire(value.len()).await?;
+        let permit = self.budget(Budget::ProduceRequests).acquire(value.len()).await?;
         self.produce(ProduceCall { request, permit }).await.map(drop)
     }
 }

@@ -32,6 +32,8 @@ use std::net::IpAddr;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use highwater_metadata::Access;
+use highwater_runtime::admission::{ByteBudget, Holder};
 use highwater_runtime::clock::Clock;
 use highwater_types::{Operation, ResourceKind};
 
@@ -41,6 +43,7 @@ pub use self::classic_offsets::{GroupCommit, GroupFetch, GroupOffset, GroupOffse
 pub use self::fetch::{Fetch, FetchPartition, FetchTopic, Fetched};
 pub use self::logs::{FoundOffset, KnownProducer, LedPartition};
 pub use self::messages::ReadableTopic;
+use crate::Budget;
 use crate::service::Service;
 
 /// An argument as a front has decoded it, or what is wrong with it. The operation returns that error only after it has
@@ -67,6 +70,26 @@ impl Client {
     #[must_use]
     pub fn address(&self) -> Option<IpAddr> {
         self.0.address()
+    }
+
+    /// Returns who gets a share for this client; `None` if it has no user, and so may use whole budgets.
+    #[must_use]
+    pub fn holder(&self) -> Option<&Holder> {
+        self.0.holder()
+    }
+
+    /// Returns the client's share of a budget.
+    #[must_use]
+    pub fn budget(&self, budget: Budget) -> ByteBudget {
+        self.0.budget(budget)
+    }
+
+    /// Checks that the client may publish to a topic, for a front that knows the topic before it reads the messages.
+    ///
+    /// # Errors
+    /// When it may not.
+    pub fn check_publish(&self, topic: &str) -> crate::Result<()> {
+        self.0.check("publish", &Access::topic(Operation::Write, topic))
     }
 
     /// Returns the node's clock.

@@ -142,7 +142,7 @@ impl Service {
             let result = match search.next().await? {
                 Target::Local => local().await,
                 Target::Leader(leader) => {
-                    self.nodes.call(&leader, Traffic::Other, method, request.clone(), CALL_TIMEOUT).await
+                    self.nodes().call(&leader, Traffic::Other, method, request.clone(), CALL_TIMEOUT).await
                 }
             };
             if let Some(answer) = search.result(result)? {

@@ -11,12 +11,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use highwater_net::{Port, Stream};
-use highwater_runtime::admission::{ByteBudget, BytePermit};
+use highwater_runtime::admission::BytePermit;
 use highwater_runtime::shutdown::Shutdown;
 use tonic::codegen::http::request::Parts;
 use tonic::codegen::http::{Response, StatusCode};
 
-use crate::{Client, Guest, ReaderMemory, Session};
+use crate::{Budget, Budgets, Client, Guest, ReaderMemory, Session, Sizes};
 
 /// The server side of one protocol.
 pub trait Front: Debug + Send + Sync + 'static {
@@ -42,8 +42,8 @@ pub trait SignedFront: Debug + Send + Sync + 'static {
     /// Returns whether a request is for this front. `path` is its path without the prefix of a proxy.
     fn claims(&self, head: &Parts, path: &str) -> bool;
 
-    /// Returns whether the head of a request names an access key that exists.
-    fn names_known_key(&self, guest: &Guest, head: &Parts) -> bool;
+    /// Returns the id of the access key that the head of a request names, if that key exists.
+    fn known_key(&self, guest: &Guest, head: &Parts) -> Option<String>;
 
     /// Logs in by the signature of a request, or returns the refusal.
     fn log_in<'a>(&'a self, guest: &'a Guest, head: &'a Parts, body: &'a [u8])
@@ -125,12 +125,22 @@ pub struct Connection {
 /// What all fronts of a server share while they receive requests and send answers. Cheap to clone; clones share state.
 #[derive(Clone, Debug)]
 pub struct Resources {
-    /// The budget for the bytes of produce requests in flight.
-    pub produce_budget: ByteBudget,
+    /// What clients share.
+    pub budgets: Budgets,
     /// The budget for the answers that clients have not received yet.
     pub reader_memory: ReaderMemory,
     /// The longest time that a client may take to send a request, or leave answers unread.
     pub client_timeout: Duration,
     /// Ends streams and waiting calls when a shutdown is requested.
     pub shutdown: Shutdown,
+}
+
+impl Resources {
+    /// Creates the resources of a server.
+    #[must_use]
+    pub fn new(sizes: Sizes, client_timeout: Duration) -> Self {
+        let budgets = Budgets::new(sizes);
+        let reader_memory = ReaderMemory::of(budgets.whole(Budget::Answers).clone());
+        Self { budgets, reader_memory, client_timeout, shutdown: Shutdown::new() }
+    }
 }

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use highwater_metadata::Access;
+use highwater_runtime::admission::{BytePermit, Holder};
 use highwater_types::{ErrorCode, FeatureLevel, Operation};
 use tonic::codegen::http::HeaderMap;
 
@@ -13,7 +14,7 @@ use crate::login::{Expulsion, Login, Mechanism, PendingLogin, ScramExchange, Sig
 use crate::metrics::Scrape;
 use crate::service::{Service, Shared};
 use crate::session::Identity;
-use crate::{ApiError, Host, Proxied, Result, Session};
+use crate::{ApiError, Budget, Host, Proxied, Result, Session};
 
 /// The client of one connection, before its login. Cheap to clone; clones share state.
 #[derive(Clone, Debug)]
@@ -30,6 +31,8 @@ struct State {
     identity: Identity,
     certificate_name: OnceLock<Arc<str>>,
     pending: OnceLock<PendingLogin>,
+    /// The connection in the shares of the first user who has logged in on it.
+    places: OnceLock<[BytePermit; 2]>,
 }
 
 /// A login by SCRAM in progress.
@@ -41,7 +44,8 @@ pub struct ScramLogin {
 
 impl Guest {
     pub(crate) fn new(host: Host, identity: Identity) -> Self {
-        let state = State { host, identity, certificate_name: OnceLock::new(), pending: OnceLock::new() };
+        let (certificate_name, pending, places) = Default::default();
+        let state = State { host, identity, certificate_name, pending, places };
         Self { state: Arc::new(state), behind_proxy: None }
     }
 
@@ -57,12 +61,21 @@ impl Guest {
         if self.state.pending.get().is_some() {
             return None;
         }
-        let (pending, expulsion) = shared.logins.expect(self.state.identity.protocol.login_timeout);
+        let (pending, expulsion) = shared.logins.expect(
+            (self.holder(), self.state.identity.protocol.port.name),
+            self.state.identity.protocol.login_timeout,
+        );
         self.state.pending.set(pending).ok().map(|()| expulsion)
     }
 
     pub(crate) fn show_certificate(&self, name: Arc<str>) {
         self.state.certificate_name.get_or_init(|| name);
+    }
+
+    /// Returns who gets a share for this client before its login; `None` if it has no address.
+    #[must_use]
+    pub fn holder(&self) -> Option<Holder> {
+        self.behind_proxy.or(self.state.identity.address).map(Holder::at)
     }
 
     /// Returns the name of the listener; `None` for the main one.
@@ -223,8 +236,25 @@ impl Guest {
     }
 
     fn session_in(&self, shared: Arc<Shared>, login: Login) -> Session {
-        self.state.pending.get().into_iter().for_each(PendingLogin::end);
-        Session::new(shared, Identity { login, ..self.identity() })
+        // A connection beyond the share stays among those without a login, which are closed to make room.
+        let has_place = self.take_places(&shared, &login).is_some();
+        self.state.pending.get().into_iter().filter(|_| has_place).for_each(PendingLogin::end);
+        Session::new(shared, Identity { login, ..self.identity() }, has_place)
+    }
+
+    /// Counts the connection against the shares of its user; `None` if one of them is used up. The connection of a proxy
+    /// belongs to no user.
+    fn take_places(&self, shared: &Shared, login: &Login) -> Option<()> {
+        if self.state.places.get().is_none()
+            && self.behind_proxy.is_none()
+            && let Some(user) = login.holder()
+        {
+            let take = |budget, holder| shared.budgets.share(budget, Some(holder)).try_acquire(1);
+            let on_front = user.part(self.state.identity.protocol.port.name);
+            let places = [take(Budget::FrontConnections, &on_front)?, take(Budget::NodeConnections, &user)?];
+            self.state.places.get_or_init(|| places);
+        }
+        Some(())
     }
 }
 

@@ -14,7 +14,7 @@ use crate::login::{Expulsion, Login, LoginOptions};
 use crate::metrics::{GroupSource, LinkSource, NodeSource, QueueSource, ScrubSource, Source, Sources};
 use crate::service::{Service, Shared};
 use crate::session::Identity;
-use crate::{Client, Guest, Result, TrustedProxies, audit, traces};
+use crate::{Budget, Client, Guest, Result, TrustedProxies, audit, traces};
 
 /// The protocol of what the node asks of itself.
 pub(crate) const INTERNAL: Protocol = Protocol {
@@ -30,8 +30,6 @@ pub(crate) const INTERNAL: Protocol = Protocol {
 pub struct ServiceOptions {
     /// Provides the timestamps of records.
     pub clock: Clock,
-    /// The number of cores; large batches are checked on half of them.
-    pub cores: usize,
     /// The budgets and limits that the service shares with the fronts.
     pub resources: Resources,
     /// The settings about logins.
@@ -69,8 +67,8 @@ impl Host {
     /// Begins to serve from a node that is ready.
     #[must_use]
     pub fn open(&self, node: &Node, options: ServiceOptions) -> Running {
-        let (audit, trail) = options.audit_topic.clone().map(audit::Audit::new).unzip();
-        let Resources { produce_budget, reader_memory, .. } = options.resources.clone();
+        let events_max = options.resources.budgets.whole(Budget::AuditEvents).total();
+        let (audit, trail) = options.audit_topic.clone().map(|topic| audit::Audit::new(topic, events_max)).unzip();
         let shared = Arc::new(Shared::new(node, options, audit.unwrap_or_default()));
         let service = Service::of(Arc::clone(&shared), Identity::of_node(&INTERNAL));
         if let Some(trail) = trail {
@@ -80,9 +78,11 @@ impl Host {
         shared.shutdown.spawn(service.clone().supervise_hosts());
         shared.shutdown.spawn(service.clone().sweep_sqs_dead_letters());
         shared.shutdown.spawn(service.clone().run_sqs_move_tasks());
-        let (router, metadata, readers) = (node.router().clone(), node.controller_leadership(), reader_memory.budget());
+        let (router, metadata) = (node.router().clone(), node.controller_leadership());
+        let [produce, readers] = [Budget::ProduceRequests, Budget::Answers].map(|budget| service.budget(budget));
+        self.add_metrics(Arc::new(shared.budgets.clone()));
         self.add_metrics(Arc::new(QueueSource::new(router.clone())));
-        self.add_metrics(Arc::new(NodeSource::new(node.identity(), router, metadata, produce_budget, readers.clone())));
+        self.add_metrics(Arc::new(NodeSource::new(node.identity(), router, metadata, produce, readers)));
         self.add_metrics(Arc::new(LinkSource(node.peers().clone())));
         self.add_metrics(Arc::new(ScrubSource(node.scrub_counts())));
         self.add_metrics(Arc::new(GroupSource::new(service.clone())));
@@ -130,6 +130,11 @@ impl Host {
     #[must_use]
     pub fn expect_login(&self, guest: &Guest) -> Option<Expulsion> {
         self.shared().filter(|shared| shared.needs_login()).and_then(|shared| guest.expect_login(&shared))
+    }
+
+    /// Closes a connection that has not logged in, because its port has few places left for new ones.
+    pub fn make_room(&self, protocol: &Protocol) {
+        self.shared().into_iter().for_each(|shared| shared.logins.make_room(protocol.port.name));
     }
 
     /// Tells a guest the owner of the certificate that its connection has shown, for whom it may then log in.

@@ -4,13 +4,11 @@
 //! ones take long, so they are checked on threads where blocking is allowed, and only a limited number concurrently,
 //! because each holds memory for its codec.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
+use highwater_runtime::admission::{ByteBudget, BytePermit, Holder};
 use highwater_runtime::blocking;
 use highwater_types::ErrorCode;
 use highwater_types::batch::{Compression, PackedBatch, ValidBatch};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::error::{ApiError, Result};
 
@@ -23,22 +21,21 @@ const INLINE_DECOMPRESSED_BYTES_MAX: usize = 512 * 1024;
 #[derive(Clone, Debug)]
 pub(crate) struct Intake {
     /// The slots for large batches that are decompressed concurrently, shared with the readers.
-    places: Arc<Semaphore>,
+    places: ByteBudget,
 }
 
 impl Intake {
-    /// Creates the check for a machine with this number of cores: large batches may occupy half of them.
-    pub(crate) fn new(cores: usize) -> Self {
-        Self { places: Arc::new(Semaphore::new((cores / 2).max(1))) }
+    pub(crate) const fn of(places: ByteBudget) -> Self {
+        Self { places }
     }
 
     /// Waits for a slot to decompress data that may be large.
-    pub(crate) async fn place(&self) -> Result<OwnedSemaphorePermit> {
-        Arc::clone(&self.places).acquire_owned().await.map_err(|_| ApiError::shutting_down())
+    pub(crate) async fn place(&self, holder: Option<&Holder>) -> Result<BytePermit> {
+        Ok(self.places.share_of(holder).acquire(1).await?)
     }
 
     /// Checks that `bytes` are one valid batch of at most `bytes_max` bytes.
-    pub(crate) async fn check(&self, bytes: Bytes, bytes_max: usize) -> Result<ValidBatch> {
+    pub(crate) async fn check(&self, bytes: Bytes, bytes_max: usize, holder: Option<&Holder>) -> Result<ValidBatch> {
         let batch = PackedBatch::check(bytes, bytes_max)?;
         let is_plain = batch.header().compression == Compression::None;
         if (is_plain || batch.header().total_bytes <= INLINE_BYTES_MAX)
@@ -46,7 +43,7 @@ impl Intake {
         {
             return Ok(batch);
         }
-        let place = self.place().await?;
+        let place = self.place(holder).await?;
         let opened = blocking(move || {
             let opened = batch.open();
             drop(place);

@@ -22,6 +22,7 @@ mod admin;
 mod answers;
 mod append;
 mod audit;
+mod budgets;
 mod client;
 mod convert;
 mod coordinators;
@@ -61,6 +62,7 @@ pub mod transactions;
 pub mod webhooks;
 
 pub use answers::{Answer, COPIED_BELOW_BYTES, Requests, cancelled, connection_broke};
+pub use budgets::{Budget, Budgets, Sizes};
 pub use client::{
     Append, Client, Decoded, Fetch, FetchPartition, FetchTopic, Fetched, FoundOffset, GroupCommit, GroupFetch,
     GroupOffset, GroupOffsets, InTransaction, KnownProducer, LedPartition, LeftMembers, LogStart, OffsetTopics,

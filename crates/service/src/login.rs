@@ -29,8 +29,8 @@ use bytes::Bytes;
 use highwater_metadata::{MetadataImage, User};
 pub use highwater_oidc::{KeySource, Provider, ProviderError, ProviderOptions, Proxy, is_secure_address};
 use highwater_runtime as runtime;
+use highwater_runtime::admission::Holder;
 use highwater_types::{ErrorCode, Timestamp};
-use tokio::sync::Semaphore;
 
 pub use self::certificates::CertificateRule;
 pub use self::credentials::ScramCredential;
@@ -44,12 +44,10 @@ pub(crate) use self::scram::ScramExchange;
 pub use self::sessions::SESSION_LIFETIME;
 pub use self::signatures::{CLOCK_SKEW_MAX, Signature, SignatureError};
 pub(crate) use self::tokens::looks_like_token;
-use super::Service;
 use super::error::{ApiError, Result};
 use super::service::Shared;
+use super::{Budget, Service};
 
-/// The passwords that are hashed at the same time. Each takes a few milliseconds of a processor.
-const HASHES_MAX: usize = 2;
 /// The remembered logins with a password; at the limit all are forgotten.
 const REMEMBERED_MAX: usize = 4_096;
 const PASSWORD_BYTES_MAX: usize = 1_024;
@@ -105,7 +103,6 @@ pub(crate) enum Proof {
 #[derive(Debug)]
 pub(crate) struct Logins {
     options: LoginOptions,
-    hashes: Semaphore,
     /// The numbers of passwords that were right, by the digest of name and password.
     remembered: Mutex<HashMap<Digest, u64>>,
     /// The key of these digests, which exists only in this process.
@@ -116,11 +113,9 @@ pub(crate) struct Logins {
 
 impl Logins {
     pub(crate) fn new(options: LoginOptions) -> Self {
-        let (hashes, remembered) = (Semaphore::new(HASHES_MAX), Mutex::default());
         Self {
             options,
-            hashes,
-            remembered,
+            remembered: Mutex::default(),
             key: random(),
             failures: Failures::default(),
             pending: pending::PendingLogins::default(),
@@ -169,6 +164,14 @@ pub(crate) fn withdrawn() -> ApiError {
 impl Login {
     fn by_password(user: &User) -> Self {
         Self::User { name: user.name.as_str().into(), by: Proof::Password(user.password_id) }
+    }
+
+    /// Returns who gets a share for this login. A client without a user may do everything, so a share would protect nobody.
+    pub(crate) fn holder(&self) -> Option<Holder> {
+        match self {
+            Self::User { name, .. } => Some(Holder::User(Arc::clone(name))),
+            Self::Anonymous | Self::Node | Self::Local => None,
+        }
     }
 
     /// Returns the name of the user, if there is one.
@@ -274,7 +277,7 @@ impl Service {
         }
         // A source that fails again and again waits longer each time.
         tokio::time::sleep(self.logins.failures.pause(from)).await;
-        let turn = self.logins.hashes.acquire().await;
+        let turn = self.budgets.share(Budget::PasswordChecks, from.map(Holder::at).as_ref()).acquire(1).await;
         // Kafka's tools can give a user a password for one mechanism only.
         let has =
             |mechanism: &Mechanism| user.as_ref().is_some_and(|user| verifier_of(user, *mechanism).iterations > 0);

@@ -25,34 +25,23 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use highwater_routing::refusal::Refusal;
 use highwater_routing::topology::QUEUE_GROUP;
-use highwater_runtime::admission::ByteBudget;
 
 pub use self::channel::{Channel, Consume, Delivery, Event, Publish, Settlement};
 pub use self::connection::{Connection, ConnectionInfo, ConsumerInfo, Peer};
 pub use self::protocol::QueueStatus;
 
-/// The most bytes of messages that a node keeps only in memory: in queues, and in open transactions.
-const NODE_MEMORY_BYTES: usize = 256 << 20;
-/// The part of these that one queue or one transaction may have.
+/// The most bytes of messages that one queue or one transaction keeps only in memory.
 const MEMORY_SHARE_BYTES: usize = 64 << 20;
 
 type Result<T> = std::result::Result<T, Refusal>;
 
 /// What the channels and hosts of a node share.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Messaging {
     hosts: hosts::Hosts,
     relays: relay::Relays,
     connections: connection::Connections,
-    memory: ByteBudget,
     links: AtomicU64,
-}
-
-impl Default for Messaging {
-    fn default() -> Self {
-        let (hosts, relays, connections, links) = Default::default();
-        Self { hosts, relays, connections, memory: ByteBudget::new(NODE_MEMORY_BYTES), links }
-    }
 }
 
 impl Messaging {

@@ -47,6 +47,7 @@ use super::convert::{ack_of, acks_of, wire_ack_of, wire_acks_of};
 use super::error::{ApiError, Result};
 use super::forward::{Leader, Target, Traffic};
 use super::local_replica::LocalReplica;
+use crate::Budget;
 use crate::traces::{Publishing, Traced};
 
 /// The maximum number of unanswered requests of one stream. The memory budget bounds their bytes; this bounds the rest
@@ -194,7 +195,7 @@ impl Service {
             }
             None => return Err(ApiError::invalid("the request has neither a batch nor records")),
         };
-        let batch = self.intake.check(bytes, topic.settings.message_bytes_max()).await?;
+        let batch = self.intake.check(bytes, topic.settings.message_bytes_max(), self.holder()).await?;
         Ok((TopicPartition { topic: topic.id, partition }, batch))
     }
 
@@ -233,7 +234,7 @@ impl Service {
             let target = search.next().await?;
             let permit = match permit.take() {
                 Some(permit) => permit,
-                None => self.produce_budget.acquire(bytes).await?,
+                None => self.budget(Budget::ProduceRequests).acquire(bytes).await?,
             };
             let result = match target {
                 Target::Local => match self.queue_batch(batch.clone(), permit).await {
@@ -250,7 +251,7 @@ impl Service {
 
     async fn append_remote(&self, batch: &CheckedBatch, leader: &Leader, _permit: BytePermit) -> Result<AppendAck> {
         let request = request_of(batch, 0);
-        outcome_of(self.nodes.call(leader, Traffic::Batches, methods::PRODUCE, request, FORWARD_TIMEOUT).await?)
+        outcome_of(self.nodes().call(leader, Traffic::Batches, methods::PRODUCE, request, FORWARD_TIMEOUT).await?)
     }
 }
 

@@ -89,7 +89,7 @@ impl Service {
 
     async fn read_remote(&self, request: &v1::ReadRequest, leader: &Leader) -> Result<Fetched> {
         let limit = FORWARD_TIMEOUT + wait_of(request.wait_ms_max);
-        self.admitted(self.nodes.call(leader, Traffic::Other, methods::READ, request.clone(), limit).await?).await
+        self.admitted(self.nodes().call(leader, Traffic::Other, methods::READ, request.clone(), limit).await?).await
     }
 
     /// Builds the answer in the requested form. It contains records only within `wanted`.
@@ -108,7 +108,7 @@ impl Service {
             high_watermark: result.high_watermark.to_wire(),
             unreadable: Vec::new(),
         };
-        let memory = &self.reader_memory;
+        let memory = &self.reader_memory();
         if form != v1::Form::Records {
             let (bytes, next_offset) = (result.bytes, result.next_offset);
             let sizes = result.batches.iter().map(Bytes::len);
@@ -120,7 +120,7 @@ impl Service {
             let answer = Answer { message: response, permit, has_log_slices: !result.is_downloaded };
             return Ok(Fetched { answer, bytes, next_offset });
         }
-        let unpacking = Unpacking { memory, intake: &self.intake };
+        let unpacking = Unpacking { memory, intake: &self.intake, holder: self.holder() };
         let decoded = unpacking.decode(result.batches, wanted, result.next_offset, bytes_max).await?;
         (response.records, response.unreadable) = (decoded.records, decoded.unreadable);
         response.next_offset = decoded.next_offset.to_wire();
@@ -130,7 +130,7 @@ impl Service {
 
     /// Acquires reader memory for another node's answer.
     async fn admitted(&self, response: v1::ReadResponse) -> Result<Fetched> {
-        let permit = Some(self.reader_memory.acquire(response.encoded_len()).await?);
+        let permit = Some(self.reader_memory().acquire(response.encoded_len()).await?);
         let next_offset = Offset::from_wire(response.next_offset)
             .ok_or_else(|| ApiError::new(ErrorCode::Internal, "another node returned a negative offset"))?;
         let bytes = bytes_of_records(&response);

@@ -10,7 +10,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_runtime::admission::{AdmissionError, ByteBudget, BytePermit};
+use highwater_runtime::admission::{AdmissionError, ByteBudget, BytePermit, Holder};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
@@ -25,12 +25,22 @@ pub struct ReaderMemory {
 }
 
 impl ReaderMemory {
-    /// Creates a budget of this many bytes.
-    pub fn new(bytes: usize) -> Self {
-        Self { budget: ByteBudget::new(bytes), wanted: Arc::default() }
+    pub(crate) fn of(budget: ByteBudget) -> Self {
+        Self { budget, wanted: Arc::default() }
     }
 
-    /// Waits until `bytes` are free, and takes them. A request for more than the whole budget takes the whole budget.
+    #[cfg(test)]
+    pub(crate) fn new(bytes: usize) -> Self {
+        Self::of(ByteBudget::new(bytes))
+    }
+
+    /// Returns the share of a holder, or without one the whole budget.
+    #[must_use]
+    pub fn share_of(&self, holder: Option<&Holder>) -> Self {
+        Self { budget: self.budget.share_of(holder), wanted: Arc::clone(&self.wanted) }
+    }
+
+    /// Waits until `bytes` are free, and takes them. A request for more than the budget or the share takes all of it.
     pub async fn acquire(&self, bytes: usize) -> Result<BytePermit, AdmissionError> {
         let bytes = bytes.min(self.budget.total());
         if let Some(permit) = self.budget.try_acquire(bytes) {

@@ -22,7 +22,7 @@ use highwater_broker::router::Router;
 use highwater_broker::transactions::Transactions;
 use highwater_metadata::Access;
 use highwater_net::Port;
-use highwater_runtime::admission::ByteBudget;
+use highwater_runtime::admission::{ByteBudget, Holder};
 use highwater_runtime::clock::Clock;
 use highwater_runtime::shutdown::Shutdown;
 use highwater_types::{ErrorCode, FeatureLevel, PartitionId, TopicName, TopicPartition};
@@ -35,7 +35,7 @@ use crate::queues::Pollers;
 use crate::session::{Identity, Origin, RequestHead, SessionState};
 use crate::traces::{RemoteSpan, Tracer, Traces};
 use crate::webhooks::WebhookCaller;
-use crate::{ApiError, ReaderMemory, Result, ServiceOptions};
+use crate::{ApiError, Budget, Budgets, ReaderMemory, Result, ServiceOptions};
 use crate::{audit, forward, groups, intake, login, produce, quotas, transactions};
 
 /// The service for one request. Cheap to clone; clones share state.
@@ -77,13 +77,13 @@ pub(crate) struct Shared {
     /// Checks incoming batches.
     pub(crate) intake: intake::Intake,
     pub(crate) shutdown: Shutdown,
-    pub(crate) produce_budget: ByteBudget,
-    pub(crate) reader_memory: ReaderMemory,
+    pub(crate) budgets: Budgets,
+    reader_memory: ReaderMemory,
     pub(crate) client_timeout: Duration,
     /// The links between nodes, which also know whether this node is cut off from the others.
     pub(crate) peers: Peers,
     /// The connections to the client API of other nodes.
-    pub(crate) nodes: forward::Nodes,
+    nodes: forward::Nodes,
     pub(crate) leaders: forward::KnownLeaders,
     /// The members of consumer groups that streams of this node serve.
     pub(crate) member_claims: groups::MemberClaims,
@@ -113,7 +113,7 @@ pub(crate) struct Shared {
 
 impl Shared {
     pub(crate) fn new(node: &Node, options: ServiceOptions, audit: audit::Audit) -> Self {
-        let Resources { produce_budget, reader_memory, client_timeout, shutdown } = options.resources;
+        let Resources { budgets, reader_memory, client_timeout, shutdown } = options.resources;
         Self {
             router: node.router().clone(),
             controller: node.controller().clone(),
@@ -124,13 +124,17 @@ impl Shared {
             queue_owners: crate::topology::Owners::new(&options.clock),
             messaging: crate::messaging::Messaging::default(),
             clock: options.clock,
-            intake: intake::Intake::new(options.cores),
+            intake: intake::Intake::of(budgets.whole(Budget::Decompressions).clone()),
             shutdown,
-            produce_budget,
             reader_memory,
             client_timeout,
             peers: node.peers().clone(),
-            nodes: forward::Nodes::new(node.tls().connector(Port::GRPC), node.peers().clone(), node.router().clone()),
+            nodes: forward::Nodes::new(
+                node.tls().connector(Port::GRPC),
+                node.peers().clone(),
+                node.router().clone(),
+                budgets.whole(Budget::ForwardedCalls).clone(),
+            ),
             leaders: forward::KnownLeaders::default(),
             member_claims: groups::MemberClaims::default(),
             patterns: groups::Patterns::default(),
@@ -143,12 +147,13 @@ impl Shared {
             group_config: node.group_config(),
             transactions: node.transactions().clone(),
             transaction_timeout_max: options.transaction_timeout_max,
-            own_producers: transactions::OwnProducers::default(),
+            own_producers: transactions::OwnProducers::new(budgets.whole(Budget::AckTransactions).total()),
             share_sessions: Arc::default(),
             sqs_polls: crate::sqs::Polls::default(),
             sns_sequence: crate::sqs::sns::Sequence::default(),
             singles: produce::Singles::default(),
             forwarded_streams: produce::ForwardedStreams::default(),
+            budgets,
         }
     }
 }
@@ -204,6 +209,26 @@ impl Service {
 
     pub(crate) fn login(&self) -> &Login {
         &self.identity().login
+    }
+
+    /// Returns who gets a share for this client; `None` if it has no user, and so may use whole budgets.
+    pub(crate) fn holder(&self) -> Option<&Holder> {
+        self.request.session.holder.as_ref()
+    }
+
+    /// Returns the client's share of a budget.
+    pub(crate) fn budget(&self, budget: Budget) -> ByteBudget {
+        self.budgets.share(budget, self.holder())
+    }
+
+    /// Returns the client's share of the memory for answers.
+    pub(crate) fn reader_memory(&self) -> ReaderMemory {
+        self.reader_memory.share_of(self.holder())
+    }
+
+    /// Returns the connections to other nodes, with the client's share of their calls.
+    pub(crate) fn nodes(&self) -> forward::Nodes {
+        self.nodes.share_of(self.holder())
     }
 
     pub(crate) fn address(&self) -> Option<IpAddr> {

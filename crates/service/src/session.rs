@@ -6,25 +6,29 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use highwater_types::QuotaKind;
+use highwater_runtime::admission::{ByteBudget, Holder};
+use highwater_types::{ErrorCode, QuotaKind};
 use tokio::sync::watch;
 
 use crate::front::Protocol;
 use crate::login::{Login, withdrawn};
 use crate::quotas::Throttle;
 use crate::service::{Service, Shared};
-use crate::{ApiError, Client, Result};
+use crate::{ApiError, Budget, Client, Result};
 
 /// A login, with the address, the protocol and the listener of its connection. Cheap to clone; clones share state.
 #[derive(Clone, Debug)]
 pub struct Session {
     shared: Arc<Shared>,
     state: Arc<SessionState>,
+    /// False if the user has its share of connections without this one.
+    has_place: bool,
 }
 
 #[derive(Debug)]
 pub(crate) struct SessionState {
     pub(crate) identity: Identity,
+    pub(crate) holder: Option<Holder>,
     pub(crate) throttle: Throttle,
     /// The newest login of the same user, if the client has logged in again.
     renewal: watch::Sender<Option<Login>>,
@@ -73,7 +77,12 @@ impl Identity {
 
 impl SessionState {
     pub(crate) fn new(identity: Identity) -> Arc<Self> {
-        Arc::new(Self { identity, throttle: Throttle::default(), renewal: watch::Sender::new(None) })
+        Arc::new(Self {
+            holder: identity.login.holder(),
+            identity,
+            throttle: Throttle::default(),
+            renewal: watch::Sender::new(None),
+        })
     }
 
     /// Calls `read` with the login that decides how long the session is valid.
@@ -88,8 +97,8 @@ impl SessionState {
 }
 
 impl Session {
-    pub(crate) fn new(shared: Arc<Shared>, identity: Identity) -> Self {
-        Self { shared, state: SessionState::new(identity) }
+    pub(crate) fn new(shared: Arc<Shared>, identity: Identity, has_place: bool) -> Self {
+        Self { shared, state: SessionState::new(identity), has_place }
     }
 
     pub(crate) fn service(&self) -> Service {
@@ -99,9 +108,16 @@ impl Session {
     /// Begins a request, and charges it to the client's quota.
     ///
     /// # Errors
-    /// When the login is no longer valid.
+    /// When the login is no longer valid, or the connection exceeds its user's share.
     pub fn request<'a>(&'a self, head: RequestHead<'a>) -> BoxFuture<'a, Result<Client>> {
         Box::pin(async move {
+            if !self.has_place {
+                let user = self.user().unwrap_or_default();
+                let text = format!(
+                    "user '{user}' has its share of this node's connections; close some, or raise limits.connections"
+                );
+                return Err(ApiError::new(ErrorCode::Overloaded, text));
+            }
             self.throttled().await;
             let service = Service::new(Arc::clone(&self.shared), Arc::clone(&self.state), head);
             if !service.has_valid_login(&service.router.image()) {
@@ -136,6 +152,18 @@ impl Session {
     #[must_use]
     pub fn user(&self) -> Option<&str> {
         self.state.identity.login.name()
+    }
+
+    /// Returns who gets a share for this client; `None` if it has no user, and so may use whole budgets.
+    #[must_use]
+    pub fn holder(&self) -> Option<&Holder> {
+        self.state.holder.as_ref()
+    }
+
+    /// Returns the client's share of a budget.
+    #[must_use]
+    pub fn budget(&self, budget: Budget) -> ByteBudget {
+        self.shared.budgets.share(budget, self.holder())
     }
 
     /// Returns whether the client has shown nothing, because the cluster needs no login.

@@ -79,8 +79,8 @@ impl SignedFront for Front {
         request::is_one(head, path)
     }
 
-    fn names_known_key(&self, guest: &Guest, head: &Parts) -> bool {
-        signature::names_known_key(guest, head)
+    fn known_key(&self, guest: &Guest, head: &Parts) -> Option<String> {
+        signature::known_key(guest, head)
     }
 
     fn log_in<'a>(

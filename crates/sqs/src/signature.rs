@@ -22,9 +22,9 @@ pub(crate) use self::claim::region_of;
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 const TIME_FORMAT: &str = "%Y%m%dT%H%M%SZ";
 
-/// Returns whether a request claims to be signed with a key that exists.
-pub(crate) fn names_known_key(guest: &Guest, head: &Parts) -> bool {
-    matches!(Claim::of(head), Ok(Some(claim)) if guest.has_access_key(&claim.key_id))
+/// Returns the id of the key with which a request claims to be signed, if that key exists.
+pub(crate) fn known_key(guest: &Guest, head: &Parts) -> Option<String> {
+    Some(Claim::of(head).ok()??.key_id.to_string()).filter(|id| guest.has_access_key(id))
 }
 
 /// Logs in the sender of a request.

@@ -49,7 +49,7 @@ impl<T: DeserializeOwned, S: Sync> FromRequest<S> for Json<T> {
 
     async fn from_request(request: Request, _: &S) -> Result<Self> {
         let (head, body) = request.into_parts();
-        let bytes = body::small(&Client::of(&head)?.context, body).await?;
+        let bytes = body::small(&Client::of(&head)?, body).await?;
         parse_json(&head, &bytes).map(Self)
     }
 }

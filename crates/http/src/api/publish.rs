@@ -110,7 +110,8 @@ pub(super) async fn one_message(
 
 /// Reads a body with messages. If it is too large, the refusal also names the topic's limit, which is usually lower.
 async fn read_body(client: &Client, topic: &str, body: Body) -> Result<(Bytes, BytePermit)> {
-    body::with_messages(&client.context, body).await.map_err(|mut problem| {
+    client.check_publish(topic)?;
+    body::with_messages(client, body).await.map_err(|mut problem| {
         if problem.status() == StatusCode::PAYLOAD_TOO_LARGE
             && let Ok(view) = client.topic_view(topic)
         {

@@ -236,7 +236,7 @@ pub(super) async fn settle(
     request: Request,
 ) -> Result<(StatusCode, Json<SettleResults>)> {
     let (head, body) = request.into_parts();
-    let body = body::small(&client.context, body).await?;
+    let body = body::small(&client, body).await?;
     let Settle { ack, release, fail, reject, extend } = parse_json(&head, &body)?;
     let mut by_worker = BTreeMap::<String, (Vec<String>, Vec<v1::Outcome>)>::new();
     for (name, entries) in [("ack", ack), ("release", release), ("fail", fail), ("reject", reject), ("extend", extend)]

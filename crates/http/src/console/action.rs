@@ -112,7 +112,7 @@ impl AnyAction {
     async fn perform(self, client: Client, request: Request) -> Response {
         let (head, body) = request.into_parts();
         let step = async {
-            let form = body::small(&client.context, body).await?;
+            let form = body::small(&client, body).await?;
             FormToken::of(&head.headers).check(&form)?;
             let (action, mut fields): (_, Vec<(String, String)>) = ((self.parse)(&form)?, parse_form(&form)?);
             let (command, next) = action.command_and_next();

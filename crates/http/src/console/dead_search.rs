@@ -81,7 +81,7 @@ impl DeadSearch {
             v1::DescribeQueueRequest { topic: self.topic.clone(), group: self.group.clone(), partition: None };
         let partitions = client.describe_queue(request).await?.partitions;
         let (first, from) = parse_offsets(&self.cursor).and_then(|mut cursor| cursor.pop_first()).unwrap_or((0, 0));
-        let _turn = client.context.searches.acquire().await;
+        let _turn = client.budget(highwater_service::Budget::Searches).acquire(1).await;
         let deadline = client.clock().instant() + time_limit;
         let (needle, mut found, mut found_bytes) = (Needle::new(&self.search), FoundDead::default(), 0);
         for partition in partitions.iter().filter(|it| it.dead > 0 && it.partition >= first).map(|it| it.partition) {

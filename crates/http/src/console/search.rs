@@ -66,7 +66,7 @@ impl Search {
     pub(super) async fn run(&self, client: &Client, count: usize, time_limit: Duration) -> Result<Found> {
         let (mut readers, mut scanned_bytes) = (Vec::new(), 0);
         let (unread, is_held_back) = self.readers(client, count).await?;
-        let _turn = client.context.searches.acquire().await;
+        let _turn = client.budget(highwater_service::Budget::Searches).acquire(1).await;
         let deadline = client.clock().instant() + time_limit;
         let first = |mut reader: Reader| async { (reader.fill(client, &self.topic).await, reader) };
         let mut filled = stream::iter(unread).map(first).buffered(READS_AT_ONCE);

@@ -6,7 +6,8 @@ use axum::http::header;
 use axum::http::request::Parts;
 use axum::response::Response;
 use futures_util::future::BoxFuture;
-use highwater_runtime::admission::BytePermit;
+use highwater_runtime::admission::{BytePermit, Holder};
+use highwater_service::Budget;
 use highwater_service::front::Reply;
 
 use super::{Caller, Gate, Site, Visitor, browsers};
@@ -17,8 +18,8 @@ use crate::problem::{Problem, Result};
 /// receives and deletes go on while that is used up.
 const UNCOUNTED_BYTES_MAX: usize = 4 << 10;
 
-/// The coming answer, and the permit for the request's bytes.
-type Running = (BoxFuture<'static, Reply>, Option<BytePermit>);
+/// The coming answer, the permit for the request's bytes, and the holder of the answer's memory.
+type Running = (BoxFuture<'static, Reply>, Option<BytePermit>, Option<Holder>);
 
 impl Gate {
     pub(super) fn answer_signed<'a>(
@@ -34,11 +35,11 @@ impl Gate {
                 .unwrap_or_else(|problem| refused(self.context.signed.refusal(&head, problem.status(), problem.detail)))
         });
         Box::pin(async move {
-            let (running, _request_permit) = starting.await;
+            let (running, _request_permit, holder) = starting.await;
             let Reply { response, permit } = running.await;
             visitor.finish(match permit {
                 Some(permit) => response.map(|bytes| body::holding(bytes, permit).into()),
-                None => Box::pin(body::within_budget(&self.context, response.map(Body::from)))
+                None => Box::pin(body::within_budget(&self.context, holder.as_ref(), response.map(Body::from)))
                     .await
                     .unwrap_or_else(Problem::into_text),
             })
@@ -63,8 +64,8 @@ impl Gate {
         let host = forwarded_host.or_else(|| sent.get(header::HOST)?.to_str().ok());
         let base_url = caller.site.url(host.ok_or_else(|| Problem::invalid("the request has no Host header"))?);
 
-        let names_known_key = || context.signed.names_known_key(&caller.guest, head);
-        let (bytes, unverified) = body::signed(context, body::decoded(&sent, body)?, names_known_key).await?;
+        let known_key = || context.signed.known_key(&caller.guest, head);
+        let (bytes, unverified) = body::signed(context, &caller.guest, body::decoded(&sent, body)?, known_key).await?;
         let session = match context.signed.log_in(&caller.guest, head, &bytes).await {
             Ok(session) => session,
             Err(refusal) => return Ok(refused(refusal)),
@@ -72,13 +73,17 @@ impl Gate {
         self.check_anonymous(&session, &caller, &sent)?;
         let permit = match bytes.len() {
             ..=UNCOUNTED_BYTES_MAX => None,
-            size => Some(context.resources.produce_budget.acquire(size).await?),
+            size => Some(session.budget(Budget::ProduceRequests).acquire(size).await?),
         };
         drop(unverified);
-        Ok((context.signed.answer(visitor.admit(&session, head).await?, head, &bytes, base_url), permit))
+        Ok((
+            context.signed.answer(visitor.admit(&session, head).await?, head, &bytes, base_url),
+            permit,
+            session.holder().cloned(),
+        ))
     }
 }
 
 fn refused(refusal: Reply) -> Running {
-    (Box::pin(std::future::ready(refusal)), None)
+    (Box::pin(std::future::ready(refusal)), None, None)
 }

@@ -25,10 +25,8 @@ impl Request {
         let client = Client::of(head)?;
         let query: Vec<(String, String)> = parse_form(head.uri.query().unwrap_or_default().as_bytes())?;
         let body = match may_be_large {
-            true => {
-                body::with_messages(&client.context, body).await.map(|(bytes, permit)| body::holding(bytes, permit))?
-            }
-            false => body::small(&client.context, body).await?,
+            true => body::with_messages(&client, body).await.map(|(bytes, permit)| body::holding(bytes, permit))?,
+            false => body::small(&client, body).await?,
         };
         Ok(Self { client, body, stage, query: query.into_iter().collect() })
     }

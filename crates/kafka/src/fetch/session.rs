@@ -4,12 +4,11 @@
 //! ends with the connection. A client that does not find its session sends a full request.
 
 use std::convert::Infallible;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
 use std::time::Duration;
 
-use highwater_service::{FetchSession, FetchTopic, ReaderRack};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use highwater_runtime::admission::{ByteBudget, BytePermit, Holder};
+use highwater_service::{Budget, Budgets, FetchSession, FetchTopic, ReaderRack};
 use tokio::time::{Instant, sleep_until};
 
 use super::request::Request;
@@ -22,10 +21,6 @@ const OPENING_EPOCH: i32 = 0;
 /// The epoch of a full request that wants no session.
 pub(super) const CLOSING_EPOCH: i32 = -1;
 
-/// The maximum number of sessions on a node.
-const SESSIONS_MAX: usize = 10_000;
-/// The maximum number of partitions in all of them.
-const PARTITIONS_MAX: usize = 100_000;
 /// No topic has a longer name, and a session does not keep one.
 const NAME_BYTES_MAX: usize = 255;
 /// A session without a fetch for this long is closed. It would keep the logs of deleted topics open.
@@ -34,25 +29,16 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 /// What the sessions of a node share.
 #[derive(Debug)]
 pub(crate) struct SessionLimits {
-    sessions: Arc<Semaphore>,
-    partitions: Arc<Semaphore>,
+    sessions: ByteBudget,
+    partitions: ByteBudget,
     opened: AtomicI32,
 }
 
-impl Default for SessionLimits {
-    fn default() -> Self {
-        Self::new(SESSIONS_MAX, PARTITIONS_MAX)
-    }
-}
-
 impl SessionLimits {
-    fn new(sessions: usize, partitions: usize) -> Self {
-        let (sessions, partitions) = (Arc::new(Semaphore::new(sessions)), Arc::new(Semaphore::new(partitions)));
+    pub(crate) fn of(budgets: &Budgets) -> Self {
+        let [sessions, partitions] =
+            [Budget::FetchSessions, Budget::FetchPartitions].map(|it| budgets.whole(it).clone());
         Self { sessions, partitions, opened: AtomicI32::new(0) }
-    }
-
-    fn reserve_partitions(&self, count: usize) -> Option<OwnedSemaphorePermit> {
-        Arc::clone(&self.partitions).try_acquire_many_owned(u32::try_from(count).ok()?).ok()
     }
 }
 
@@ -61,32 +47,32 @@ pub(super) struct Session {
     pub(super) id: i32,
     pub(super) partitions: FetchSession,
     next_epoch: i32,
-    user: Option<String>,
+    user: Option<Holder>,
     has_topic_ids: bool,
     used_at: Instant,
-    reserved_partitions: OwnedSemaphorePermit,
-    _reserved: OwnedSemaphorePermit,
+    reserved_partitions: BytePermit,
+    _reserved: BytePermit,
 }
 
 impl Session {
     /// Returns `None` if the request has no partitions, or the node has no room for them.
-    fn open(request: &Request, user: Option<&str>, limits: &SessionLimits, now: Instant) -> Option<Box<Self>> {
+    fn open(request: &Request, user: Option<&Holder>, limits: &SessionLimits, now: Instant) -> Option<Box<Self>> {
         let count = request.fetch.topics.iter().map(|(_, partitions)| partitions.len()).sum();
         let session = Self {
-            _reserved: Arc::clone(&limits.sessions).try_acquire_owned().ok()?,
-            reserved_partitions: limits.reserve_partitions(count)?,
+            _reserved: limits.sessions.share_of(user).try_acquire(1)?,
+            reserved_partitions: limits.partitions.share_of(user).try_acquire(count)?,
             id: limits.opened.fetch_add(1, Ordering::Relaxed).rem_euclid(i32::MAX) + 1,
             partitions: FetchSession::default(),
             next_epoch: OPENING_EPOCH,
-            user: user.map(str::to_owned),
+            user: user.cloned(),
             has_topic_ids: request.has_topic_ids,
             used_at: now,
         };
-        Box::new(session).apply(request, limits, now).filter(|session| !session.partitions.is_empty())
+        Box::new(session).apply(request, now).filter(|session| !session.partitions.is_empty())
     }
 
     /// Applies the changes of a request. Returns `None` if the node has no room for them.
-    fn apply(mut self: Box<Self>, request: &Request, limits: &SessionLimits, now: Instant) -> Option<Box<Self>> {
+    fn apply(mut self: Box<Self>, request: &Request, now: Instant) -> Option<Box<Self>> {
         for (topic, partitions) in &request.fetch.topics {
             if matches!(topic, FetchTopic::Name(name) if name.len() > NAME_BYTES_MAX) {
                 return None;
@@ -97,8 +83,8 @@ impl Session {
         for (topic, partitions) in request.forgotten.iter().filter(|_| request.session_epoch != OPENING_EPOCH) {
             self.partitions.forget(topic, partitions);
         }
-        let missing = self.partitions.capacity().saturating_sub(self.reserved_partitions.num_permits());
-        self.reserved_partitions.merge(limits.reserve_partitions(missing)?);
+        let missing = self.partitions.capacity().saturating_sub(self.reserved_partitions.bytes());
+        self.reserved_partitions.try_grow(missing).then_some(())?;
         self.next_epoch = self.next_epoch.checked_add(1).unwrap_or(1);
         self.used_at = now;
         Some(self)
@@ -117,11 +103,11 @@ impl SessionSlot {
     pub(super) fn enter(
         &mut self,
         request: &Request,
-        user: Option<&str>,
+        user: Option<&Holder>,
         limits: &SessionLimits,
         now: Instant,
     ) -> Result<Option<&mut Session>, KafkaCode> {
-        self.session.take_if(|session| session.user.as_deref() != user);
+        self.session.take_if(|session| session.user.as_ref() != user);
         match request.session_epoch {
             CLOSING_EPOCH => {
                 self.session.take_if(|session| session.id == request.session_id);
@@ -134,7 +120,7 @@ impl SessionSlot {
             }
             _ => {
                 self.check(request)?;
-                let session = self.session.take().and_then(|session| session.apply(request, limits, now));
+                let session = self.session.take().and_then(|session| session.apply(request, now));
                 let session = session.ok_or(KafkaCode::FETCH_SESSION_ID_NOT_FOUND)?;
                 self.session = Some(session).filter(|session| !session.partitions.is_empty());
             }
@@ -173,6 +159,11 @@ mod tests {
 
     use super::*;
 
+    fn limits(sessions: usize, partitions: usize) -> SessionLimits {
+        let [sessions, partitions] = [sessions, partitions].map(ByteBudget::new);
+        SessionLimits { sessions, partitions, opened: AtomicI32::new(0) }
+    }
+
     /// Sends a request that adds partitions, and returns the session id of the answer.
     fn add(slot: &mut SessionSlot, limits: &SessionLimits, at: (i32, i32), new: Range<i32>) -> Result<i32, KafkaCode> {
         let partitions = new.map(|partition| FetchPartition { partition, ..FetchPartition::default() }).collect();
@@ -183,7 +174,7 @@ mod tests {
 
     #[test]
     fn a_fetch_beyond_a_limit_has_no_session_until_another_session_ends() {
-        let limits = SessionLimits::new(2, 10);
+        let limits = limits(2, 10);
         let [first, second, third] = &mut <[SessionSlot; 3]>::default();
         assert_eq!(add(first, &limits, (0, 0), 0..8), Ok(1));
         assert_eq!(add(second, &limits, (0, 0), 0..3), Ok(NO_SESSION), "too many partitions");
@@ -197,7 +188,7 @@ mod tests {
 
     #[test]
     fn the_epoch_after_the_largest_is_one() {
-        let (limits, mut slot) = (SessionLimits::default(), SessionSlot::default());
+        let (limits, mut slot) = (limits(1, 1), SessionSlot::default());
         assert_eq!(add(&mut slot, &limits, (0, 0), 0..1), Ok(1));
         slot.session.as_mut().unwrap().next_epoch = i32::MAX;
         assert_eq!(add(&mut slot, &limits, (1, i32::MAX), 0..0), Ok(1));

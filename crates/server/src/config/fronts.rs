@@ -50,10 +50,7 @@ impl Config {
     }
 
     pub(crate) const fn grpc_options(&self) -> highwater_grpc::Options {
-        highwater_grpc::Options {
-            streams_per_connection: self.limits.streams_per_connection,
-            window_bytes: self.limits.receive_window_bytes,
-        }
+        highwater_grpc::Options { streams_per_connection: self.limits.streams_per_connection }
     }
 
     pub(crate) fn http_options(&self) -> highwater_http::Options {

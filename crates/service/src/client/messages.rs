@@ -33,7 +33,7 @@ impl Client {
     /// Stores messages, and returns their outcomes in order.
     pub fn publish(&self, request: Publish) -> BoxFuture<'_, Result<Vec<Result<Published>>>> {
         Box::pin(async {
-            self.0.check("publish", &Access::topic(Operation::Write, &request.topic))?;
+            self.check_publish(&request.topic)?;
             self.0.unless_isolated("publish", pin!(self.0.publish(request))).await
         })
     }
@@ -41,7 +41,7 @@ impl Client {
     /// Stores the one message of a request, in a batch with those of other requests.
     pub fn publish_one(&self, request: Publish) -> BoxFuture<'_, Result<Published>> {
         Box::pin(async {
-            self.0.check("publish", &Access::topic(Operation::Write, &request.topic))?;
+            self.check_publish(&request.topic)?;
             self.0.unless_isolated("publish", pin!(self.0.publish_one(request))).await
         })
     }

@@ -16,7 +16,6 @@ use highwater_broker::node::{Node, NodeOptions};
 use highwater_proto::v1;
 use highwater_runtime::admission::{ByteBudget, BytePermit};
 use highwater_runtime::clock::Clock;
-use highwater_runtime::shutdown::Shutdown;
 use highwater_types::{LeaderEpoch, PartitionId, ProducerEpoch, ProducerId, TopicId, TopicPartition};
 use tokio::sync::mpsc;
 
@@ -26,7 +25,7 @@ use crate::host::INTERNAL;
 use crate::login::{LoginOptions, Mechanism, ScramCredential};
 use crate::topics::{NewTopic, TopicChange, TopicKey};
 use crate::webhooks::{Webhook, WebhookCaller};
-use crate::{Answer, Host, JoinGroup, Membership, OffsetSpec, ProduceCall, Producer, Publish, ReaderMemory};
+use crate::{Answer, Host, JoinGroup, Membership, OffsetSpec, ProduceCall, Producer, Publish};
 use crate::{FetchSession, RequestHead, Requests, ServiceOptions, SyncGroup};
 
 const TOPIC: &str = "secret-topic";
@@ -303,15 +302,9 @@ fn streamed<Q: Send + 'static, A: Debug + Send + 'static>(
 }
 
 fn options() -> ServiceOptions {
-    let resources = Resources {
-        produce_budget: ByteBudget::new(1 << 20),
-        reader_memory: ReaderMemory::new(1 << 20),
-        client_timeout: Duration::from_secs(30),
-        shutdown: Shutdown::new(),
-    };
+    let resources = Resources::new(crate::Sizes::default(), Duration::from_secs(30));
     ServiceOptions {
         clock: Clock::system(),
-        cores: 1,
         resources,
         login: LoginOptions::default(),
         audit_topic: None,

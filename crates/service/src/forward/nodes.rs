@@ -4,6 +4,7 @@
 //!
 //! Invariants:
 //! - The number of forwarded calls in flight is bounded; beyond it a call is rejected as overloaded.
+//! - A user with many calls has connections of its own, because the streams and the window of a connection are limited.
 //! - A change that may have reached the other node and got no answer has an unknown outcome.
 
 use std::collections::BTreeMap;
@@ -17,9 +18,10 @@ use highwater_broker::router::Router;
 use highwater_net::Connector;
 use highwater_proto::untyped::{self, AnyRequest, UntypedCodec};
 use highwater_proto::{ERROR_METADATA_KEY, Method, PROXIED_METADATA_KEY, v1};
+use highwater_runtime::admission::{ByteBudget, BytePermit, Holder};
 use highwater_types::{ErrorCode, NodeId, limits};
 use prost::Message;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::client::Grpc;
@@ -46,8 +48,8 @@ const WINDOW_BYTES: u32 = 16 << 20;
 /// that dozens of clients that do not read leave room for the other streams of the connection.
 const STREAM_WINDOW_BYTES: u32 = 256 << 10;
 const FRAME_BYTES_MAX: u32 = 1 << 20;
-/// The maximum number of forwarded calls in flight.
-const CALLS_MAX: usize = 1024;
+/// The calls that a user may have on the common connections: those whose windows are half that of a connection.
+const COMMON_CALLS_MAX: usize = (WINDOW_BYTES / STREAM_WINDOW_BYTES / 2) as usize;
 /// The maximum number of open connections. Addresses rarely change, and nodes are few.
 const CHANNELS_MAX: usize = 256;
 /// The text before the key of a stream, in the header that marks a forwarded request. Older nodes ignore its value.
@@ -71,8 +73,8 @@ pub(crate) enum Traffic {
     Other,
 }
 
-/// The connections by their node, its address and their purpose, each with whether it is relayed.
-type Channels = BTreeMap<(NodeId, String, Traffic), (bool, Channel)>;
+/// The connections by their node, its address, their purpose and their user, each with whether it is relayed.
+type Channels = BTreeMap<(NodeId, String, Traffic, Option<Holder>), (bool, Channel)>;
 
 /// The connections to other nodes. Cheap to clone; clones share state.
 #[derive(Clone, Debug)]
@@ -82,7 +84,8 @@ pub(crate) struct Nodes {
     /// Has the secret by which other nodes recognize this one.
     router: Router,
     channels: Arc<Mutex<Channels>>,
-    calls: Arc<Semaphore>,
+    calls: ByteBudget,
+    holder: Option<Holder>,
 }
 
 /// A stream that another node serves.
@@ -97,13 +100,23 @@ pub(crate) struct RemoteStream<Q, A> {
 pub(crate) struct RemoteAnswers<A> {
     leader: Leader,
     stream: Streaming<A>,
-    _slot: OwnedSemaphorePermit,
+    _slot: BytePermit,
 }
 
 impl Nodes {
     /// Creates the connections, none of which is open yet.
-    pub(crate) fn new(connector: Connector, peers: Peers, router: Router) -> Self {
-        Self { connector, peers, router, channels: Arc::default(), calls: Arc::new(Semaphore::new(CALLS_MAX)) }
+    pub(crate) fn new(connector: Connector, peers: Peers, router: Router, calls: ByteBudget) -> Self {
+        Self { connector, peers, router, channels: Arc::default(), calls, holder: None }
+    }
+
+    /// Returns the connections as a holder uses them.
+    pub(crate) fn share_of(&self, holder: Option<&Holder>) -> Self {
+        Self { calls: self.calls.share_of(holder), holder: holder.cloned(), ..self.clone() }
+    }
+
+    /// Counts a stream of batches among the calls of its user. It is not refused, because memory bounds these streams.
+    pub(crate) fn count_stream(&self) -> Option<BytePermit> {
+        self.holder.as_ref().and_then(|_| self.calls.try_acquire(1))
     }
 
     /// Sends a request to a node and returns its answer.
@@ -209,9 +222,12 @@ impl Nodes {
     }
 
     /// Reserves a slot for one call.
-    fn slot(&self) -> Result<OwnedSemaphorePermit> {
-        Arc::clone(&self.calls).try_acquire_owned().map_err(|_| {
-            let message = format!("{CALLS_MAX} forwarded calls are already in flight; call the leader directly");
+    fn slot(&self) -> Result<BytePermit> {
+        self.calls.try_acquire(1).ok_or_else(|| {
+            let message = format!(
+                "too many forwarded calls are in flight (at most {}); call the leader directly",
+                self.calls.total()
+            );
             ApiError::new(ErrorCode::Overloaded, message)
         })
     }
@@ -229,7 +245,8 @@ impl Nodes {
         }
         let is_relayed = self.peers.is_relayed(leader.node);
         let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
-        let key = (leader.node, leader.address.clone(), traffic);
+        let owner = self.holder.clone().filter(|_| self.calls.held() > COMMON_CALLS_MAX);
+        let key = (leader.node, leader.address.clone(), traffic, owner);
         if let Some((_, channel)) = channels.get(&key).filter(|(was_relayed, _)| *was_relayed == is_relayed) {
             return Ok(client(channel.clone()));
         }
@@ -249,6 +266,7 @@ impl Nodes {
                 peers: self.peers.clone(),
                 node: leader.node,
             });
+        channels.retain(|(.., owner), _| owner.is_none() || self.calls.share_of(owner.as_ref()).held() > 0);
         if channels.len() >= CHANNELS_MAX {
             channels.clear();
         }

@@ -78,7 +78,7 @@ impl Service {
             let found = match search.next().await? {
                 Target::Local => self.led_coordinator(id.partition).map(Coordinator::Local),
                 Target::Leader(leader) => {
-                    let opened = self.nodes.open(leader, methods::SESSION, first.clone(), REQUESTS_WAITING_MAX).await;
+                    let opened = self.nodes().open(leader, methods::SESSION, first.clone(), REQUESTS_WAITING_MAX).await;
                     opened.map(|stream| Coordinator::Remote(Box::new(stream)))
                 }
             };

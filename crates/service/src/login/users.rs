@@ -57,7 +57,7 @@ impl Service {
         if password.is_empty() || password.len() > PASSWORD_BYTES_MAX {
             return Err(ApiError::invalid(format!("password must be between 1 and {PASSWORD_BYTES_MAX} bytes long")));
         }
-        let turn = self.logins.hashes.acquire().await;
+        let turn = self.budget(crate::Budget::PasswordChecks).acquire(1).await;
         let made = runtime::blocking(move || {
             let [sha256, sha512] = Mechanism::ALL.map(|mechanism| hash::verifier(mechanism, &password));
             let password_id = u64::from_le_bytes(random::<8>());

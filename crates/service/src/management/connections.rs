@@ -25,9 +25,9 @@ impl Service {
         if self.may_ask_others() && image.feature_level() >= FeatureLevel::NINE {
             let others = image.nodes().filter(|it| it.node != self.router.node());
             let others: Vec<_> = others.map(|it| Leader { node: it.node, address: it.address.clone() }).collect();
-            let ask = |other| {
-                self.nodes.call(other, Traffic::Other, methods::LIST_CONNECTIONS, request.clone(), NODE_TIMEOUT)
-            };
+            let nodes = self.nodes();
+            let ask =
+                |other| nodes.call(other, Traffic::Other, methods::LIST_CONNECTIONS, request.clone(), NODE_TIMEOUT);
             let calls: Vec<_> = others.iter().map(ask).collect();
             for (answer, other) in join_all(calls).await.into_iter().zip(&others) {
                 match answer {

@@ -20,6 +20,7 @@ use futures_util::future::BoxFuture;
 use highwater_routing::message::Message;
 use highwater_routing::refusal::{Refusal, RefusalKind};
 use highwater_routing::topology::{DeclareQueue, Queue};
+use highwater_runtime::admission::BytePermit;
 
 use self::confirms::Confirms;
 pub use self::consume::Consume;
@@ -79,10 +80,11 @@ pub struct Channel {
     deliveries: Deliveries,
     /// True if the next message is charged to the quota already.
     is_prepaid: bool,
+    _place: BytePermit,
 }
 
 impl Channel {
-    pub(super) fn new(connection: Connection, number: u16, client: String) -> Self {
+    pub(super) fn new(connection: Connection, number: u16, client: String, place: BytePermit) -> Self {
         let service = connection.virtual_host().service.clone();
         let links = Links::new(service.clone(), client);
         let (events, confirms, transaction, consumers, streams, deliveries) = Default::default();
@@ -99,6 +101,7 @@ impl Channel {
             is_prepaid: false,
             streams,
             deliveries,
+            _place: place,
         }
     }
 

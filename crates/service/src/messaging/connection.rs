@@ -7,13 +7,14 @@ use std::sync::{Arc, Mutex};
 use futures_util::future::BoxFuture;
 use highwater_routing::refusal::{Refusal, RefusalKind};
 use highwater_routing::topology::ConnectionId;
+use highwater_runtime::admission::BytePermit;
 use highwater_types::{Operation, Timestamp};
 use tokio::sync::Notify;
 
 use super::{Channel, Result, locked};
-use crate::ApiError;
 use crate::service::Service;
 use crate::topology::VirtualHost;
+use crate::{ApiError, Budget};
 
 /// The most consumers of a connection.
 const CONSUMERS_MAX: usize = 20_000;
@@ -109,10 +110,23 @@ impl Connection {
     }
 
     /// Opens a channel.
-    #[must_use]
-    pub fn open_channel(&self, number: u16) -> Channel {
+    ///
+    /// # Errors
+    /// When the node has no room for it.
+    pub fn open_channel(&self, number: u16) -> Result<Channel> {
+        let place = self.take_place()?;
         self.with_info(|info| info.channels += 1);
-        Channel::new(self.clone(), number, self.0.client.clone())
+        Ok(Channel::new(self.clone(), number, self.0.client.clone(), place))
+    }
+
+    /// Takes the place of a channel or a consumer.
+    pub(super) fn take_place(&self) -> Result<BytePermit> {
+        let places = self.0.vhost.service.budget(Budget::Channels);
+        places.try_acquire(1).ok_or_else(|| {
+            let max = places.total();
+            let text = format!("reached maximum ({max}) of channels and consumers on this node; close unused ones");
+            Refusal::new(RefusalKind::NotAllowed, text)
+        })
     }
 
     /// Resolves when the connection has to be closed: its virtual host, its login or the permission of one of its consumers

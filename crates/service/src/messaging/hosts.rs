@@ -19,6 +19,7 @@ use std::time::Duration;
 use highwater_groups::queue::GroupId;
 use highwater_metadata::MetadataImage;
 use highwater_routing::topology::{Home, Queue, QueueKind};
+use highwater_runtime::admission::{ByteBudget, Holder};
 use highwater_types::{ErrorCode, PartitionId, TopicPartition};
 use tokio::time::{sleep, timeout};
 
@@ -28,7 +29,7 @@ use super::mailbox::Mailbox;
 use super::protocol::{Address, Inbound, turn_away};
 use super::{QUEUE_GROUP, locked};
 use crate::service::Service;
-use crate::{ApiError, Result};
+use crate::{ApiError, Budget, Result};
 
 /// The interval at which queues are checked for work that no channel has announced, such as records of other protocols.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -42,6 +43,12 @@ const CHANGE_PAUSE: Duration = Duration::from_millis(20);
 pub(super) struct Hosts(Mutex<BTreeMap<Address, Mailbox<Inbound>>>);
 
 impl Service {
+    /// Returns the memory for the messages of a queue, which is the share of the user who has declared it. So a user whose
+    /// consumer is slow takes nothing from those who publish to it.
+    fn memory_of(&self, queue: &Queue) -> ByteBudget {
+        self.budgets.share(Budget::MessagesInMemory, queue.creator.0.clone().map(Holder::User).as_ref())
+    }
+
     /// Passes the attachment of a link to its host on this node. Returns the mailbox for its further requests.
     pub(super) fn attach_here(&self, address: Address, attachment: Inbound) -> Mailbox<Inbound> {
         self.start_host(address, None, Some(attachment))

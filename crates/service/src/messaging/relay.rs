@@ -79,7 +79,7 @@ impl Service {
 
     async fn relay(&self, node: NodeId, mailbox: &Mailbox<Inbound>, sinks: &mut BTreeMap<LinkId, Sink>) -> Result<()> {
         let Some(address) = self.router.image().node(node).map(|known| known.address.clone()) else { return Ok(()) };
-        let mut stream = self.nodes.open(Leader { node, address }, LINK_QUEUES, Bytes::new(), 2).await?;
+        let mut stream = self.nodes().open(Leader { node, address }, LINK_QUEUES, Bytes::new(), 2).await?;
         let (mut reader, mut writer) = (Reader::default(), Writer::default());
         let mut pings = tokio::time::interval(PING_INTERVAL);
         loop {

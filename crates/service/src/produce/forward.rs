@@ -139,7 +139,8 @@ struct Sent {
 impl LeaderStream {
     async fn run(mut self, mut batches: mpsc::Receiver<Forwarded>) {
         let (requests, outgoing) = mpsc::channel(BATCHES_WAITING_MAX);
-        let nodes = &self.service.nodes;
+        let nodes = self.service.nodes();
+        let _slot = nodes.count_stream();
         let opened = nodes.open_with(&self.leader, Some(self.key), methods::PRODUCE_STREAM, outgoing, OPEN_TIMEOUT);
         let error = match opened.await {
             Ok(mut answers) => self.pump(&mut batches, &requests, &mut answers).await,

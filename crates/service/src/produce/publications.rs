@@ -11,7 +11,7 @@ use highwater_types::batch::ProducerStamp;
 use highwater_types::{PartitionId, QuotaKind, Sequence, TopicName, TopicPartition};
 
 use super::CheckedBatch;
-use crate::{ApiError, Result, Service};
+use crate::{ApiError, Budget, Result, Service};
 
 pub(crate) struct Publications(Vec<CheckedBatch>);
 
@@ -55,7 +55,7 @@ impl Publications {
         let Transaction { id, producer, .. } = transaction;
         let stamp = ProducerStamp { id: producer.id, epoch: producer.epoch, first_sequence: Sequence::new(0) };
         let stored = self.0.iter().cloned().map(|checked| async move {
-            let permit = service.produce_budget.acquire(checked.batch.bytes().len()).await?;
+            let permit = service.budget(Budget::ProduceRequests).acquire(checked.batch.bytes().len()).await?;
             let (batch, transactional_id) = (checked.batch.in_transaction(stamp), id.to_string());
             service.append(CheckedBatch { batch, transactional_id, ..checked }, permit, true).await
         });

@@ -13,7 +13,7 @@ use highwater_types::{ErrorCode, QuotaKind, TopicName};
 use tokio::sync::oneshot;
 
 use super::{Publish, Published, plain};
-use crate::{ApiError, Result, Service};
+use crate::{ApiError, Budget, Result, Service};
 
 /// So many messages do not wait for the batch before them: the disk then works while further requests are read.
 const WORTH_A_BATCH: usize = 24;
@@ -93,7 +93,7 @@ impl Service {
         let messages = singles.iter().map(|single| (Some(*partition), single.record.clone())).collect();
         let outcomes = async {
             // Each message holds its own permit.
-            let permit = self.produce_budget.acquire(0).await?;
+            let permit = self.budget(Budget::ProduceRequests).acquire(0).await?;
             self.publish(Publish { topic: topic.clone(), messages, idempotency_key: String::new(), permit }).await
         };
         outcomes.await.unwrap_or_else(|error| vec![Err(error); singles.len()])

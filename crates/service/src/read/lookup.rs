@@ -116,7 +116,8 @@ impl Service {
         let ids = positions.iter().map(|position| self.partition_id(topic, position.partition));
         let ids = ids.collect::<Result<Vec<_>>>()?;
         let request = v1::LookupOffsetsRequest { topic: topic.to_owned(), positions };
-        let result = self.nodes.call(&leader, Traffic::Other, methods::LOOKUP_OFFSETS, request, FORWARD_TIMEOUT).await;
+        let result =
+            self.nodes().call(&leader, Traffic::Other, methods::LOOKUP_OFFSETS, request, FORWARD_TIMEOUT).await;
         match (&result, ids.as_slice()) {
             // The answer does not say which of the partitions has another leader, so all of them are searched again.
             (Err(error), [_, _, ..]) if is_elsewhere(error) => ids.iter().for_each(|id| self.leaders.set(*id, None)),
@@ -142,8 +143,8 @@ impl Service {
         let request = v1::LookupOffsetsRequest { topic: topic.to_owned(), positions };
         for _ in 0..ATTEMPTS {
             let Ok(leader) = self.leader_of(id, error) else { break };
-            let call =
-                self.nodes.call(&leader, Traffic::Other, methods::LOOKUP_OFFSETS, request.clone(), FORWARD_TIMEOUT);
+            let nodes = self.nodes();
+            let call = nodes.call(&leader, Traffic::Other, methods::LOOKUP_OFFSETS, request.clone(), FORWARD_TIMEOUT);
             let result = call.await;
             self.leaders.learn(id, leader.node, &result);
             match result {

@@ -8,7 +8,7 @@
 
 use bytes::Bytes;
 use highwater_proto::v1;
-use highwater_runtime::admission::BytePermit;
+use highwater_runtime::admission::{BytePermit, Holder};
 use highwater_runtime::blocking;
 use highwater_types::batch::{self, BatchError, BatchHeader, Compression, Record, RecordProblem};
 use highwater_types::{ErrorCode, Offset, OffsetRange, limits};
@@ -47,6 +47,7 @@ pub(super) struct Decoded {
 pub(super) struct Unpacking<'a> {
     pub(super) memory: &'a ReaderMemory,
     pub(super) intake: &'a Intake,
+    pub(super) holder: Option<&'a Holder>,
 }
 
 impl Unpacking<'_> {
@@ -82,7 +83,7 @@ impl Unpacking<'_> {
         if !plan.is_compressed && plan.bytes <= INLINE_BYTES_MAX {
             return taken(batches, wanted, bytes_max);
         }
-        let place = if plan.is_compressed { Some(self.intake.place().await?) } else { None };
+        let place = if plan.is_compressed { Some(self.intake.place(self.holder).await?) } else { None };
         let joined = blocking(move || {
             let taken = taken(batches, wanted, bytes_max);
             drop(place);
@@ -228,6 +229,7 @@ pub(crate) fn message_of(record: Record) -> v1::Record {
 
 #[cfg(test)]
 mod tests {
+    use highwater_runtime::admission::ByteBudget;
     use highwater_types::batch::{BatchBuilder, NO_HEADERS, stamp};
     use highwater_types::{LeaderEpoch, Timestamp};
 
@@ -252,8 +254,8 @@ mod tests {
     }
 
     async fn offsets(batches: &[Bytes], from: u64, until: u64, bytes_max: usize) -> (Vec<i64>, u64) {
-        let (memory, intake) = (ReaderMemory::new(256 << 20), Intake::new(1));
-        let unpacking = Unpacking { memory: &memory, intake: &intake };
+        let (memory, intake) = (ReaderMemory::new(256 << 20), Intake::of(ByteBudget::new(1)));
+        let unpacking = Unpacking { memory: &memory, intake: &intake, holder: None };
         let end = BatchHeader::read(batches.last().unwrap()).unwrap().next_offset();
         let wanted = OffsetRange::new(offset(from), offset(until));
         let decoded = unpacking.decode(batches.to_vec(), wanted, end, bytes_max).await.unwrap();
@@ -289,8 +291,8 @@ mod tests {
         for _ in 0..10_000 {
             builder.append(Timestamp::from_ms(1), None, None, NO_HEADERS).unwrap();
         }
-        let (memory, intake) = (ReaderMemory::new(64 << 20), Intake::new(1));
-        let unpacking = Unpacking { memory: &memory, intake: &intake };
+        let (memory, intake) = (ReaderMemory::new(64 << 20), Intake::of(ByteBudget::new(1)));
+        let unpacking = Unpacking { memory: &memory, intake: &intake, holder: None };
         let wanted = OffsetRange::new(Offset::ZERO, Offset::MAX);
         let batch = builder.finish().unwrap();
         let decoded = unpacking.decode(vec![batch], wanted, offset(10_000), 8 << 20).await.unwrap();
@@ -300,8 +302,8 @@ mod tests {
 
     #[tokio::test]
     async fn what_is_taken_apart_is_admitted() {
-        let (memory, intake) = (ReaderMemory::new(8 << 20), Intake::new(1));
-        let unpacking = Unpacking { memory: &memory, intake: &intake };
+        let (memory, intake) = (ReaderMemory::new(8 << 20), Intake::of(ByteBudget::new(1)));
+        let unpacking = Unpacking { memory: &memory, intake: &intake, holder: None };
         let mut builder = BatchBuilder::new(Compression::Zstd);
         builder.append(Timestamp::from_ms(1), None, Some(&vec![7; 3 << 20]), NO_HEADERS).unwrap();
         let wanted = OffsetRange::new(Offset::ZERO, Offset::MAX);
@@ -318,8 +320,8 @@ mod tests {
         let last = damaged.len() - 6;
         damaged[last] ^= 0xff;
         let batches = [stored(0, 5, Compression::None), damaged.into()];
-        let (memory, intake) = (ReaderMemory::new(64 << 20), Intake::new(1));
-        let unpacking = Unpacking { memory: &memory, intake: &intake };
+        let (memory, intake) = (ReaderMemory::new(64 << 20), Intake::of(ByteBudget::new(1)));
+        let unpacking = Unpacking { memory: &memory, intake: &intake, holder: None };
         let wanted = OffsetRange::new(offset(6), Offset::MAX);
         let decoded = unpacking.decode(batches[1..].to_vec(), wanted, offset(8), 1 << 20).await.unwrap();
         assert_eq!((decoded.records.len(), decoded.next_offset), (0, offset(8)));

@@ -176,7 +176,7 @@ impl Session<'_> {
             Target::Leader(leader) => {
                 let open = v1::ReadOpen { credit_bytes: u64::try_from(self.credit).unwrap_or(0), ..self.open.clone() };
                 let first = v1::ReadStreamRequest { kind: Some(Kind::Open(open)) };
-                let opened = self.service.nodes.open(leader, methods::READ_STREAM, first, CREDITS_WAITING_MAX).await;
+                let opened = self.service.nodes().open(leader, methods::READ_STREAM, first, CREDITS_WAITING_MAX).await;
                 opened.map(Box::new).map(Source::Remote)
             }
         };

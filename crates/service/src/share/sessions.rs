@@ -12,17 +12,16 @@ use highwater_broker::queues::OpenStream;
 use highwater_broker::router::Router;
 use highwater_groups::queue::{Command, GroupId, WorkerId};
 use highwater_groups::share::MEMBER_ID_BYTES_MAX;
+use highwater_runtime::admission::BytePermit;
 use highwater_runtime::shutdown::Shutdown;
 use highwater_types::{ErrorCode, TopicPartition};
 
 use super::request::{ShareEpoch, ShareFetch, SharePartition, ShareRequest};
-use crate::{ApiError, Rejection, Service, Subject};
+use crate::{ApiError, Budget, Rejection, Service, Subject};
 
-/// The most sessions of a node, and of one connection.
-const SESSIONS_MAX: usize = 10_000;
+/// The most sessions of a connection.
 const CONNECTION_SESSIONS_MAX: usize = 8;
-/// The most partitions in all sessions of a node, and in one.
-const PARTITIONS_MAX: usize = 1_000_000;
+/// The most partitions of a session.
 const SESSION_PARTITIONS_MAX: usize = 12_000;
 
 /// The group, the member and the user, so that no user can act in the session of another.
@@ -35,7 +34,6 @@ pub(crate) struct Registry(Mutex<Table>);
 #[derive(Debug, Default)]
 struct Table {
     entries: BTreeMap<Key, Entry>,
-    partitions: usize,
     openings: u64,
 }
 
@@ -47,6 +45,8 @@ struct Entry {
     next_epoch: i32,
     fetches: usize,
     partitions: BTreeSet<SharePartition>,
+    _place: BytePermit,
+    places_of_partitions: BytePermit,
 }
 
 /// The share sessions that one connection has opened. They end when this is dropped.
@@ -111,17 +111,30 @@ impl ShareSessions {
         // A member that opens its session again keeps its locks.
         let earlier = table.remove(key);
         self.openings.retain(|opening| table.is_current(opening));
-        if table.entries.len() >= SESSIONS_MAX || self.openings.len() >= CONNECTION_SESSIONS_MAX {
+        let sessions = service.budget(Budget::ShareSessions);
+        let place = sessions.try_acquire(1).filter(|_| self.openings.len() < CONNECTION_SESSIONS_MAX);
+        let Some((_place, places_of_partitions)) = place.zip(service.budget(Budget::SharePartitions).try_acquire(0))
+        else {
             return Err(over_limit(format!(
-                "a node has at most {SESSIONS_MAX} share sessions, and a connection {CONNECTION_SESSIONS_MAX}; close some consumers"
+                "a client has at most {} share sessions on a node, and {CONNECTION_SESSIONS_MAX} on a connection; close some consumers",
+                sessions.total()
             )));
-        }
+        };
         table.openings += 1;
         let opening = table.openings;
         let session = earlier.map_or_else(|| Session::new(service, key, opening), Ok)?;
-        table
-            .entries
-            .insert(key.clone(), Entry { session, opening, next_epoch: 0, fetches: 0, partitions: BTreeSet::new() });
+        table.entries.insert(
+            key.clone(),
+            Entry {
+                session,
+                opening,
+                next_epoch: 0,
+                fetches: 0,
+                partitions: BTreeSet::new(),
+                _place,
+                places_of_partitions,
+            },
+        );
         self.openings.push((key.clone(), opening));
         self.registry = Some(Arc::clone(&service.share_sessions));
         Ok(())
@@ -146,9 +159,7 @@ impl Table {
     }
 
     fn remove(&mut self, key: &Key) -> Option<Arc<Session>> {
-        let entry = self.entries.remove(key)?;
-        self.partitions -= entry.partitions.len();
-        Some(entry.session)
+        Some(self.entries.remove(key)?.session)
     }
 
     fn advance(&mut self, key: &Key, epoch: i32, fetch: Option<&ShareFetch>) -> Result<Entered, Rejection> {
@@ -162,14 +173,14 @@ impl Table {
         entry.next_epoch = epoch.checked_add(1).unwrap_or(1);
         let session = Arc::clone(&entry.session);
         let Some(fetch) = fetch else { return Ok(Entered { session, partitions: Vec::new() }) };
-        self.partitions -= entry.partitions.len();
         entry.partitions.extend(&fetch.added);
         fetch.forgotten.iter().for_each(|partition| _ = entry.partitions.remove(partition));
-        self.partitions += entry.partitions.len();
-        if entry.partitions.len() > SESSION_PARTITIONS_MAX || self.partitions > PARTITIONS_MAX {
+        let (count, places) = (entry.partitions.len(), &mut entry.places_of_partitions);
+        places.shrink_to(count);
+        if count > SESSION_PARTITIONS_MAX || !places.try_grow(count - places.bytes()) {
             self.remove(key);
             return Err(over_limit(format!(
-                "a share session has at most {SESSION_PARTITIONS_MAX} partitions, and a node {PARTITIONS_MAX}; subscribe to fewer"
+                "a share session has at most {SESSION_PARTITIONS_MAX} partitions, and the node has limited room for those of all sessions; subscribe to fewer"
             )));
         }
         let mut partitions: Vec<_> = entry.partitions.iter().copied().collect();

@@ -139,7 +139,7 @@ impl Service {
                     Target::Local => Leader::answer(self, queue.topic, &call).await,
                     Target::Leader(leader) => {
                         let request = wire::encode(FORMAT, &(queue.topic, call.clone()));
-                        self.nodes
+                        self.nodes()
                             .call(&leader, traffic, method, request, CALL_TIMEOUT)
                             .await
                             .and_then(|answer| decode(&answer))

@@ -43,7 +43,7 @@ impl Sqs {
             let (take, wait) = take_of(&queue, request)?;
             service.check_consumer_quota()?;
             // Nothing more is leased while the answers to slow clients fill the memory.
-            drop(service.reader_memory.acquire(1).await.map_err(ApiError::from)?);
+            drop(service.reader_memory().acquire(1).await.map_err(ApiError::from)?);
             let reply = service.while_allowed(Box::pin(service.sqs_poll(&queue, take, wait))).await?;
             if reply.is_over_limit && wait.is_zero() && !queue.is_fifo {
                 return Err(SqsError::new(
@@ -61,7 +61,7 @@ impl Sqs {
                 messages.push(record::to_message(&queue, delivery));
             }
             let bytes = messages.iter().map(|received| received.message.size()).sum();
-            let permit = service.reader_memory.acquire(bytes).await.map_err(ApiError::from)?;
+            let permit = service.reader_memory().acquire(bytes).await.map_err(ApiError::from)?;
             service.pay(QuotaKind::ConsumerByteRate, || bytes).await;
             Ok((messages, permit))
         })

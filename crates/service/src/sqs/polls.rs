@@ -12,24 +12,15 @@ use tokio::time::{sleep, timeout_at};
 
 use super::calls::{Call, Reply};
 use super::leader::Leader;
-use crate::{Result, Service};
+use crate::{Budget, Result, Service};
 
-/// The most queues for which this node waits at other nodes, which leaves room for other forwarded calls.
-const REMOTE_WAITS_MAX: usize = 512;
-/// The interval at which further queues are asked instead.
+/// The interval at which a queue is asked if there is no room to wait at its leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The lines of a node.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Polls {
     lines: Mutex<BTreeMap<TopicId, Weak<Semaphore>>>,
-    remote_waits: Semaphore,
-}
-
-impl Default for Polls {
-    fn default() -> Self {
-        Self { lines: Mutex::default(), remote_waits: Semaphore::new(REMOTE_WAITS_MAX) }
-    }
 }
 
 impl Polls {
@@ -68,8 +59,8 @@ impl Service {
     }
 
     async fn until_visible(&self, queue: &SqsQueue, wait: Duration) -> Result<()> {
-        let place = Leader::find(self, queue.topic).is_err().then(|| self.sqs_polls.remote_waits.try_acquire());
-        if let Some(Err(_)) = place {
+        let place = Leader::find(self, queue.topic).is_err().then(|| self.budget(Budget::RemotePolls).try_acquire(1));
+        if let Some(None) = place {
             sleep(POLL_INTERVAL).await;
             return Ok(());
         }

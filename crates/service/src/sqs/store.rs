@@ -15,7 +15,7 @@ use super::leader::Leader;
 use super::{Message, NewMessage, Sent, receipt, record};
 use crate::append::{Acks, AppendOptions, FirstSequence};
 use crate::produce::plain::{batch_of, bytes_at_most};
-use crate::{ApiError, Publish, Result, Service};
+use crate::{ApiError, Budget, Publish, Result, Service};
 
 /// Returns a name for the messages among which the deduplication id of this one counts.
 pub(super) type Scope<'a> = &'a (dyn Fn(&Message) -> String + Sync);
@@ -84,7 +84,7 @@ impl Service {
     }
 
     async fn publish_to(&self, queue: &SqsQueue, messages: Vec<(Option<u32>, v1::Record)>) -> Result<Vec<u64>> {
-        let permit = self.produce_budget.acquire(0).await?;
+        let permit = self.budget(Budget::ProduceRequests).acquire(0).await?;
         let request = Publish { topic: queue.name.to_string(), messages, idempotency_key: String::new(), permit };
         match request.messages.len() {
             1 => Ok(vec![self.publish_one(request).await?.offset]),
@@ -102,8 +102,12 @@ impl Leader<'_> {
             let key =
                 key.first_chunk().copied().ok_or_else(|| ApiError::invalid("the key of a record is too short"))?;
             let batch = batch_of(std::slice::from_ref(&record.0), now)?;
-            let batch = service.intake.check(batch, self.replica.message_bytes_max()).await?;
-            batches.push((IdempotencyKey::brief(key), batch, service.produce_budget.acquire(0).await?));
+            let batch = service.intake.check(batch, self.replica.message_bytes_max(), service.holder()).await?;
+            batches.push((
+                IdempotencyKey::brief(key),
+                batch,
+                service.budget(Budget::ProduceRequests).acquire(0).await?,
+            ));
         }
         for (key, batch, permit) in batches {
             let options =

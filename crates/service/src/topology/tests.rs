@@ -8,7 +8,6 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use highwater_broker::node::{ClusterOptions, Node, NodeNetwork, NodeOptions};
 use highwater_broker::peer::MemoryNetwork;
-use highwater_runtime::admission::ByteBudget;
 use highwater_runtime::clock::Clock;
 use highwater_runtime::shutdown::Shutdown;
 use highwater_storage::disk::sim::SimDisk;
@@ -16,7 +15,7 @@ use highwater_storage::disk::sim::SimDisk;
 use super::*;
 use crate::front::Resources;
 use crate::host::INTERNAL;
-use crate::{Client, Host, ReaderMemory, ServiceOptions};
+use crate::{Client, Host, ServiceOptions, Sizes};
 
 struct Member {
     node: Node,
@@ -47,17 +46,10 @@ impl Member {
     }
 
     fn serve(node: Node, address: String) -> Self {
-        let (host, shutdown) = (Host::default(), Shutdown::new());
-        let (produce_budget, reader_memory) = (ByteBudget::new(1 << 20), ReaderMemory::new(1 << 20));
-        let resources = Resources {
-            produce_budget,
-            reader_memory,
-            client_timeout: Duration::from_secs(30),
-            shutdown: shutdown.clone(),
-        };
+        let resources = Resources::new(Sizes::default(), Duration::from_secs(30));
+        let (host, shutdown) = (Host::default(), resources.shutdown.clone());
         let options = ServiceOptions {
             clock: Clock::system(),
-            cores: 1,
             resources,
             login: Default::default(),
             audit_topic: None,

@@ -3,20 +3,17 @@
 //!
 //! Invariant: each of these transactions has its own epoch, so a command that arrives late cannot end the next one.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use highwater_groups::transaction::{Command, Ending, Producer, QueueAck};
 use highwater_proto::v1;
 use highwater_types::ErrorCode;
-use tokio::sync::Semaphore;
 
 use super::Route;
 use crate::produce::Publications;
-use crate::{ApiError, Result, Service};
+use crate::{ApiError, Budget, Result, Service};
 
-/// The most transactions that a node runs at once.
-const PRODUCERS: usize = 128;
 /// For how long a node that dies or is cut off holds back the readers of what it was writing. With the time until it
 /// notices that, this has to stay below the ten seconds in which clients make progress.
 const TIMEOUT_MS: u32 = 5_000;
@@ -27,19 +24,15 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// The transactional producers of this node.
 #[derive(Debug)]
 pub(crate) struct OwnProducers {
-    turns: Arc<Semaphore>,
     /// The numbers of those that are not in use, each with its instance unless it has to be started.
     idle: Mutex<Vec<(usize, Option<Producer>)>>,
 }
 
-impl Default for OwnProducers {
-    fn default() -> Self {
-        let idle = Mutex::new((0..PRODUCERS).rev().map(|number| (number, None)).collect());
-        Self { turns: Arc::new(Semaphore::new(PRODUCERS)), idle }
-    }
-}
-
 impl OwnProducers {
+    pub(crate) fn new(count: usize) -> Self {
+        Self { idle: Mutex::new((0..count).rev().map(|number| (number, None)).collect()) }
+    }
+
     fn idle(&self) -> MutexGuard<'_, Vec<(usize, Option<Producer>)>> {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -49,8 +42,7 @@ impl Service {
     /// Returns true if the message is acked and the records are published, and false if neither happened.
     pub(crate) async fn ack_and_publish(&self, ack: QueueAck, publications: &[v1::Publication]) -> Result<bool> {
         let publications = Publications::check(self, publications).await?;
-        let turn =
-            Arc::clone(&self.own_producers.turns).acquire_owned().await.map_err(|_| ApiError::shutting_down())?;
+        let turn = self.budget(Budget::AckTransactions).acquire(1).await?;
         let node = self.as_node();
         // A task of its own: a worker that leaves must not leave the transaction open.
         let task = self.shutdown.spawn(async move {

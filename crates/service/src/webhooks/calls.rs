@@ -55,7 +55,7 @@ impl Service {
                 let result = match search.next().await? {
                     Target::Local => self.test_here(&webhook).await,
                     Target::Leader(leader) => {
-                        self.nodes.call(&leader, Traffic::Other, methods::TEST_WEBHOOK, request.clone(), limit).await
+                        self.nodes().call(&leader, Traffic::Other, methods::TEST_WEBHOOK, request.clone(), limit).await
                     }
                 };
                 if let Some(answer) = search.result(result)? {

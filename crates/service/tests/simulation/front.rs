@@ -18,11 +18,10 @@ use highwater_metadata::{AlterTopic, CreateTopic, GROUPS_TOPIC};
 use highwater_proto::v1::Acks;
 use highwater_runtime::admission::ByteBudget;
 use highwater_runtime::clock::Clock;
-use highwater_runtime::shutdown::Shutdown;
 use highwater_service::ApiError;
 use highwater_service::front::{Protocol, Resources, Throttling};
 use highwater_service::login::LoginOptions;
-use highwater_service::{Append, Client, Guest, Host, PendingBatch, ReaderMemory, Received, ServiceOptions};
+use highwater_service::{Append, Budget, Client, Guest, Host, PendingBatch, Received, ServiceOptions, Sizes};
 use highwater_types::batch::{BatchHeader, records};
 use highwater_types::partitioner::partition_of;
 use highwater_types::{ErrorCode, NodeId, Offset, PartitionId, TopicId, TopicName};
@@ -154,19 +153,13 @@ pub struct Front {
 impl Front {
     pub fn new(node: &Node, clock: Clock) -> Self {
         let (router, controller) = (node.router().clone(), node.controller().clone());
-        let budget = ByteBudget::new(64 << 20);
-        let resources = Resources {
-            produce_budget: budget.clone(),
-            reader_memory: ReaderMemory::new(64 << 20),
-            client_timeout: Duration::from_secs(30),
-            shutdown: Shutdown::new(),
-        };
+        let resources = Resources::new(Sizes::default(), Duration::from_secs(30));
+        let budget = resources.budgets.whole(Budget::ProduceRequests).clone();
         let options = ServiceOptions {
             login: LoginOptions::default(),
             audit_topic: None,
             transaction_timeout_max: Duration::MAX,
             clock,
-            cores: 1,
             resources,
         };
         let host = Host::default();

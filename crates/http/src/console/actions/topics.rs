@@ -198,7 +198,7 @@ impl Action for SendMessage {
         );
         let messages =
             vec![(None, v1::Record { key, value: Some(self.value().into()), headers, ..Default::default() })];
-        let permit = client.context.resources.produce_budget.acquire(self.value.len()).await?;
+        let permit = client.budget(highwater_service::Budget::ProduceRequests).acquire(self.value.len()).await?;
         let sent = client
             .publish_one(Publish { topic: self.topic.clone(), messages, idempotency_key: String::new(), permit })
             .await?;

@@ -189,7 +189,7 @@ impl Source {
             // Other feeds may have used up the credit in the meantime.
             charge = self.credit.charge(fetched.bytes) => charge,
             // Records that wait for credit release their memory when another reader needs it, and are read again.
-            () = self.service.reader_memory.wanted(), if fetched.answer.permit.is_some() => return None,
+            () = async { self.service.reader_memory().wanted().await }, if fetched.answer.permit.is_some() => return None,
         };
         let Answer { message: read, permit, has_log_slices } = fetched.answer;
         let (next, end) = (fetched.next_offset, Offset::from_wire(read.high_watermark));

@@ -62,7 +62,7 @@ impl Service {
         let Some(Answered::Records(v1::SessionRecords { read: Some(read), .. })) = &response.kind else {
             return Ok(response.into());
         };
-        let permit = Some(self.reader_memory.acquire(bytes_of_records(read)).await?);
+        let permit = Some(self.reader_memory().acquire(bytes_of_records(read)).await?);
         Ok(Answer { message: response, permit, has_log_slices: false })
     }
 }

@@ -8,6 +8,7 @@ use futures_util::future::BoxFuture;
 use highwater_routing::refusal::{Refusal, RefusalKind};
 use highwater_routing::table::{Table, Value};
 use highwater_routing::topology::{Queue, QueueKind, no_queue};
+use highwater_runtime::admission::BytePermit;
 use highwater_types::Operation;
 
 use super::streams::{STREAM_OFFSET, StreamConsumer};
@@ -36,13 +37,14 @@ pub(super) struct Consumer {
     pub(super) needs_ack: bool,
     /// `None` for a stream.
     pub(super) address: Option<Address>,
+    _place: BytePermit,
 }
 
 impl Channel {
     /// Starts a consumer, and returns its tag.
     pub fn consume(&mut self, request: Consume) -> BoxFuture<'_, Result<Arc<str>>> {
         Box::pin(async move {
-            let tag = self.new_tag(&request.tag)?;
+            let (tag, _place) = (self.new_tag(&request.tag)?, self.connection.take_place()?);
             let Consume { needs_ack, is_exclusive, .. } = request;
             let (channel, queue, prefetch) = (self.number, request.queue.clone(), self.deliveries.prefetch);
             // Listed before the check, so that no withdrawal of the permission falls between the two.
@@ -56,7 +58,7 @@ impl Channel {
             })?;
             self.last_consumer += 1;
             let address = self.subscribe(self.last_consumer, &request).await?;
-            self.consumers.insert(self.last_consumer, Consumer { tag: Arc::clone(&tag), needs_ack, address });
+            self.consumers.insert(self.last_consumer, Consumer { tag: Arc::clone(&tag), needs_ack, address, _place });
             Ok(tag)
         })
     }

@@ -9,6 +9,7 @@ use highwater_runtime::admission::BytePermit;
 use highwater_types::QuotaKind;
 
 use super::{Channel, Event, precondition, replies};
+use crate::Budget;
 use crate::messaging::Result;
 use crate::messaging::protocol::{Address, Publication, Stamp};
 
@@ -32,6 +33,13 @@ pub(super) struct Outgoing {
     pub(super) publish: Publish,
     addresses: Vec<Address>,
     delay_ms: u64,
+}
+
+impl Outgoing {
+    /// Returns roughly how many bytes it takes in memory. With many queues, their addresses outweigh the message.
+    pub(super) fn size(&self) -> usize {
+        self.publish.message.size() + self.addresses.capacity() * size_of::<Address>()
+    }
 }
 
 impl Channel {
@@ -59,7 +67,7 @@ impl Channel {
             self.service.pay(QuotaKind::ProducerByteRate, || outgoing.publish.message.size()).await;
         }
         match &mut self.transaction {
-            Some(transaction) => transaction.add(outgoing, &self.service.messaging.memory)?,
+            Some(transaction) => transaction.add(outgoing, &self.service.budget(Budget::MessagesInMemory))?,
             None => self.send(outgoing),
         }
         Ok(())

@@ -9,7 +9,7 @@ use highwater_runtime::admission::ByteBudget;
 use super::deliveries::Origin;
 use super::publish::Outgoing;
 use super::{Channel, Settlement, precondition};
-use crate::messaging::{MEMORY_SHARE_BYTES, NODE_MEMORY_BYTES, Result};
+use crate::messaging::{MEMORY_SHARE_BYTES, Result};
 
 #[derive(Debug, Default)]
 pub(super) struct Transaction {
@@ -20,11 +20,13 @@ pub(super) struct Transaction {
 
 impl Transaction {
     pub(super) fn add(&mut self, mut outgoing: Outgoing, memory: &ByteBudget) -> Result<()> {
-        let bytes = outgoing.publish.message.size();
+        let bytes = outgoing.size();
         self.bytes += bytes;
         let permit = memory.try_acquire(bytes).filter(|_| self.bytes <= MEMORY_SHARE_BYTES).ok_or_else(|| {
-            let (own, all) = (MEMORY_SHARE_BYTES >> 20, NODE_MEMORY_BYTES >> 20);
-            let text = format!("a transaction may have {own} MiB in memory, and a node {all} MiB; commit more often");
+            let (own, all) = (MEMORY_SHARE_BYTES >> 20, memory.total() >> 20);
+            let text = format!(
+                "a transaction may have {own} MiB in memory, and a user {all} MiB on a node; commit more often"
+            );
             Refusal::new(RefusalKind::ResourceLimit, text)
         })?;
         outgoing.publish.permits.push(permit);

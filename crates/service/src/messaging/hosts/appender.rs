@@ -20,7 +20,7 @@ use crate::local_replica::LocalReplica;
 use crate::messaging::channel::expiration_ms;
 use crate::messaging::protocol::{LinkId, Publication, Stored};
 use crate::service::Service;
-use crate::{ApiError, Result};
+use crate::{ApiError, Budget, Result};
 
 /// The size at which a batch is closed. A reader of one message decodes its whole batch.
 const BATCH_BYTES: usize = 128 << 10;
@@ -125,7 +125,7 @@ impl Appender {
 
     async fn queue(&mut self, batch: &[Incoming], bytes: usize) -> Result<PendingAppend> {
         // The channels hold the permits.
-        let permit = self.service.produce_budget.acquire(0).await?;
+        let permit = self.service.budget(Budget::ProduceRequests).acquire(0).await?;
         let options =
             AppendOptions { first_sequence: FirstSequence::Zero, acks: Acks::Quorum, permit, transaction: None };
         self.replica.append(&self.service, self.encode(batch, bytes)?, options).await

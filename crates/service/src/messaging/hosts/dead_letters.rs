@@ -73,7 +73,7 @@ impl DeadLetters {
 
     /// Dead-letters a message that was never stored, if the node has the memory. Its publisher is told of the refusal.
     pub(super) fn add_refused(&mut self, message: &Message) {
-        if let Some(permit) = self.service.messaging.memory.try_acquire(message.size()) {
+        if let Some(permit) = self.service.memory_of(&self.queue).try_acquire(message.size()) {
             let clock = &self.service.clock;
             let stamp = Stamp { id: clock.unique_id().as_u64_pair(), since: clock.now(), is_repeated: false };
             self.refused.push((self.route(message, DeathReason::MaxLength, stamp), permit));

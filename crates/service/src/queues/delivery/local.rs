@@ -137,7 +137,7 @@ impl Delivery {
                     sizes.retain(|bytes| *bytes <= MESSAGE_BYTES_MAX);
                 }
                 let bytes = fit(&mut messages, &sizes, grant, leases_max);
-                let permit = self.service.reader_memory.resized(permit, bytes).await?;
+                let permit = self.service.reader_memory().resized(permit, bytes).await?;
                 // Messages have the order of their leases. Those that did not fit into the answer are released, and
                 // those whose records no longer exist.
                 let mut offsets = messages.iter().map(offset_of).peekable();
@@ -176,7 +176,7 @@ impl Delivery {
         lease_ms: u64,
         expected_bytes: usize,
     ) -> Result<(Vec<v1::QueueMessage>, BytePermit)> {
-        let permit = self.service.reader_memory.acquire(expected_bytes).await?;
+        let permit = self.service.reader_memory().acquire(expected_bytes).await?;
         let bucket_wait = self.bucket_deadline.saturating_duration_since(self.service.clock.instant());
         let bucket_wait = bucket_wait.min(Duration::from_millis(lease_ms / 2));
         let delivered = deliver(handle, &self.topic, self.id.partition, leases, lease_ms, bucket_wait).await?;

@@ -43,7 +43,7 @@ impl Delivery {
             is_polling: self.is_polling,
         };
         let first = v1::WorkRequest { kind: Some(Kind::Open(open)) };
-        self.service.nodes.open(leader, methods::WORK, first, SETTLES_MAX + 2).await
+        self.service.nodes().open(leader, methods::WORK, first, SETTLES_MAX + 2).await
     }
 
     /// Serves the session from the stream until one of them ends.
@@ -120,7 +120,7 @@ impl Delivery {
             Some(Answered::Messages(v1::WorkMessages { messages })) => {
                 let permit = match messages.is_empty() {
                     true => None,
-                    false => Some(self.service.reader_memory.acquire(messages.iter().map(bytes_of).sum()).await?),
+                    false => Some(self.service.reader_memory().acquire(messages.iter().map(bytes_of).sum()).await?),
                 };
                 let tokens = messages.iter().filter_map(|message| token::from_wire(&message.token).ok());
                 tokens.for_each(|(_, token)| channels.leased.insert(token));

@@ -143,7 +143,7 @@ fn a_user_whom_no_rule_allows_anything_gets_no_queue_and_sends_no_reply() {
 
         let connection = client.virtual_host("/").unwrap().connect(Peer::default());
         let reply = async || {
-            let mut channel = connection.open_channel(1);
+            let mut channel = connection.open_channel(1).unwrap();
             channel.select_transactions().unwrap();
             let message = Message { routing_key: "amq.rabbitmq.reply-to.1.0".into(), ..Message::default() };
             let consume = Consume { queue: "amq.rabbitmq.reply-to".into(), ..Consume::default() };

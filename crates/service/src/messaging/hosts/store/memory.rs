@@ -13,7 +13,7 @@ use highwater_groups::queue::{
 };
 use highwater_routing::message::Message;
 use highwater_routing::topology::Queue;
-use highwater_runtime::admission::BytePermit;
+use highwater_runtime::admission::{ByteBudget, BytePermit};
 use highwater_types::Offset;
 use tokio::time::{Instant, Sleep, sleep};
 
@@ -24,7 +24,7 @@ use crate::messaging::hosts::attached::Attached;
 use crate::messaging::hosts::not_here;
 
 use crate::messaging::protocol::Stored;
-use crate::messaging::{MEMORY_SHARE_BYTES, NODE_MEMORY_BYTES, QUEUE_GROUP};
+use crate::messaging::{MEMORY_SHARE_BYTES, QUEUE_GROUP};
 use crate::service::Service;
 
 /// What the store and the engine need for each message beside the message itself.
@@ -40,6 +40,7 @@ struct Kept {
 
 pub(super) struct MemoryStore {
     service: Service,
+    memory: ByteBudget,
     name: String,
     group: GroupId,
     worker: WorkerId,
@@ -63,6 +64,7 @@ impl MemoryStore {
         let context = Context { now: Moment::new(0), wall: service.clock.now(), log_end: Offset::ZERO };
         Ok(Self {
             service: service.clone(),
+            memory: service.memory_of(queue),
             name: queue.to_string(),
             group: group.clone(),
             worker: WorkerId::new(QUEUE_GROUP)?,
@@ -118,7 +120,7 @@ impl MemoryStore {
         if self.bytes + bytes > MEMORY_SHARE_BYTES {
             return Err(full("a queue", MEMORY_SHARE_BYTES));
         }
-        self.service.messaging.memory.try_acquire(bytes).ok_or_else(|| full("the queues of a node", NODE_MEMORY_BYTES))
+        self.memory.try_acquire(bytes).ok_or_else(|| full("the queues of a user on a node", self.memory.total()))
     }
 
     fn scan(&mut self) -> Result<()> {
