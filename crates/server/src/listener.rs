@@ -199,7 +199,9 @@ impl Entrance {
         place: Place,
     ) {
         let Self { front, host, acceptor, closing, .. } = &*self;
-        let pause = host.charge_connection(peer.ip());
+        let Some(pause) = host.charge_connection(peer.ip()) else {
+            return tracing::debug!(%peer, "closed a connection far above the quota connection_creation_rate");
+        };
         if !pause.is_zero() && closing.token().run_until_cancelled(sleep(pause)).await.is_none() {
             return;
         }

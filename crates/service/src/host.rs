@@ -120,10 +120,11 @@ impl Host {
         Guest::new(self.clone(), Identity { login: Login::Anonymous, address: None, protocol, listener: None })
     }
 
-    /// Charges a new connection to the quota of its address, and returns how long it has to wait.
+    /// Charges a new connection to the quota of its address, and returns how long it has to wait; `None` if it has to be
+    /// closed instead.
     #[must_use]
-    pub fn charge_connection(&self, from: IpAddr) -> Duration {
-        self.shared().map_or(Duration::ZERO, |shared| shared.charge_connection(from))
+    pub fn charge_connection(&self, from: IpAddr) -> Option<Duration> {
+        self.shared().map_or(Some(Duration::ZERO), |shared| shared.charge_connection(from))
     }
 
     /// Counts a guest among those that have not logged in, unless it is counted already or needs no login.

@@ -3,6 +3,9 @@
 //! Owns: what each client has used lately. Depending on the protocol, the operation waits, or the client is told to pause
 //! and its next request waits.
 //!
+//! Invariant: the debt belongs to the clients that share a quota, not to a connection. While it exceeds one pause, they get
+//! and store nothing further, so more connections, channels or streams do not raise their rate.
+//!
 //! Bounded: the clients that are remembered.
 
 use std::collections::{BTreeMap, HashMap};
@@ -10,6 +13,7 @@ use std::net::IpAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use highwater_metadata::{Command, QuotaChange};
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, QuotaEntity, QuotaKind, limits};
@@ -25,6 +29,8 @@ use super::service::Shared;
 const BURST: Duration = Duration::from_secs(1);
 /// The longest pause: clients give up on a server that is silent for longer. The rest is paid by the next pause.
 const PAUSE_MAX: Duration = Duration::from_secs(10);
+/// The interval at which a client that owes more than one pause finds out whether its quota has changed.
+const RECHECK: Duration = Duration::from_secs(1);
 /// The remembered clients; at the limit, those that owe nothing are forgotten.
 const REMEMBERED_MAX: usize = 10_000;
 
@@ -41,15 +47,31 @@ impl Usage {
 
     /// Adds what a client used, and returns how long it has to pause.
     fn add(&self, key: (QuotaKind, QuotaEntity), amount: u64, limit: u64, now: Instant) -> Duration {
+        self.add_within(Duration::MAX, key, amount, limit, now).unwrap_or(PAUSE_MAX)
+    }
+
+    /// Does the same, unless the client owes more than `debt_max`. Then the error is by how much.
+    fn add_within(
+        &self,
+        debt_max: Duration,
+        key: (QuotaKind, QuotaEntity),
+        amount: u64,
+        limit: u64,
+        now: Instant,
+    ) -> Result<Duration, Duration> {
         let cost = Duration::from_micros(amount.saturating_mul(1_000_000) / limit.max(1));
         let mut paid = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if paid.len() >= REMEMBERED_MAX {
             paid.retain(|_, paid_at| *paid_at > now);
         }
         let known = paid.get(&key).copied().filter(|paid_at| *paid_at + BURST > now);
+        let debt = known.map_or(Duration::ZERO, |paid_at| paid_at.saturating_duration_since(now));
+        if debt > debt_max {
+            return Err(debt - debt_max);
+        }
         let paid_at = known.unwrap_or_else(|| now.checked_sub(BURST).unwrap_or(now)) + cost;
         paid.insert(key, paid_at);
-        paid_at.saturating_duration_since(now).min(PAUSE_MAX)
+        Ok(paid_at.saturating_duration_since(now).min(PAUSE_MAX))
     }
 }
 
@@ -74,13 +96,13 @@ impl Throttle {
 }
 
 impl Shared {
-    /// Notes a new connection, and returns how long it has to wait.
-    pub(crate) fn charge_connection(&self, from: IpAddr) -> Duration {
+    /// Notes a new connection, and returns how long it has to wait; `None` if that is too long, and it has to be closed.
+    pub(crate) fn charge_connection(&self, from: IpAddr) -> Option<Duration> {
         let (image, ip) = (self.router.image(), from.to_canonical().to_string());
         let key =
             || (QuotaKind::ConnectionCreationRate, QuotaEntity { ip: Some(ip.clone()), ..QuotaEntity::default() });
-        let pause = |limit| self.usage.add(key(), 1, limit, self.clock.instant());
-        image.quota_of_ip(&ip).map_or(Duration::ZERO, pause)
+        let pause = |limit| self.usage.add_within(PAUSE_MAX, key(), 1, limit, self.clock.instant()).ok();
+        image.quota_of_ip(&ip).map_or(Some(Duration::ZERO), pause)
     }
 }
 
@@ -89,13 +111,16 @@ impl Service {
     /// the next request waits instead. `amount` is called only if a quota applies.
     pub(crate) fn charge(&self, kind: QuotaKind, amount: &dyn Fn() -> usize) -> Duration {
         let Some((entity, limit)) = self.quota(kind) else { return Duration::ZERO };
-        let now = self.clock.instant();
-        let pause = self.usage.add((kind, entity), amount() as u64, limit, now);
+        self.impose(self.usage.add((kind, entity), amount() as u64, limit, self.clock.instant()))
+    }
+
+    /// Returns the part of a pause for which the operation has to wait.
+    fn impose(&self, pause: Duration) -> Duration {
         if pause.is_zero() || self.identity().protocol.throttling == Throttling::Delay {
             return pause;
         }
         let mut end = self.request.session.throttle.end();
-        *end = (*end).max(Some(now + pause));
+        *end = (*end).max(Some(self.clock.instant() + pause));
         Duration::ZERO
     }
 
@@ -145,15 +170,45 @@ impl Service {
         image.quota_of(kind, self.login().name().unwrap_or_default(), &self.request.client_id)
     }
 
-    /// Notes what the client uses, and waits as long as [`Service::charge`] says.
+    /// Notes what the client uses, and waits as long as [`Service::payment`] says.
     pub(crate) fn pay<F: Fn() -> usize>(&self, kind: QuotaKind, amount: F) -> impl Future<Output = ()> + use<F> {
-        let pause = self.charge(kind, &amount);
+        let payment = self.payment(kind, &amount);
         async move {
-            if !pause.is_zero() {
-                // Boxed, because a timer is large, and most requests need none.
-                Box::pin(tokio::time::sleep(pause)).await;
+            if let Some(payment) = payment {
+                payment.await;
             }
         }
+    }
+
+    /// Notes what the client uses, and returns the wait for it, if there is one. A client that owes more than one pause is
+    /// charged only when it no longer does, unless it has got the records already.
+    pub(crate) fn payment(&self, kind: QuotaKind, amount: &dyn Fn() -> usize) -> Option<BoxFuture<'static, ()>> {
+        let mut charged = self.try_charge(kind, amount);
+        if charged == Ok(Duration::ZERO) {
+            return None;
+        }
+        let (service, amount) = (self.clone(), amount());
+        Some(Box::pin(async move {
+            while let Err(excess) = charged
+                && !service.shutdown.is_requested()
+            {
+                tokio::time::sleep(excess.min(RECHECK)).await;
+                charged = service.try_charge(kind, &|| amount);
+            }
+            tokio::time::sleep(charged.unwrap_or_default()).await;
+        }))
+    }
+
+    fn try_charge(&self, kind: QuotaKind, amount: &dyn Fn() -> usize) -> Result<Duration, Duration> {
+        let Some((entity, limit)) = self.quota(kind) else { return Ok(Duration::ZERO) };
+        let debt_max = if kind == QuotaKind::ConsumerByteRate { Duration::MAX } else { PAUSE_MAX };
+        let pause = self.usage.add_within(debt_max, (kind, entity), amount() as u64, limit, self.clock.instant())?;
+        Ok(self.impose(pause))
+    }
+
+    /// Returns the time after which a client that owes for records should check again; `None` if it owes nothing.
+    pub(crate) fn consumer_pause(&self) -> Option<Duration> {
+        Some(self.consumer_debt().min(RECHECK)).filter(|pause| !pause.is_zero())
     }
 
     /// Returns all quotas, sorted by client.
@@ -234,5 +289,15 @@ mod tests {
         now += Duration::from_secs(60);
         assert_eq!(usage.add(key(), 1_000, 1_000, now), Duration::ZERO, "a rested client may use one second's worth");
         assert_eq!(usage.add(key(), 1_000_000, 1_000, now), PAUSE_MAX);
+    }
+
+    #[test]
+    fn many_connections_together_get_what_one_would() {
+        let (usage, start) = (Usage::default(), Clock::system().instant());
+        let key = || (QuotaKind::ProducerByteRate, QuotaEntity::default());
+        // Each second, 50 new connections try to send five seconds' worth.
+        let attempts = (0..100).flat_map(|second| [start + Duration::from_secs(second); 50]);
+        let admitted = attempts.filter(|now| usage.add_within(PAUSE_MAX, key(), 5_000, 1_000, *now).is_ok()).count();
+        assert!((20..=24).contains(&admitted), "{admitted} in 100 s");
     }
 }

@@ -2,8 +2,8 @@
 
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use highwater_amqp_wire::Exception;
 use highwater_runtime::admission::BytePermit;
 use highwater_service::messaging::Publish;
@@ -22,7 +22,7 @@ impl Task {
         let pause = self.channel.prepay(&received.message);
         // Only the client can end a transaction, so the service limits those by itself.
         let bytes = if self.is_transactional { 0 } else { received.message.size() };
-        let permits = match self.link.try_admit(bytes).filter(|_| pause.is_zero()) {
+        let permits = match self.link.try_admit(bytes).filter(|_| pause.is_none()) {
             Some(permits) => permits,
             None => Box::pin(self.wait_for_admission(pause, bytes)).await?,
         };
@@ -35,12 +35,16 @@ impl Task {
     /// Waits for the quota and for the permits of a message. Deliveries and confirms go on meanwhile. Unless this is a
     /// brief wait for permits, acks overtake the waiting messages. They overtake no method, whose effect may depend on
     /// the order.
-    async fn wait_for_admission(&mut self, pause: Duration, bytes: usize) -> Result<Vec<BytePermit>, Exception> {
+    async fn wait_for_admission(
+        &mut self,
+        pause: Option<BoxFuture<'static, ()>>,
+        bytes: usize,
+    ) -> Result<Vec<BytePermit>, Exception> {
         let link = Arc::clone(&self.link);
-        let is_throttled = !pause.is_zero();
+        let is_throttled = pause.is_some();
         let mut admission = pin!(async {
-            if is_throttled {
-                sleep(pause).await;
+            if let Some(pause) = pause {
+                pause.await;
             }
             link.admit(bytes).await
         });

@@ -90,7 +90,8 @@ impl Client {
         Box::pin(async move { self.0.while_allowed(served).await })
     }
 
-    /// Checks each request, and returns its content. `unknown` is the error for a request without any.
+    /// Checks each request, and returns its content. `unknown` is the error for a request without any. The first answer of a
+    /// stream does not wait for the quota, so a client that is far ahead of it gets no further stream.
     fn checked<Q: Needs + 'static, K: 'static>(
         &self,
         action: &'static str,
@@ -98,10 +99,13 @@ impl Client {
         content: fn(Q) -> Option<K>,
         unknown: &'static str,
     ) -> Requests<K> {
-        let service = self.0.clone();
+        let (service, mut is_first) = (self.0.clone(), true);
         Box::pin(requests.map(move |request| {
             let request = request?;
             service.hold(action, &request)?;
+            if std::mem::take(&mut is_first) {
+                service.check_consumer_quota()?;
+            }
             content(request).ok_or_else(|| ApiError::invalid(unknown))
         }))
     }

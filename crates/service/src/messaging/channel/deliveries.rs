@@ -74,11 +74,11 @@ impl Channel {
     /// Fetches one message, with the number of those that still wait.
     pub fn get<'a>(&'a mut self, queue: &'a str, needs_ack: bool) -> BoxFuture<'a, Result<Option<(Delivery, u64)>>> {
         Box::pin(async move {
-            if let Some(pause) = self.deliveries.quota_pause.take() {
-                pause.await;
-            }
             let queue = self.connection.virtual_host().queue_for("get", Operation::Read, queue)?;
             check_not_stream(&queue, "basic.get")?;
+            while let Some(pause) = self.service.consumer_pause().filter(|_| !self.service.shutdown.is_requested()) {
+                sleep(pause).await;
+            }
             let (answer, address) =
                 (call(&mut self.links, &queue, Call::Get {}).await?, Address::Queue { id: queue.id });
             Ok(answer.item.map(|item| (self.pass_on(address, item, needs_ack), answer.status.ready)))
@@ -145,11 +145,10 @@ impl Channel {
     }
 
     pub(super) fn next_delivery(&mut self, context: &mut Context<'_>) -> Option<Event> {
-        let Deliveries { quota_pause, shared_prefetch, unacked, last_tag, .. } = &mut self.deliveries;
-        quota_pause.take_if(|pause| pause.as_mut().poll(context).is_ready());
-        if quota_pause.is_some() {
+        if self.is_paused(context) {
             return None;
         }
+        let Deliveries { shared_prefetch, unacked, last_tag, .. } = &self.deliveries;
         let (has_room, first) = (*shared_prefetch == 0 || unacked.len() < usize::from(*shared_prefetch), *last_tag);
         // The three sources take turns.
         (first..first + 3).find_map(|turn| {
@@ -163,6 +162,21 @@ impl Channel {
                 self.consumers.get(&item.consumer).map(|one| (Arc::clone(&one.tag), one.needs_ack))?;
             Some(Event::Deliver { consumer, delivery: self.pass_on(address, item, needs_ack) })
         })
+    }
+
+    /// Returns whether deliveries have to wait for the client's quota. Other channels may have used it up.
+    fn is_paused(&mut self, context: &mut Context<'_>) -> bool {
+        let Deliveries { quota_pause, counted, uncounted, .. } = &mut self.deliveries;
+        if counted.is_empty() && uncounted.is_empty() && self.streams.is_empty() {
+            return false;
+        }
+        while quota_pause.as_mut().is_none_or(|pause| pause.as_mut().poll(context).is_ready()) {
+            *quota_pause = self.service.consumer_pause().map(|pause| Box::pin(sleep(pause)));
+            if quota_pause.is_none() {
+                return false;
+            }
+        }
+        true
     }
 
     fn next_of_streams(&mut self, context: &mut Context<'_>) -> Option<Event> {
@@ -197,9 +211,7 @@ impl Channel {
 
     /// Charges a message to the client's quota, and returns its tag.
     fn next_tag(&mut self, bytes: usize) -> u64 {
-        if !self.service.charge(QuotaKind::ConsumerByteRate, &|| bytes).is_zero() {
-            self.deliveries.quota_pause = Some(Box::pin(sleep(self.service.consumer_debt())));
-        }
+        self.service.charge(QuotaKind::ConsumerByteRate, &|| bytes);
         self.deliveries.last_tag += 1;
         self.deliveries.last_tag
     }

@@ -1,8 +1,8 @@
 //! Checks and routes what a channel publishes.
 
 use std::sync::Arc;
-use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use highwater_routing::message::Message;
 use highwater_routing::topology::Routed;
 use highwater_runtime::admission::BytePermit;
@@ -52,12 +52,12 @@ impl Channel {
         Ok(())
     }
 
-    /// Charges the next message to the client's quota, and returns the time to wait before it is published. So the caller
-    /// can go on using the channel meanwhile.
+    /// Charges the next message to the client's quota, and returns the wait before it is published, if there is one. So
+    /// the caller can go on using the channel meanwhile.
     #[must_use]
-    pub fn prepay(&mut self, message: &Message) -> Duration {
+    pub fn prepay(&mut self, message: &Message) -> Option<BoxFuture<'static, ()>> {
         self.is_prepaid = true;
-        self.service.charge(QuotaKind::ProducerByteRate, &|| message.size())
+        self.service.payment(QuotaKind::ProducerByteRate, &|| message.size())
     }
 
     /// Sends a message to its queues. Waits only for the client's quota.
