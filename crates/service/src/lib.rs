@@ -59,6 +59,7 @@ pub mod topics;
 pub mod topology;
 mod traces;
 pub mod transactions;
+mod trusted_headers;
 pub mod webhooks;
 
 pub use answers::{Answer, COPIED_BELOW_BYTES, Requests, cancelled, connection_broke};

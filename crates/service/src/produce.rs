@@ -181,12 +181,14 @@ impl Service {
         idempotency_key: &str,
     ) -> Result<(TopicPartition, ValidBatch)> {
         let topic = self.router.topic(&TopicName::new(topic)?)?;
+        let is_encoded = matches!(payload, Some(v1::produce_request::Payload::Batch(_)));
         let (partition, bytes) = match payload {
             Some(v1::produce_request::Payload::Batch(bytes)) => {
                 let partition = partition.ok_or_else(|| ApiError::invalid("a batch must specify a partition"))?;
                 (PartitionId::new(partition), bytes)
             }
             Some(v1::produce_request::Payload::Records(plain)) => {
+                self.check_headers(&topic, &plain.records)?;
                 let partition = match partition {
                     Some(partition) => PartitionId::new(partition),
                     None => self.partition_chooser.choose(&plain.records, idempotency_key, topic.partition_count())?,
@@ -196,6 +198,9 @@ impl Service {
             None => return Err(ApiError::invalid("the request has neither a batch nor records")),
         };
         let batch = self.intake.check(bytes, topic.settings.message_bytes_max(), self.holder()).await?;
+        if is_encoded {
+            self.check_batch_headers(&topic, &batch).await?;
+        }
         Ok((TopicPartition { topic: topic.id, partition }, batch))
     }
 

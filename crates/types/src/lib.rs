@@ -25,6 +25,7 @@ pub mod offset;
 pub mod open_transaction;
 pub mod partitioner;
 pub mod position;
+pub mod protocol_headers;
 pub mod queue;
 pub mod quota;
 mod text;

@@ -8,14 +8,12 @@ use std::borrow::Cow;
 use bytes::Bytes;
 use highwater_types::batch::Record;
 use highwater_types::limits::RECORD_HEADERS_MAX;
+use highwater_types::protocol_headers::{self, AMQP_EXCHANGE, AMQP_PROPERTIES, AMQP_ROUTING_KEY};
 use highwater_types::queue::headers::{DELAY, DELIVER_AT, MESSAGE_ID, PRIORITY, TENANT, TTL};
 
 use super::{Message, Properties};
 use crate::table::{NAME_BYTES_MAX, Table, Value};
 
-const EXCHANGE: &str = "amqp.exchange";
-const ROUTING_KEY: &str = "amqp.routing-key";
-const PROPERTIES: &str = "amqp.properties";
 /// The prefix for a header of a message whose name has a meaning in a record.
 const ESCAPE: &str = "amqp.header.";
 
@@ -47,9 +45,9 @@ impl Message {
         exact.extend_from_slice(self.routing_key.as_bytes());
         properties.put_stored(&mut exact);
         let mut exact = Bytes::from(exact);
-        out.push((EXCHANGE.into(), exact.split_to(self.exchange.len())));
-        out.push((ROUTING_KEY.into(), exact.split_to(self.routing_key.len())));
-        out.push((PROPERTIES.into(), exact));
+        out.push((AMQP_EXCHANGE.into(), exact.split_to(self.exchange.len())));
+        out.push((AMQP_ROUTING_KEY.into(), exact.split_to(self.routing_key.len())));
+        out.push((AMQP_PROPERTIES.into(), exact));
 
         let shown = [
             (CONTENT_TYPE, &properties.content_type),
@@ -77,21 +75,21 @@ impl Message {
     /// A record of another protocol becomes a persistent message that was sent to the queue through the default exchange.
     #[must_use]
     pub fn from_record(record: &Record, queue: &str) -> Self {
-        let body = || record.value.clone().unwrap_or_default();
-        let name = |name| std::str::from_utf8(short_header(record, name)?).ok();
-        let exact = || {
-            Some(Self {
-                properties: Properties::from_stored(header(record, PROPERTIES)?).ok()?,
-                exchange: name(EXCHANGE)?.into(),
-                routing_key: name(ROUTING_KEY)?.into(),
-                body: body(),
-            })
-        };
-        exact().unwrap_or_else(|| Self {
-            routing_key: queue.into(),
-            properties: foreign_properties(record),
-            body: body(),
-            ..Self::default()
+        let foreign = || Self { routing_key: queue.into(), properties: foreign_properties(record), ..Self::default() };
+        let message = Self::from_record_headers(|name| header(record, name)).unwrap_or_else(foreign);
+        Self { body: record.value.clone().unwrap_or_default(), ..message }
+    }
+
+    /// Returns the message that the headers of a record describe, without its body; `None` for a record of another
+    /// protocol. `header` returns the value of the first header with a name, in any letter case.
+    #[must_use]
+    pub fn from_record_headers<'a>(header: impl Fn(&str) -> Option<&'a Bytes>) -> Option<Self> {
+        let name = |name| std::str::from_utf8(header(name).filter(|value| value.len() <= NAME_BYTES_MAX)?).ok();
+        Some(Self {
+            properties: Properties::from_stored(header(AMQP_PROPERTIES)?).ok()?,
+            exchange: name(AMQP_EXCHANGE)?.into(),
+            routing_key: name(AMQP_ROUTING_KEY)?.into(),
+            body: Bytes::new(),
         })
     }
 }
@@ -102,6 +100,7 @@ fn is_reserved(name: &str) -> bool {
     [DELAY, DELIVER_AT, TTL, PRIORITY, TENANT].iter().any(|reserved| name.eq_ignore_ascii_case(reserved))
         || starts_with("highwater-")
         || starts_with("amqp.")
+        || protocol_headers::is_trusted(name.as_bytes())
 }
 
 fn take_room(room: &mut usize, header_bytes: usize) -> bool {

@@ -63,7 +63,10 @@ impl Service {
             return Box::pin(self.publish(request)).await?.pop().ok_or_else(none)?;
         }
         let (partition, record) = request.messages.pop().ok_or_else(none)?;
-        let count = self.router.topic(&TopicName::new(&request.topic)?)?.partition_count();
+        let topic = self.router.topic(&TopicName::new(&request.topic)?)?;
+        // The node stores it in its own name.
+        self.check_headers(&topic, std::slice::from_ref(&record))?;
+        let count = topic.partition_count();
         let place =
             (request.topic, partition.unwrap_or_else(|| self.partition_chooser.of_record(&record, count).get()));
         self.pay(QuotaKind::ProducerByteRate, || plain::bytes_at_most(&record)).await;

@@ -71,7 +71,7 @@ impl Service {
             let deliveries = leader.take(max.min(STEP_MAX), MOVE_LEASE_MS).await?.deliveries;
             let target_of = |delivery: &Delivery| {
                 destination
-                    .or_else(|| record::text_of(&delivery.record.0, record::SOURCE))
+                    .or_else(|| record::text_of(&delivery.record.0, highwater_types::protocol_headers::SQS_SOURCE))
                     .filter(|name| may_write(name))
                     .map(str::to_owned)
             };
@@ -133,6 +133,7 @@ impl Leader<'_> {
     }
 
     fn keyed(&self, offset: Offset, copy: v1::Record) -> (Bytes, Record) {
+        let copy = if self.queue.is_adopted { record::without_sender(copy) } else { copy };
         (key_of(&format!("from {}", self.queue.topic), &offset.to_string()), Record(copy))
     }
 }

@@ -8,6 +8,9 @@ use bytes::Bytes;
 use highwater_metadata::SqsQueue;
 use highwater_proto::v1;
 use highwater_types::Timestamp;
+use highwater_types::protocol_headers::{
+    self, SQS_MESSAGE_ID as ID, SQS_RECEIVES as RECEIVES, SQS_SENDER as SENDER, SQS_SOURCE as SOURCE,
+};
 use highwater_types::queue::headers::{DELAY, DELIVER_AT, PRIORITY, PRIORITY_LEVEL, QUEUE, TENANT, TTL};
 use highwater_types::xml::forbidden_in;
 use uuid::Uuid;
@@ -24,11 +27,6 @@ const ESCAPED: &str = "sqs.attribute.";
 const TYPE: &str = "sqs.type";
 const DEDUPLICATION_ID: &str = "sqs.deduplication-id";
 const TRACE_HEADER: &str = "sqs.trace-header";
-const SENDER: &str = "sqs.sender";
-/// What a message in a dead-letter queue keeps from its source.
-const ID: &str = "sqs.message-id";
-pub(super) const SOURCE: &str = "sqs.source";
-const RECEIVES: &str = "sqs.receives";
 /// The attribute that marks a body in base64.
 const ENCODING: &str = "highwater-encoding";
 
@@ -45,7 +43,8 @@ pub(super) fn to_record(queue: &SqsQueue, message: Message, delay_s: i64, sender
     let mut headers = Vec::new();
     for (name, Attribute { data_type, value }) in attributes {
         headers.extend((data_type != "String").then(|| header(TYPE, data_type)));
-        headers.push(header(if is_reserved(&name) { format!("{ESCAPED}{name}") } else { name }, value));
+        let needs_escape = is_reserved(&name) || protocol_headers::is_trusted(name.as_bytes());
+        headers.push(header(if needs_escape { format!("{ESCAPED}{name}") } else { name }, value));
     }
     let own = [
         (DELAY, (delay_s > 0).then(|| format!("{delay_s}s"))),
@@ -103,6 +102,13 @@ pub(super) fn dead_lettered(source: &SqsQueue, record: v1::Record, attempts: u32
     let mut copy = v1::Record { timestamp_ms: record.timestamp_ms.filter(|_| !source.is_fifo), ..renewed(record) };
     copy.headers.extend(kept.map(|(name, value)| header(name, value)));
     copy
+}
+
+/// Removes the headers that name a sender. The topic of an adopted queue may have records that were never checked.
+pub(super) fn without_sender(mut record: v1::Record) -> v1::Record {
+    let names_sender = |name: &str| name == SENDER || name.eq_ignore_ascii_case(protocol_headers::AMQP_PROPERTIES);
+    record.headers.retain(|header| !names_sender(&header.name));
+    record
 }
 
 fn sent_of(queue: &SqsQueue, record: &v1::Record) -> Sent {

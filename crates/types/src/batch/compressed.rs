@@ -16,25 +16,27 @@ const PIECE_BYTES: usize = 64 * 1024;
 /// Maximum number of bytes in the encoding of a record's length.
 const LENGTH_BYTES_MAX: usize = 5;
 
-/// Checks the records of a compressed batch, which may decompress to `bytes_max` bytes.
+/// Checks the records of a compressed batch, which may decompress to `bytes_max` bytes. Returns whether one has
+/// a trusted header.
 pub(super) fn check_compressed(
     header: &BatchHeader,
     batch: &[u8],
     bytes_max: usize,
     record_bytes_max: usize,
-) -> Result<(), BatchError> {
+) -> Result<bool, BatchError> {
+    let mut has_trusted_headers = false;
     let compressed = batch.get(HEADER_BYTES..).unwrap_or_default();
     let mut window = Window::new(header.compression, compressed, bytes_max)?;
     for index in 0..header.record_count {
         let told = |problem| BatchError::Record { index, problem };
         window.hold_record(record_bytes_max, told)?;
         let mut cursor = Cursor::new(window.held());
-        check_record(header, index, &mut cursor).map_err(told)?;
+        has_trusted_headers |= check_record(header, index, &mut cursor).map_err(told)?;
         let unread = cursor.remaining();
         window.start = window.end - unread;
     }
     match window.rest()? {
-        0 => Ok(()),
+        0 => Ok(has_trusted_headers),
         bytes => Err(BatchError::TrailingRecordBytes { bytes }),
     }
 }

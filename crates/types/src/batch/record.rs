@@ -7,7 +7,7 @@
 
 use super::cursor::Cursor;
 use super::error::RecordProblem;
-use crate::limits;
+use crate::{limits, protocol_headers};
 
 /// A record with its key and value as slices of the batch. Its headers are not parsed yet.
 #[derive(Clone, Copy, Debug)]
@@ -51,10 +51,10 @@ impl<'a> RawRecord<'a> {
         RawHeaders { left: self.header_count, rest: self.headers, is_done: false }
     }
 
-    /// Checks that all headers can be parsed.
+    /// Checks that all headers can be parsed, and returns whether a front relies on one of them.
     #[inline]
-    pub(super) fn check_headers(self) -> Result<(), RecordProblem> {
-        self.headers().try_for_each(|header| header.map(|_| ()))
+    pub(super) fn check_headers(self) -> Result<bool, RecordProblem> {
+        self.headers().try_fold(false, |found, header| Ok(found | protocol_headers::is_trusted(header?.0)))
     }
 }
 

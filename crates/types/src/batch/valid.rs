@@ -22,6 +22,7 @@ use crate::{Timestamp, limits};
 pub struct ValidBatch {
     header: BatchHeader,
     bytes: Bytes,
+    has_trusted_headers: bool,
 }
 
 /// A batch that has passed all checks except those of its records.
@@ -47,7 +48,7 @@ impl PackedBatch {
             true => limits::RECORD_BYTES_COMPATIBLE,
             false => limits::RECORD_BYTES_MAX,
         };
-        Ok(Self { batch: ValidBatch { header, bytes }, record_bytes_max })
+        Ok(Self { batch: ValidBatch { header, bytes, has_trusted_headers: false }, record_bytes_max })
     }
 
     /// Returns the header.
@@ -67,7 +68,9 @@ impl PackedBatch {
             Err(BatchError::DecompressedTooLarge { .. }) if bytes_max < limits::BATCH_DECOMPRESSED_BYTES_MAX => {
                 Ok(None)
             }
-            checked => checked.map(|()| Some(self.batch.clone())),
+            checked => {
+                checked.map(|has_trusted_headers| Some(ValidBatch { has_trusted_headers, ..self.batch.clone() }))
+            }
         }
     }
 
@@ -76,12 +79,12 @@ impl PackedBatch {
     /// # Errors
     /// The first check that fails.
     pub fn open(self) -> Result<ValidBatch, BatchError> {
-        self.check_records(limits::BATCH_DECOMPRESSED_BYTES_MAX)?;
-        Ok(self.batch)
+        let has_trusted_headers = self.check_records(limits::BATCH_DECOMPRESSED_BYTES_MAX)?;
+        Ok(ValidBatch { has_trusted_headers, ..self.batch })
     }
 
-    fn check_records(&self, decompressed_bytes_max: usize) -> Result<(), BatchError> {
-        let ValidBatch { header, bytes } = &self.batch;
+    fn check_records(&self, decompressed_bytes_max: usize) -> Result<bool, BatchError> {
+        let ValidBatch { header, bytes, .. } = &self.batch;
         match header.compression {
             Compression::None => check_records(header, bytes.get(HEADER_BYTES..).unwrap_or_default()),
             _ => check_compressed(header, bytes, decompressed_bytes_max, self.record_bytes_max),
@@ -111,6 +114,12 @@ impl ValidBatch {
         &self.bytes
     }
 
+    /// Returns whether a record has one of the [`protocol_headers`](crate::protocol_headers).
+    #[must_use]
+    pub const fn has_trusted_headers(&self) -> bool {
+        self.has_trusted_headers
+    }
+
     /// Sets the timestamp of all records to `now`, the time at which the broker received them (Kafka's
     /// `LogAppendTime`). Copies the batch, because the checksum covers the timestamps.
     #[must_use]
@@ -132,7 +141,11 @@ impl ValidBatch {
         if header.write(&mut bytes).is_none() {
             return self;
         }
-        Self { header: BatchHeader { crc: crc::stored(&bytes).unwrap_or_default(), ..header }, bytes: bytes.freeze() }
+        Self {
+            header: BatchHeader { crc: crc::stored(&bytes).unwrap_or_default(), ..header },
+            bytes: bytes.freeze(),
+            ..self
+        }
     }
 
     /// Returns the whole batch as plain bytes.
@@ -189,19 +202,21 @@ fn check_client_rules(header: &BatchHeader) -> Result<(), BatchError> {
     Ok(())
 }
 
-fn check_records(header: &BatchHeader, records: &[u8]) -> Result<(), BatchError> {
-    let mut cursor = Cursor::new(records);
+fn check_records(header: &BatchHeader, records: &[u8]) -> Result<bool, BatchError> {
+    let (mut cursor, mut has_trusted_headers) = (Cursor::new(records), false);
     for index in 0..header.record_count {
-        check_record(header, index, &mut cursor).map_err(|problem| BatchError::Record { index, problem })?;
+        has_trusted_headers |=
+            check_record(header, index, &mut cursor).map_err(|problem| BatchError::Record { index, problem })?;
     }
     match cursor.remaining() {
-        0 => Ok(()),
+        0 => Ok(has_trusted_headers),
         bytes => Err(BatchError::TrailingRecordBytes { bytes }),
     }
 }
 
+/// Returns whether the record has a trusted header.
 #[inline]
-pub(super) fn check_record(header: &BatchHeader, index: u32, cursor: &mut Cursor<'_>) -> Result<(), RecordProblem> {
+pub(super) fn check_record(header: &BatchHeader, index: u32, cursor: &mut Cursor<'_>) -> Result<bool, RecordProblem> {
     let record = RawRecord::take(cursor)?;
     if u32::try_from(record.offset_delta) != Ok(index) {
         return Err(RecordProblem::OffsetDelta { offset_delta: record.offset_delta });

@@ -169,7 +169,10 @@ impl DeadLetters {
         let Queue { vhost, name, options, .. } = &*self.queue;
         let Some(exchange) = &options.dead_letter_exchange else { return Vec::new() };
         let (key, image) = (options.dead_letter_routing_key.as_deref(), self.service.router.image());
-        let message = Arc::new(message.dead_lettered(name, reason, exchange, key, stamp.since));
+        let mut message = message.dead_lettered(name, reason, exchange, key, stamp.since);
+        // An adopted topic may have records that were never checked, and the next queue would vouch for them.
+        message.properties.user_id.take_if(|_| self.queue.is_adopted());
+        let message = Arc::new(message);
         let routed = image.topology().route(vhost, exchange, &message.routing_key, message.properties.headers.as_ref());
         let Ok(routed) = routed else { return Vec::new() };
         let delay_ms = delay_ms(&routed, &message);

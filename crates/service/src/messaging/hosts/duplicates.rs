@@ -3,16 +3,20 @@
 //! Each record has the id of its publication in a header. Repetitions are rare, so there is no table of ids: the host looks
 //! through the records since the first attempt.
 //!
-//! Invariant: in doubt a publication is stored again, never dropped.
+//! Invariant: in doubt a publication is stored again, never dropped. Other protocols can set the header, so a record counts
+//! only if it also holds the same message.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::poll_fn;
+use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use highwater_broker::partition::{PartitionHandle, Position, RecordsError};
+use highwater_routing::message::Message;
+use highwater_types::batch::Record;
 use highwater_types::{Offset, Timestamp};
 use tokio::time::timeout;
 
@@ -39,9 +43,9 @@ pub(super) fn id_of(stamp: &Stamp) -> Bytes {
 impl Appender {
     /// Confirms and removes the publications that the partition has already.
     pub(super) async fn remove_duplicates(&mut self, incoming: &mut Vec<Incoming>, links: &Attached) -> Result<()> {
-        let repeated = incoming.iter().map(|one| one.publication.stamp).filter(|stamp| stamp.is_repeated);
-        let Some(since) = repeated.clone().map(|stamp| stamp.since).min() else { return Ok(()) };
-        let wanted = repeated.map(|stamp| id_of(&stamp)).collect();
+        let repeated = incoming.iter().map(|one| &one.publication).filter(|one| one.stamp.is_repeated);
+        let Some(since) = repeated.clone().map(|one| one.stamp.since).min() else { return Ok(()) };
+        let wanted = repeated.map(|one| (id_of(&one.stamp), Arc::clone(&one.message))).collect();
         poll_fn(|context| self.poll_confirm(context, links)).await?;
         let found = Box::pin(search(&self.replica.handle, since, wanted)).await?;
         let stored = incoming.extract_if(.., |one| found.contains(&id_of(&one.publication.stamp)));
@@ -51,7 +55,11 @@ impl Appender {
 }
 
 /// Returns those of the ids that committed records have.
-async fn search(handle: &PartitionHandle, since: Timestamp, mut wanted: BTreeSet<Bytes>) -> Result<BTreeSet<Bytes>> {
+async fn search(
+    handle: &PartitionHandle,
+    since: Timestamp,
+    mut wanted: BTreeMap<Bytes, Arc<Message>>,
+) -> Result<BTreeSet<Bytes>> {
     let lookup = handle.resolve(Position::Timestamp(Timestamp::from_ms(since.as_ms().saturating_sub(SKEW_MS))));
     let first = match timeout(BUCKET_WAIT, lookup).await {
         Ok(Ok(found)) => found.offset,
@@ -69,12 +77,40 @@ async fn search(handle: &PartitionHandle, since: Timestamp, mut wanted: BTreeSet
             }
             read => read?,
         };
-        // The id is the last header.
-        let ids =
-            records.iter().filter_map(|record| record.headers.last()).filter(|last| last.name.as_str() == PUBLICATION);
-        found.extend(ids.filter_map(|id| wanted.take(id.value.as_ref()?)));
+        found.extend(records.iter().filter_map(|record| take_stored(&mut wanted, record)));
         next += searched.max(1) as u64;
         tokio::task::yield_now().await;
     }
     Ok(found)
+}
+
+/// Removes the publication that a record stores, and returns its id.
+fn take_stored(wanted: &mut BTreeMap<Bytes, Arc<Message>>, record: &Record) -> Option<Bytes> {
+    // The id is the last header.
+    let id = record.headers.last().filter(|last| last.name.as_str() == PUBLICATION)?.value.as_ref()?;
+    wanted.get(id).filter(|message| ***message == Message::from_record(record, ""))?;
+    wanted.remove_entry(id).map(|(id, _)| id)
+}
+
+#[cfg(test)]
+mod tests {
+    use highwater_types::batch::{BatchBuilder, Compression, records};
+
+    use super::*;
+
+    #[test]
+    fn a_record_with_the_id_of_another_message_is_no_duplicate() {
+        let message = Message { routing_key: "q".into(), body: "real".into(), ..Message::default() };
+        let record_with = |body: &[u8]| {
+            let (mut headers, mut builder) = (Vec::new(), BatchBuilder::with_capacity(Compression::None, 0));
+            message.record_headers(&mut headers);
+            headers.push((PUBLICATION.into(), "id".into()));
+            let headers: Vec<_> = headers.into_iter().map(|(name, value)| (name, Some(value))).collect();
+            builder.append(Timestamp::from_ms(0), None, Some(body), &headers).unwrap();
+            records(builder.finish().unwrap()).unwrap().next().unwrap().unwrap()
+        };
+        let mut wanted = BTreeMap::from([("id".into(), Arc::new(message.clone()))]);
+        assert_eq!(take_stored(&mut wanted, &record_with(b"forged")), None);
+        assert_eq!(take_stored(&mut wanted, &record_with(b"real")), Some("id".into()));
+    }
 }
