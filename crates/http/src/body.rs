@@ -113,7 +113,7 @@ impl Reading {
             while let Some(piece) = self.next_piece().await? {
                 let missing = (self.bytes.len() + piece.len()).saturating_sub(permit.bytes());
                 // Without waiting, because bodies of unknown length that each hold a part could wait for each other.
-                if missing > 0 && !permit.try_grow(missing) {
+                if missing > 0 && !budget.try_grow(&mut permit, missing) {
                     let text = "the node is busy: retry, or send the body uncompressed and with Content-Length";
                     return Err(ApiError::new(ErrorCode::Overloaded, text).into());
                 }

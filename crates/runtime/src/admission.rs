@@ -152,6 +152,18 @@ impl ByteBudget {
         Some(BytePermit { permit: Arc::clone(&self.whole.free).try_acquire_many_owned(count).ok()?, own })
     }
 
+    /// Adds `bytes` to a permit of this budget or share, if they are free now. Returns whether it did.
+    ///
+    /// # Panics
+    /// When the permit is of another budget or share.
+    #[must_use]
+    pub fn try_grow(&self, permit: &mut BytePermit, bytes: usize) -> bool {
+        let Some(more) = self.try_acquire(bytes) else { return false };
+        permit.permit.merge(more.permit);
+        permit.own.iter_mut().zip(more.own).for_each(|(held, more)| held.merge(more));
+        true
+    }
+
     /// Returns the number of free bytes.
     #[must_use]
     pub fn available(&self) -> usize {
@@ -236,22 +248,6 @@ impl BytePermit {
         Some(Self { permit: self.permit.split(bytes)?, own: self.own.as_mut().and_then(|own| own.split(bytes)) })
     }
 
-    /// Adds `bytes` from the same budget and share, if they are free now. Returns whether it did.
-    #[must_use]
-    pub fn try_grow(&mut self, bytes: usize) -> bool {
-        let more = |held: &OwnedSemaphorePermit| {
-            Arc::clone(held.semaphore()).try_acquire_many_owned(u32::try_from(bytes).ok()?).ok()
-        };
-        let own = self.own.as_ref().map(more);
-        if matches!(own, Some(None)) {
-            return false;
-        }
-        let Some(permit) = more(&self.permit) else { return false };
-        self.permit.merge(permit);
-        self.own.iter_mut().zip(own.flatten()).for_each(|(held, more)| held.merge(more));
-        true
-    }
-
     /// Returns all but `bytes` to the budget, once it is known that no more are needed.
     pub fn shrink_to(&mut self, bytes: usize) {
         drop(self.split_off(self.bytes().saturating_sub(bytes)));
@@ -294,13 +290,13 @@ mod tests {
         let budget = ByteBudget::with_share(100, 80);
         let share = |name: &str| budget.share_of(Some(&Holder::User(name.into())));
         let mut held = share("greedy").acquire(70).await.unwrap();
-        assert!(held.try_grow(10) && !held.try_grow(1));
         let greedy = share("greedy");
+        assert!(greedy.try_grow(&mut held, 10) && !greedy.try_grow(&mut held, 1));
         let mut more = Box::pin(greedy.acquire(30));
         assert!(more.as_mut().now_or_never().is_none(), "the share outlives the handle that its permit came from");
-        assert_eq!((greedy.held(), greedy.available(), budget.available(), budget.held_back()), (80, 0, 20, 1));
+        assert_eq!((greedy.held(), greedy.available(), budget.available(), budget.held_back()), (80, 0, 20, 2));
         let mut other = share("other").try_acquire(20).unwrap();
-        assert!(!other.try_grow(1) && share("other").held() == 20, "the whole budget is used up");
+        assert!(!share("other").try_grow(&mut other, 1) && share("other").held() == 20, "the whole budget is used up");
         drop(held.split_off(10));
         held.shrink_to(50);
         drop((more.await.unwrap(), held, other));

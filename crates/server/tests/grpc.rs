@@ -13,7 +13,7 @@ mod neighbours;
 mod permissions;
 mod produce;
 mod queues;
-mod raw;
+pub(crate) mod raw;
 mod read;
 mod real_producer;
 mod speed;

@@ -14,6 +14,7 @@ mod clocks;
 mod cluster;
 mod config;
 mod grpc;
+mod guards;
 mod http;
 mod kafka;
 mod users;

@@ -50,6 +50,7 @@ pub(super) struct Session {
     user: Option<Holder>,
     has_topic_ids: bool,
     used_at: Instant,
+    partitions_budget: ByteBudget,
     reserved_partitions: BytePermit,
     _reserved: BytePermit,
 }
@@ -58,9 +59,11 @@ impl Session {
     /// Returns `None` if the request has no partitions, or the node has no room for them.
     fn open(request: &Request, user: Option<&Holder>, limits: &SessionLimits, now: Instant) -> Option<Box<Self>> {
         let count = request.fetch.topics.iter().map(|(_, partitions)| partitions.len()).sum();
+        let partitions_budget = limits.partitions.share_of(user);
         let session = Self {
             _reserved: limits.sessions.share_of(user).try_acquire(1)?,
-            reserved_partitions: limits.partitions.share_of(user).try_acquire(count)?,
+            reserved_partitions: partitions_budget.try_acquire(count)?,
+            partitions_budget,
             id: limits.opened.fetch_add(1, Ordering::Relaxed).rem_euclid(i32::MAX) + 1,
             partitions: FetchSession::default(),
             next_epoch: OPENING_EPOCH,
@@ -84,7 +87,7 @@ impl Session {
             self.partitions.forget(topic, partitions);
         }
         let missing = self.partitions.capacity().saturating_sub(self.reserved_partitions.bytes());
-        self.reserved_partitions.try_grow(missing).then_some(())?;
+        self.partitions_budget.try_grow(&mut self.reserved_partitions, missing).then_some(())?;
         self.next_epoch = self.next_epoch.checked_add(1).unwrap_or(1);
         self.used_at = now;
         Some(self)

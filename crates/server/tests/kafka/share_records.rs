@@ -1,6 +1,6 @@
 //! `ShareFetch` and `ShareAcknowledge`: sessions, locks and their limits.
 
-pub(super) mod consumer;
+pub(crate) mod consumer;
 mod queues;
 
 use highwater_client::{AccessRule, Operation, ResourceKind};

@@ -12,7 +12,7 @@ use highwater_broker::queues::OpenStream;
 use highwater_broker::router::Router;
 use highwater_groups::queue::{Command, GroupId, WorkerId};
 use highwater_groups::share::MEMBER_ID_BYTES_MAX;
-use highwater_runtime::admission::BytePermit;
+use highwater_runtime::admission::{ByteBudget, BytePermit};
 use highwater_runtime::shutdown::Shutdown;
 use highwater_types::{ErrorCode, TopicPartition};
 
@@ -46,6 +46,7 @@ struct Entry {
     fetches: usize,
     partitions: BTreeSet<SharePartition>,
     _place: BytePermit,
+    partitions_budget: ByteBudget,
     places_of_partitions: BytePermit,
 }
 
@@ -111,10 +112,10 @@ impl ShareSessions {
         // A member that opens its session again keeps its locks.
         let earlier = table.remove(key);
         self.openings.retain(|opening| table.is_current(opening));
-        let sessions = service.budget(Budget::ShareSessions);
+        let [sessions, partitions_budget] =
+            [Budget::ShareSessions, Budget::SharePartitions].map(|it| service.budget(it));
         let place = sessions.try_acquire(1).filter(|_| self.openings.len() < CONNECTION_SESSIONS_MAX);
-        let Some((_place, places_of_partitions)) = place.zip(service.budget(Budget::SharePartitions).try_acquire(0))
-        else {
+        let Some((_place, places_of_partitions)) = place.zip(partitions_budget.try_acquire(0)) else {
             return Err(over_limit(format!(
                 "a client has at most {} share sessions on a node, and {CONNECTION_SESSIONS_MAX} on a connection; close some consumers",
                 sessions.total()
@@ -132,6 +133,7 @@ impl ShareSessions {
                 fetches: 0,
                 partitions: BTreeSet::new(),
                 _place,
+                partitions_budget,
                 places_of_partitions,
             },
         );
@@ -177,7 +179,7 @@ impl Table {
         fetch.forgotten.iter().for_each(|partition| _ = entry.partitions.remove(partition));
         let (count, places) = (entry.partitions.len(), &mut entry.places_of_partitions);
         places.shrink_to(count);
-        if count > SESSION_PARTITIONS_MAX || !places.try_grow(count - places.bytes()) {
+        if count > SESSION_PARTITIONS_MAX || !entry.partitions_budget.try_grow(places, count - places.bytes()) {
             self.remove(key);
             return Err(over_limit(format!(
                 "a share session has at most {SESSION_PARTITIONS_MAX} partitions, and the node has limited room for those of all sessions; subscribe to fewer"

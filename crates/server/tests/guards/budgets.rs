@@ -1,0 +1,226 @@
+//! One user fills each budget in each way, and another one goes on working on all fronts.
+
+use std::process::Command;
+
+use highwater_amqp_wire::Method;
+use highwater_client::AccessKeyCredentials;
+use highwater_routing::table::{Table, Value};
+use highwater_runtime::admission::Holder;
+use highwater_service::Budget;
+use highwater_tests::wait::until;
+use serde_json::json;
+use tokio::time::timeout;
+
+use super::fills::{Fill, Held, MIB, ack_and_publish, compressed};
+use super::harness::{ELSEWHERE, GREEDY, JOBS, Node, OTHER, TOPIC, declare_exclusive, sqs};
+use crate::amqp::harness::{TIMEOUT, encoded, get};
+use crate::kafka::requests::fetch_request;
+use crate::kafka::share_records::consumer::Consumer;
+
+const PUBLISH: &str = "/v1/topics/team.orders/messages";
+const SMALL_NODE: [(&str, &str); 4] = [
+    ("limits.memory_bytes", "96MiB"),
+    ("limits.connections", "200"),
+    ("limits.message_timeout", "10m"),
+    ("auth.audit_topic", "audit"),
+];
+/// By how much the peak of memory may grow, including that of the clients.
+const GROWTH_MAX: usize = 256 * MIB;
+
+/// How a budget is filled.
+struct Case {
+    fills: &'static [Fill],
+    /// The part of the share that is left to the fills. The test takes the rest itself, where that would be slow.
+    left: usize,
+    holder: Holder,
+    place: Place,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Place {
+    OneNode,
+    /// One holder may use the whole budget, so others work as soon as its turn is over.
+    OneNodeInTurns,
+    ThreeNodes,
+}
+
+/// Has no default, so that a new budget does not compile without a case.
+fn case_of(budget: Budget, keys: &[String]) -> Case {
+    use Fill::*;
+    const ALL: usize = usize::MAX;
+    let (user, address) = (Holder::User(GREEDY.into()), Holder::at(ELSEWHERE));
+    let (fills, left, holder): (&[Fill], _, _) = match budget {
+        Budget::ProduceRequests => {
+            const STREAM: &str = "/highwater.v1.ProduceService/ProduceStream";
+            (&[HttpBody(PUBLISH, 4 * MIB), GrpcMessage(STREAM, 4 * MIB), KafkaRequest(0, 4 * MIB)], ALL, user)
+        }
+        Budget::Answers => (&[UnreadAnswers], 5 * MIB / 2, user),
+        Budget::GrpcRequests => (&[GrpcMessage("/highwater.v1.ReadService/Read", MIB / 4)], 2 * MIB, user),
+        Budget::HttpRequests => (&[HttpBody("/v1/topics", MIB / 5)], ALL, user),
+        Budget::KafkaRequests => (&[KafkaRequest(3, 2 * MIB)], ALL, user),
+        Budget::SignedBodies => (&[SqsBody(Some(2))], ALL, address),
+        Budget::BodiesOfKey => (&[SqsBody(Some(1))], ALL, address.part(&keys[0])),
+        Budget::StrangersBodies => (&[SqsBody(None)], ALL, address),
+        Budget::LargeMessages | Budget::Overdrafts => (&[LargeMessage], ALL, user),
+        Budget::MessagesInMemory => (&[QueuedMessage(4 * MIB), UncommittedMessage(4 * MIB)], 20 * MIB, user),
+        Budget::Channels => (&[Channel], 2_000, user),
+        Budget::FrontConnections => (&[HttpConnection], ALL, user.part("http")),
+        Budget::NodeConnections => (&[AmqpConnection, HttpConnection], 5, user),
+        Budget::ReceiveWindows => (&[IdleGrpcConnection], ALL, address),
+        Budget::PasswordChecks => (&[WrongPassword], 0, address),
+        Budget::Decompressions => (&[CompressedBatch], 0, user),
+        Budget::Searches => (&[Search], 0, user),
+        // More than a connection between nodes has streams.
+        Budget::ForwardedCalls => (&[WaitingWorker], 270, user),
+        Budget::RemotePolls => (&[LongPoll], 0, user),
+        Budget::FetchSessions | Budget::FetchPartitions => (&[FetchSession], 0, user),
+        Budget::ShareSessions | Budget::SharePartitions => (&[ShareSession], 0, user),
+        Budget::AckTransactions => (&[AckAndPublish], 0, user),
+        Budget::AuditEvents => (&[DeniedRequest], 0, user),
+    };
+    let place = match budget {
+        Budget::PasswordChecks | Budget::Decompressions | Budget::Searches => Place::OneNodeInTurns,
+        Budget::ForwardedCalls | Budget::RemotePolls => Place::ThreeNodes,
+        _ => Place::OneNode,
+    };
+    Case { fills, left, holder, place }
+}
+
+/// Fills the budgets of some places, one after the other.
+async fn fill_budgets(node: &Node, places: &[Place], work: impl AsyncFn()) {
+    let mut keys = Vec::new();
+    for name in ["first", "second"] {
+        keys.push(node.admin.create_access_key(name, GREEDY, None).await.unwrap().id);
+    }
+    work().await;
+    for (budget, case) in Budget::ALL.map(|budget| (budget, case_of(budget, &keys))) {
+        let share = node.fixture.server.budgets().share(budget, Some(&case.holder));
+        for fill in case.fills.iter().filter(|_| places.contains(&case.place)) {
+            let what = format!("{} by {fill:?}", budget.name());
+            until(&format!("nothing is held before {what}"), async || share.held() == 0).await;
+            let mut taken = share.acquire(share.total().saturating_sub(case.left)).await.ok();
+            let (mut held, held_back) = (Held { keys: keys.clone(), ..Held::default() }, share.held_back());
+            let is_full = || share.held_back() > held_back;
+            while !is_full() {
+                let before = share.held();
+                // Only a connection that finds the large messages full needs an overdraft.
+                let large = node.fixture.server.budgets().whole(Budget::LargeMessages);
+                let large_before = large.held();
+                fill.take(node, &mut held).await;
+                let has_more = || share.held() > before || large.held() > large_before;
+                until(&format!("the user takes more of {what}"), async || is_full() || has_more()).await;
+            }
+            taken.take_if(|_| case.place == Place::OneNodeInTurns);
+            let worked = timeout(TIMEOUT, work()).await;
+            assert!(worked.is_ok(), "the other user is held up by {what}");
+        }
+    }
+}
+
+/// Uses every budget of a single node as the other user, on new connections.
+async fn work_on_all_fronts(node: &Node, key: &AccessKeyCredentials) {
+    let (http, large) = (node.http(OTHER), "x".repeat(40_000));
+    http.post(PUBLISH, json!(large)).await.is(201);
+    http.post("/v1/topics", json!({"name": TOPIC})).await.is(409);
+    http.get(&format!("/v1/topics/{TOPIC}/0/messages?from=0&max=1")).await.is(200);
+    assert_eq!(http.get(&format!("/console/messages?topic={JOBS}")).await.status, 200);
+    sqs(&http, "SendMessage", &json!({"QueueUrl": JOBS, "MessageBody": large})).await.is(200);
+    node.send_signed(key, &large).await.is(200);
+    sqs(&http, "PurgeQueue", &json!({"QueueUrl": JOBS})).await.is(200);
+    ack_and_publish(node.grpc(OTHER).await, OTHER).await;
+
+    let mut amqp = node.amqp(OTHER).await;
+    let queue = declare_exclusive(&mut amqp).await;
+    amqp.call(Method::TxSelect).await;
+    amqp.begin_message(&queue, 2 * MIB as u64, 16).await;
+    assert_eq!(amqp.call(Method::TxCommit).await, Method::TxCommitOk);
+    amqp.send(get(&queue)).await;
+    assert_eq!(amqp.message().await.len(), 2 * MIB);
+
+    let topic = node.topic_id;
+    let over_kafka = move |mut client: crate::kafka::harness::Client| {
+        assert_eq!(client.produce(TOPIC, 0, compressed()).0, 0);
+        assert_ne!(client.call(12, &fetch_request(TOPIC, 0, 1, &[(0, 0)]).with_session_epoch(0)).session_id, 0);
+        assert_eq!(Consumer::new(client, "other", topic, 1).fetch().error_code, 0);
+    };
+    node.kafka(OTHER, over_kafka).await;
+}
+
+/// Runs a test in a process of its own, and checks by how much the peak of its memory grows after the start of the node.
+fn with_little_memory(name: &str, test: impl AsyncFnOnce(&Node)) {
+    const INSIDE: &str = "HIGHWATER_TEST_IS_ALONE";
+    if std::env::var_os(INSIDE).is_none() {
+        let (program, name) = (std::env::current_exe().unwrap(), format!("guards::budgets::{name}"));
+        let output = Command::new(program).args(["--exact", &name]).env(INSIDE, "1").output().unwrap();
+        let text = String::from_utf8_lossy(&output.stdout);
+        return assert!(output.status.success() && text.contains("1 passed"), "{text}");
+    }
+    let peak = || {
+        let status = std::fs::read_to_string("/proc/self/status").unwrap();
+        let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
+        line.trim_end_matches("kB").trim().parse::<usize>().unwrap() << 10
+    };
+    tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap().block_on(async {
+        let node = Node::start(&SMALL_NODE).await;
+        let before = peak();
+        test(&node).await;
+        assert!(peak() - before < GROWTH_MAX, "the peak of memory has grown by {} MiB", (peak() - before) / MIB);
+    });
+}
+
+#[test]
+fn one_user_fills_each_budget_of_a_node_while_another_works() {
+    with_little_memory("one_user_fills_each_budget_of_a_node_while_another_works", async |node| {
+        node.http(OTHER).post(PUBLISH, json!("x".repeat(1_000_000))).await.is(201);
+        let key = node.admin.create_access_key(OTHER, OTHER, None).await.unwrap();
+        fill_budgets(node, &[Place::OneNode, Place::OneNodeInTurns], async || work_on_all_fronts(node, &key).await)
+            .await;
+    });
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_user_fills_each_budget_between_nodes_while_another_works() {
+    let node = Node::of_three().await;
+    let work = async || {
+        let attributes = json!({"QueueUrl": JOBS, "AttributeNames": ["ApproximateNumberOfMessages"]});
+        sqs(&node.http(OTHER), "GetQueueAttributes", &attributes).await.is(200);
+        node.http(OTHER).post(&format!("/v1/queues/{JOBS}/idle/receive"), "").await.is(200);
+    };
+    fill_budgets(&node, &[Place::ThreeNodes], work).await;
+}
+
+#[test]
+fn strangers_take_neither_the_connections_nor_the_memory_of_users() {
+    with_little_memory("strangers_take_neither_the_connections_nor_the_memory_of_users", async |node| {
+        let (key, mut sockets) = (node.admin.create_access_key(OTHER, OTHER, None).await.unwrap(), Vec::new());
+        node.http(OTHER).post(PUBLISH, json!("x")).await.is(201);
+        work_on_all_fronts(node, &key).await;
+        // Logins of this address wait, with whatever they have decoded.
+        let passwords = node.fixture.server.budgets().share(Budget::PasswordChecks, Some(&Holder::at(ELSEWHERE)));
+        let _turns = passwords.acquire(passwords.total()).await.unwrap();
+        let voids = Value::Array(vec![Value::Void; 65_000]);
+        let mut response = Vec::new();
+        let table = Table::from([("LOGIN", "nobody".into()), ("PASSWORD", "x".into()), ("v", voids)]);
+        highwater_types::wire::Value::encode(&table, &mut response);
+        let (properties, mechanism, response) = (Table::default(), "AMQPLAIN".into(), response.into());
+        let login = encoded(0, &Method::ConnectionStartOk { properties, mechanism, response, locale: String::new() });
+        for count in 1..=150 {
+            sockets.push(node.socket("amqp", &[&b"AMQP\0\0\x09\x01"[..], &login].concat()).await);
+            until("the login waits", async || passwords.held_back() >= count).await;
+        }
+        // More than the front has places, each with the beginning of a request.
+        for _ in 0..300 {
+            sockets.push(node.socket("kafka", &[0, 1, 0, 0, 0, 18]).await);
+            sockets.push(node.socket("http", b"GET").await);
+        }
+        timeout(TIMEOUT, work_on_all_fronts(node, &key)).await.unwrap();
+        assert_eq!(node.fixture.server.budgets().whole(Budget::KafkaRequests).held(), 0);
+    });
+}
+
+#[test]
+fn the_manual_lists_every_budget() {
+    let rows = include_str!("../../../../docs/budgets.md").lines().filter_map(|line| line.strip_prefix("| `"));
+    let names: Vec<_> = rows.filter_map(|row| Some(row.split_once("` |")?.0)).collect();
+    assert_eq!(names, Budget::ALL.map(Budget::name));
+}
