@@ -83,7 +83,7 @@ options! {
         /// work. "auto": 5% of the filesystem, but at least 1GiB. The minimum is 16MiB.
         free_bytes_min: Auto<ByteSize> = "\"auto\"";
         /// How files are synced when many need it at once. "auto" syncs the whole filesystem at once, which is faster;
-        /// it needs ext4, XFS or Btrfs on Linux 5.17 or later, and otherwise syncs each file. "never" always syncs each
+        /// it needs ext4 or XFS on Linux 5.17 or later, and otherwise syncs each file. "never" always syncs each
         /// file: choose it if other programs use the same filesystem, because a failed write by one of them would stop
         /// this node.
         sync_filesystem: SyncFilesystem = "\"auto\"";
