@@ -304,12 +304,7 @@ impl DataDir {
     /// When the format cannot be written. Both versions are valid, so only a failed sync poisons the directory.
     pub fn enable_journal(&self, options: JournalOptions) -> Result<(), FileError> {
         let written = sealed_file::write(&*self.disk, &self.path.join(FORMAT), FileKind::Format, FORMAT_TEXT);
-        if let Err(error) = &written
-            && error.is_failed_sync()
-        {
-            self.flusher.poison().set(error);
-        }
-        written?;
+        written.inspect_err(|error| self.poison_if_sync_failed(error))?;
         self.flusher.enable_journal(options, &self.background);
         Ok(())
     }
@@ -343,6 +338,12 @@ impl DataDir {
     pub fn remove_spares(&self) {
         let logs: Vec<_> = lock(&self.opened).values().flatten().cloned().collect();
         logs.iter().for_each(LogWatch::remove_spares);
+    }
+
+    fn poison_if_sync_failed(&self, error: &FileError) {
+        if error.is_failed_sync() {
+            self.flusher.poison().set(error);
+        }
     }
 
     fn log_entries(&self) -> Result<Vec<DirEntry>, FileError> {

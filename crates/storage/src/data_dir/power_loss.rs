@@ -163,10 +163,10 @@ impl DataDir {
     /// the logs of the last process have been opened. Blocks.
     ///
     /// # Errors
-    /// When the file cannot be written.
+    /// When the file cannot be written. The old one is safe too, so only a failed sync poisons the directory.
     pub fn note_page_cache(&self) -> Result<(), FileError> {
         let marks = &self.marks.offsets;
-        marks.write_cache(&mut lock(&marks.unwritten_cache)).inspect_err(|error| self.flusher.poison_unless_full(error))
+        marks.write_cache(&mut lock(&marks.unwritten_cache)).inspect_err(|error| self.poison_if_sync_failed(error))
     }
 }
 
