@@ -18,8 +18,8 @@ use tempfile::TempDir;
 use tokio::runtime::Handle;
 
 const PARTITIONS: u32 = 20;
-/// The data directory, its lock, and the files `votes` and `starts`.
-const FILES_WITHOUT_LOGS: usize = 4;
+/// The data directory, its lock file for the lock and for flushes of the device, and the files `votes` and `starts`.
+const FILES_WITHOUT_LOGS: usize = 5;
 
 /// The resources that the test counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

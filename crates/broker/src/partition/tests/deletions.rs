@@ -37,17 +37,18 @@ async fn whole_segments_of_what_was_deleted_go_and_the_rest_stays() {
     let before = run.handle.size_bytes();
     run.partition.apply_retention(RetentionPolicy::default(), &QueueRetention::None).await.unwrap();
     assert_eq!(run.handle.size_bytes(), before, "nothing was deleted yet");
-    run.handle.delete_below(offset(35)).await.unwrap();
+    // A segment holds seven batches, so this offset lies inside one.
+    run.handle.delete_below(offset(37)).await.unwrap();
     run.partition.apply_retention(RetentionPolicy::default(), &QueueRetention::None).await.unwrap();
     let log_start = run.handle.reader.log.state().log_start;
     // The files are spares until the log is idle.
     run.handle.reader.log.maintain(Timestamp::MAX).unwrap();
     assert!(run.handle.size_bytes() < before, "{} of {before}", run.handle.size_bytes());
-    assert!(Offset::ZERO < log_start && log_start < offset(35), "whole segments only: {log_start}");
+    assert!(Offset::ZERO < log_start && log_start < offset(37), "whole segments only: {log_start}");
     let run = run.restart().await;
-    assert_eq!(run.handle.watermarks().log_start, offset(35), "not the start of a segment");
-    assert_eq!(run.read(34).await.unwrap_err().code(), ErrorCode::OffsetOutOfRange);
-    assert_eq!(run.read(35).await.unwrap().next_offset, offset(60));
+    assert_eq!(run.handle.watermarks().log_start, offset(37), "not the start of a segment");
+    assert_eq!(run.read(36).await.unwrap_err().code(), ErrorCode::OffsetOutOfRange);
+    assert_eq!(run.read(37).await.unwrap().next_offset, offset(60));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -26,9 +26,10 @@ async fn a_truncation_waits_for_space_or_the_end_of_the_replica() {
     for gets_space in [true, false] {
         let (rig, stop, kept) = (Rig::new(), CancellationToken::new(), EntryId::new(1, 0));
         let log = log_on_a_full_disk(&rig);
-        let mut store = rig.store(&log).stopped_by(stop.clone());
+        let (mut store, calls) = (rig.store(&log).stopped_by(stop.clone()), rig.disk.operations());
         let truncation = tokio::spawn(async move { store.truncate_after(Some(log_id(kept))).await });
-        while rig.data.flusher().full_writes() < 2 {
+        // An attempt makes four calls to the disk.
+        while rig.disk.operations() < calls + 12 {
             assert!(!truncation.is_finished(), "it has to try again");
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
