@@ -181,7 +181,8 @@ fn definitions_end_at_their_size_limit_and_free_it_again() {
     let (mut topology, note) = (Topology::default(), Table::from([("note", Value::from(&*"a".repeat(16_000)))]));
     let large = |number| DeclareExchange { arguments: note.clone(), ..exchange(&format!("x{number}"), "direct", "") };
     let count = (0..3_000).take_while(|number| topology.put_exchange(large(*number)).is_ok()).count();
-    assert!((2_000..2_100).contains(&count), "{count}");
+    // Without a creator, they may take the 40 MiB of the whole cluster.
+    assert!((2_600..2_700).contains(&count), "{count}");
     assert_refused(topology.put_queue("q", ""), "delete unused ones");
     topology.run(&Request::DeleteExchange { vhost: "/".into(), name: "x1000".into(), if_unused: true }).unwrap();
     assert_eq!(topology.put_queue("q", ""), Ok(1));

@@ -58,8 +58,8 @@ const FOR_EVERYBODY: [&str; 22] = [
     "virtual_hosts",
 ];
 /// The methods of [`Client`] that are about the request itself.
-const NO_OPERATIONS: [&str; 7] =
-    ["address", "clock", "has_lost_login", "is_turned_away", "sqs", "throttle_time", "user"];
+const NO_OPERATIONS: [&str; 9] =
+    ["address", "budget", "clock", "has_lost_login", "holder", "is_turned_away", "sqs", "throttle_time", "user"];
 
 /// The name of an operation, and a call of it that returns its whole result as text.
 pub(super) type Row = (&'static str, fn(Client, TopicId) -> BoxFuture<'static, String>);
@@ -76,8 +76,9 @@ macro_rules! rows {
     (@ $call:expr) => { $call.await };
 }
 
-const RECORDS: [Row; 16] = rows! { id;
+const RECORDS: [Row; 17] = rows! { id;
     produce(produce_call());
+    check_publish(TOPIC) sync;
     publish(publish());
     publish_one(publish());
     append(Append {
