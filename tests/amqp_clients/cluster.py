@@ -4,6 +4,7 @@ import json
 import os
 import subprocess
 import time
+import urllib.error
 import urllib.request
 from collections.abc import Callable
 from typing import Any
@@ -44,8 +45,13 @@ def http(path: str, body: bytes | None = None, content_type: str = "application/
     """Send a request to the HTTP API."""
     address = f"http://{os.environ['HTTP_SERVER']}/v1{path}"
     request = urllib.request.Request(address, body, {"Content-Type": content_type})
-    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=SECONDS_MAX) as response:
-        return json.load(response)
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    try:
+        with opener.open(request, timeout=SECONDS_MAX) as response:
+            return json.load(response)
+    except urllib.error.HTTPError as error:
+        error.msg = error.read().decode()
+        raise
 
 
 def kafka(**settings: object) -> dict[str, object]:

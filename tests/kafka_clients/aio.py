@@ -10,6 +10,7 @@ from common import (
     BOOTSTRAP,
     CODECS,
     NODES,
+    REPEATS,
     SESSION,
     check_compressed,
     check_exactly_once,
@@ -109,7 +110,7 @@ async def compressions(admin):
     records = [
         {
             "key": b"key %d" % n,
-            "value": b"value %d" % n * 20,
+            "value": b"value %d" % n * REPEATS,
             "headers": [("h", b"\x00%d" % n)],
             "timestamp_ms": 1_000_000 + n,
         }

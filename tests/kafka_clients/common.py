@@ -24,6 +24,8 @@ SESSION = "session" in sys.argv[3:]
 faulthandler.dump_traceback_later(150, exit=True)
 
 CODECS = ["none", "gzip", "snappy", "lz4", "zstd"]
+# How often a value repeats its text. Each record must shrink by itself, because timing decides how many share a batch.
+REPEATS = 20 if SESSION else 200
 
 
 @contextlib.contextmanager
@@ -106,9 +108,14 @@ def check_exactly_once(sent, found):
 def check_compressed(topic):
     """Checks that batches are stored compressed. Partition n has the same records as all others, sent with codec n."""
 
+    shown = []
+
     def is_smaller():
         described = json.loads(highwater("topic", "describe", topic, "-o", "json")[0])
         sizes = [partition["size_bytes"] for partition in described["partitions"]]
+        if sizes != shown:
+            shown[:] = sizes
+            print(f"bytes with {CODECS}: {sizes}", flush=True)
         return all(size < sizes[0] / 2 for size in sizes[1:])
 
     wait_for("compressed batches are smaller", is_smaller, seconds=10)

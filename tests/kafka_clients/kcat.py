@@ -13,6 +13,7 @@ from common import (
     BOOTSTRAP,
     CODECS,
     NODES,
+    REPEATS,
     SESSION,
     check_compressed,
     check_exactly_once,
@@ -83,11 +84,11 @@ def compressions():
             "-K:",
             "-H",
             "h=v",
-            lines=[f"key {n}:" + f"value {n} " * 20 for n in range(50)],
+            lines=[f"key {n}:" + f"value {n} " * REPEATS for n in range(50)],
         )
     for partition, codec in enumerate(CODECS):
         found = consume("codecs", "-p", str(partition), "-o", "beginning", form="%o|%k|%s|%h")
-        equal(found, [f"{n}|key {n}|" + f"value {n} " * 20 + "|h=v" for n in range(50)], codec)
+        equal(found, [f"{n}|key {n}|" + f"value {n} " * REPEATS + "|h=v" for n in range(50)], codec)
     check_compressed("codecs")
 
 
