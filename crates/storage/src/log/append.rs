@@ -114,7 +114,7 @@ impl Inner {
     ) -> Result<(), AppendError> {
         while let Some((here, rest)) = self.split_at_segment_size(writer, entries, bytes)
             && let Some(next) = rest.first()
-            && self.prepare_early_roll(writer, here)
+            && self.prepare_early_roll(writer, here)?
         {
             if !here.is_empty() {
                 let here_bytes = plan(writer, here)?;
@@ -135,7 +135,7 @@ impl Inner {
         bytes: u64,
     ) -> Option<(&'e [NewEntry], &'e [NewEntry])> {
         let active = writer.active.as_ref()?;
-        let room = self.options().segment_bytes_max.saturating_sub(active.position);
+        let room = super::segment::read(&self.options).segment_bytes_max.saturating_sub(active.position);
         if bytes <= room {
             return None;
         }

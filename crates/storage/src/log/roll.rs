@@ -143,14 +143,17 @@ impl Inner {
     }
 
     /// Prepares the next segment for the room that the active one has left after `entries`, which may be reserved. Returns
-    /// whether that was possible.
-    pub(super) fn prepare_early_roll(&self, writer: &mut Writer, entries: &[NewEntry]) -> bool {
-        let Some(active) = &writer.active else { return false };
+    /// false if there is no space or no file descriptor for it.
+    pub(super) fn prepare_early_roll(&self, writer: &mut Writer, entries: &[NewEntry]) -> Result<bool, AppendError> {
+        let Some(active) = &writer.active else { return Ok(false) };
         let bytes = |entry: &NewEntry| framed_bytes(entry.payload.len());
         let room = active.limit.min(active.space.allocated()).saturating_sub(active.position);
         // A membership is repeated in the header of the next segment.
         let used = entries.iter().filter(|entry| entry.kind != EntryKind::Membership).map(bytes).sum();
-        self.prepare(writer, room.saturating_sub(used)).is_ok()
+        match self.prepare(writer, room.saturating_sub(used)) {
+            Err(AppendError::NoSpace(_) | AppendError::NotOpened(_)) => Ok(false),
+            prepared => prepared.map(|()| true),
+        }
     }
 
     /// Continues in the segment of [`Self::prepare_early_roll`], and gives back the room in the active one.

@@ -203,3 +203,14 @@ fn a_start_after_a_power_loss_needs_no_space() {
         assert_eq!(read_all(&start(&disk.reboot()).1[0]).unwrap().len(), found + 1, "seed {seed}");
     }
 }
+
+#[test]
+fn an_append_fails_if_its_next_segment_fails_for_another_reason_than_space() {
+    let disk = SimDisk::new(8);
+    let running = open(&disk).unwrap();
+    running.log.reserve(20_000).unwrap();
+    let taken = crate::locks::lock(&running.log.inner.writer).prepared.as_ref().unwrap().number.next();
+    disk.create_dir_all(&taken.segment_path(&running.log.inner.dir)).unwrap();
+    let appended = running.append(&(0..60).map(data).collect::<Vec<_>>());
+    assert!(matches!(appended, Err(AppendError::Poisoned(_))) && running.log.state().last.is_none());
+}
