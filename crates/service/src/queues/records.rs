@@ -33,11 +33,10 @@ pub(super) async fn deliver(
     partition: PartitionId,
     leases: Vec<Lease>,
     lease_ms: u64,
-    bucket_wait: Duration,
 ) -> Result<Delivered> {
     let mut wanted: Vec<Offset> = leases.iter().map(|lease| lease.offset).collect();
     wanted.sort_unstable();
-    let (mut records, searched) = read_within(handle, &wanted, ANSWER_BYTES, bucket_wait).await?;
+    let (mut records, searched) = read_within(handle, &wanted, ANSWER_BYTES, Duration::ZERO).await?;
     // Kept apart, because the records are moved out of the vector below.
     let offsets: Vec<i64> = records.iter().map(|record| record.offset).collect();
     let tokens = token::to_wire(partition, leases.iter().map(|lease| lease.token));

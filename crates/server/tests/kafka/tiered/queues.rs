@@ -123,3 +123,19 @@ async fn an_sqs_receive_that_fails_is_not_counted() {
     let message = receive().await.is(200)["Messages"][0].take();
     assert_eq!([&message["Body"], &message["Attributes"]["ApproximateReceiveCount"]], ["1", "1"]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_receive_holds_no_memory_while_it_waits_for_the_bucket() {
+    let mut node = Node::start().await;
+    node.write(0, &[b"1", b"2"]);
+    node.http.post("/v1/queues/orders/q/receive", json!({"max": 1, "wait": "20s"})).await.is(200);
+    node.offload(TOPIC).await;
+    let _stall = node.stall().await;
+    let answers = node.fixture.server.budgets().whole(highwater_service::Budget::Answers);
+    let mut receive = std::pin::pin!(node.http.post("/v1/queues/orders/q/receive", ""));
+    let mut samples = Vec::new();
+    while timeout(std::time::Duration::from_millis(5), &mut receive).await.is_err() {
+        samples.push(answers.held());
+    }
+    assert!(2 * samples.iter().filter(|held| **held > 0).count() < samples.len(), "{samples:?}");
+}

@@ -176,10 +176,14 @@ impl Delivery {
         lease_ms: u64,
         expected_bytes: usize,
     ) -> Result<(Vec<v1::QueueMessage>, BytePermit)> {
-        let permit = self.service.reader_memory().acquire(expected_bytes).await?;
         let bucket_wait = self.bucket_deadline.saturating_duration_since(self.service.clock.instant());
         let bucket_wait = bucket_wait.min(Duration::from_millis(lease_ms / 2));
-        let delivered = deliver(handle, &self.topic, self.id.partition, leases, lease_ms, bucket_wait).await?;
+        if let Some(first) = leases.iter().map(|lease| lease.offset).min() {
+            // The wait holds no memory, because readers of other partitions would then wait for the bucket too.
+            handle.fetch_ahead(first, bucket_wait).await;
+        }
+        let permit = self.service.reader_memory().acquire(expected_bytes).await?;
+        let delivered = deliver(handle, &self.topic, self.id.partition, leases, lease_ms).await?;
         if !delivered.compacted.is_empty() {
             let outcomes = delivered.compacted.into_iter().map(|token| (token, Outcome::Vanished)).collect();
             let _results = settle(handle.queues(), &self.group, &self.worker, outcomes).await;
