@@ -170,7 +170,17 @@ async fn create(admin: &Admin, args: CreateArgs) -> Result<(), CliError> {
 async fn restore(admin: &Admin, args: RestoreArgs) -> Result<(), CliError> {
     let name = args.new_name.as_ref().unwrap_or(&args.deleted);
     let options = RestoreTopic { id: args.id, new_name: Some(name.to_string()), skip_damaged: args.skip_damaged };
-    let (restored, mut report) = (admin.restore_topic(args.deleted.as_str(), options).await?, Restored::default());
+    let (restored, missing) = admin.restore_topic_with_missing(args.deleted.as_str(), options).await?;
+    let mut report = Restored::default();
+    for (partition, gaps) in (0..).zip(missing) {
+        for gap in gaps {
+            report.note_missing(
+                name.as_str(),
+                partition,
+                highwater_types::OffsetRange::new(gap.missing_from, gap.continues_at),
+            );
+        }
+    }
     report.add(name.as_str(), restored.partitions);
     report.notes.push(format!("restored {name} with {}", count(restored.replicas, "replica")));
     args.output.print(&report)

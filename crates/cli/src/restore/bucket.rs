@@ -9,7 +9,6 @@ use highwater_client::RestoredPartition;
 use highwater_runtime::clock::Clock;
 use highwater_server::config::{Config, Sources};
 use highwater_storage::disk::os::OsDisk;
-use highwater_types::OffsetRange;
 
 use super::report::Restored;
 use crate::console::remark;
@@ -76,16 +75,8 @@ fn first_nodes(Config { cluster, .. }: &Config) -> Result<usize, CliError> {
     )))
 }
 
-fn missing(topic: &str, partition: u32, offsets: OffsetRange) -> String {
-    let (first, last) = (offsets.start, offsets.end.saturating_sub(1));
-    format!(
-        "topic {topic}, partition {partition}: the records at offsets {first} to {last} are missing from the bucket"
-    )
-}
-
 fn report(plan: &ClusterPlan, nodes: usize) -> Restored {
     let (mut report, stored_at) = (Restored::default(), time(plan.stored_at));
-    report.missing = Some(Vec::new());
     let (users, groups) = (count(plan.image.users().len(), "user"), count(plan.groups, "consumer group"));
     report.notes.push(format!("the metadata was stored at {stored_at}; {users} and {groups} come back"));
     for TopicPlan { topic, partitions, .. } in plan.topics.iter().filter(|plan| !plan.topic.is_internal()) {
@@ -105,8 +96,10 @@ fn report(plan: &ClusterPlan, nodes: usize) -> Restored {
         }
         for (partition, plan) in (0..).zip(partitions) {
             for offsets in &plan.missing {
-                report.add_missing(name, partition, *offsets);
-                report.notes.extend((!is_left_out).then(|| missing(name, partition, *offsets)));
+                match is_left_out {
+                    true => report.add_missing(name, partition, *offsets),
+                    false => report.note_missing(name, partition, *offsets),
+                }
             }
         }
         if topic.replicas as usize > nodes {

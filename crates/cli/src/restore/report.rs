@@ -11,13 +11,12 @@ use crate::text::time;
 pub(crate) struct Restored {
     partitions: Vec<PartitionRow>,
     /// The offsets whose records are known to be missing.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) missing: Option<Vec<MissingRow>>,
+    missing: Vec<MissingRow>,
     pub(crate) notes: Vec<String>,
 }
 
 row! {
-    pub(crate) struct MissingRow(topic: &str, partition: u32, offsets: OffsetRange) {
+    struct MissingRow(topic: &str, partition: u32, offsets: OffsetRange) {
         topic: String = topic.to_owned(),
         partition: u32 = partition,
         start: u64 = offsets.start.get(),
@@ -38,7 +37,16 @@ row! {
 
 impl Restored {
     pub(crate) fn add_missing(&mut self, topic: &str, partition: u32, offsets: OffsetRange) {
-        self.missing.get_or_insert_default().push(MissingRow::new(topic, partition, offsets));
+        self.missing.push(MissingRow::new(topic, partition, offsets));
+    }
+
+    /// Also says so in words.
+    pub(crate) fn note_missing(&mut self, topic: &str, partition: u32, offsets: OffsetRange) {
+        self.add_missing(topic, partition, offsets);
+        let (first, last) = (offsets.start, offsets.end.saturating_sub(1));
+        self.notes.push(format!(
+            "topic {topic}, partition {partition}: the records at offsets {first} to {last} are missing from the bucket"
+        ));
     }
 
     pub(crate) fn add(&mut self, topic: &str, partitions: impl IntoIterator<Item = RestoredPartition>) {

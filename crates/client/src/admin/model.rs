@@ -159,7 +159,7 @@ pub struct RemotePart {
 pub struct Gap {
     /// The offset from which acknowledged records may be missing.
     pub missing_from: Offset,
-    /// The offset of the first record after the power loss.
+    /// The offset of the first record after the loss.
     pub continues_at: Offset,
 }
 

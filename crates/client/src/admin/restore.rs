@@ -3,7 +3,7 @@
 use highwater_proto::v1;
 use highwater_types::{Offset, Timestamp};
 
-use super::Admin;
+use super::{Admin, Gap};
 use crate::request::{RequestError, RetryPolicy, topic_name};
 use crate::wire::wire_structs;
 
@@ -75,8 +75,24 @@ impl Admin {
     /// # Errors
     /// Fails if the topic is not among [`Admin::list_deleted_topics`], if the name is taken, or if the request fails.
     pub async fn restore_topic(&self, name: &str, options: RestoreTopic) -> Result<RestoredTopic, RequestError> {
+        Ok(self.restore_topic_with_missing(name, options).await?.0)
+    }
+
+    /// Does the same, and also returns for each partition the offsets whose records the bucket is known to lack.
+    ///
+    /// # Errors
+    /// As [`Admin::restore_topic`].
+    pub async fn restore_topic_with_missing(
+        &self,
+        name: &str,
+        options: RestoreTopic,
+    ) -> Result<(RestoredTopic, Vec<Vec<Gap>>), RequestError> {
         let RestoreTopic { id, new_name, skip_damaged } = options;
         let message = v1::RestoreTopicRequest { name: topic_name(name)?.to_string(), id, new_name, skip_damaged };
-        self.call(RetryPolicy::OnlyIfNotDone, message, |answer| answer).await
+        let with_missing = |answer: v1::RestoreTopicResponse| {
+            let missing: Vec<_> = answer.partitions.iter().map(|partition| partition.missing.clone()).collect();
+            (answer, missing)
+        };
+        self.call(RetryPolicy::OnlyIfNotDone, message, with_missing).await
     }
 }

@@ -178,3 +178,17 @@ async fn a_missing_object_is_an_error_until_it_is_back_and_no_queue_skips_it() {
     assert_eq!(each(&received["messages"], "value"), json!(["1"]));
     assert_eq!(outcomes(&node.fetch(&request)), [(0, true)]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restored_topic_names_the_records_that_were_not_uploaded() {
+    let mut node = Node::start().await;
+    node.write(0, &[b"1", b"2", b"3"]);
+    node.offload(TOPIC).await;
+    Open::begin(std::slice::from_ref(&node.fixture), "producer").write(1);
+    node.write(0, &[b"behind an open transaction"]);
+    let admin = node.client.admin();
+    admin.delete_topic(TOPIC).await.unwrap();
+    let (_, missing) = admin.restore_topic_with_missing(TOPIC, Default::default()).await.unwrap();
+    let missing: Vec<_> = missing[0].iter().map(|gap| gap.missing_from.get()..gap.continues_at.get()).collect();
+    assert_eq!(missing, Vec::from_iter(Some(3..5)));
+}

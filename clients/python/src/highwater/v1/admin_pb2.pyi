@@ -251,16 +251,18 @@ class RestoreTopicResponse(_message.Message):
     def __init__(self, replicas: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[RestoredPartition, _Mapping]]] = ...) -> None: ...
 
 class RestoredPartition(_message.Message):
-    __slots__ = ("start", "end", "newest_ms", "continues_at")
+    __slots__ = ("start", "end", "newest_ms", "continues_at", "missing")
     START_FIELD_NUMBER: _ClassVar[int]
     END_FIELD_NUMBER: _ClassVar[int]
     NEWEST_MS_FIELD_NUMBER: _ClassVar[int]
     CONTINUES_AT_FIELD_NUMBER: _ClassVar[int]
+    MISSING_FIELD_NUMBER: _ClassVar[int]
     start: int
     end: int
     newest_ms: int
     continues_at: int
-    def __init__(self, start: _Optional[int] = ..., end: _Optional[int] = ..., newest_ms: _Optional[int] = ..., continues_at: _Optional[int] = ...) -> None: ...
+    missing: _containers.RepeatedCompositeFieldContainer[Gap]
+    def __init__(self, start: _Optional[int] = ..., end: _Optional[int] = ..., newest_ms: _Optional[int] = ..., continues_at: _Optional[int] = ..., missing: _Optional[_Iterable[_Union[Gap, _Mapping]]] = ...) -> None: ...
 
 class ListDeletedTopicsRequest(_message.Message):
     __slots__ = ()
