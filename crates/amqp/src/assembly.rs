@@ -1,8 +1,8 @@
 //! Puts messages together from their frames, which the channels of a connection may interleave.
 //!
 //! Owns: the memory of incomplete messages. It is taken as bytes arrive, so announcing a body costs the node nothing. A
-//! connection has a small amount to itself. Beyond that, a message draws on the node's budget for large messages, and has
-//! a limited time to arrive.
+//! connection has a small amount to itself, and some more while its user's share lasts. Beyond that, a message draws on the
+//! node's budget for large messages, and has a limited time to arrive.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -13,11 +13,13 @@ use highwater_routing::message::{BODY_BYTES_MAX, Message};
 use highwater_runtime::admission::BytePermit;
 
 use crate::channel::{Command, Received};
-use crate::limits::{PARTIAL_BYTES_FREE, PARTIAL_BYTES_MAX};
+use crate::limits::{PARTIAL_BYTES_FREE, PARTIAL_BYTES_MAX, UNCOUNTED_BYTES_MAX};
 use crate::link::{Link, take};
 
 /// The least that is taken from the budget at once, so that tiny frames do not need a permit each.
 const CHARGE_BYTES_MIN: usize = 64 << 10;
+/// The same for the bytes without a time limit, which the messages of many channels share.
+const FREE_BYTES_MIN: usize = 512;
 
 /// The frame that a channel has to send next.
 #[derive(Default)]
@@ -125,9 +127,9 @@ impl Assembler {
             return Ok(Some(Command::Publish(partial.received)));
         }
         let owed = (partial.head_bytes + partial.body.len()).saturating_sub(partial.free_bytes + partial.charged_bytes);
-        if self.free_bytes + owed <= PARTIAL_BYTES_FREE {
-            self.free_bytes += owed;
-            partial.free_bytes += owed;
+        if let Some(bytes) = self.take_free(link, &mut partial.received, owed) {
+            self.free_bytes += bytes;
+            partial.free_bytes += bytes;
         } else {
             let bytes = owed.max(CHARGE_BYTES_MIN);
             partial.received.memory.push(Box::pin(link.blocking(self.charge(link, bytes))).await?);
@@ -136,6 +138,17 @@ impl Assembler {
         }
         *expected = Expected::Body(partial);
         Ok(None)
+    }
+
+    /// Takes at least `owed` bytes that have no time limit, and returns their number.
+    fn take_free(&self, link: &Link, received: &mut Received, owed: usize) -> Option<usize> {
+        if owed == 0 || self.free_bytes + owed <= UNCOUNTED_BYTES_MAX {
+            return Some(owed);
+        }
+        let room = PARTIAL_BYTES_FREE.checked_sub(self.free_bytes).filter(|room| *room >= owed)?;
+        let bytes = owed.max(FREE_BYTES_MIN).min(room);
+        received.memory.push(Arc::new(link.partial_budget.try_acquire(bytes)?));
+        Some(bytes)
     }
 
     fn announce(&mut self, received: Box<Received>, body_bytes: usize) -> Result<Partial, Exception> {

@@ -19,6 +19,7 @@ use highwater_service::messaging::{Channel, Connection};
 use tokio::sync::mpsc;
 
 use self::events::next_event;
+use crate::backlog::Place;
 use crate::link::Link;
 
 /// The most commands that are carried out before other tasks get a turn.
@@ -36,14 +37,14 @@ pub(crate) enum Command {
 pub(crate) struct Received {
     pub(crate) message: Message,
     pub(crate) is_mandatory: bool,
-    /// What it holds of the node's budget for large messages.
+    /// What it holds of the node's budgets for incomplete messages.
     pub(crate) memory: Vec<Arc<BytePermit>>,
 }
 
 /// A command with its part of the connection's backlog.
 pub(crate) struct Queued {
     pub(crate) command: Command,
-    pub(crate) _place: BytePermit,
+    pub(crate) _place: Place,
 }
 
 impl Command {

@@ -9,7 +9,6 @@ use std::io;
 use std::sync::Arc;
 
 use highwater_amqp_wire::{Code, Exception, Frame, FrameKind, Method};
-use highwater_runtime::admission::ByteBudget;
 use highwater_runtime::clock::Clock;
 use highwater_service::Guest;
 use highwater_service::messaging::Connection;
@@ -18,11 +17,12 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::assembly::{Assembler, Expected};
+use crate::backlog::Backlog;
 use crate::channel::{self, Command, Queued};
 use crate::connection::End;
 use crate::input::Input;
 use crate::limits::BACKLOG_BYTES_MAX;
-use crate::link::{Link, take};
+use crate::link::Link;
 use crate::login;
 
 pub(crate) struct Dispatcher {
@@ -31,7 +31,7 @@ pub(crate) struct Dispatcher {
     guest: Guest,
     channels: BTreeMap<u16, OpenChannel>,
     assembler: Assembler,
-    backlog: ByteBudget,
+    backlog: Backlog,
     tasks: JoinSet<()>,
 }
 
@@ -42,7 +42,7 @@ struct OpenChannel {
 
 impl Dispatcher {
     pub(crate) fn new(link: Arc<Link>, connection: Connection, guest: Guest) -> Self {
-        let (assembler, backlog) = (Assembler::default(), ByteBudget::new(BACKLOG_BYTES_MAX));
+        let (assembler, backlog) = (Assembler::default(), Backlog::new(&link.session));
         Self { link, connection, guest, channels: BTreeMap::new(), assembler, backlog, tasks: JoinSet::new() }
     }
 
@@ -115,8 +115,7 @@ impl Dispatcher {
 
     async fn hand_over(&mut self, number: u16, command: Command) -> Result<(), Exception> {
         let is_last = matches!(command, Command::Method(Method::ChannelClose { .. } | Method::ChannelCloseOk));
-        // Even the largest message leaves room for the acks behind it.
-        let place = take(&self.backlog, command.size().min(BACKLOG_BYTES_MAX / 4 * 3)).await?;
+        let place = self.backlog.place(&command).await?;
         if let Some(channel) = self.channels.get(&number) {
             // The backlog is full before the queue is, and a channel that has ended needs no commands.
             let _is_running = channel.commands.try_send(Queued { command, _place: place });

@@ -14,6 +14,7 @@
 //! Reading, writing and each channel have a task of their own, so a slow call delays only its channel.
 
 mod assembly;
+mod backlog;
 mod channel;
 mod connection;
 mod dispatch;

@@ -20,6 +20,9 @@ pub(crate) const HEARTBEAT_SECONDS: u16 = 60;
 pub(crate) const PARTIAL_BYTES_MAX: usize = 4 * BODY_BYTES_MAX;
 /// The received bytes of incomplete messages that do not count against the node's budget for large messages.
 pub(crate) const PARTIAL_BYTES_FREE: usize = 1 << 20;
+/// The incomplete messages, and the waiting commands, that a connection may have without any budget of the node. With these,
+/// small messages and acks go on while its user's share is used up.
+pub(crate) const UNCOUNTED_BYTES_MAX: usize = 32 << 10;
 /// The methods and messages that wait for their channels. Beyond it, the socket is not read. So this is also how far acks
 /// can overtake the messages of a blocked publisher.
 pub(crate) const BACKLOG_BYTES_MAX: usize = 2 << 20;

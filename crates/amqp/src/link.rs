@@ -23,6 +23,7 @@ pub(crate) struct Link {
     pub(crate) outbox: Arc<Outbox>,
     /// For complete messages until they are stored. All fronts share it, so nothing that waits for a client holds it.
     produce_budget: ByteBudget,
+    pub(crate) partial_budget: ByteBudget,
     pub(crate) large_budget: ByteBudget,
     pub(crate) overdraft: ByteBudget,
     unconfirmed: ByteBudget,
@@ -57,6 +58,7 @@ impl Link {
         // A publisher whose queue has no leader must leave most of a small node's budget to the others.
         let unconfirmed = ByteBudget::new(UNCONFIRMED_BYTES_MAX.min(produce_budget.share_of(None).total() / 4));
         Self {
+            partial_budget: session.budget(Budget::PartialMessages),
             front,
             terms,
             session,

@@ -24,7 +24,7 @@ use highwater_proto::internal::v1::control_response::Kind as Answer;
 use highwater_proto::internal::v1::{
     ControlRequest, DescribeReplicas, ReplicaDescription, ReplicasDescribed, ReportedProblem,
 };
-use highwater_types::{FeatureLevel, NodeId, TopicPartition};
+use highwater_types::{FeatureLevel, NodeId, TopicId, TopicPartition};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -80,6 +80,8 @@ pub struct NodeReport {
     pub data_total_bytes: u64,
     /// Set while it refuses records because its disk is too full.
     pub is_disk_full: bool,
+    /// The topics whose share of its disk is used up.
+    pub full_topics: Vec<TopicId>,
     /// The number of partitions that it leads.
     pub leaders: u32,
     /// The resources that its process has used.
@@ -146,6 +148,7 @@ impl ClusterDescription {
             data_free_bytes: gate.free_bytes(),
             data_total_bytes: gate.total_bytes(),
             is_disk_full: gate.check().is_err(),
+            full_topics: gate.full_topics().iter().copied().collect(),
             leaders: self.local.counts().1,
             usage: Usage::read()?,
             uptime_seconds: self.clock.instant().duration_since(self.started_at).as_secs_f64(),

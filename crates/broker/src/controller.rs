@@ -36,7 +36,7 @@ use std::sync::{Arc, OnceLock};
 
 use highwater_metadata::{AlterTopic, Command, CreateTopic, MetadataImage, Policy, Reply, Topic};
 use highwater_storage::{Log, LogKey};
-use highwater_types::{ProducerEpoch, ProducerId, TopicName};
+use highwater_types::{ProducerEpoch, ProducerId, TopicName, UserName};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::clock::Clock;
@@ -72,6 +72,7 @@ pub struct ControllerHandle {
     clock: Clock,
     /// The connections to other nodes, once there are any.
     peers: Arc<OnceLock<Peers>>,
+    user: Option<UserName>,
 }
 
 impl ControllerHandle {
@@ -109,7 +110,14 @@ impl ControllerHandle {
             heartbeats,
             clock,
             peers,
+            user: None,
         }
+    }
+
+    /// Returns a handle whose commands count against the shares of a user.
+    #[must_use]
+    pub fn for_user(&self, user: Option<UserName>) -> Self {
+        Self { user, ..self.clone() }
     }
 
     /// Sets the connections to other nodes. Until then, a command can only be decided on this node. A second call has
@@ -195,7 +203,8 @@ impl ControllerHandle {
     /// [`ControllerError`]; at once when this node does not lead the metadata group.
     pub(crate) async fn submit_here(&self, command: Command) -> Result<Reply, ControllerError> {
         let (reply, answer) = oneshot::channel();
-        self.commands.send(Request { command, reply }).await.map_err(|_| ControllerError::Stopped)?;
+        let request = Request { command, user: self.user.clone(), reply };
+        self.commands.send(request).await.map_err(|_| ControllerError::Stopped)?;
         // The task drops a request without an answer only if it ends while it executes the request.
         answer.await.unwrap_or(Err(ControllerError::OutcomeUnknown))
     }

@@ -123,8 +123,15 @@ impl Coordinator {
         let ids = TransactionalIds { image: image.clone(), calls, clock: clock.clone(), space: space.clone() };
         let ids = DecisionTask::new(ids, replica.clone(), log.clone(), clock.clone(), commands);
         let decider = StreamGroups::new(image.clone(), images, clock.clone(), config, notifier.clone(), space);
-        let handle =
-            CoordinatorHandle { requests, transactions, replica: replica.clone(), log: log.clone(), image, notifier };
+        let handle = CoordinatorHandle {
+            requests,
+            transactions,
+            replica: replica.clone(),
+            log: log.clone(),
+            image,
+            notifier,
+            user: None,
+        };
         let stop = CancellationToken::new();
         let task = DecisionTask::new(decider, replica, log.clone(), clock.clone(), queue);
         let task_gone = CancellationToken::new();

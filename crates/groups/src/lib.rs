@@ -7,6 +7,7 @@
 //! Never: reads a clock, draws a random number, touches a disk or a socket, or awaits. Time and randomness are
 //! arguments.
 
+mod memory;
 mod outbox;
 #[doc(hidden)]
 pub mod planted;

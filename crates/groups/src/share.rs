@@ -8,6 +8,7 @@
 mod assignor;
 mod command;
 mod image;
+mod memory;
 mod record;
 mod sessions;
 #[cfg(test)]

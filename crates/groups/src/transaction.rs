@@ -14,15 +14,17 @@
 //! - Each transaction has a higher number than the last one of its id, so a late batch or marker matches no other one.
 
 mod decide;
+mod table;
 #[cfg(test)]
 mod tests;
 
 use std::fmt;
 
 use highwater_types::batch::BatchHeader;
-use highwater_types::{ProducerEpoch, ProducerId, Timestamp, TopicPartition, message, oneof};
+use highwater_types::{ProducerEpoch, ProducerId, Timestamp, TopicPartition, UserName, message, oneof};
 
 pub use self::decide::{Answer, Command, Decision, Ending, TransactionError, decide};
+pub use self::table::StatusTable;
 use crate::queue::{AckToken, WorkerId};
 use crate::stream::GroupId;
 use crate::stream::ids::checked_text;
@@ -106,6 +108,8 @@ pub struct Status {
     pub participants: Vec<TopicPartition>,
     /// When it began, or when the instance did if it has begun none.
     pub began_at: Timestamp,
+    /// The user against whose share the id counts.
+    pub creator: Option<UserName>,
 }
 
 message! { Producer { id = 1, epoch = 2 } }
@@ -115,7 +119,9 @@ oneof! {
     Phase { Empty {} = 1, Open {} = 2, Acking(ack) = 3, Ending { is_commit = 1 } = 4, Ended { is_commit = 1 } = 5 }
 }
 message! {
-    Status { producer = 1, previous = 2, timeout_ms = 3, transaction = 4, phase = 5, participants = 6, began_at = 7 }
+    Status {
+        producer = 1, previous = 2, timeout_ms = 3, transaction = 4, phase = 5, participants = 6, began_at = 7, creator = 8,
+    }
 }
 
 impl fmt::Display for Transaction {

@@ -15,5 +15,6 @@ mod queue_ops;
 mod queue_script;
 mod queue_transcripts;
 mod script;
+mod shares;
 mod stream_ops;
 mod transcripts;

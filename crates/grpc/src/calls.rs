@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use highwater_proto::internal::SQS_STORE;
-use highwater_proto::{PROXIED_METADATA_KEY, REDIRECT_METADATA_KEY, methods, v1};
+use highwater_proto::{PROXIED_METADATA_KEY, REDIRECT_METADATA_KEY, USER_METADATA_KEY, methods, v1};
 use highwater_service::{ApiError, Client, Guest, Origin, ProduceCall, RequestHead, Result, TRACEPARENT};
 use prost::Message as _;
 use tonic::Status;
@@ -73,7 +73,8 @@ async fn log_in(guest: &Guest, headers: &HeaderMap) -> Result<Client> {
         (None, _) => Origin::Client,
     };
     let session = guest.login_by_header(header("authorization")).await?;
-    session.request(RequestHead { origin, client_id: "", forwarded, traceparent: header(TRACEPARENT) }).await
+    let (forwarded_user, traceparent) = (header(USER_METADATA_KEY), header(TRACEPARENT));
+    session.request(RequestHead { origin, client_id: "", forwarded, forwarded_user, traceparent }).await
 }
 
 fn decode<Q: prost::Message + Default>(bytes: Bytes) -> Result<Q> {

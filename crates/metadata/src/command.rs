@@ -13,7 +13,7 @@ use highwater_routing::topology::{Queue, Request};
 use highwater_types::wire::{self, Field, Fields, Raw, Value, put};
 use highwater_types::{
     AccessRule, ClusterId, FeatureLevel, NodeId, NodeUuid, ProducerId, QuotaEntity, Timestamp, TopicId, TopicName,
-    TopicPartition, codes, message, oneof,
+    TopicPartition, UserName, codes, message, oneof,
 };
 
 use crate::access_key::AccessKey;
@@ -345,6 +345,8 @@ pub struct Context {
     /// The highest feature level that each answering node supports. Empty when they are unknown: only the controller
     /// collects them.
     pub levels: BTreeMap<NodeId, FeatureLevel>,
+    /// The user who has sent the command. Without one, no share limits it.
+    pub user: Option<UserName>,
 }
 
 /// The configuration of decisions.

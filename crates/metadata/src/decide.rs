@@ -13,6 +13,7 @@ mod moves;
 mod nodes;
 mod quotas;
 mod restore;
+mod shares;
 mod sqs;
 mod tiering;
 mod tokens;
@@ -38,7 +39,9 @@ pub fn decide(image: &MetadataImage, command: &Command, context: &Context) -> Re
         (Command::FormCluster { .. }, None) | (_, Some(_)) => {}
         (_, None) => return Err(CommandError::NotFormed),
     }
-    carry_out(image, command, context).map(|decision| restore::with_remains(image, decision, context))
+    let decision = carry_out(image, command, context)?;
+    shares::check(image, &decision.records, context)?;
+    Ok(restore::with_remains(image, decision, context))
 }
 
 fn carry_out(image: &MetadataImage, command: &Command, context: &Context) -> Result<Decision, CommandError> {

@@ -11,7 +11,7 @@ use highwater_types::message;
 pub use self::table::{GroupSetting, GroupSettingError, ValueKind};
 
 /// The most groups with settings of their own.
-pub const CONFIGURED_GROUPS_MAX: usize = 50_000;
+pub const CONFIGURED_GROUPS_MAX: usize = 55_000;
 
 /// The settings that a group has set, by name.
 pub type GroupOverrides = BTreeMap<String, String>;

@@ -25,7 +25,7 @@ use bytes::Bytes;
 use highwater_routing::topology::Topology;
 use highwater_types::{
     AccessRule, ClusterId, FeatureLevel, LogIndex, NodeId, NodeUuid, ProducerId, QuotaEntity, TopicId, TopicName,
-    TopicPartition,
+    TopicPartition, UserName,
 };
 use rpds::RedBlackTreeMapSync;
 
@@ -54,6 +54,8 @@ pub struct MetadataImage {
     by_id: RedBlackTreeMapSync<TopicId, Arc<Topic>>,
     remains: RedBlackTreeMapSync<TopicId, crate::Remains>,
     holdings: Holdings,
+    /// The part of these of each creator of topics.
+    user_holdings: RedBlackTreeMapSync<UserName, Holdings>,
     creations: Creations,
     producer_id_next: ProducerId,
     is_balancing: bool,
@@ -72,6 +74,7 @@ pub struct MetadataImage {
     topology: Topology,
     sqs_queues: RedBlackTreeMapSync<String, Arc<SqsQueue>>,
     groups: RedBlackTreeMapSync<String, GroupOverrides>,
+    group_creators: RedBlackTreeMapSync<String, UserName>,
 }
 
 impl MetadataImage {
@@ -196,6 +199,11 @@ impl MetadataImage {
     /// Returns the groups that have settings of their own, sorted by name.
     pub fn configured_groups(&self) -> impl ExactSizeIterator<Item = &String> {
         self.groups.keys()
+    }
+
+    /// Returns the number of groups that got their first settings from a user.
+    pub(crate) fn groups_configured_by(&self, user: &UserName) -> usize {
+        self.group_creators.values().filter(|creator| *creator == user).count()
     }
 
     /// Returns the webhook with this name.
@@ -359,15 +367,26 @@ impl MetadataImage {
                 Arc::make_mut(&mut self.tokens).insert(token.digest.clone(), token.clone());
             }
             MetadataRecord::TokenRemoved { digest } => drop(Arc::make_mut(&mut self.tokens).remove(digest)),
-            MetadataRecord::GroupConfigured { group, settings } => match settings.is_empty() {
-                true => drop(self.groups.remove_mut(group)),
-                false => self.groups.insert_mut(group.clone(), settings.clone()),
-            },
+            MetadataRecord::GroupConfigured { group, settings, creator } => {
+                self.configure_group(group, settings, creator.as_ref())
+            }
             MetadataRecord::Topology(change) => self.topology.apply(change),
             MetadataRecord::SqsQueueSet(queue) => self.set_sqs_queue(queue),
             MetadataRecord::SqsQueueDeleted { name } => drop(self.sqs_queues.remove_mut(name.as_str())),
             MetadataRecord::SqsMoveAdvanced(progress) => self.advance_sqs_move(progress),
             MetadataRecord::QuotaSet(quota) => self.set_quota(quota),
+        }
+    }
+
+    fn configure_group(&mut self, group: &str, settings: &GroupOverrides, creator: Option<&UserName>) {
+        if settings.is_empty() {
+            self.groups.remove_mut(group);
+            self.group_creators.remove_mut(group);
+            return;
+        }
+        self.groups.insert_mut(group.to_owned(), settings.clone());
+        if let Some(creator) = creator {
+            self.group_creators.insert_mut(group.to_owned(), Arc::clone(creator));
         }
     }
 
@@ -398,8 +417,10 @@ impl MetadataImage {
         if let Some(earlier) = self.topics.get(&topic.name).map(|topic| topic.id).filter(|id| *id != topic.id) {
             self.remove(earlier);
         }
-        self.topics.get(&topic.name).into_iter().for_each(|before| self.holdings.remove(before));
-        self.holdings.add(&topic);
+        if let Some(before) = self.topics.get(&topic.name).cloned() {
+            self.count_holdings(&before, Holdings::remove);
+        }
+        self.count_holdings(&topic, Holdings::add);
         self.by_id.insert_mut(topic.id, Arc::clone(&topic));
         self.topics.insert_mut(topic.name.clone(), topic);
     }
@@ -408,7 +429,7 @@ impl MetadataImage {
         if let Some(topic) = self.topic_by_id(topic).cloned() {
             self.by_id.remove_mut(&topic.id);
             self.topics.remove_mut(&topic.name);
-            self.holdings.remove(&topic);
+            self.count_holdings(&topic, Holdings::remove);
             self.topology.remove_topic(topic.id, &topic.name);
             self.sqs_queues.remove_mut(topic.name.as_str());
         }

@@ -60,6 +60,6 @@ pub use settings::{
 pub use shared_bucket::{BucketFound, SharedBucket};
 pub use sqs::{MoveProgress, MoveStatus, MoveTask, Redrive, SQS_GROUP, SqsCommand, SqsQueue};
 pub use token::Token;
-pub use topic::{GROUPS_TOPIC, Topic, is_internal};
+pub use topic::{GROUPS_TOPIC, Topic, TopicHolder, is_internal};
 pub use user::{User, Verifier};
 pub use webhook::Webhook;

@@ -14,8 +14,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use highwater_routing::topology::Change;
 use highwater_types::{
-    AccessRule, ClusterId, FeatureLevel, NodeId, PartitionId, ProducerId, TopicId, TopicName, TopicPartition, oneof,
-    wire,
+    AccessRule, ClusterId, FeatureLevel, NodeId, PartitionId, ProducerId, TopicId, TopicName, TopicPartition, UserName,
+    oneof, wire,
 };
 
 use crate::access_key::AccessKey;
@@ -183,6 +183,8 @@ pub enum MetadataRecord {
         group: String,
         /// The settings.
         settings: GroupOverrides,
+        /// Set for the first settings of a group: the user against whose share they count.
+        creator: Option<UserName>,
     },
 }
 
@@ -224,7 +226,7 @@ oneof! {
         WebhookSet(webhook) = 24,
         WebhookRemoved { name = 1 } = 25,
         Topology(change) = 26,
-        GroupConfigured { group = 1, settings = 2 } = 30,
+        GroupConfigured { group = 1, settings = 2, creator = 3 } = 30,
         SqsQueueSet(queue) = 40,
         SqsQueueDeleted { name = 1 } = 41,
         SqsMoveAdvanced(progress) = 42,
@@ -280,12 +282,7 @@ impl fmt::Display for MetadataRecord {
         match self {
             Self::ClusterFormed { cluster } => write!(f, "cluster-formed cluster={cluster}"),
             Self::NodeRegistered(registration) => write_registration(f, registration),
-            Self::TopicCreated(Topic { id, name, created_at, replicas, partitions, settings, origin }) => {
-                write!(f, "topic-created topic={id} name={name} created_at={created_at} replicas={replicas}")?;
-                write_assignments(f, partitions)?;
-                origin.iter().try_for_each(|origin| write!(f, " restored_from={}", origin.home))?;
-                write_settings(f, settings)
-            }
+            Self::TopicCreated(topic) => write_topic(f, topic),
             Self::TopicDeleted { topic } => write!(f, "topic-deleted topic={topic}"),
             Self::TopicConfigured { topic, settings } => {
                 write!(f, "topic-configured topic={topic}")?;
@@ -337,7 +334,7 @@ impl fmt::Display for MetadataRecord {
             Self::TokenRemoved { .. } => write!(f, "token-removed"),
             Self::WebhookSet(Webhook { name, topic, .. }) => write!(f, "webhook-set name={name} topic={topic}"),
             Self::WebhookRemoved { name } => write!(f, "webhook-removed name={name}"),
-            Self::GroupConfigured { group, settings } => write!(f, "group-configured group={group} {settings:?}"),
+            Self::GroupConfigured { group, settings, .. } => write!(f, "group-configured group={group} {settings:?}"),
             Self::Topology(change) => change.fmt(f),
             Self::SqsQueueSet(queue) => write!(f, "sqs-queue-set name={} version={}", queue.name, queue.version),
             Self::SqsQueueDeleted { name } => write!(f, "sqs-queue-deleted name={name}"),
@@ -348,6 +345,15 @@ impl fmt::Display for MetadataRecord {
             }
         }
     }
+}
+
+fn write_topic(f: &mut fmt::Formatter<'_>, topic: &Topic) -> fmt::Result {
+    let Topic { id, name, created_at, replicas, partitions, settings, origin, creator } = topic;
+    write!(f, "topic-created topic={id} name={name} created_at={created_at} replicas={replicas}")?;
+    write_assignments(f, partitions)?;
+    origin.iter().try_for_each(|origin| write!(f, " restored_from={}", origin.home))?;
+    creator.iter().try_for_each(|creator| write!(f, " creator={creator:?}"))?;
+    write_settings(f, settings)
 }
 
 fn write_registration(f: &mut fmt::Formatter<'_>, registration: &NodeRegistration) -> fmt::Result {

@@ -1,8 +1,9 @@
 //! The metadata of a topic.
 
+use std::fmt;
 use std::sync::Arc;
 
-use highwater_types::{FeatureLevel, PartitionId, Timestamp, TopicId, TopicName, message};
+use highwater_types::{FeatureLevel, PartitionId, Timestamp, TopicId, TopicName, UserName, message};
 
 use crate::assignment::{Assignment, count};
 use crate::restore::Origin;
@@ -52,11 +53,39 @@ pub struct Topic {
     pub settings: TopicSettings,
     /// Set if it was restored from the bucket.
     pub origin: Option<Arc<Origin>>,
+    /// The user against whose share its replicas and its disk space count. Without one, it has a share of its own.
+    pub creator: Option<UserName>,
 }
 
-message! { Topic { id = 1, name = 2, created_at = 3, replicas = 4, partitions = 5, settings = 6, origin = 7 } }
+message! {
+    Topic { id = 1, name = 2, created_at = 3, replicas = 4, partitions = 5, settings = 6, origin = 7, creator = 8 }
+}
+
+/// Who gets one share of the replicas and of the disks.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum TopicHolder {
+    /// A user, for all topics that it has created.
+    User(UserName),
+    /// A topic without a creator.
+    Topic(TopicName),
+}
+
+impl fmt::Display for TopicHolder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::User(name) => write!(f, "user '{name}'"),
+            Self::Topic(name) => write!(f, "topic '{name}'"),
+        }
+    }
+}
 
 impl Topic {
+    /// Returns against whose share the topic counts.
+    #[must_use]
+    pub fn holder(&self) -> TopicHolder {
+        self.creator.clone().map_or_else(|| TopicHolder::Topic(self.name.clone()), TopicHolder::User)
+    }
+
     /// Returns whether the topic is internal to the server, so that clients can neither write nor read it.
     #[must_use]
     pub fn is_internal(&self) -> bool {

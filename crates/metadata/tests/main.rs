@@ -10,6 +10,7 @@
 mod access_keys;
 mod formats;
 mod restore;
+mod shares;
 mod sqs;
 mod tiering;
 mod topics_doc;

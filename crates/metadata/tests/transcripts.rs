@@ -62,6 +62,7 @@ impl Controller {
         assert_eq!(Command::from_bytes(&command.to_bytes()).as_ref(), Ok(command));
         self.steps += 1;
         let context = Context {
+            user: None,
             now: Timestamp::from_ms(i64::try_from(self.steps).unwrap() * 1_000),
             topic_id: TopicId::new(Uuid::from_u128(u128::from(self.steps))),
             seed: self.steps,

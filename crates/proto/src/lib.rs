@@ -99,3 +99,6 @@ pub const REDIRECT_METADATA_KEY: &str = "highwater-redirect";
 
 /// Metadata of a call that another node has forwarded. Such a call is not forwarded again.
 pub const PROXIED_METADATA_KEY: &str = "highwater-proxied";
+
+/// Metadata of a forwarded call with the user against whose shares it counts. Only nodes are believed.
+pub const USER_METADATA_KEY: &str = "highwater-user-bin";

@@ -6,12 +6,16 @@
 //! Why: votes, metadata, checkpoints and deletes need room too, and a definite refusal before the disk is full is
 //! better than an error in the middle of a write. Below the floor, records are refused, while reads and deletes
 //! continue. Once there is room again, records are accepted again, without a restart.
+//!
+//! For a topic whose share of the disk is used up, the disk is full earlier, with all that follows from that.
 
+use std::collections::BTreeSet;
 use std::fmt;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, PoisonError, RwLock};
 
 use highwater_storage::disk::DiskSpace;
+use highwater_types::TopicId;
 
 const GIB: u64 = 1 << 30;
 
@@ -23,6 +27,7 @@ struct State {
     floor_bytes: u64,
     free_bytes: AtomicU64,
     total_bytes: AtomicU64,
+    full_topics: RwLock<Arc<BTreeSet<TopicId>>>,
 }
 
 /// The disk has fewer free bytes than its floor. Nothing was stored.
@@ -38,13 +43,27 @@ pub struct BelowFloor {
     pub floor_bytes: u64,
 }
 
+/// The reason why the disk takes no records of a topic. Nothing was stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NoRoom {
+    /// It takes those of no topic.
+    #[error(transparent)]
+    BelowFloor(#[from] BelowFloor),
+    /// The rest is for other topics.
+    #[error(
+        "the topic, together with the others of its creator, has used up its share of the disk, which is 19/20 of the \
+         space that other data leaves; free space, shorten a retention, or delete topics"
+    )]
+    Share,
+}
+
 impl DiskGate {
     /// Creates a gate for a disk with the given space. The default floor is 5% of the filesystem, and at least 1 GiB.
     #[must_use]
     pub fn new(floor_bytes: Option<u64>, space: DiskSpace) -> Self {
         let floor_bytes = floor_bytes.unwrap_or_else(|| (space.total_bytes / 20).max(GIB));
         let (free_bytes, total_bytes) = (AtomicU64::new(space.free_bytes), AtomicU64::new(space.total_bytes));
-        Self(Arc::new(State { floor_bytes, free_bytes, total_bytes }))
+        Self(Arc::new(State { floor_bytes, free_bytes, total_bytes, full_topics: RwLock::default() }))
     }
 
     /// Creates a gate that never closes.
@@ -60,6 +79,32 @@ impl DiskGate {
     pub fn check(&self) -> Result<(), BelowFloor> {
         let (free_bytes, floor_bytes) = (self.free_bytes(), self.0.floor_bytes);
         if free_bytes < floor_bytes { Err(BelowFloor { free_bytes, floor_bytes }) } else { Ok(()) }
+    }
+
+    /// Checks whether records of a topic may be accepted.
+    ///
+    /// # Errors
+    /// [`NoRoom`] if they may not.
+    pub fn check_topic(&self, topic: TopicId) -> Result<(), NoRoom> {
+        self.check()?;
+        if self.full_topics().contains(&topic) { Err(NoRoom::Share) } else { Ok(()) }
+    }
+
+    /// Returns whether records of any topic are refused.
+    #[must_use]
+    pub fn refuses_some(&self) -> bool {
+        self.check().is_err() || !self.full_topics().is_empty()
+    }
+
+    /// Returns the topics whose share of the disk is used up.
+    #[must_use]
+    pub fn full_topics(&self) -> Arc<BTreeSet<TopicId>> {
+        Arc::clone(&self.0.full_topics.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Replaces them.
+    pub fn set_full_topics(&self, topics: BTreeSet<TopicId>) {
+        *self.0.full_topics.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(topics);
     }
 
     /// Returns the free bytes at the last measurement.

@@ -33,6 +33,9 @@ pub(crate) fn node_options(
     };
     let kafka_address = kafka.main.map(|bound| or_bound(&config.kafka.advertised, bound));
     let ClusterConfig { first_voters, join, addresses, rack, .. } = config.cluster.clone();
+    let address = or_bound(&config.node.advertised, grpc.main.unwrap_or(config.grpc.listen));
+    let mut defaults = NodeOptions::new(&config.data.dir, address);
+    defaults.groups.memory_bytes = config.limits.memory_bytes / highwater_service::COORDINATORS as usize;
     NodeOptions {
         cluster: ClusterOptions {
             peer_address: or_bound(&config.cluster.advertised, peers.address()),
@@ -60,6 +63,6 @@ pub(crate) fn node_options(
         catch_up_bytes_per_second: config.limits.catch_up_bytes_per_second,
         shutdown_grace: config.node.shutdown_grace,
         clock: Clock::system(),
-        ..NodeOptions::new(&config.data.dir, or_bound(&config.node.advertised, grpc.main.unwrap_or(config.grpc.listen)))
+        ..defaults
     }
 }

@@ -5,3 +5,4 @@ mod fills;
 mod harness;
 mod headers;
 mod quotas;
+mod stored;

@@ -89,6 +89,10 @@ budgets! {
     BodiesOfKey "bodies_of_key" = |_| only_shares(16 * MIB);
     /// The other bodies that are read before their login.
     StrangersBodies "strangers_bodies" = |_| ByteBudget::with_share(24 * MIB, 16 * MIB);
+    /// Methods and messages of AMQP that wait for their channels.
+    WaitingCommands "waiting_commands" = |sizes| a_quarter_beyond((sizes.produce_bytes / 4).max(32 * MIB));
+    /// The first part of incomplete messages of AMQP, which has no time limit.
+    PartialMessages "partial_messages" = |sizes| a_quarter_beyond(sizes.produce_bytes / 8);
     /// Large messages of AMQP while they arrive.
     LargeMessages "large_messages" = |sizes| four_fifths_of(sizes.produce_bytes / 2);
     /// The connections that complete their messages although [`Budget::LargeMessages`] is used up. Without them,

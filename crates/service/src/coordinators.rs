@@ -18,7 +18,7 @@ use super::Service;
 use super::error::{ApiError, Result};
 
 /// The number of coordinators in a cluster. Each is a Raft group, which costs little while it is idle.
-const COORDINATORS: u32 = 8;
+pub const COORDINATORS: u32 = 8;
 
 /// The longest time that the first use of a group waits for the topic to open on this node.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);

@@ -22,7 +22,7 @@ use std::time::Duration;
 pub(crate) use effect::{Effect, done_in_part};
 use highwater_proto::Method;
 use highwater_types::{ErrorCode, NodeId, TopicPartition};
-pub(crate) use nodes::{Leader, Nodes, RemoteStream, Traffic, stream_key};
+pub(crate) use nodes::{Leader, Nodes, RemoteStream, Traffic, forwarded_user, stream_key};
 use prost::Message;
 
 use super::Service;

@@ -89,7 +89,7 @@ impl Service {
 
     /// Returns a coordinator if this node leads it.
     fn led_coordinator(&self, partition: PartitionId) -> Result<CoordinatorHandle> {
-        coordinators::led_coordinator(&self.router, partition)
+        Ok(coordinators::led_coordinator(&self.router, partition)?.for_user(self.creator()))
     }
 }
 
@@ -103,6 +103,9 @@ async fn delete_at(handle: &CoordinatorHandle, group: &GroupId) -> Result<()> {
 
 /// Reports an answer of another kind than expected. Any command may be refused because of a share group; all else is a bug.
 pub(crate) fn mismatched(answer: &Answer) -> ApiError {
+    if let Answer::NoRoom(error) = answer {
+        return ApiError::new(ErrorCode::GroupLimit, error.to_string());
+    }
     if let Answer::Share(Err(error)) = answer {
         return ApiError::new(error.code(), error.to_string());
     }

@@ -69,6 +69,7 @@ pub use client::{
     GroupOffset, GroupOffsets, InTransaction, KnownProducer, LedPartition, LeftMembers, LogStart, OffsetTopics,
     PendingBatch, Queued, ReadableTopic, Received, StoredBatch,
 };
+pub use coordinators::COORDINATORS;
 pub use error::{ApiError, Result};
 pub use fetch::{FetchSession, FetchedPartition, ReaderRack};
 pub use groups::classic::{

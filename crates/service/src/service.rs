@@ -25,7 +25,7 @@ use highwater_net::Port;
 use highwater_runtime::admission::{ByteBudget, Holder};
 use highwater_runtime::clock::Clock;
 use highwater_runtime::shutdown::Shutdown;
-use highwater_types::{ErrorCode, FeatureLevel, PartitionId, TopicName, TopicPartition};
+use highwater_types::{ErrorCode, FeatureLevel, PartitionId, TopicName, TopicPartition, UserName};
 use tokio::sync::watch;
 
 use crate::answers::{Answers, Requests};
@@ -53,6 +53,8 @@ pub(crate) struct RequestState {
     pub(crate) client_id: Box<str>,
     /// Set for a stream of batches that another node forwards.
     pub(crate) stream_key: Option<produce::StreamKey>,
+    /// The user that another node names as its client.
+    forwarded_user: Option<UserName>,
     /// The span that the request names, while traces are on.
     span: Option<RemoteSpan>,
     /// The permissions that the request needs for as long as it waits or streams.
@@ -177,6 +179,7 @@ impl Service {
             session,
             client_id,
             stream_key: head.forwarded.and_then(forward::stream_key),
+            forwarded_user: head.forwarded_user.and_then(forward::forwarded_user),
             span,
             in_use: Mutex::default(),
             has_lost_login: AtomicBool::new(false),
@@ -214,6 +217,21 @@ impl Service {
     /// Returns who gets a share for this client; `None` if it has no user, and so may use whole budgets.
     pub(crate) fn holder(&self) -> Option<&Holder> {
         self.request.session.holder.as_ref()
+    }
+
+    /// Returns the user against whose shares the topics, groups and transactional ids of this request count.
+    pub(crate) fn creator(&self) -> Option<UserName> {
+        let user = match self.login() {
+            Login::User { name, .. } => name,
+            Login::Node => self.request.forwarded_user.as_ref()?,
+            Login::Anonymous | Login::Local => return None,
+        };
+        (self.router.image().feature_level() >= FeatureLevel::THIRTEEN).then(|| Arc::clone(user))
+    }
+
+    /// Returns the controller for commands that count against the client's shares.
+    pub(crate) fn charged_controller(&self) -> ControllerHandle {
+        self.controller.for_user(self.creator())
     }
 
     /// Returns the client's share of a budget.

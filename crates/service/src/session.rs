@@ -53,6 +53,8 @@ pub struct RequestHead<'a> {
     pub client_id: &'a str,
     /// The value of the header that marks a forwarded request.
     pub forwarded: Option<&'a [u8]>,
+    /// The value of the header that names the user of a forwarded request.
+    pub forwarded_user: Option<&'a [u8]>,
     /// The value of the header `traceparent`.
     pub traceparent: Option<&'a [u8]>,
 }

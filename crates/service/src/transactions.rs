@@ -67,7 +67,8 @@ impl Service {
             let message = format!("transaction timeout must be between 1 and {max} ms; see limits.transaction_timeout");
             return Err(ApiError::new(ErrorCode::InvalidConfig, message));
         }
-        Ok(self.coordinate(Route::Local, &id, Command::Init { timeout_ms, current, spare: None }).await?.producer)
+        let init = Command::Init { timeout_ms, current, spare: None, creator: self.creator() };
+        Ok(self.coordinate(Route::Local, &id, init).await?.producer)
     }
 
     /// Adds partitions, which must exist, to the transaction of a producer at its request.

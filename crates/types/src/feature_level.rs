@@ -15,6 +15,7 @@
 //! | 10 | Kafka's consumer protocol and share groups, settings of groups, manual placement of replicas |
 //! | 11 | SQS queues, SNS topics, access keys |
 //! | 12 | tiered storage, restores from a bucket |
+//! | 13 | the creators of topics, groups and transactional ids |
 //!
 //! The level of a cluster is the highest one that all of its nodes support. It never decreases, because data of that
 //! level may already be stored. Code that writes or sends something new must check the level first, and use the old
@@ -55,7 +56,9 @@ impl FeatureLevel {
     pub const ELEVEN: Self = Self::new(11);
     /// Level with tiered storage, and restores from a bucket.
     pub const TWELVE: Self = Self::new(12);
+    /// Level with the creators of topics, groups and transactional ids.
+    pub const THIRTEEN: Self = Self::new(13);
 
     /// Highest level that this version supports.
-    pub const NEWEST: Self = Self::TWELVE;
+    pub const NEWEST: Self = Self::THIRTEEN;
 }

@@ -28,6 +28,7 @@ pub mod position;
 pub mod protocol_headers;
 pub mod queue;
 pub mod quota;
+pub mod shares;
 mod text;
 pub mod text_file;
 pub mod timestamp;
@@ -46,5 +47,6 @@ pub use ids::{
 pub use offset::{Offset, OffsetRange};
 pub use position::{EntryId, LeaderEpoch, LogIndex, Term};
 pub use quota::{QuotaEntity, QuotaKind};
+pub use shares::UserName;
 pub use timestamp::Timestamp;
 pub use watermark::{Watermark, Watermarks};

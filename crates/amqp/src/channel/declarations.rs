@@ -34,25 +34,11 @@ impl Task {
                 reply(no_wait, Method::ExchangeDeleteOk)
             }
             Method::ExchangeBind { destination, source, key, no_wait, arguments } => {
-                host.bind(Binding {
-                    source,
-                    destination: Destination::Exchange(destination),
-                    key,
-                    arguments,
-                    creator: Creator::default(),
-                })
-                .await?;
+                host.bind(binding(source, Destination::Exchange(destination), key, arguments)).await?;
                 reply(no_wait, Method::ExchangeBindOk)
             }
             Method::ExchangeUnbind { destination, source, key, no_wait, arguments } => {
-                host.unbind(Binding {
-                    source,
-                    destination: Destination::Exchange(destination),
-                    key,
-                    arguments,
-                    creator: Creator::default(),
-                })
-                .await?;
+                host.unbind(binding(source, Destination::Exchange(destination), key, arguments)).await?;
                 reply(no_wait, Method::ExchangeUnbindOk)
             }
             Method::QueueBind { queue, source, key, no_wait, arguments } => {
@@ -108,12 +94,11 @@ impl Task {
         arguments: Table,
     ) -> Result<Binding, Exception> {
         let key = if queue.is_empty() { self.queue_or_last(key)? } else { key };
-        Ok(Binding {
-            source,
-            destination: Destination::Queue(self.queue_or_last(queue)?),
-            key,
-            arguments,
-            creator: Creator::default(),
-        })
+        Ok(binding(source, Destination::Queue(self.queue_or_last(queue)?), key, arguments))
     }
+}
+
+/// The service fills in the creator.
+fn binding(source: String, destination: Destination, key: String, arguments: Table) -> Binding {
+    Binding { source, destination, key, arguments, creator: Creator::default() }
 }

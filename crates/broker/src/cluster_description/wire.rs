@@ -36,6 +36,7 @@ pub(super) fn node(report: &NodeReport) -> NodeDescription {
         data_free_bytes: report.data_free_bytes,
         data_total_bytes: report.data_total_bytes,
         is_disk_full: report.is_disk_full,
+        full_topics: report.full_topics.iter().map(|id| id.to_bytes().to_vec().into()).collect(),
         leaders: report.leaders,
         cpu_seconds: report.usage.cpu_seconds,
         rss_bytes: report.usage.rss_bytes,
@@ -58,6 +59,12 @@ pub(super) fn node_report(node: NodeId, described: NodeDescription, heard_ms: u6
         data_free_bytes: described.data_free_bytes,
         data_total_bytes: described.data_total_bytes,
         is_disk_full: described.is_disk_full,
+        full_topics: described
+            .full_topics
+            .iter()
+            .filter_map(|id| id.as_ref().try_into().ok())
+            .map(TopicId::from_bytes)
+            .collect(),
         leaders: described.leaders,
         usage: Usage {
             cpu_seconds: described.cpu_seconds,

@@ -101,7 +101,8 @@ impl ControllerHandle {
     }
 
     async fn send(&self, leader: NodeId, command: &Command) -> Result<Reply, ControllerError> {
-        let kind = Ask::SubmitCommand(SubmitCommand { command: command.to_bytes() });
+        let user = self.user.as_deref().map(str::to_owned);
+        let kind = Ask::SubmitCommand(SubmitCommand { command: command.to_bytes(), user });
         match self.ask(leader, kind).await? {
             Some(Answer::CommandSubmitted(CommandSubmitted { reply, revision })) => {
                 // The command is done in any case; this node only does not see it yet.

@@ -16,7 +16,8 @@ impl ControllerHandle {
             Ok(command) => command,
             Err(error) => return refuse(Reason::Invalid, ErrorCode::Unsupported, &error.to_string()),
         };
-        let answered: Result<Reply, ControllerError> = self.submit_here(command).await;
+        let answered: Result<Reply, ControllerError> =
+            self.for_user(request.user.map(Into::into)).submit_here(command).await;
         match answered {
             Ok(reply) => {
                 let revision = revision_of(&self.image.borrow());

@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use highwater_metadata::{Command, CommandError, Context, Decision, MetadataImage, Policy, Reply, decide, record};
 use highwater_storage::{EntryKind, Log, framed_bytes};
-use highwater_types::{Term, TopicId};
+use highwater_types::{Term, TopicId, UserName};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::ControllerError;
@@ -32,6 +32,7 @@ const SHARED_MAX: usize = 128;
 #[derive(Debug)]
 pub(super) struct Request {
     pub(super) command: Command,
+    pub(super) user: Option<UserName>,
     pub(super) reply: oneshot::Sender<Result<Reply, ControllerError>>,
 }
 
@@ -89,7 +90,7 @@ impl Task {
         let (mut next, mut records, mut decided) = (Some(first), Vec::new(), Vec::new());
         while let Some(request) = next {
             let start = records.len();
-            let reply = self.decide(&image, &request.command).map(|decision| {
+            let reply = self.decide(&image, &request).map(|decision| {
                 records.extend(decision.records);
                 decision.reply
             });
@@ -111,13 +112,17 @@ impl Task {
         decided.into_iter().for_each(|(request, reply)| request.answer(committed.clone().and(reply)));
     }
 
-    fn decide(&self, image: &MetadataImage, command: &Command) -> Result<Decision, ControllerError> {
+    fn decide(
+        &self,
+        image: &MetadataImage,
+        Request { command, user, .. }: &Request,
+    ) -> Result<Decision, ControllerError> {
         if let Command::RemoveNode { node } = command
             && self.replica.status().members.all_voters().contains(node)
         {
             return Err(CommandError::NodeVotes { node: *node }.into());
         }
-        Ok(decide(image, command, &self.context())?)
+        Ok(decide(image, command, &self.context(user.clone()))?)
     }
 
     /// Waits for the outcome of an entry that timed out. Until then, the next image is unknown.
@@ -151,13 +156,14 @@ impl Task {
         }
     }
 
-    fn context(&self) -> Context {
+    fn context(&self, user: Option<UserName>) -> Context {
         Context {
             now: self.clock.now(),
             topic_id: TopicId::new(self.clock.unique_id()),
             seed: self.clock.unique_id().as_u64_pair().1,
             policy: self.policy,
             levels: self.heartbeats.levels(self.clock.instant()),
+            user,
         }
     }
 }

@@ -11,7 +11,7 @@ use highwater_groups::stream::{
 };
 use highwater_metadata::MetadataImage;
 use highwater_storage::EntryKind;
-use highwater_types::{TopicId, TopicName};
+use highwater_types::{TopicId, TopicName, UserName};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -31,6 +31,7 @@ const TICK_WAIT_MAX: Duration = Duration::from_secs(24 * 3_600);
 /// A command, and the recipient of its answer. Commands of the coordinator itself have none.
 pub(super) struct Request {
     pub(super) command: Command,
+    pub(super) user: Option<UserName>,
     pub(super) reply: Option<ReplySender<Answer, CoordinatorError>>,
 }
 
@@ -113,10 +114,10 @@ impl Decider for StreamGroups {
     fn decide(&mut self, state: &mut State, batch: &mut Batch<Self>, request: Request) {
         // The engine has to know changed topics before it decides on commands about them.
         let changes = if self.images.has_changed().unwrap_or(false) { self.topic_changes() } else { Vec::new() };
-        for Request { command, reply } in changes.into_iter().chain([request]) {
+        for Request { command, user, reply } in changes.into_iter().chain([request]) {
             let ticket = state.replies.admit(reply);
-            let decision =
-                self.with_context(|context| state.sessions.decide(&self.image.lock(), ticket, command, context));
+            let decision = self
+                .with_context(|context| state.sessions.decide_for(user, &self.image.lock(), ticket, command, context));
             self.take_in(state, batch, decision);
         }
     }
@@ -198,7 +199,7 @@ impl StreamGroups {
 }
 
 fn own(commands: Vec<Command>) -> Vec<Request> {
-    commands.into_iter().map(|command| Request { command, reply: None }).collect()
+    commands.into_iter().map(|command| Request { command, user: None, reply: None }).collect()
 }
 
 const _: () = assert!(StreamGroups::LIMITS.headroom_bytes > TICK_BYTES_MAX as u64);
@@ -220,6 +221,7 @@ impl Record for GroupRecord {
             Self::TransactionChanged { id, status } => {
                 2 * id.as_str().len() + status.as_ref().map_or(0, |status| status.participants.len() * 24)
             }
+            Self::CreatorSet { group, user } => group.as_str().len() + user.len(),
             Self::Share(record) => record.weight_bytes(),
             Self::TransactionEnded { transaction, .. } => transaction.id.as_str().len(),
             Self::MembersRemoved { members, .. } => members.len() * HEAD,

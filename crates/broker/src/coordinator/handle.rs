@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use highwater_groups::stream::{Answer, Command, GroupId, GroupsImage, MemberId};
 use highwater_groups::transaction::{self, TransactionError, TransactionalId};
 use highwater_storage::Log;
-use highwater_types::TopicPartition;
+use highwater_types::{TopicPartition, UserName};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::decider::Request;
@@ -27,9 +27,16 @@ pub struct CoordinatorHandle {
     pub(super) log: Log,
     pub(super) image: SharedImage<GroupsImage>,
     pub(super) notifier: RebalanceNotifier,
+    pub(super) user: Option<UserName>,
 }
 
 impl CoordinatorHandle {
+    /// Returns a handle whose new groups count against the share of a user.
+    #[must_use]
+    pub fn for_user(self, user: Option<UserName>) -> Self {
+        Self { user, ..self }
+    }
+
     /// Sends a command, and waits for the answer.
     ///
     /// # Errors
@@ -45,7 +52,8 @@ impl CoordinatorHandle {
     /// When the coordinator is stopping.
     pub async fn send(&self, command: Command) -> Result<Reply, CoordinatorError> {
         let (reply, answer) = oneshot::channel();
-        self.requests.send(Request { command, reply: Some(reply) }).await.map_err(|_| CoordinatorError::Stopped)?;
+        let request = Request { command, user: self.user.clone(), reply: Some(reply) };
+        self.requests.send(request).await.map_err(|_| CoordinatorError::Stopped)?;
         Ok(answer)
     }
 

@@ -68,6 +68,7 @@ mod tests {
             partitions: Vec::new(),
             settings: TopicSettings::default(),
             origin: None,
+            creator: None,
         };
         let mut image = MetadataImage::default();
         image.replay_entry(LogIndex::new(1), &[MetadataRecord::TopicCreated(topic)]);

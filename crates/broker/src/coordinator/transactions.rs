@@ -1,7 +1,6 @@
 //! Decides for the transactional ids of a coordinator, with the engine of crate `groups`, and sees each decided
 //! transaction to its end. A new leader goes on with those that its image shows as unfinished.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +9,7 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use highwater_groups::stream::{GroupRecord, GroupsImage};
 use highwater_groups::transaction::{
-    Answer, Command, Decision, Phase, Status, TransactionError, TransactionalId, decide,
+    Answer, Command, Decision, Phase, Status, StatusTable, TransactionError, TransactionalId,
 };
 use tokio::time::Instant;
 
@@ -23,8 +22,6 @@ use crate::transactions::Transactions;
 
 /// The interval at which timeouts are checked. A request waits for the end of a transaction for one or two of them.
 const TICK: Duration = Duration::from_secs(1);
-/// The most transactional ids of a coordinator; beyond it, those that were unused for longest are forgotten.
-const IDS_MAX: usize = 20_000;
 /// The most ids that one tick aborts, and the most that it forgets.
 const TICK_IDS_MAX: usize = 1_000;
 
@@ -62,7 +59,7 @@ pub(super) struct TransactionalIds {
 
 pub(super) struct State {
     /// Ahead of the image by the records in flight.
-    statuses: BTreeMap<TransactionalId, Arc<Status>>,
+    statuses: StatusTable,
     completions: FuturesUnordered<BoxFuture<'static, Request>>,
     /// Requests that wait for the end of a transaction, since when. A client that was refused would pause for longer.
     waiting: Vec<(Instant, Request)>,
@@ -78,15 +75,15 @@ impl Decider for TransactionalIds {
     const LIMITS: Limits = Limits { entry_bytes: 256 << 10, in_flight_bytes: 8 << 20, headroom_bytes: 128 << 10 };
 
     fn begin(&mut self) -> (State, Vec<Request>) {
-        let statuses = self.image.lock().transactional_ids().clone();
-        let completions = statuses.values().filter_map(|status| self.completion(status)).collect();
+        let statuses = StatusTable::of(self.image.lock().transactional_ids());
+        let completions = statuses.all().values().filter_map(|status| self.completion(status)).collect();
         (State { statuses, completions, waiting: Vec::new(), next_tick: self.clock.instant() + TICK }, Vec::new())
     }
 
     fn decide(&mut self, state: &mut State, batch: &mut Batch<Self>, request: Request) {
         let id = request.id.clone();
-        let known = state.statuses.get(&id).map(Arc::as_ref);
-        let Decision { status, answer } = decide(&id, known, &request.command, self.clock.now());
+        let known = state.statuses.all().get(&id).map(Arc::as_ref);
+        let Decision { status, answer } = state.statuses.decide(&id, &request.command, self.clock.now());
         let waits = answer == Err(TransactionError::Concurrent);
         // An answer that depends on a record in flight follows a copy of that record.
         let is_in_flight = || self.image.lock().transactional_ids().get(&id).map(Arc::as_ref) != known;
@@ -106,7 +103,7 @@ impl Decider for TransactionalIds {
     }
 
     fn next_tick(&self, state: &State) -> Option<Instant> {
-        (!state.statuses.is_empty()).then_some(state.next_tick)
+        (!state.statuses.all().is_empty()).then_some(state.next_tick)
     }
 
     fn tick(&mut self, state: &mut State, batch: &mut Batch<Self>) {
@@ -117,7 +114,7 @@ impl Decider for TransactionalIds {
             let _gone = request.reply.map(|reply| reply.send(Ok(refused)));
         }
         let expired =
-            state.statuses.values().filter(|status| status.is_expired(now) && !is_planted(Bug::TimeoutIgnored));
+            state.statuses.all().values().filter(|status| status.is_expired(now) && !is_planted(Bug::TimeoutIgnored));
         for status in expired.take(TICK_IDS_MAX).cloned().collect::<Vec<_>>() {
             let id = status.transaction.id.clone();
             if status.phase == Phase::Open {
@@ -127,7 +124,7 @@ impl Decider for TransactionalIds {
                 state.record(batch, id, None);
             }
         }
-        state.forget_surplus(batch);
+        state.statuses.surplus(TICK_IDS_MAX).into_iter().for_each(|id| state.record(batch, id, None));
     }
 
     fn committed(&mut self, state: &mut State, batch: Batch<Self>) {
@@ -161,20 +158,7 @@ impl TransactionalIds {
 
 impl State {
     fn record(&mut self, batch: &mut Batch<TransactionalIds>, id: TransactionalId, status: Option<Arc<Status>>) {
-        match &status {
-            Some(status) => self.statuses.insert(id.clone(), Arc::clone(status)),
-            None => self.statuses.remove(&id),
-        };
+        self.statuses.set(&id, status.as_ref());
         batch.add(vec![GroupRecord::TransactionChanged { id, status }]);
-    }
-
-    fn forget_surplus(&mut self, batch: &mut Batch<TransactionalIds>) {
-        let surplus = self.statuses.len().saturating_sub(IDS_MAX).min(TICK_IDS_MAX);
-        if surplus > 0 {
-            let mut unused: Vec<_> =
-                self.statuses.values().filter(|status| !status.phase.is_pending()).cloned().collect();
-            unused.sort_by_key(|status| status.began_at);
-            unused.iter().take(surplus).for_each(|status| self.record(batch, status.transaction.id.clone(), None));
-        }
     }
 }

@@ -8,6 +8,7 @@ use highwater_proto::internal::v1::NodeHeartbeat;
 use highwater_storage::JournalOptions;
 use highwater_types::FeatureLevel;
 
+use super::disk_shares::DiskShares;
 use super::metadata::Metadata;
 use super::partition_lifecycle::{maintain_metadata, share_checkpoints};
 use super::supervise::NodeFailure;
@@ -45,8 +46,8 @@ impl Node {
             contact::watch(self.router.clone(), replicas, Arc::clone(&self.metadata), self.peers.clone(), is_ready);
         failures.spawn_vital(tasks, "contact", tasks.token().clone().run_until_cancelled_owned(contact).map(drop));
         failures.spawn_vital(tasks, "moves", self.cluster_description.follow_moves(images.clone(), tasks.requested()));
-        let disk_watch =
-            disk_watch::run(Arc::clone(&self.data), gate.clone(), failures.upkeep.clone(), tasks.requested());
+        let shares = DiskShares { router: self.router.clone(), description: self.cluster_description.clone() };
+        let disk_watch = disk_watch::run(Arc::clone(&self.data), shares, failures.upkeep.clone(), tasks.requested());
         failures.spawn_vital(tasks, "disk watch", disk_watch);
         let conditions = self.partitions.conditions(gate.clone(), self.freshness.disk_probe(), self.peers.clone());
         failures.spawn_vital(tasks, "conditions", conditions.watch(tasks.requested()));

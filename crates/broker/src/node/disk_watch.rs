@@ -8,7 +8,7 @@ use std::time::Duration;
 use highwater_storage::DataDir;
 
 use super::conditions::Upkeep;
-use crate::disk_gate::DiskGate;
+use super::disk_shares::DiskShares;
 use crate::runtime::blocking;
 
 const CALM: Duration = Duration::from_secs(1);
@@ -18,10 +18,14 @@ const NEAR: Duration = Duration::from_millis(100);
 const SPARES_NEED_BYTES: u64 = 1 << 30;
 
 /// Runs until `stop`.
-pub(super) async fn run(data: Arc<DataDir>, gate: DiskGate, upkeep: Upkeep, stop: impl Future<Output = ()>) {
+pub(super) async fn run(data: Arc<DataDir>, shares: DiskShares, upkeep: Upkeep, stop: impl Future<Output = ()>) {
     tokio::pin!(stop);
+    let gate = shares.router.disk_gate();
     loop {
-        let pause = if gate.free_bytes() < gate.floor_bytes().saturating_mul(4) { NEAR } else { CALM };
+        shares.update();
+        // With a low floor, a share ends long before it.
+        let little = gate.floor_bytes().saturating_mul(4).max(gate.total_bytes() / 5);
+        let pause = if gate.free_bytes() < little { NEAR } else { CALM };
         tokio::select! {
             () = &mut stop => return,
             () = tokio::time::sleep(pause) => {},

@@ -78,7 +78,7 @@ impl IdlePartitions {
         for tick in 0.. {
             ticks.tick().await;
             let image = Arc::clone(&images.borrow());
-            self.wake(tick, gate.check().is_err(), |topic| image.topic_by_id(topic).map(|topic| &topic.settings));
+            self.wake(tick, gate.refuses_some(), |topic| image.topic_by_id(topic).map(|topic| &topic.settings));
         }
     }
 

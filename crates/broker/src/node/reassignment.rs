@@ -29,7 +29,7 @@ use std::time::Duration;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{StreamExt, stream};
 use highwater_metadata::{Assignment, Command, Leading, Member, MetadataImage, NodeState, better_leader};
-use highwater_types::{NodeId, TopicPartition};
+use highwater_types::{NodeId, TopicId, TopicPartition};
 use tokio::sync::watch;
 
 use crate::clock::Clock;
@@ -43,7 +43,7 @@ use crate::raft::{MembershipError, Replica, ReplicaStatus, TransferError};
 use crate::router::{Open, OpenPartitions};
 
 use disk_space::DiskSpace;
-use steps::{Action, History, Step, find_steps};
+use steps::{Action, History, METADATA, Step, find_steps};
 
 /// The pause between two checks of all Raft groups, unless something changes before.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -109,7 +109,7 @@ impl ReassignmentExecutor {
             calm_checks = if images.has_changed().unwrap_or(false) { 0 } else { calm_checks };
             let image = Arc::clone(&images.borrow_and_update());
             let count = partitions.borrow_and_update().len();
-            if pace.is_due(count, calm_checks < CALM_CHECKS || self.disk_space.is_full_here()) {
+            if pace.is_due(count, calm_checks < CALM_CHECKS || self.disk_space.is_scarce_here()) {
                 for step in find_steps(&self, &image, &mut history, &busy, STEPS_MAX - in_progress.len()) {
                     busy.insert(step.partition);
                     in_progress.push(self.carry_out(step));
@@ -190,7 +190,7 @@ impl ReassignmentExecutor {
         for (id, handle) in self.partitions.borrow().iter() {
             let replica = handle.replica();
             if let Some(assignment) = image.assignment(*id).filter(|_| replica.leadership().borrow().is_leader)
-                && let Some(to) = self.better_partition_leader(image, assignment, &replica.status())
+                && let Some(to) = self.better_partition_leader(image, id.topic, assignment, &replica.status())
             {
                 left.push((Some(*id), replica.clone(), to));
             }
@@ -203,12 +203,13 @@ impl ReassignmentExecutor {
     fn better_partition_leader(
         &self,
         image: &MetadataImage,
+        topic: TopicId,
         assignment: &Assignment,
         status: &ReplicaStatus,
     ) -> Option<NodeId> {
         let mut in_sync = in_sync(status);
-        self.disk_space.remove_full(&mut in_sync);
-        let is_stopping = self.is_stopping.load(Ordering::Relaxed) || self.disk_space.is_full_here();
+        self.disk_space.remove_full(&mut in_sync, topic);
+        let is_stopping = self.is_stopping.load(Ordering::Relaxed) || self.disk_space.is_full_here(topic);
         better_leader(image, assignment, Leading { leader: self.node, in_sync: &in_sync, is_stopping })
     }
 
@@ -219,12 +220,12 @@ impl ReassignmentExecutor {
             return None;
         }
         let is_relieved = image.member(self.node).is_some_and(|member| member.state != NodeState::Active);
-        if !is_relieved && !self.is_stopping.load(Ordering::Relaxed) && !self.disk_space.is_full_here() {
+        if !is_relieved && !self.is_stopping.load(Ordering::Relaxed) && !self.disk_space.is_full_here(METADATA.topic) {
             return None;
         }
         let is_ready = |node: &NodeId| *node != self.node && image.member(*node).is_some_and(Member::is_ready);
         let mut in_sync = in_sync(&self.metadata.status());
-        self.disk_space.remove_full(&mut in_sync);
+        self.disk_space.remove_full(&mut in_sync, METADATA.topic);
         in_sync.into_iter().find(is_ready)
     }
 
@@ -233,7 +234,7 @@ impl ReassignmentExecutor {
         let Step { partition, replica, generation, action } = step;
         let group = replica.group().to_owned();
         match action {
-            Action::TransferLeadership { to } if !self.disk_space.is_available_at(to).await => {
+            Action::TransferLeadership { to } if !self.disk_space.is_available_at(to, partition.topic).await => {
                 tracing::debug!(group, %to, "leadership is not transferred to a node whose disk is full");
             }
             Action::TransferLeadership { to } => match self.transfer_leader(Some(partition), &replica, to).await {

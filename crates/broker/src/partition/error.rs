@@ -4,7 +4,7 @@ use highwater_types::{ErrorCode, NodeId, Offset, OffsetRange};
 
 use super::idempotency_keys::KEYS_MAX;
 use super::producers::SequenceError;
-use crate::disk_gate::BelowFloor;
+use crate::disk_gate::NoRoom;
 
 /// The reason why a batch was not appended, or may not have been.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -35,9 +35,9 @@ pub enum AppendError {
     /// The partition has as many open transactions as it can have. Nothing was stored.
     #[error("the partition has too many open transactions: retry later")]
     TooManyTransactions,
-    /// Free disk space is below the configured floor. Nothing was stored.
+    /// Free disk space is below the configured floor, or the topic has its share of it. Nothing was stored.
     #[error(transparent)]
-    BelowFloor(#[from] BelowFloor),
+    NoRoom(#[from] NoRoom),
     /// The disk has no room for the batch. Nothing was stored.
     #[error("not enough disk space to append {bytes} bytes: {reason}; free space or shorten the retention")]
     DiskFull {
@@ -76,7 +76,7 @@ impl AppendError {
             Self::KeyReused => ErrorCode::InvalidRequest,
             Self::TooManyTransactions | Self::TooManyKeys | Self::NotOpened { .. } => ErrorCode::Overloaded,
             Self::Sequence(refusal) => refusal.code(),
-            Self::DiskFull { .. } | Self::BelowFloor(_) => ErrorCode::DiskFull,
+            Self::DiskFull { .. } | Self::NoRoom(_) => ErrorCode::DiskFull,
             Self::Stopped => ErrorCode::ShuttingDown,
             Self::OutcomeUnknown => ErrorCode::OutcomeUnknown,
             Self::StorageFailed { .. } => ErrorCode::StorageFailed,

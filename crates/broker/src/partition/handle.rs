@@ -28,7 +28,7 @@ use super::view::View;
 use super::writer::{Append, Conditions};
 use crate::admission::BytePermit;
 use crate::clock::Clock;
-use crate::disk_gate::DiskGate;
+use crate::disk_gate::{DiskGate, NoRoom};
 use crate::planted::{Bug, is_planted};
 use crate::queues::QueueHandle;
 use crate::raft::{Leadership, Replica, ReplicaStatus};
@@ -65,6 +65,11 @@ impl Deref for PartitionHandle {
 }
 
 impl PartitionHandle {
+    /// Checks whether the disk has room for records of this partition.
+    pub(super) fn check_disk(&self) -> Result<(), NoRoom> {
+        self.disk_gate.check_topic(super::partition_of(self.reader.log.key()).topic)
+    }
+
     /// Hands a batch to the partition. Waits only for room in the partition's queue, which is the back-pressure.
     /// Batches of one caller enter the log in the order of its calls.
     ///
@@ -93,7 +98,7 @@ impl PartitionHandle {
             if !led.serves_writes {
                 return Err(AppendError::NotLeader { leader: led.other_leader() });
             }
-            self.disk_gate.check()?;
+            self.check_disk()?;
         }
         let epoch = led.epoch;
         let records = batch.header().record_count;

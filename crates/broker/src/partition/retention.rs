@@ -90,7 +90,7 @@ impl PartitionHandle {
         let passes = |uploaded| end_by(&policy, committed).is_some_and(|end| offset_of(&end) > uploaded);
         let frees_disk = self.reader.catalog().end().is_none_or(passes);
         // A queue group that nobody works on must not stop the node's other topics.
-        let is_full = frees_disk && self.disk_gate.check().is_err();
+        let is_full = frees_disk && self.check_disk().is_err();
         if self.leadership().serves_writes {
             let binding = RetentionPolicy { age_ms_max: policy.age_ms_max.filter(|_| is_full), ..policy };
             let open_end = self.queues.open_below(queues).and_then(all_below);
@@ -145,7 +145,7 @@ impl PartitionHandle {
     /// Logs a failure, unless all partitions of the node have its cause, which `node::conditions` logs once.
     fn log_retry(&self, error: &dyn Display, what: &str) {
         let partition = self.reader.replica.group();
-        if self.reader.replica.is_in_touch() && self.disk_gate.check().is_ok() {
+        if self.reader.replica.is_in_touch() && self.check_disk().is_ok() {
             tracing::warn!(partition, %error, "{what}");
         } else {
             tracing::debug!(partition, %error, "{what}");

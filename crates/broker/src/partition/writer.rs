@@ -304,7 +304,7 @@ impl Writer {
         if self.guard.is_closed() {
             return Some(AppendError::OutOfTurn);
         }
-        if let Err(below) = self.disk_gate.check() {
+        if let Err(below) = self.disk_gate.check_topic(super::partition_of(self.log.key()).topic) {
             return Some(below.into());
         }
         let in_flight_bytes = self.space.claim(Writes::Records, self.in_flight.bytes().saturating_add(bytes));

@@ -39,8 +39,16 @@ fn disk_with(nodes: &[u64], entries: Entries) -> SimDisk {
     let (disk, Identity { cluster, node, uuid }, nodes) = (SimDisk::new(1), testing::identity(1), ids(nodes));
     let data = testing::data_dir(Arc::new(disk.clone()), Path::new("/data"), DataDirOptions::default()).unwrap();
     let (id, name, partitions) = (partition_of(KEY).topic, "t".parse().unwrap(), vec![Assignment::new(nodes.clone())]);
-    let topic =
-        Topic { id, name, created_at: NOW, replicas: 1, partitions, settings: TopicSettings::default(), origin: None };
+    let topic = Topic {
+        id,
+        name,
+        created_at: NOW,
+        replicas: 1,
+        partitions,
+        settings: TopicSettings::default(),
+        origin: None,
+        creator: None,
+    };
     let mut records = vec![MetadataRecord::ClusterFormed { cluster }, MetadataRecord::TopicCreated(topic)];
     records.extend(nodes.iter().map(|node| MetadataRecord::NodeRegistered(NodeRegistration::new(*node, uuid))));
     let metadata = records.chunks(1).map(|one| (EntryKind::Metadata, record::encode(one))).collect();

@@ -50,6 +50,10 @@ pub(crate) struct ShareImage {
 }
 
 impl ShareImage {
+    pub(crate) fn has(&self, group: &GroupId) -> bool {
+        self.groups.contains_key(group)
+    }
+
     pub(crate) fn replay(&mut self, record: &Record) {
         let groups = Arc::make_mut(&mut self.groups);
         let group = Arc::make_mut(groups.entry(record.group.clone()).or_default());

@@ -33,7 +33,7 @@ message! { Member { id = 1, rack = 2, client, session_timeout_ms = 5, topics = 6
 /// A change of a share group. The first one creates the group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
-    pub(super) group: GroupId,
+    pub(crate) group: GroupId,
     /// The epoch of the group after the change.
     pub(super) epoch: i32,
     pub(super) change: Change,

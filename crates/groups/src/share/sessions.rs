@@ -46,7 +46,11 @@ impl ShareSessions {
     }
 
     pub(crate) fn has(&self, group: &GroupId) -> bool {
-        self.image.groups.contains_key(group)
+        self.image.has(group)
+    }
+
+    pub(crate) const fn image(&self) -> &ShareImage {
+        &self.image
     }
 
     /// Returns the records of the decisions since the last call.

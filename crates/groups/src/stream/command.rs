@@ -19,7 +19,7 @@ pub use answer::{
 pub use consumer::{ConsumerAnswer, ConsumerChanges, ConsumerError, ConsumerHeartbeat};
 pub use error::{
     CommitError, DeleteGroupError, DeleteOffsetsError, DescribeError, FenceError, FetchError, HeartbeatError,
-    InvalidJoin, JoinError, LeaveError, MemberError, OffsetError, SeekError, SyncError,
+    InvalidJoin, JoinError, LeaveError, MemberError, NoRoom, OffsetError, SeekError, SyncError,
 };
 
 /// The time, randomness and cluster metadata that one command may use.

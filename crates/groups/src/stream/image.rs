@@ -12,6 +12,7 @@
 //! - A cloned image never changes: stream groups are behind `Arc`s and are copied on the first write, so a snapshot can
 //!   be written while further records are replayed.
 
+mod creators;
 mod snapshot;
 mod transactions;
 
@@ -108,6 +109,8 @@ pub struct GroupsImage {
     groups: BTreeMap<GroupId, Arc<Group>>,
     transactions: Arc<transactions::Transactions>,
     pub(super) share: crate::share::ShareImage,
+    /// Has only groups that exist.
+    creators: Arc<creators::Creators>,
 }
 
 impl GroupsImage {
@@ -232,7 +235,8 @@ impl GroupsImage {
                 }
             }
             GroupRecord::TopicDeleted { topic } => self.remove_topic(*topic),
-            GroupRecord::Share(record) => self.share.replay(record),
+            GroupRecord::CreatorSet { group, user } => self.set_creator(group, user),
+            GroupRecord::Share(record) => self.replay_share(record),
             GroupRecord::TransactionChanged { id, status } => self.set_status(id, status.as_ref()),
             GroupRecord::OffsetsPending { group, offsets, transaction, .. } => {
                 self.add_pending((transaction.clone(), group.clone()), offsets);
@@ -257,7 +261,13 @@ impl GroupsImage {
     fn remove(&mut self, group: &GroupId) {
         if let Some(removed) = self.groups.remove(group) {
             self.deleted_generation = self.deleted_generation.max(removed.generation);
+            self.forget_creator(group);
         }
+    }
+
+    fn replay_share(&mut self, record: &crate::share::Record) {
+        self.share.replay(record);
+        self.forget_creator(&record.group);
     }
 
     fn remove_topic(&mut self, topic: TopicId) {

@@ -35,7 +35,7 @@ pub const GROUP_ASSIGNMENTS_BYTES_MAX: usize = 3 * 1024 * 1024;
 pub const GROUP_PARTITIONS_MAX: usize = 100_000;
 
 /// The most stream groups of one coordinator.
-pub const COORDINATOR_GROUPS_MAX: usize = 50_000;
+pub const COORDINATOR_GROUPS_MAX: usize = 55_000;
 
 /// The most partitions in one request about offsets.
 pub const REQUEST_PARTITIONS_MAX: usize = 20_000;

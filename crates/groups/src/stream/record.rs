@@ -13,7 +13,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use highwater_types::{Timestamp, TopicId, TopicPartition, message, oneof, wire};
+use highwater_types::{Timestamp, TopicId, TopicPartition, UserName, message, oneof, wire};
 
 use super::columns::{by_topic, offsets_of_record};
 use super::ids::{GenerationId, GroupId, MemberId, ProtocolName, ProtocolType};
@@ -114,6 +114,13 @@ pub enum GroupRecord {
         /// The stream group.
         group: GroupId,
     },
+    /// A consumer group or a share group counts against the share of a user, unless it is gone or has a creator.
+    CreatorSet {
+        /// The group.
+        group: GroupId,
+        /// The user.
+        user: UserName,
+    },
     /// A share group changes.
     Share(crate::share::Record),
     /// The status of a transactional id changed.
@@ -187,6 +194,7 @@ oneof! {
         TransactionEnded { transaction = 1, is_commit = 2 } = 14,
         GenerationRaised { group = 1, generation = 2, protocol = 3 } = 15,
         MemberChanged { group = 1, member = 2 } = 16,
+        CreatorSet { group = 1, user = 2 } = 17,
         Share(record) = 20,
     }
 }
@@ -262,6 +270,7 @@ impl fmt::Display for GroupRecord {
             Self::TransactionEnded { transaction, is_commit } => {
                 write!(f, "transaction-ended {transaction} is_commit={is_commit}")
             }
+            Self::CreatorSet { group, user } => write!(f, "creator-set group={group} user={user:?}"),
             Self::Share(record) => record.fmt(f),
             Self::GroupDeleted { group } => write!(f, "group-deleted group={group}"),
             Self::GroupExpired { group } => write!(f, "group-expired group={group}"),

@@ -16,6 +16,7 @@
 //! - Each live stream group has one timer, at or before its earliest deadline. Heartbeats only postpone deadlines, so
 //!   they leave the timer unchanged: now and then a group is examined too early and gets another timer.
 
+mod accounts;
 mod config;
 mod expiry;
 mod groups;
@@ -23,6 +24,7 @@ mod incremental;
 mod join;
 mod live;
 mod member;
+mod memory;
 mod offsets;
 mod rebalance;
 mod share;
@@ -30,9 +32,9 @@ mod step;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use highwater_types::TopicId;
+use highwater_types::{TopicId, UserName};
 
-use super::command::{Answer, Command, Context, Decision, JoinError};
+use super::command::{Answer, Command, Context, Decision, JoinError, Reply};
 use super::ids::{GenerationId, GroupId, Moment, Ticket};
 use super::image::GroupsImage;
 use super::limits;
@@ -55,6 +57,7 @@ pub struct Sessions {
     /// The last stream group that the current sweep has examined.
     swept: Option<GroupId>,
     share: ShareSessions,
+    accounts: accounts::Accounts,
 }
 
 impl Sessions {
@@ -71,6 +74,23 @@ impl Sessions {
             sessions.reschedule(id);
         }
         sessions
+    }
+
+    /// Decides the command of a user, unless it would exceed a share.
+    pub fn decide_for(
+        &mut self,
+        user: Option<UserName>,
+        image: &GroupsImage,
+        ticket: Ticket,
+        command: Command,
+        context: &Context<'_>,
+    ) -> Decision {
+        match user.map_or(Ok(()), |user| self.charge(user, image, &command, context)) {
+            Ok(()) => self.decide(image, ticket, command, context),
+            Err(refusal) => {
+                Decision { now: vec![Reply { to: ticket, answer: Answer::NoRoom(refusal) }], ..Decision::default() }
+            }
+        }
     }
 
     /// Decides a command against the committed image.
@@ -139,6 +159,7 @@ impl Sessions {
             let Some((_, id)) = self.timers.pop_first() else { break };
             self.expire_group(image, &mut step, &id);
         }
+        self.record_creators(image, &mut step);
         if self.sweep_at <= context.now && !step.is_full() {
             self.sweep(image, &mut step);
         }
@@ -148,7 +169,8 @@ impl Sessions {
     /// Returns when [`Sessions::tick`] is due. A command may bring it forward.
     #[must_use]
     pub fn next_deadline(&self) -> Moment {
-        let timers = [self.timers.first().map(|(due, _)| *due), self.share.next_deadline()];
+        let timers =
+            [self.timers.first().map(|(due, _)| *due), self.share.next_deadline(), self.accounts.next_deadline()];
         timers.into_iter().flatten().fold(self.sweep_at, Moment::min)
     }
 

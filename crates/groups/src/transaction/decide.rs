@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use highwater_types::{ErrorCode, ProducerEpoch, ProducerId, Timestamp, TopicPartition, message, oneof};
+use highwater_types::{ErrorCode, ProducerEpoch, ProducerId, Timestamp, TopicPartition, UserName, message, oneof};
 
 use super::{Phase, Producer, QueueAck, Status, Transaction, TransactionalId};
 
@@ -22,6 +22,8 @@ pub enum Command {
         current: Option<Producer>,
         /// An unused producer id, after [`Answer::NeedsProducerId`].
         spare: Option<ProducerId>,
+        /// The user against whose share the id counts, unless it has one.
+        creator: Option<UserName>,
     },
     /// Returns the open transaction, once it includes these participants.
     Join {
@@ -75,7 +77,7 @@ pub enum Answer {
 
 oneof! {
     Command {
-        Init { timeout_ms = 1, current = 2, spare = 3 } = 1,
+        Init { timeout_ms = 1, current = 2, spare = 3, creator = 4 } = 1,
         Join { producer = 1, participants = 2, may_add = 3 } = 2,
         End(ending) = 3,
         Abort {} = 4,
@@ -102,6 +104,9 @@ pub enum TransactionError {
     /// No transaction is open, or it lacks a participant.
     #[error("it has no open transaction that matches this request")]
     NotOpen,
+    /// The creator of the id has its share of the coordinator.
+    #[error("its user has its share of the coordinator's transactional ids; end open transactions, and try again")]
+    NoRoom,
 }
 
 impl TransactionError {
@@ -112,6 +117,7 @@ impl TransactionError {
             Self::Unknown => ErrorCode::UnknownTransactionalId,
             Self::Fenced => ErrorCode::ProducerFenced,
             Self::Concurrent => ErrorCode::TransactionEnding,
+            Self::NoRoom => ErrorCode::Overloaded,
             Self::NotOpen => ErrorCode::TransactionNotOpen,
         }
     }
@@ -139,7 +145,8 @@ use Stop::Refused;
 pub fn decide(id: &TransactionalId, known: Option<&Status>, command: &Command, now: Timestamp) -> Decision {
     let Some(mut status) = known.cloned() else { return first(id, command, now) };
     let result = match command {
-        Command::Init { timeout_ms, current, spare } => status.init(*current, *spare).map(|()| {
+        Command::Init { timeout_ms, current, spare, creator } => status.init(*current, *spare).map(|()| {
+            status.creator = status.creator.take().or_else(|| creator.clone());
             (status.timeout_ms, status.phase, status.began_at) = (*timeout_ms, Phase::Empty, now);
         }),
         Command::Join { producer, participants, may_add } => status.join(*producer, participants, *may_add, now),
@@ -171,12 +178,20 @@ pub fn decide(id: &TransactionalId, known: Option<&Status>, command: &Command, n
 /// Decides a command about an unknown id.
 fn first(id: &TransactionalId, command: &Command, began_at: Timestamp) -> Decision {
     match *command {
-        Command::Init { timeout_ms, spare: Some(spare), .. } => {
+        Command::Init { timeout_ms, spare: Some(spare), ref creator, .. } => {
             let producer = Producer { id: spare, epoch: ProducerEpoch::new(0) };
             let transaction = Transaction { id: id.clone(), producer, number: 0 };
-            let (phase, participants) = (Phase::Empty, Vec::new());
-            let status =
-                Arc::new(Status { producer, previous: None, timeout_ms, transaction, phase, participants, began_at });
+            let (phase, participants, creator) = (Phase::Empty, Vec::new(), creator.clone());
+            let status = Arc::new(Status {
+                producer,
+                previous: None,
+                timeout_ms,
+                transaction,
+                phase,
+                participants,
+                began_at,
+                creator,
+            });
             Decision { status: Some(Arc::clone(&status)), answer: Ok(Answer::Done(status)) }
         }
         Command::Init { .. } => Decision { status: None, answer: Ok(Answer::NeedsProducerId) },

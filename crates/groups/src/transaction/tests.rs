@@ -28,7 +28,7 @@ impl Coordinator {
     }
 
     fn init(&mut self, current: Option<Producer>) -> Result<Producer, TransactionError> {
-        self.run(|spare| Command::Init { timeout_ms: 100, current, spare })
+        self.run(|spare| Command::Init { timeout_ms: 100, current, spare, creator: None })
     }
 
     fn join(&mut self, producer: Producer, may_add: bool) -> Result<Producer, TransactionError> {

@@ -13,6 +13,8 @@ pub(crate) struct Coordinator {
     pub(crate) config: Config,
     /// The number of partitions of each topic.
     pub(crate) topics: BTreeMap<TopicId, u32>,
+    /// The sender of the next commands.
+    pub(crate) user: Option<highwater_types::UserName>,
     pub(crate) image: GroupsImage,
     sessions: Option<Sessions>,
     outbox: Outbox,
@@ -39,8 +41,11 @@ impl Coordinator {
 
     pub(crate) fn decide(&mut self, command: Command) -> (Ticket, Decision) {
         self.tickets += 1;
-        let ticket = Ticket::new(self.tickets);
-        (ticket, self.with_context(|sessions, image, context| sessions.decide(image, ticket, command, context)))
+        let (ticket, user) = (Ticket::new(self.tickets), self.user.clone());
+        (
+            ticket,
+            self.with_context(|sessions, image, context| sessions.decide_for(user, image, ticket, command, context)),
+        )
     }
 
     /// Advances the time to the next deadline and handles the events that are due; `None` when the deadline is after

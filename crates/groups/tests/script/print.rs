@@ -88,6 +88,7 @@ fn answer(answer: &Answer) -> String {
         }),
         Answer::Seek(answer) => result(answer, done),
         Answer::Fence(answer) => result(answer, done),
+        Answer::NoRoom(error) => error.to_string(),
         Answer::Share(answer) => format!("{answer:?}"),
         Answer::Done => "done".to_owned(),
     }

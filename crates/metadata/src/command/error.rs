@@ -380,6 +380,23 @@ pub enum CommandError {
     /// The cluster has its maximum number of groups with settings.
     #[error("the cluster has reached the limit of {CONFIGURED_GROUPS_MAX} groups with settings; reset unused ones")]
     TooManyConfiguredGroups,
+    /// A user has its share of these.
+    #[error("user '{user}' has its share of the {CONFIGURED_GROUPS_MAX} groups with settings; reset unused ones")]
+    GroupSettingsShare {
+        /// The user.
+        user: String,
+    },
+    /// A user or a topic would exceed its share of the replicas.
+    #[error(
+        "{holder} would exceed its share of the replicas, which is 19/20 of what others leave of {per_node_max} on each \
+         node; delete topics or queues, use fewer partitions, or raise limits.replicas"
+    )]
+    ReplicaShare {
+        /// Whose share it is.
+        holder: crate::TopicHolder,
+        /// The most replicas of one node.
+        per_node_max: usize,
+    },
     /// A quota is invalid.
     #[error("the quota of '{entity}' is invalid: {reason}")]
     InvalidQuota {

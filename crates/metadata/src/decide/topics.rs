@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use highwater_types::{NodeId, PartitionId, TopicName, limits};
 
-use super::{done, manual, unchanged};
+use super::{done, manual, shares, unchanged};
 use crate::assignment::{Assignment, count};
 use crate::command::{AlterTopic, CommandError, Context, CreateTopic, Decision, Reply};
 use crate::image::MetadataImage;
@@ -52,11 +52,12 @@ pub(super) fn create(
         },
         settings,
         origin: None,
+        creator: shares::creator(image, context),
     };
-    let records = match command.is_validate_only {
-        true => Vec::new(),
-        false => vec![MetadataRecord::TopicCreated(topic.clone())],
-    };
+    let mut records = vec![MetadataRecord::TopicCreated(topic.clone())];
+    if command.is_validate_only {
+        shares::check(image, &std::mem::take(&mut records), context)?;
+    }
     Ok(Decision { records, reply: Reply::Topic(Arc::new(topic)) })
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use highwater_types::NodeId;
 
+use super::MetadataImage;
 use crate::topic::Topic;
 
 /// The share of one node.
@@ -16,11 +17,38 @@ pub(crate) struct Held {
 
 /// The nodes that hold a replica.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Holdings(Arc<BTreeMap<NodeId, Held>>);
+pub(crate) struct Holdings {
+    nodes: Arc<BTreeMap<NodeId, Held>>,
+    /// The replicas that the topics are to have on all nodes, including those that are not placed yet.
+    pub(crate) wanted: usize,
+}
+
+impl MetadataImage {
+    /// Returns the replicas that count against the same share as those of a topic, which need not be in this image.
+    pub(crate) fn holdings_with(&self, topic: &Topic) -> Holdings {
+        if let Some(user) = &topic.creator {
+            return self.user_holdings.get(user).cloned().unwrap_or_default();
+        }
+        let mut alone = Holdings::default();
+        self.topic_by_id(topic.id).into_iter().for_each(|topic| alone.add(topic));
+        alone
+    }
+
+    pub(super) fn count_holdings(&mut self, topic: &Topic, count: fn(&mut Holdings, &Topic)) {
+        count(&mut self.holdings, topic);
+        let Some(user) = &topic.creator else { return };
+        let mut of_user = self.holdings_with(topic);
+        count(&mut of_user, topic);
+        match of_user.wanted {
+            0 => drop(self.user_holdings.remove_mut(user)),
+            _ => self.user_holdings.insert_mut(Arc::clone(user), of_user),
+        }
+    }
+}
 
 impl Holdings {
     pub(crate) fn of(&self, node: NodeId) -> Held {
-        self.0.get(&node).copied().unwrap_or_default()
+        self.nodes.get(&node).copied().unwrap_or_default()
     }
 
     pub(super) fn add(&mut self, topic: &Topic) {
@@ -32,7 +60,8 @@ impl Holdings {
     }
 
     fn count(&mut self, topic: &Topic, step: fn(usize, usize) -> usize) {
-        let nodes = Arc::make_mut(&mut self.0);
+        self.wanted = step(self.wanted, topic.replica_counts().map(|count| count as usize).sum());
+        let nodes = Arc::make_mut(&mut self.nodes);
         for assignment in &topic.partitions {
             for node in assignment.replicas.iter().copied().chain(assignment.added()) {
                 let held = nodes.entry(node).or_default();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use highwater_routing::topology::Change;
 use highwater_types::{
-    AccessRule, ClusterId, FeatureLevel, LogIndex, NodeId, NodeUuid, ProducerId, QuotaEntity, message, wire,
+    AccessRule, ClusterId, FeatureLevel, LogIndex, NodeId, NodeUuid, ProducerId, QuotaEntity, UserName, message, wire,
 };
 
 use super::MetadataImage;
@@ -44,6 +44,7 @@ struct Snapshot {
     topology: Vec<Change>,
     sqs_queues: Vec<Arc<SqsQueue>>,
     groups: BTreeMap<String, GroupOverrides>,
+    group_creators: BTreeMap<String, UserName>,
 }
 
 message! {
@@ -51,6 +52,7 @@ message! {
         cluster = 1, revision = 2, producer_id_next = 3, nodes = 4, topics = 5, statuses = 6, removed = 7,
         is_balancing = 8, feature_level = 9, users = 10, node_secret = 11, rules = 12, tokens = 13, quotas = 14,
         webhooks = 15, topology = 16, groups = 17, sqs_queues = 20, access_keys = 21, remains = 24, shared_bucket = 25,
+        group_creators = 26,
     }
 }
 
@@ -89,6 +91,7 @@ impl MetadataImage {
             topology: self.topology.to_changes(),
             sqs_queues: self.sqs_queues().cloned().collect(),
             groups: self.groups.iter().map(|(group, settings)| (group.clone(), settings.clone())).collect(),
+            group_creators: self.group_creators.iter().map(|(group, user)| (group.clone(), user.clone())).collect(),
         };
         wire::encode(record::format_at(self.feature_level), &snapshot)
     }
@@ -118,6 +121,7 @@ impl MetadataImage {
             webhooks: Arc::new(snapshot.webhooks.into_iter().map(|webhook| (webhook.name.clone(), webhook)).collect()),
             remains: snapshot.remains.into_iter().map(|remains| (remains.topic.id, remains)).collect(),
             groups: snapshot.groups.into_iter().collect(),
+            group_creators: snapshot.group_creators.into_iter().collect(),
             ..Self::default()
         };
         for node in snapshot.nodes {

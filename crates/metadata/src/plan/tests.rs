@@ -40,7 +40,7 @@ impl Cluster {
         let topic_id = TopicId::new(Uuid::from_u128(self.step.into()));
         let policy = Policy { replicas_per_node_max: 1_000, ..Policy::default() };
         let (now, levels) = (Timestamp::from_ms(0), BTreeMap::new());
-        let context = Context { now, topic_id, seed: self.step, policy, levels };
+        let context = Context { now, topic_id, seed: self.step, policy, levels, user: None };
         let decision = decide(&self.image, command, &context);
         let decision = decision.unwrap_or_else(|error| panic!("{command:?} was refused: {error}"));
         self.image.replay_entry(LogIndex::new(self.step), &decision.records);

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use highwater_storage::{EntryKind, Joined, Log, ReserveError, framed_bytes};
-use highwater_types::{EntryId, NodeId, Term};
+use highwater_types::{EntryId, NodeId, Term, TopicId};
 use openraft::EntryPayload;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest};
 
@@ -229,7 +229,8 @@ impl RaftGroup {
     /// bytes for everything else that the node has to write.
     fn make_room(&self, entries: &[RaftEntry]) -> Result<Arriving, String> {
         if entries.iter().any(holds_records) {
-            self.disk_gate.check().map_err(|below| below.to_string())?;
+            let topic = TopicId::from_bytes(self.log.key().group());
+            self.disk_gate.check_topic(topic).map_err(|refusal| refusal.to_string())?;
         }
         let mut is_written = joined::once_per_run();
         let bytes = entries.iter().filter(|entry| is_written(entry)).map(bytes_in_log).sum();

@@ -45,11 +45,11 @@ impl Ord for Creator {
 
 impl wire::Field for Creator {
     fn write(&self, number: u32, out: &mut Vec<u8>) {
-        self.0.as_deref().map(str::to_owned).write(number, out);
+        self.0.write(number, out);
     }
 
     fn read(fields: &Fields<'_>, number: u32) -> Result<Self, DecodeError> {
-        Ok(Self(Option::<String>::read(fields, number)?.map(Arc::from)))
+        Option::read(fields, number).map(Self)
     }
 }
 

@@ -61,6 +61,8 @@ fn case_of(budget: Budget, keys: &[String]) -> Case {
         Budget::SignedBodies => (&[SqsBody(Some(2))], ALL, address),
         Budget::BodiesOfKey => (&[SqsBody(Some(1))], ALL, address.part(&keys[0])),
         Budget::StrangersBodies => (&[SqsBody(None)], ALL, address),
+        Budget::WaitingCommands => (&[Channel], 0, user),
+        Budget::PartialMessages => (&[PartialMessage], ALL, user),
         Budget::LargeMessages | Budget::Overdrafts => (&[LargeMessage], ALL, user),
         Budget::MessagesInMemory => (&[QueuedMessage(4 * MIB), UncommittedMessage(4 * MIB)], 20 * MIB, user),
         Budget::Channels => (&[Channel], 2_000, user),

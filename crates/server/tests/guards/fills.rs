@@ -30,6 +30,8 @@ pub(super) enum Fill {
     KafkaRequest(i16, usize),
     /// The same for SQS, in the name of the access key with this number, or of none.
     SqsBody(Option<usize>),
+    /// An incomplete message that is too small for the budget of large ones.
+    PartialMessage,
     LargeMessage,
     /// A message with this many bytes, mostly in headers that are small on the wire, for a queue without a consumer.
     QueuedMessage(usize),
@@ -154,9 +156,10 @@ impl Fill {
         }
         let mut client = node.amqp(GREEDY).await;
         let (Self::QueuedMessage(bytes) | Self::UncommittedMessage(bytes)) = self else {
+            let frames = if matches!(self, Self::PartialMessage) { 6 } else { 40 };
             // The node may stop reading.
             held.calls.spawn(async move {
-                client.begin_message("team.large", 16 * MIB as u64, 40).await;
+                client.begin_message("team.large", 16 * MIB as u64, frames).await;
                 std::future::pending().await
             });
             return Box::new(());

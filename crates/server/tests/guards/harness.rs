@@ -48,7 +48,7 @@ impl Node {
     }
 
     /// Both users may do everything to the topics whose names begin with `team`, and to all groups.
-    async fn among(mut fixtures: Vec<Fixture>) -> Self {
+    pub(super) async fn among(mut fixtures: Vec<Fixture>) -> Self {
         let admin = crate::users::create(fixtures[0].server.address()).await;
         for user in [GREEDY, OTHER] {
             admin.create_user(user, user).await.unwrap();

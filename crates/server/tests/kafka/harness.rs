@@ -36,7 +36,7 @@ impl Fixture {
         Self::on(self.data, &[]).await
     }
 
-    async fn on(data: TempDir, settings: &[(&str, &str)]) -> Self {
+    pub(crate) async fn on(data: TempDir, settings: &[(&str, &str)]) -> Self {
         let server = Server::start(config(&data, settings)).await.unwrap();
         Self { server, data }
     }

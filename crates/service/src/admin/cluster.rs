@@ -182,7 +182,7 @@ impl Service {
         // Balancing creates no topic and places nothing at random, so the id and the seed do not matter.
         let topic_id = TopicId::new(uuid::Uuid::nil());
         let (now, levels) = (self.clock.now(), Default::default());
-        let context = highwater_metadata::Context { now, topic_id, seed: 0, policy, levels };
+        let context = highwater_metadata::Context { now, topic_id, seed: 0, policy, levels, user: None };
         if let Ok(decision) = decide(&image, &Command::SetBalancing { is_on: true }, &context) {
             decision.records.iter().for_each(|record| balancing.replay(record));
         }

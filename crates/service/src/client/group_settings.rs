@@ -40,7 +40,7 @@ impl Client {
                 // Checked here in any case, because an older controller could not even read the command.
                 self.0.validate(&command)?;
                 if !is_validate_only {
-                    self.0.controller.submit(command).await?;
+                    self.0.charged_controller().submit(command).await?;
                 }
                 Ok(())
             };

@@ -11,15 +11,17 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD_NO_PAD;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use highwater_broker::peer::Peers;
 use highwater_broker::router::Router;
 use highwater_net::Connector;
 use highwater_proto::untyped::{self, AnyRequest, UntypedCodec};
-use highwater_proto::{ERROR_METADATA_KEY, Method, PROXIED_METADATA_KEY, v1};
+use highwater_proto::{ERROR_METADATA_KEY, Method, PROXIED_METADATA_KEY, USER_METADATA_KEY, v1};
 use highwater_runtime::admission::{ByteBudget, BytePermit, Holder};
-use highwater_types::{ErrorCode, NodeId, limits};
+use highwater_types::{ErrorCode, NodeId, UserName, limits};
 use prost::Message;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -212,6 +214,9 @@ impl Nodes {
         let mut request = Request::new(message);
         let mark = key.and_then(|key| format!("{STREAM_MARK}{key:x}").parse().ok());
         request.metadata_mut().insert(PROXIED_METADATA_KEY, mark.unwrap_or(MetadataValue::from_static("1")));
+        if let Some(Holder::User(name)) = &self.holder {
+            request.metadata_mut().insert_bin(USER_METADATA_KEY, MetadataValue::from_bytes(name.as_bytes()));
+        }
         let image = self.router.image();
         if !image.node_secret().is_empty()
             && let Ok(value) = node_authorization(image.node_secret()).parse()
@@ -320,6 +325,11 @@ impl Leader {
 /// Returns the key of a stream from the header that marks a forwarded request.
 pub(crate) fn stream_key(mark: &[u8]) -> Option<StreamKey> {
     StreamKey::from_str_radix(str::from_utf8(mark).ok()?.strip_prefix(STREAM_MARK)?, 16).ok()
+}
+
+/// Returns the user that a forwarded request names.
+pub(crate) fn forwarded_user(value: &[u8]) -> Option<UserName> {
+    Some(str::from_utf8(&BASE64_STANDARD_NO_PAD.decode(value).ok()?).ok()?.into())
 }
 
 async fn ready(client: &mut Grpc<Channel>) -> Result<(), Status> {

@@ -54,7 +54,7 @@ impl Service {
             self.require(FeatureLevel::ELEVEN, "an SQS queue")?;
             for _ in 0..ROUNDS_MAX {
                 let reply = match plan(&self.router.image()) {
-                    Ok(Some(command)) => self.controller.submit(Command::Sqs(command)).await?,
+                    Ok(Some(command)) => self.charged_controller().submit(Command::Sqs(command)).await?,
                     Ok(None) => Reply::Done,
                     Err(refusal) => return Ok(Err(refusal)),
                 };

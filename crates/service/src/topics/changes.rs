@@ -146,7 +146,7 @@ impl Service {
             true => Command::CreateTopicOn(OnNodes { command: create, nodes }),
             false => Command::CreateTopic(create),
         };
-        Ok(self.controller.change_topic(command).await?)
+        Ok(self.charged_controller().change_topic(command).await?)
     }
 
     /// Returns whether the client has chosen nodes. Refuses that while the controller may be too old to decode it.
@@ -220,9 +220,9 @@ impl Service {
     }
 
     async fn submit_change(&self, command: Command, has_changes: bool, resize: Option<Command>) -> Result<Arc<Topic>> {
-        let topic = self.controller.change_topic(command).await?;
+        let topic = self.charged_controller().change_topic(command).await?;
         let Some(resize) = resize else { return Ok(topic) };
-        self.controller.submit(resize).await.map_err(|error| match has_changes {
+        self.charged_controller().submit(resize).await.map_err(|error| match has_changes {
             true => done_in_part("the settings and partitions are changed", &error.into()),
             false => error.into(),
         })?;
@@ -233,8 +233,8 @@ impl Service {
     pub(crate) fn validate(&self, command: &Command) -> Result<()> {
         // The change creates no topic and its placement is dropped, so the id and the seed do not matter.
         let (now, topic_id) = (Timestamp::from_ms(0), TopicId::from_bytes([0; 16]));
-        let (policy, levels) = Default::default();
-        let context = Context { now, topic_id, seed: 0, policy, levels };
+        let (policy, levels) = (self.controller.policy(), Default::default());
+        let context = Context { now, topic_id, seed: 0, policy, levels, user: self.creator() };
         let decided = decide(&self.router.image(), command, &context);
         decided.map(drop).map_err(|error| ApiError::new(error.code(), error.to_string()))
     }

@@ -58,7 +58,8 @@ impl VirtualHost {
         self.authorize(image, &request)?;
         let (clock, policy) = (&self.service.clock, self.service.controller.policy());
         let topic_id = TopicId::new(clock.unique_id());
-        let context = Context { now: clock.now(), topic_id, seed: 0, policy, levels: Default::default() };
+        let user = self.service.creator();
+        let context = Context { now: clock.now(), topic_id, seed: 0, policy, levels: Default::default(), user };
         let decided = decide(image, &Command::Topology(request.by(self.creator())), &context);
         let decision = decided.map_err(|error| ApiError::new(error.code(), error.to_string()))?;
         decision.records.iter().for_each(|record| image.replay(record));
@@ -98,7 +99,7 @@ impl Service {
                 if let Request::DeclareQueue { queue, .. } = &request {
                     self.prepare_home(queue).await;
                 }
-                let reply = self.controller.submit(Command::Topology(request)).await?;
+                let reply = self.charged_controller().submit(Command::Topology(request)).await?;
                 self.controller.until_applied_everywhere().await;
                 Ok(reply)
             };

@@ -63,7 +63,7 @@ impl Service {
 
     /// Starts an instance of one of this node's producers, after the transaction of the last one has ended.
     async fn start_own_producer(&self, id: &str) -> Result<Producer> {
-        let init = Command::Init { timeout_ms: TIMEOUT_MS, current: None, spare: None };
+        let init = Command::Init { timeout_ms: TIMEOUT_MS, current: None, spare: None, creator: None };
         Ok(self.coordinate(Route::Forward, &self.transactional_id(id)?, init).await?.producer)
     }
 

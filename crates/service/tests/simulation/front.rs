@@ -241,7 +241,7 @@ impl Front {
             Request::Create { topic, partitions, replicas } => {
                 let create =
                     CreateTopic { name: topic, partitions, replicas, settings: Vec::new(), is_validate_only: false };
-                Response::Topic { id: self.controller.create_topic(create).await?.id }
+                Response::Topic { id: self.controller.for_user(user()).create_topic(create).await?.id }
             }
             Request::AddPartitions { topic, partitions } => {
                 let partitions = Some(partitions);
@@ -286,7 +286,7 @@ impl Front {
     fn coordinator(&self, group: &GroupId) -> Result<CoordinatorHandle, RouteError> {
         let name = TopicName::new(GROUPS_TOPIC).unwrap();
         let count = self.router.topic(&name)?.partition_count();
-        self.router.coordinator(&name, partition_of(group.as_str().as_bytes(), count))
+        Ok(self.router.coordinator(&name, partition_of(group.as_str().as_bytes(), count))?.for_user(user()))
     }
 }
 
@@ -320,4 +320,9 @@ impl<E: Into<ApiError>> From<E> for Response {
         let ApiError { code, leader, message, .. } = error.into();
         Self::Refused { code, leader, words: message }
     }
+}
+
+/// Returns the user of all clients, so that topics and groups count against a share.
+fn user() -> Option<highwater_types::UserName> {
+    Some("client".into())
 }

@@ -27,7 +27,7 @@ use crate::trace::note;
 pub const START_MS: i64 = 1_700_000_000_000;
 pub const DATA: &str = "/data";
 /// The free space that is reserved for data other than records: more than a full disk has.
-const FREE_BYTES_MIN: u64 = 64 << 10;
+pub const FREE_BYTES_MIN: u64 = 64 << 10;
 
 /// The ways in which a node ends by itself.
 #[derive(Clone, Debug)]

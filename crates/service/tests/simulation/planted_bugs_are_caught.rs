@@ -287,6 +287,12 @@ fn a_leader_whose_disk_is_full() {
 }
 
 #[test]
+fn a_leader_whose_topic_has_its_share_of_the_disk() {
+    let schedule = directed::producers::leader_without_a_share;
+    directed(Bug::Broker(InBroker::FullLeaderStays), schedule, &["leaders_have_room"]);
+}
+
+#[test]
 fn an_undecided_batch_that_is_overtaken() {
     let schedule = directed::producers::batch_that_is_given_up;
     directed_on(ONE, Bug::Broker(InBroker::UndecidedOvertaken), schedule, &["no_duplicates"]);

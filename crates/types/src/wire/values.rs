@@ -79,6 +79,7 @@ macro_rules! byte_values {
 
 byte_values! {
     String: String::as_bytes, |raw| raw.text().map(ToOwned::to_owned);
+    Arc<str>: str::as_bytes, |raw| raw.text().map(Arc::from);
     Bytes: Bytes::as_ref, |raw| raw.bytes().map(Bytes::copy_from_slice);
     TopicName: TopicName::as_str, |raw| TopicName::new(raw.text()?).map_err(malformed);
     TopicId: |id: &TopicId| id.to_bytes(), |raw| id_bytes(raw).map(TopicId::from_bytes);

@@ -56,6 +56,11 @@ impl NodeProblem {
         advice: "compare the clocks of all nodes, and correct the wrong ones; a node follows a jump after a minute, or after \
                  an hour if it leads more than five minutes ahead (clocks.md)",
     };
+    pub(crate) const DISK_SHARE: Self = Self {
+        kind: "disk-share-used",
+        severity: Severity::Critical,
+        advice: "add disk space, delete its topics, or shorten their retention; other topics still take records (budgets.md)",
+    };
     /// Stands for the kinds of newer versions.
     const OTHER: Self = Self { kind: "node-problem", severity: Severity::Warning, advice: "check the log of the node" };
 
@@ -68,6 +73,7 @@ impl NodeProblem {
         Self::ONLY_COPY_DAMAGED,
         Self::EXPIRED_DAMAGED,
         Self::CLOCK_WRONG,
+        Self::DISK_SHARE,
     ];
 }
 

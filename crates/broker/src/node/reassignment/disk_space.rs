@@ -7,10 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use bytes::Bytes;
 use highwater_proto::internal::v1::control_request::Kind as Ask;
 use highwater_proto::internal::v1::control_response::Kind as Answer;
-use highwater_proto::internal::v1::{ControlRequest, DescribeReplicas};
-use highwater_types::NodeId;
+use highwater_proto::internal::v1::{ControlRequest, DescribeReplicas, NodeDescription};
+use highwater_types::{NodeId, TopicId};
 use tokio::time::{Instant, timeout};
 
 use crate::clock::Clock;
@@ -30,8 +31,21 @@ pub(super) struct DiskSpace {
     own: DiskGate,
     peers: Peers,
     clock: Clock,
-    /// The full nodes, and when they reported it.
-    full: Mutex<BTreeMap<NodeId, Instant>>,
+    full: Mutex<BTreeMap<NodeId, Report>>,
+}
+
+/// What a node has said about its disk.
+#[derive(Debug)]
+struct Report {
+    at: Instant,
+    is_disk_full: bool,
+    full_topics: BTreeSet<Bytes>,
+}
+
+impl Report {
+    fn is_full_for(&self, topic: TopicId) -> bool {
+        self.is_disk_full || self.full_topics.contains(topic.to_bytes().as_slice())
+    }
 }
 
 impl DiskSpace {
@@ -39,21 +53,26 @@ impl DiskSpace {
         Self { own, peers, clock, full: Mutex::default() }
     }
 
-    /// Returns whether the disk of this node is full.
-    pub(super) fn is_full_here(&self) -> bool {
-        self.own.check().is_err() && !is_planted(Bug::FullLeaderStays)
+    /// Returns whether the disk of this node is full for any topic.
+    pub(super) fn is_scarce_here(&self) -> bool {
+        self.own.refuses_some()
+    }
+
+    /// Returns whether the disk of this node is full for a topic.
+    pub(super) fn is_full_here(&self, topic: TopicId) -> bool {
+        self.own.check_topic(topic).is_err() && !is_planted(Bug::FullLeaderStays)
     }
 
     /// Removes the nodes whose disks were full a moment ago.
-    pub(super) fn remove_full(&self, nodes: &mut BTreeSet<NodeId>) {
+    pub(super) fn remove_full(&self, nodes: &mut BTreeSet<NodeId>, topic: TopicId) {
         let now = self.clock.instant();
         let mut full = self.full();
-        full.retain(|_, reported_at| now.duration_since(*reported_at) < REMEMBERED_FOR);
-        nodes.retain(|node| !full.contains_key(node));
+        full.retain(|_, report| now.duration_since(report.at) < REMEMBERED_FOR);
+        nodes.retain(|node| !full.get(node).is_some_and(|report| report.is_full_for(topic)));
     }
 
     /// Queries a node, and returns whether it has disk space. A node that does not answer cannot lead either.
-    pub(super) async fn is_available_at(&self, node: NodeId) -> bool {
+    pub(super) async fn is_available_at(&self, node: NodeId, topic: TopicId) -> bool {
         let request = ControlRequest {
             kind: Some(Ask::DescribeReplicas(DescribeReplicas { only_node: true, ..Default::default() })),
         };
@@ -62,14 +81,16 @@ impl DiskSpace {
         else {
             return false;
         };
-        let is_full = described.node.is_some_and(|node| node.is_disk_full);
+        let NodeDescription { is_disk_full, full_topics, .. } = described.node.unwrap_or_default();
+        let report = Report { at: self.clock.instant(), is_disk_full, full_topics: full_topics.into_iter().collect() };
+        let is_full = report.is_full_for(topic);
         if is_full {
-            self.full().insert(node, self.clock.instant());
+            self.full().insert(node, report);
         }
         !is_full
     }
 
-    fn full(&self) -> MutexGuard<'_, BTreeMap<NodeId, Instant>> {
+    fn full(&self) -> MutexGuard<'_, BTreeMap<NodeId, Report>> {
         // Each change is a single step, so a panic elsewhere leaves the map intact.
         self.full.lock().unwrap_or_else(PoisonError::into_inner)
     }

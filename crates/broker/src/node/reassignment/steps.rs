@@ -15,7 +15,8 @@ use crate::raft::{Replica, ReplicaStatus};
 const PREFERRED_LEADER_DELAY: Duration = Duration::from_secs(10);
 
 /// Stands for the metadata group, whose log has this key. No topic has that ID.
-const METADATA: TopicPartition = TopicPartition { topic: TopicId::from_bytes([0; 16]), partition: PartitionId::new(0) };
+pub(super) const METADATA: TopicPartition =
+    TopicPartition { topic: TopicId::from_bytes([0; 16]), partition: PartitionId::new(0) };
 
 /// A single step of one Raft group.
 pub(super) struct Step {
@@ -76,12 +77,12 @@ pub(super) fn find_steps(
         let Some(assignment) = assignment else { continue };
         let status = replica.status();
         let action = membership_action(assignment, &status).or_else(|| {
-            let better = executor.better_partition_leader(image, assignment, &status);
+            let better = executor.better_partition_leader(image, partition.topic, assignment, &status);
             let now = executor.clock.instant();
             let before = history.0.get(&partition).copied();
             let observation = Observation::next(before, led.term, assignment.generation, better, now);
             observed.insert(partition, observation);
-            let is_urgent = observation.is_requested || !may_stay_leader(executor, image, assignment);
+            let is_urgent = observation.is_requested || !may_stay_leader(executor, image, partition.topic, assignment);
             let has_waited = |since: Instant| now.duration_since(since) >= PREFERRED_LEADER_DELAY;
             let is_due = observation.better.is_some_and(|(_, since)| is_urgent || has_waited(since));
             better.filter(|_| is_due).map(|to| Action::TransferLeadership { to })
@@ -105,9 +106,14 @@ fn membership_action(assignment: &Assignment, status: &ReplicaStatus) -> Option<
     }
 }
 
-fn may_stay_leader(executor: &ReassignmentExecutor, image: &MetadataImage, assignment: &Assignment) -> bool {
+fn may_stay_leader(
+    executor: &ReassignmentExecutor,
+    image: &MetadataImage,
+    topic: TopicId,
+    assignment: &Assignment,
+) -> bool {
     let is_active = image.member(executor.node).is_some_and(|member| member.state == NodeState::Active);
-    is_active && assignment.target_replicas().contains(&executor.node) && !executor.disk_space.is_full_here()
+    is_active && assignment.target_replicas().contains(&executor.node) && !executor.disk_space.is_full_here(topic)
 }
 
 impl Observation {

@@ -100,7 +100,7 @@ fn a_full_disk_refuses_records_and_takes_them_again_once_there_is_room() {
             }
             assert!(taken < 400, "the gate never closed");
         };
-        assert!(matches!(refusal, AppendError::BelowFloor(_)), "{refusal}");
+        assert!(matches!(refusal, AppendError::NoRoom(crate::disk_gate::NoRoom::BelowFloor(_))), "{refusal}");
         // Reads and deletes continue, and a delete makes room.
         assert_eq!(read(&node, "orders", 0).await[0].len(), 900_000);
         node.controller().delete_topic(name("orders")).await.unwrap();

@@ -26,7 +26,7 @@ impl PartitionHandle {
     /// Returns the end of the segments below an offset that need not stay on disk once they are uploaded.
     pub(super) fn local_boundary(&self, settings: &TopicSettings, below: Offset) -> Option<Boundary> {
         let tiering = settings.tiering()?;
-        let policy = match self.disk_gate.check() {
+        let policy = match self.check_disk() {
             Ok(()) => RetentionPolicy { age_ms_max: tiering.local_ms, bytes_max: tiering.local_bytes },
             Err(_) => KEEP_NOTHING,
         };

@@ -6,7 +6,7 @@ use highwater_types::{TopicId, TopicPartition, names};
 use super::consumer::{ConsumerAnswer, ConsumerError};
 use super::error::{
     CommitError, DeleteGroupError, DeleteOffsetsError, DescribeError, FenceError, FetchError, HeartbeatError,
-    JoinError, LeaveError, MemberError, OffsetError, SeekError, SyncError,
+    JoinError, LeaveError, MemberError, NoRoom, OffsetError, SeekError, SyncError,
 };
 use crate::stream::ids::{GenerationId, GroupId, InstanceId, MemberId, ProtocolName, ProtocolType, Ticket};
 use crate::stream::member::{Assignment, Client, Interest};
@@ -42,6 +42,8 @@ pub struct Reply {
 /// The answer to a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
+    /// To any command that would take a user beyond its share of the coordinator.
+    NoRoom(NoRoom),
     /// To a join.
     Join(Result<Joined, JoinError>),
     /// To a sync.

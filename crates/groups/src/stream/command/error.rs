@@ -3,7 +3,7 @@
 //! Each operation has an enum; errors that several operations share have enums of their own. The names are Kafka's
 //! where Kafka has one.
 
-use highwater_types::TopicId;
+use highwater_types::{TopicId, UserName};
 
 use crate::stream::ids::{GenerationId, GroupId, InstanceId, MemberId};
 use crate::stream::limits;
@@ -309,4 +309,18 @@ pub enum FenceError {
     /// The stream group has no such member.
     #[error(transparent)]
     Member(#[from] MemberError),
+}
+
+/// A user has its share of a coordinator.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NoRoom {
+    /// Of its groups.
+    #[error("group '{0}' cannot be created: user '{1}' has its share of the coordinator's groups; delete unused ones")]
+    Groups(GroupId, UserName),
+    /// Of its memory.
+    #[error(
+        "group '{0}' cannot grow: the groups of user '{1}' have their share of the coordinator's memory; delete unused \
+         groups, or raise limits.memory_bytes"
+    )]
+    Memory(GroupId, UserName),
 }

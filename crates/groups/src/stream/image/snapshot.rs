@@ -11,7 +11,9 @@ use crate::stream::ids::GroupId;
 use crate::stream::offsets::CommittedOffset;
 use crate::stream::record::{DecodeError, FORMAT, Generation};
 
-message! { GroupsImage { revision = 1, deleted_generation = 2, groups = 3 with groups, transactions = 4, share = 10 } }
+message! {
+    GroupsImage { revision = 1, deleted_generation = 2, groups = 3 with groups, transactions = 4, share = 10, creators = 11 }
+}
 
 struct GroupState {
     generation: Generation,

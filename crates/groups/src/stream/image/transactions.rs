@@ -43,6 +43,11 @@ impl GroupsImage {
         of_group.flat_map(|(_, pending)| &pending.offsets).map(|(at, _)| *at)
     }
 
+    /// Returns the offsets that wait for the end of a transaction, by their groups.
+    pub(crate) fn pending_offsets(&self) -> impl Iterator<Item = (&GroupId, &[(TopicPartition, CommittedOffset)])> {
+        self.transactions.pending.iter().map(|((_, group), pending)| (group, pending.offsets.as_slice()))
+    }
+
     pub(super) fn set_status(&mut self, id: &TransactionalId, status: Option<&Arc<Status>>) {
         let statuses = &mut Arc::make_mut(&mut self.transactions).statuses;
         match status {

@@ -20,6 +20,8 @@ pub struct Config {
     pub offsets_retention_ms: u64,
     /// The interval between two sweeps for expired data, in milliseconds.
     pub sweep_interval_ms: u64,
+    /// The memory for the groups of one coordinator, of which each user gets a share, in bytes.
+    pub memory_bytes: usize,
 }
 
 impl Default for Config {
@@ -32,6 +34,7 @@ impl Default for Config {
             offset_metadata_bytes_max: limits::OFFSET_METADATA_BYTES_MAX,
             offsets_retention_ms: 7 * 24 * 60 * 60 * 1_000,
             sweep_interval_ms: 10 * 60 * 1_000,
+            memory_bytes: 512 << 20,
         }
     }
 }

@@ -35,6 +35,7 @@ impl<'a> Step<'a> {
             GroupRecord::GenerationStarted(generation) => generation.members.iter().map(Member::record_bytes).sum(),
             GroupRecord::MembersRemoved { members, .. } => members.iter().map(|member| member.as_str().len()).sum(),
             GroupRecord::OffsetsExpired { partitions, .. } => partitions.len() * 8,
+            GroupRecord::CreatorSet { group, user } => group.as_str().len() + user.len(),
             _ => 0,
         };
         self.decision.records.push(record);

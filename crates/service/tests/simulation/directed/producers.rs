@@ -8,7 +8,7 @@ use highwater_types::{ErrorCode, ProducerEpoch, ProducerId, Sequence, TopicName}
 use super::{Awaited, SOON_MS};
 use crate::front::{Request, Response};
 use crate::history::{Call, OpId, Partition, Value, named};
-use crate::host::DATA;
+use crate::host::{DATA, FREE_BYTES_MIN};
 use crate::trace::note;
 use crate::workload::producer;
 use crate::world::World;
@@ -141,6 +141,24 @@ pub fn leader_without_room(world: &mut World) {
     note!("the disk of machine {full} is full");
     if !world.within(SOON_MS, |world| world.leader().is_some_and(|leader| leader != full)) {
         return world.history.object("leaders_have_room", format!("machine {full} still leads with a full disk"));
+    }
+    world.store(3);
+    world.heal();
+    world.finish();
+}
+
+/// The same with a disk that stays above its floor, but has no more room for the topic's user.
+pub fn leader_without_a_share(world: &mut World) {
+    let Some((_, [full, ..])) = world.prepare() else { return };
+    let (disk, gate) = (world.host(full).disk.clone(), world.host(full).router().unwrap().disk_gate().clone());
+    let has_moved = |world: &mut World| {
+        disk.set_capacity(None);
+        let space = disk.space(DATA.as_ref()).unwrap();
+        disk.set_capacity(Some(space.total_bytes - space.free_bytes + FREE_BYTES_MIN + 1));
+        !gate.full_topics().is_empty() && world.leader().is_some_and(|leader| leader != full)
+    };
+    if !world.within(SOON_MS, has_moved) {
+        return world.history.object("leaders_have_room", format!("machine {full} still leads beyond the share"));
     }
     world.store(3);
     world.heal();

@@ -1,0 +1,58 @@
+//! Finds the topics that have used up their share of this node's disk, closes the gate for them, and reports them.
+
+use std::collections::BTreeMap;
+
+use highwater_metadata::TopicHolder;
+use highwater_types::TopicId;
+use highwater_types::shares::is_within_share;
+
+use crate::cluster_description::ClusterDescription;
+use crate::controller::health::NodeProblem;
+use crate::router::Router;
+
+/// The most holders that health names.
+const NAMED_MAX: usize = 10;
+
+pub(super) struct DiskShares {
+    pub(super) router: Router,
+    pub(super) description: ClusterDescription,
+}
+
+#[derive(Default)]
+struct Held {
+    bytes: u64,
+    topics: Vec<TopicId>,
+}
+
+impl DiskShares {
+    /// Applies the last measurement of the gate.
+    pub(super) fn update(&self) {
+        let gate = self.router.disk_gate();
+        let free = gate.free_bytes().saturating_sub(gate.floor_bytes());
+        // Counting visits all partitions, so it is left out while even all used space would fit into one share.
+        let is_scarce = free > 0 && !is_within_share(gate.total_bytes().saturating_sub(gate.free_bytes()), free);
+        let mut full = if is_scarce { self.holders() } else { BTreeMap::new() };
+        full.retain(|_, held| !is_within_share(held.bytes, free));
+        if full.is_empty() && gate.full_topics().is_empty() {
+            return;
+        }
+        let text = |(holder, Held { bytes, .. }): (&TopicHolder, &Held)| {
+            format!("{holder} has used up its share of the disk with {} MiB: its records are refused", bytes >> 20)
+        };
+        self.description.set_problems(&NodeProblem::DISK_SHARE, full.iter().take(NAMED_MAX).map(text).collect());
+        gate.set_full_topics(full.into_values().flat_map(|held| held.topics).collect());
+    }
+
+    fn holders(&self) -> BTreeMap<TopicHolder, Held> {
+        let (image, mut holders) = (self.router.image(), BTreeMap::<_, Held>::new());
+        for (id, handle) in self.router.open_partitions() {
+            // Without logins, every client may delete the topics of the others anyway.
+            if let Some(topic) = image.topic_by_id(id.topic).filter(|it| it.creator.is_some() || image.has_admin()) {
+                let held = holders.entry(topic.holder()).or_default();
+                held.bytes += handle.size_bytes();
+                held.topics.push(id.topic);
+            }
+        }
+        holders
+    }
+}

@@ -1,0 +1,85 @@
+//! One user takes all that it can get of what lasts, and another one goes on working: replicas, groups and the disk.
+
+use std::io::Write as _;
+
+use highwater_amqp_wire::Method;
+use highwater_client::{CommitOffset, NewTopic, Offset, PartitionId};
+use highwater_tests::cluster::SmallDisk;
+use highwater_tests::wait::until;
+use serde_json::json;
+
+use super::harness::{GREEDY, Node, OTHER, TOPIC, sqs};
+use crate::amqp::harness::declare;
+use crate::kafka::harness::Fixture;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_front_gives_one_user_all_replicas() {
+    let node = Node::among(Fixture::three_with(&[("limits.replicas", "24")]).await.into()).await;
+    let greedy = node.grpc(GREEDY).await.admin();
+    greedy.create_topic(NewTopic::new("team.wide").partitions(20)).await.unwrap();
+    let refusals = [
+        greedy.create_topic(NewTopic::new("team.more")).await.unwrap_err().to_string(),
+        node.http(GREEDY).post("/v1/topics", json!({"name": "team.more"})).await.is(400).to_string(),
+        sqs(&node.http(GREEDY), "CreateQueue", &json!({"QueueName": "team-more"})).await.is(400).to_string(),
+        format!("{:?}", node.amqp(GREEDY).await.call(declare("team.more", Default::default())).await),
+    ];
+    assert!(refusals.iter().all(|text| text.contains("user 'greedy' would exceed its share")), "{refusals:#?}");
+    let declared = node.amqp(OTHER).await.call(declare("team.other", Default::default())).await;
+    assert!(matches!(declared, Method::QueueDeclareOk { .. }), "{declared:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_groups_of_one_user_leave_room_in_a_coordinator_on_another_node() {
+    let settings = [("limits.memory_bytes", "64MiB"), ("topic.default_replicas", "1")];
+    let node = Node::among(Fixture::three_with(&settings).await.into()).await;
+    node.admin.create_topic(NewTopic::new("team.wide").partitions(30)).await.unwrap();
+    let offset = |number| CommitOffset::new("team.wide".parse().unwrap(), PartitionId::new(number), Offset::ZERO);
+    let offsets: Vec<_> = (0..30).map(|number| offset(number).metadata("x".repeat(4_000))).collect();
+    let (greedy, other) = (node.grpc(GREEDY).await.admin(), node.grpc(OTHER).await.admin());
+    other.commit_group_offsets("first", vec![offset(0)]).await.unwrap();
+    let router = node.fixture.server.node().router();
+    let coordinator = |group: &String| highwater_broker::coordinator::of_name(&router.image(), group).unwrap();
+    let names = || (0..1_000).map(|number| format!("g{number}"));
+    let is_elsewhere = |at: &_| router.image().assignment(*at).unwrap().replicas != [router.node()];
+    let elsewhere = names().map(|name| coordinator(&name)).find(is_elsewhere).unwrap();
+    for group in names().filter(|name| coordinator(name) == elsewhere) {
+        if let Err(refusal) = greedy.commit_group_offsets(&group, offsets.clone()).await {
+            assert!(refusal.to_string().contains("the groups of user 'greedy' have their share"), "{refusal}");
+            return assert_eq!(other.commit_group_offsets(&group, offsets).await.unwrap(), []);
+        }
+    }
+    panic!("the groups of one user have more memory than their coordinator");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_topics_of_one_user_leave_disk_space_for_the_others() {
+    // Written directly to standard error, because the test runner captures `println`.
+    let skip = |why: &String| drop(writeln!(std::io::stderr(), "SKIPPED: 1 test, shares of a small disk: {why}"));
+    let Ok(disk) = SmallDisk::mount(300).inspect_err(skip) else { return };
+    let data = tempfile::tempdir_in(disk.path()).unwrap();
+    let node = Node::among(vec![Fixture::on(data, &[("data.free_bytes_min", "16MiB")]).await]).await;
+    let (admin, http) = (node.grpc(GREEDY).await.admin(), node.http(GREEDY));
+    for topic in ["team.large", "team.empty"] {
+        admin.create_topic(NewTopic::new(topic).config("segment.bytes", "1MiB")).await.unwrap();
+    }
+    let (gate, value) = (node.fixture.server.node().router().disk_gate(), json!("x".repeat(900_000)));
+    while http.post("/v1/topics/team.large/messages", &value).await.status == 201 {
+        // On a disk of a real size, a producer needs longer for the last twentieth than the node for a measurement.
+        if free_bytes(&disk) < 40 << 20 {
+            let measured = async || gate.free_bytes() <= free_bytes(&disk);
+            until("the disk is measured", measured).await;
+        }
+    }
+    let refusal = http.post("/v1/topics/team.empty/messages", "1").await.is(507).to_string();
+    assert!(refusal.contains("has used up its share of the disk"), "{refusal}");
+    node.http(OTHER).post(&format!("/v1/topics/{TOPIC}/messages"), &value).await.is(201);
+    let problems = format!("{:?}", node.admin.cluster_health().await.unwrap());
+    assert!(problems.contains("user 'greedy' has used up its share of the disk"), "{problems}");
+    admin.delete_topic("team.large").await.unwrap();
+    until("there is room", async || http.post("/v1/topics/team.empty/messages", "1").await.status == 201).await;
+}
+
+fn free_bytes(disk: &SmallDisk) -> u64 {
+    use highwater_storage::disk::Disk as _;
+    highwater_storage::disk::os::OsDisk::new().space(disk.path()).unwrap().free_bytes
+}
