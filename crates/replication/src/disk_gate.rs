@@ -113,6 +113,12 @@ impl DiskGate {
         self.0.free_bytes.load(Ordering::Relaxed)
     }
 
+    /// Returns how many of them are above the floor.
+    #[must_use]
+    pub fn room_bytes(&self) -> u64 {
+        self.free_bytes().saturating_sub(self.0.floor_bytes)
+    }
+
     /// Returns the size of the filesystem.
     #[must_use]
     pub fn total_bytes(&self) -> u64 {

@@ -329,6 +329,11 @@ impl DataDir {
         self.disk.space(&self.path).map_err(FileError::io(FileStep::Space, &self.path))
     }
 
+    /// Limits the space that all logs together allocate before they need it, until the next call.
+    pub fn limit_preallocation(&self, bytes: u64) {
+        self.flusher.allowance.set(bytes);
+    }
+
     /// Sets space aside again for writes that must succeed on a full disk, if such a write has used it and there is room.
     pub fn refill_reserve(&self) {
         self.flusher.reserve.refill();

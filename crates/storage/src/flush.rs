@@ -30,6 +30,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, Weak};
 use std::thread::{self, JoinHandle};
 
+use crate::allowance::Allowance;
 use crate::data_dir::LOCK;
 use crate::disk::{Disk, DiskFile, DiskLock};
 use crate::error::{FileError, FileStep};
@@ -145,6 +146,8 @@ pub struct Flusher {
     pub(crate) held: Option<Box<dyn DiskLock>>,
     /// Space for writes that must succeed on a full disk. Kept here because all of them have access to the flusher.
     pub(crate) reserve: Arc<Reserve>,
+    /// Kept here for the same reason.
+    pub(crate) allowance: Allowance,
     /// The descriptors of the logs' segments. Kept here because only a sync allows one to be closed.
     pub(crate) open_files: Arc<OpenFiles>,
 }
@@ -173,7 +176,14 @@ impl Flusher {
         };
         let shared = Arc::new(shared);
         let open_files = OpenFiles::new(&shared, usize::MAX);
-        Self { shared, thread: Mutex::new(None), held: None, reserve: Arc::default(), open_files }
+        Self {
+            shared,
+            thread: Mutex::new(None),
+            held: None,
+            reserve: Arc::default(),
+            allowance: Allowance::default(),
+            open_files,
+        }
     }
 
     /// Limits the number of segments that are open for appends. Must be called before a log is opened.

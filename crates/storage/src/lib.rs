@@ -5,6 +5,7 @@
 //!
 //! Never: knows what a topic, a Raft group or an async runtime is; reads a clock; awaits.
 
+mod allowance;
 mod background;
 mod clock_jump;
 mod codec;

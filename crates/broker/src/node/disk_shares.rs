@@ -28,7 +28,7 @@ impl DiskShares {
     /// Applies the last measurement of the gate.
     pub(super) fn update(&self) {
         let gate = self.router.disk_gate();
-        let free = gate.free_bytes().saturating_sub(gate.floor_bytes());
+        let free = gate.room_bytes();
         // Counting visits all partitions, so it is left out while even all used space would fit into one share.
         let is_scarce = free > 0 && !is_within_share(gate.total_bytes().saturating_sub(gate.free_bytes()), free);
         let mut full = if is_scarce { self.holders() } else { BTreeMap::new() };
@@ -49,7 +49,7 @@ impl DiskShares {
             // Without logins, every client may delete the topics of the others anyway.
             if let Some(topic) = image.topic_by_id(id.topic).filter(|it| it.creator.is_some() || image.has_admin()) {
                 let held = holders.entry(topic.holder()).or_default();
-                held.bytes += handle.size_bytes();
+                held.bytes += handle.allocated_bytes();
                 held.topics.push(id.topic);
             }
         }

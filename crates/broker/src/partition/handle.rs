@@ -277,6 +277,11 @@ impl PartitionHandle {
         self.log().state().size_bytes
     }
 
+    /// Returns that size together with the space that is allocated for later appends.
+    pub(crate) fn allocated_bytes(&self) -> u64 {
+        self.size_bytes() + self.log().preallocated_bytes()
+    }
+
     fn log(&self) -> &Log {
         &self.reader.log
     }

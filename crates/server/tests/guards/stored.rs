@@ -55,17 +55,19 @@ async fn the_groups_of_one_user_leave_room_in_a_coordinator_on_another_node() {
 async fn the_topics_of_one_user_leave_disk_space_for_the_others() {
     // Written directly to standard error, because the test runner captures `println`.
     let skip = |why: &String| drop(writeln!(std::io::stderr(), "SKIPPED: 1 test, shares of a small disk: {why}"));
-    let Ok(disk) = SmallDisk::mount(300).inspect_err(skip) else { return };
+    let Ok(disk) = SmallDisk::mount(330).inspect_err(skip) else { return };
     let data = tempfile::tempdir_in(disk.path()).unwrap();
     let node = Node::among(vec![Fixture::on(data, &[("data.free_bytes_min", "16MiB")]).await]).await;
     let (admin, http) = (node.grpc(GREEDY).await.admin(), node.http(GREEDY));
     for topic in ["team.large", "team.empty"] {
-        admin.create_topic(NewTopic::new(topic).config("segment.bytes", "1MiB")).await.unwrap();
+        admin.create_topic(NewTopic::new(topic).partitions(12)).await.unwrap();
     }
     let (gate, value) = (node.fixture.server.node().router().disk_gate(), json!("x".repeat(900_000)));
-    while http.post("/v1/topics/team.large/messages", &value).await.status == 201 {
+    // Partitions that are filled evenly all want to double their files at the same time.
+    let mut paths = (0..12).cycle().map(|partition| format!("/v1/topics/team.large/messages?partition={partition}"));
+    while http.post(&paths.next().unwrap(), &value).await.status == 201 {
         // On a disk of a real size, a producer needs longer for the last twentieth than the node for a measurement.
-        if free_bytes(&disk) < 40 << 20 {
+        if free_bytes(&disk) < 100 << 20 {
             let measured = async || gate.free_bytes() <= free_bytes(&disk);
             until("the disk is measured", measured).await;
         }

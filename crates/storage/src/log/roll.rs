@@ -108,6 +108,13 @@ impl Log {
         inner.remove_unused_mark(now).map_err(|error| inner.refusal(error))
     }
 
+    /// Returns the disk space that is allocated for later appends.
+    #[must_use]
+    pub fn preallocated_bytes(&self) -> u64 {
+        let writer = lock(&self.inner.writer);
+        writer.spaces().map(|space| space.allocated()).sum::<u64>().saturating_sub(writer.active_bytes())
+    }
+
     /// Returns whether [`Log::maintain`] has nothing left to release: no open file, no recycled file and no mark. Until
     /// the next append, it can only find the active segment too old.
     #[must_use]
@@ -168,7 +175,16 @@ impl Inner {
     /// Ensures that a file is open, and that at least `bytes` bytes of it are allocated.
     fn ensure(&self, space: &Space, bytes: u64) -> Result<(), AppendError> {
         let file = space.open().map_err(AppendError::NotOpened)?;
-        space.ensure(&*file, bytes, &self.options()).map_err(|error| self.refusal(error))
+        let mut options = self.options();
+        if space.allocated() < bytes && !self.may_double(space) {
+            options.allocate_bytes_max = options.allocate_bytes_min;
+        }
+        space.ensure(&*file, bytes, &options).map_err(|error| self.refusal(error))
+    }
+
+    /// Takes a file's next step from the allowance of the data directory, if that has so much.
+    fn may_double(&self, space: &Space) -> bool {
+        self.flusher.allowance.take(space.allocated().min(self.options().allocate_bytes_max))
     }
 
     /// Ensures that the file of the next segment exists, with space for its header and `bytes` more.
@@ -299,7 +315,7 @@ impl Inner {
             match &job {
                 Some(Job::Prepare(number)) => writer.preparing = Some(*number),
                 // If this fails, the next reservation reports it.
-                Some(Job::Extend(space)) => opened = space.open().ok(),
+                Some(Job::Extend(space)) => opened = self.may_double(space).then(|| space.open().ok()).flatten(),
                 _ => {}
             }
             job
@@ -330,7 +346,10 @@ impl Inner {
 
     fn prepare_ahead(&self, number: SegmentNumber) -> bool {
         let options = self.options();
-        let create = || self.create_space(number, options.allocate_bytes_max.min(options.segment_bytes_max));
+        let step = options.allocate_bytes_max.min(options.segment_bytes_max);
+        let create = || {
+            self.create_space(number, if self.flusher.allowance.take(step) { step } else { options.allocate_bytes_min })
+        };
         let created = self.recycle(number).transpose().unwrap_or_else(create);
         let mut writer = lock(&self.writer);
         writer.preparing = None;
