@@ -50,6 +50,16 @@ fn a_user_leaves_replicas_for_the_others_and_gets_its_own_back() {
 }
 
 #[test]
+fn a_topic_without_a_creator_gives_no_second_share() {
+    let mut cluster = cluster();
+    let user = cluster.user.take();
+    cluster.run(topic("older", 1)).unwrap();
+    cluster.user = user;
+    cluster.run(topic("wide", 94)).unwrap();
+    cluster.refuses(grow("older"), "would exceed its share");
+}
+
+#[test]
 fn neither_chosen_nodes_nor_later_replicas_escape_the_share() {
     let mut cluster = cluster();
     let on_one_node = OnNodes { command: unreplicated(96), nodes: vec![vec![NodeId::new(1)]; 96] };

@@ -20,16 +20,20 @@ pub(super) fn check(before: &MetadataImage, records: &[MetadataRecord], context:
     let mut after = before.clone();
     records.iter().for_each(|record| after.replay(record));
     let per_node_max = context.policy.replicas_per_node_max;
-    match changed.filter_map(|id| after.topic_by_id(id)).find(|topic| !fits(topic, before, &after, per_node_max)) {
+    match changed.filter_map(|id| after.topic_by_id(id)).find(|topic| !fits(topic, before, &after, context)) {
         Some(topic) => Err(CommandError::ReplicaShare { holder: topic.holder(), per_node_max }),
         None => Ok(()),
     }
 }
 
-fn fits(topic: &Topic, before: &MetadataImage, after: &MetadataImage, per_node_max: usize) -> bool {
+fn fits(topic: &Topic, before: &MetadataImage, after: &MetadataImage, context: &Context) -> bool {
+    // Otherwise each topic of another holder that the sender may enlarge would give it one more share.
+    let sender = context.user.as_ref().filter(|_| context.user != topic.creator);
+    let (besides, per_node_max) =
+        (sender.map(|user| after.holdings_of(user)).unwrap_or_default(), context.policy.replicas_per_node_max);
     let (had, has) = (before.holdings_with(topic), after.holdings_with(topic));
     let fits = |count: &dyn Fn(&Holdings) -> usize, total| {
-        count(&has) <= count(&had) || may_hold(count(&has), count(after.holdings()), total)
+        count(&has) <= count(&had) || may_hold(count(&has) + count(&besides), count(after.holdings()), total)
     };
     fits(&|held| held.wanted, per_node_max.saturating_mul(after.members().len()))
         && after.members().all(|member| fits(&|held| held.of(member.node()).replicas, per_node_max))

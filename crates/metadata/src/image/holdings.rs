@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use highwater_types::NodeId;
+use highwater_types::{NodeId, UserName};
 
 use super::MetadataImage;
 use crate::topic::Topic;
@@ -24,10 +24,15 @@ pub(crate) struct Holdings {
 }
 
 impl MetadataImage {
+    /// Returns the replicas of the topics that a user has created.
+    pub(crate) fn holdings_of(&self, user: &UserName) -> Holdings {
+        self.user_holdings.get(user).cloned().unwrap_or_default()
+    }
+
     /// Returns the replicas that count against the same share as those of a topic, which need not be in this image.
     pub(crate) fn holdings_with(&self, topic: &Topic) -> Holdings {
         if let Some(user) = &topic.creator {
-            return self.user_holdings.get(user).cloned().unwrap_or_default();
+            return self.holdings_of(user);
         }
         let mut alone = Holdings::default();
         self.topic_by_id(topic.id).into_iter().for_each(|topic| alone.add(topic));
