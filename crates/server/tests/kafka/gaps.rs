@@ -1,7 +1,9 @@
-//! Every kind of queue and reader over the largest gap that a recovery leaves. One that visits each offset never ends.
+//! Every kind of queue and reader over the largest gap that a recovery or a restore leaves. One that visits each offset
+//! never ends.
 //!
 //! Each topic has the values 1 and 2 before the gap, and 3 and 4 after it.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,6 +11,7 @@ use bytes::Bytes;
 use highwater_amqp_wire::Method;
 use highwater_broker::node::NodeOptions;
 use highwater_broker::recover::{Mode, Plan, RecoverOptions, StoppedNode};
+use highwater_broker::restore::RestoreOptions;
 use highwater_client::{LocateBy, MessageOutcome};
 use highwater_routing::table::{Table, Value as Field};
 use highwater_runtime::clock::Clock;
@@ -18,6 +21,7 @@ use highwater_tests::http::{Http, Receiver};
 use highwater_tests::wait::until;
 use highwater_types::batch::{BatchHeader, records};
 use serde_json::{Value, json};
+use tempfile::TempDir;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
@@ -78,7 +82,39 @@ impl Node {
         let stopped = StoppedNode::open(Arc::new(OsDisk::new()), data.path(), options).unwrap();
         stopped.recover_cluster(&Plan::new(vec![stopped.survey().unwrap()]).unwrap(), Mode::Change).unwrap();
         drop(stopped);
-        let config = config(&data, &[("http.webhook_networks", "127.0.0.1/32")]);
+        Self::start(data, &[]).await
+    }
+
+    /// Returns a node that was restored from the bucket of another one.
+    async fn restored(bucket: &Path) -> Self {
+        let settings = [
+            ("bucket.url", bucket.to_str().unwrap()),
+            ("topic.default_remote_storage", "true"),
+            ("bucket.stop_timeout", "1m"),
+        ];
+        let lost = Self::start(tempfile::tempdir().unwrap(), &settings).await;
+        let router = lost.fixture.server.node().router();
+        until("the bucket is recorded", async || router.image().shared_bucket().is_some()).await;
+        lost.create().await;
+        lost.write(["1", "2"]).await;
+        lost.fixture.server.shutdown().await.unwrap();
+        let data = tempfile::tempdir().unwrap();
+        let options = RestoreOptions {
+            tier: config(&data, &settings).bucket.open_tier().unwrap().unwrap(),
+            disk: Arc::new(OsDisk::new()),
+            data_dir: data.path().to_owned(),
+            nodes: 1,
+            replicas_per_node_max: 100,
+            skip: SKIP.cast_unsigned(),
+            skips_damaged: false,
+            clock: Clock::system(),
+        };
+        options.restore().await.unwrap();
+        Self::start(data, &[&settings[..], &[("bucket.interval", "200ms")]].concat()).await
+    }
+
+    async fn start(data: TempDir, settings: &[(&str, &str)]) -> Self {
+        let config = config(&data, &[settings, &[("http.webhook_networks", "127.0.0.1/32")]].concat());
         let adjust = |options| NodeOptions { maintenance_pause: Duration::from_millis(200), ..options };
         Self::of(Fixture { server: Server::start_with(config, Box::new(adjust)).await.unwrap(), data })
     }
@@ -152,8 +188,17 @@ async fn until_length(client: &mut amqp::Client, queue: &str, arguments: &Table,
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_takes_time_in_proportion_to_a_gap() {
-    let node = Box::pin(Node::recovered()).await;
+async fn nothing_takes_time_in_proportion_to_the_gap_of_a_recovery() {
+    Box::pin(cross_the_gap(Box::pin(Node::recovered()).await)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nothing_takes_time_in_proportion_to_the_gap_of_a_restore() {
+    let bucket = tempfile::tempdir().unwrap();
+    Box::pin(cross_the_gap(Box::pin(Node::restored(bucket.path())).await)).await;
+}
+
+async fn cross_the_gap(node: Node) {
     node.write(["3", "4"]).await;
     let checks = async {
         readers(&node).await;

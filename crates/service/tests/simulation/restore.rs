@@ -23,7 +23,8 @@ use crate::transactions::clients::{Clients, Place};
 use crate::world::World;
 
 const STRIDE: u64 = 9;
-const PLACES: [Place; 2] = [("events", 0), ("events", 1)];
+/// The records of the first stay in the bucket, and the nodes download those of the second, which is compacted.
+const PLACES: [Place; 2] = [("events", 0), ("table", 0)];
 const RECORDS: u64 = 5;
 
 struct Run<'a> {
@@ -102,14 +103,15 @@ fn is_serving(world: &mut World) -> bool {
 }
 
 impl<'a> Run<'a> {
-    /// Forms a cluster with a topic and coordinators, and waits until the bucket has all of it.
+    /// Forms a cluster with topics and coordinators, and waits until the bucket has all of it.
     fn begin(world: &'a mut World) -> Self {
         let (bucket, dice, nodes) = (world.add_bucket(), world.clients.dice(), world.hosts.len() as u32);
         assert!(world.form());
         let mut run = Self { world, clients: Rc::default(), bucket, dice };
         let clients = run.clients.clone();
         run.wait_for(async move {
-            clients.create_topic("events", 2, nodes, &[("remote.storage.enable", "true")]).await;
+            clients.create_topic("events", 1, nodes, &[("remote.storage.enable", "true")]).await;
+            clients.create_topic("table", 1, nodes, &[("cleanup.policy", "compact")]).await;
             let coordinators =
                 |node: Entrance| async move { node.client.find_transaction_coordinator("any").await.ok() };
             clients.ask(1_000, coordinators).await.unwrap();
@@ -119,7 +121,7 @@ impl<'a> Run<'a> {
         });
         let is_whole = |plan: ClusterPlan| {
             let partitions = plan.topics.iter().flat_map(|topic| &topic.partitions);
-            plan.topics.len() == 2 && partitions.map(|it| it.records.end.get()).sum::<u64>() == 2 * RECORDS
+            plan.topics.len() == 3 && partitions.map(|it| it.records.end.get()).sum::<u64>() == 2 * RECORDS
         };
         let is_stored = (0..50).any(|_| {
             run.world.steps(200);
