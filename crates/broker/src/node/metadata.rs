@@ -313,12 +313,14 @@ impl Metadata {
 
     /// Waits for a future, and logs the reason from time to time.
     async fn log_while_waiting<T>(&self, what: &'static str, wait: impl Future<Output = T>) -> T {
+        const ADVICE: &str = "start the nodes that are down: a majority of the nodes must be running. If this node has a \
+                              new address, see operations.md, \"Move to new addresses\"";
         tokio::pin!(wait);
         let mut log = LongWait::new(&self.clock);
         loop {
             match tokio::time::timeout(log.until_next(), &mut wait).await {
                 Ok(done) => return done,
-                Err(_) => log.log(what, "start the nodes that are down: a majority of the nodes must be running"),
+                Err(_) => log.log(what, ADVICE),
             }
         }
     }

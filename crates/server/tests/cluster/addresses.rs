@@ -57,6 +57,24 @@ fn a_cluster_moves_to_new_addresses() {
 }
 
 #[test]
+fn a_node_that_was_left_out_of_a_move_follows_later() {
+    with_three(Wire::Grpc, async |cluster| {
+        let topic = cluster.create_topic("orders", 1, 3).await;
+        cluster.append(&topic, 0, b"before").await;
+        cluster.stop_all().await;
+        *cluster = copy_of(cluster);
+        list(cluster, &[1, 2]);
+        cluster.start_some(&[1, 2]).await;
+        cluster.append(&topic, 0, b"after").await;
+        cluster.stop(1).await;
+        list(cluster, &[1, 2, 3]);
+        cluster.start_some(&[1, 3]).await;
+        assert_eq!(cluster.image(3).node(node(3)).unwrap().peer_address, cluster.peer_address(3));
+        assert_eq!(cluster.read_all(&topic, 0).await, ["before", "after"]);
+    });
+}
+
+#[test]
 fn an_empty_directory_does_not_move() {
     run(async {
         let mut cluster = Cluster::of(1, Wire::Grpc);
