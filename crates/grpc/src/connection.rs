@@ -27,8 +27,8 @@ const HEADER_LIST_BYTES_MAX: u32 = 16 << 10;
 /// The idle time after which the peer is pinged, and the time it has to answer.
 const KEEPALIVE: Duration = Duration::from_secs(20);
 /// The number of streams per connection that a client may have reset before the server has accepted them (the "rapid
-/// reset" attack).
-const RESETS_PENDING_MAX: usize = 20;
+/// reset" attack). It exceeds the calls that another node forwards for one user on a connection that all users share.
+const RESETS_PENDING_MAX: usize = 64;
 /// The size of HTTP/2's connection preface and the first, empty SETTINGS frame. Keep-alive pings start only after
 /// these, so without a deadline a client could stay silent for ever before them.
 const OPENING_BYTES: usize = 24 + 9;

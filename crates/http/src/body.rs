@@ -2,6 +2,7 @@
 
 mod coding;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -9,6 +10,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use bytes::{Bytes, BytesMut};
 use highwater_runtime::admission::{ByteBudget, BytePermit, Holder};
+pub(crate) use highwater_service::holding;
 use highwater_service::{ApiError, Budget, Guest};
 use highwater_types::ErrorCode;
 use http_body_util::BodyExt as _;
@@ -152,28 +154,28 @@ async fn in_time<T>(limit: Duration, reading: impl Future<Output = Result<T>>) -
     })
 }
 
-/// Counts a large answer as memory of readers until its client has taken it.
-pub(crate) async fn within_budget(context: &Context, holder: Option<&Holder>, response: Response) -> Result<Response> {
+/// Counts a large answer as memory of readers until its client has taken it. It may bring a permit in its extensions.
+pub(crate) async fn within_budget(
+    context: &Context,
+    holder: Option<&Holder>,
+    mut response: Response,
+) -> Result<Response> {
+    let held = response.extensions_mut().remove::<Arc<BytePermit>>();
     if size_of(response.body()) <= UNCOUNTED_BYTES_MAX {
         return Ok(response);
     }
     let (head, body) = response.into_parts();
     let bytes = body.collect().await.map_err(Problem::internal)?.to_bytes();
-    let permit = context.resources.reader_memory.share_of(holder).acquire(bytes.len()).await?;
-    Ok(Response::from_parts(head, holding(bytes, permit).into()))
-}
-
-/// Returns bytes that keep a permit for as long as they exist.
-pub(crate) fn holding(bytes: Bytes, permit: impl Send + 'static) -> Bytes {
-    struct Holding<P>(Bytes, P);
-
-    impl<P> AsRef<[u8]> for Holding<P> {
-        fn as_ref(&self) -> &[u8] {
-            &self.0
+    let memory = context.resources.reader_memory.share_of(holder);
+    let permit = match held.and_then(Arc::into_inner).filter(|held| 2 * held.bytes() >= bytes.len()) {
+        // Encoding adds a little. To wait for that, the answer would be without any memory behind all waiting reads.
+        Some(mut held) => {
+            held.shrink_to(bytes.len());
+            held
         }
-    }
-
-    Bytes::from_owner(Holding(bytes, permit))
+        None => memory.acquire(bytes.len()).await?,
+    };
+    Ok(Response::from_parts(head, holding(bytes, permit).into()))
 }
 
 /// Returns the size of a body; 0 if that is not known in advance.

@@ -208,15 +208,18 @@ impl Gate {
             return Ok(call(&self.console, head, body).await);
         }
         let service = visitor.admit(&self.login(area, caller, &head).await?, &head).await?;
-        let holder = service.holder().cloned();
-        head.extensions.insert(Client { service, context, path_prefix: Arc::clone(&caller.site.prefix) });
+        head.extensions.insert(Client {
+            service: service.clone(),
+            context,
+            path_prefix: Arc::clone(&caller.site.prefix),
+        });
         let body = body::decoded(&head.headers, body)?;
         let response = match area {
             Area::Management => management::answer(head, body, self.state.stage()).await?,
             Area::Api => call(&self.api, head, body).await,
             _ => call(&self.console, head, body).await,
         };
-        body::within_budget(&self.context, holder.as_ref(), response).await
+        body::within_budget(&self.context, service.holder(), response).await
     }
 
     async fn monitor(&self, area: Area, guest: &Guest, mut head: Parts, body: Body) -> Result<Response> {

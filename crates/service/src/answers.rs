@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use std::pin::Pin;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::stream::{Stream, StreamExt};
 use highwater_runtime::admission::BytePermit;
 use highwater_types::QuotaKind;
@@ -137,6 +138,19 @@ impl<M> Answers<M> {
         }
         Ok(())
     }
+}
+
+/// Returns bytes that keep a permit for as long as they exist.
+pub fn holding(bytes: Bytes, permit: impl Send + 'static) -> Bytes {
+    struct Holding<P>(Bytes, P);
+
+    impl<P> AsRef<[u8]> for Holding<P> {
+        fn as_ref(&self) -> &[u8] {
+            &self.0
+        }
+    }
+
+    Bytes::from_owner(Holding(bytes, permit))
 }
 
 /// Returns the error that ends the requests of a client that cancelled its call but kept its connection.

@@ -77,6 +77,10 @@ budgets! {
     ProduceRequests "produce_requests" = |sizes| four_fifths_of(sizes.produce_bytes);
     /// Answers until their clients have read them.
     Answers "answers" = |sizes| four_fifths_of(sizes.answer_bytes);
+    /// Answers that are being fetched, or wait for their part of [`Budget::Answers`]. Their size is not known before.
+    FetchedAnswers "fetched_answers" = |sizes| only_shares((sizes.answer_bytes / (4 * MIB)).max(8));
+    /// Batches from other nodes or the bucket, until AMQP's consumers of streams have taken them. That may last for ever.
+    StreamBatches "stream_batches" = |sizes| only_shares(sizes.answer_bytes);
     /// Requests of gRPC without records. They have a budget of their own, so that producers do not block reads.
     GrpcRequests "grpc_requests" = |_| a_quarter_beyond(16 * MIB);
     /// The same for HTTP.

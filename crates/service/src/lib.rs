@@ -62,7 +62,7 @@ pub mod transactions;
 mod trusted_headers;
 pub mod webhooks;
 
-pub use answers::{Answer, COPIED_BELOW_BYTES, Requests, cancelled, connection_broke};
+pub use answers::{Answer, COPIED_BELOW_BYTES, Requests, cancelled, connection_broke, holding};
 pub use budgets::{Budget, Budgets, Sizes};
 pub use client::{
     Append, Client, Decoded, Fetch, FetchPartition, FetchTopic, Fetched, FoundOffset, GroupCommit, GroupFetch,

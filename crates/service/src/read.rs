@@ -1,19 +1,19 @@
 //! Reads records, once or as a stream.
 //!
-//! Owns: single reads. Streams are in `stream`, the lookup of offsets in `lookup`.
+//! Owns: single reads. Streams are in `stream`, the lookup of offsets in `lookup`, reads at other nodes in `remote`.
 //!
-//! Never: copies a large batch. Answers are slices of the memory-mapped segments until they reach the socket. Nor holds
-//! another node's answer without a permit for its bytes.
+//! Never: copies a large batch. Answers are slices of the memory-mapped segments until they reach the socket.
 
 mod lookup;
 mod records;
+mod remote;
 mod stream;
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_broker::partition::{PartitionHandle, Position, ReadFrom, ReadResult};
-use highwater_proto::{methods, v1};
+use highwater_proto::v1;
 use highwater_types::{ErrorCode, Offset, OffsetRange, limits};
 use prost::Message;
 
@@ -23,7 +23,7 @@ use super::Service;
 use super::answers::{Answer, COPIED_BELOW_BYTES};
 use super::convert::{bytes_of, position_of, wait_of};
 use super::error::{ApiError, Result};
-use super::forward::{Leader, Target, Traffic};
+use super::forward::Target;
 use crate::traces::Delivered;
 
 /// The time limit for a leader's answer, in addition to the wait that a read requests.
@@ -87,11 +87,6 @@ impl Service {
         self.fetched(result, request.form(), OffsetRange::new(from, Offset::MAX), bytes_max).await
     }
 
-    async fn read_remote(&self, request: &v1::ReadRequest, leader: &Leader) -> Result<Fetched> {
-        let limit = FORWARD_TIMEOUT + wait_of(request.wait_ms_max);
-        self.admitted(self.nodes().call(leader, Traffic::Other, methods::READ, request.clone(), limit).await?).await
-    }
-
     /// Builds the answer in the requested form. It contains records only within `wanted`.
     async fn fetched(
         &self,
@@ -126,15 +121,6 @@ impl Service {
         response.next_offset = decoded.next_offset.to_wire();
         let answer = Answer { message: response, permit: Some(decoded.permit), has_log_slices: false };
         Ok(Fetched { answer, bytes: decoded.bytes, next_offset: decoded.next_offset })
-    }
-
-    /// Acquires reader memory for another node's answer.
-    async fn admitted(&self, response: v1::ReadResponse) -> Result<Fetched> {
-        let permit = Some(self.reader_memory().acquire(response.encoded_len()).await?);
-        let next_offset = Offset::from_wire(response.next_offset)
-            .ok_or_else(|| ApiError::new(ErrorCode::Internal, "another node returned a negative offset"))?;
-        let bytes = bytes_of_records(&response);
-        Ok(Fetched { answer: Answer { message: response, permit, has_log_slices: false }, bytes, next_offset })
     }
 }
 

@@ -55,6 +55,11 @@ impl ReaderMemory {
         }
     }
 
+    /// Does the same if that needs no wait.
+    pub(crate) fn try_acquire(&self, bytes: usize) -> Option<BytePermit> {
+        self.budget.try_acquire(bytes.min(self.budget.total()))
+    }
+
     /// Exchanges a permit for one of `bytes`.
     pub(crate) async fn resized(&self, mut permit: BytePermit, bytes: usize) -> Result<BytePermit, AdmissionError> {
         if bytes <= permit.bytes() {

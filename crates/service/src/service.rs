@@ -22,11 +22,11 @@ use highwater_broker::router::Router;
 use highwater_broker::transactions::Transactions;
 use highwater_metadata::Access;
 use highwater_net::Port;
-use highwater_runtime::admission::{ByteBudget, Holder};
+use highwater_runtime::admission::{ByteBudget, BytePermit, Holder};
 use highwater_runtime::clock::Clock;
 use highwater_runtime::shutdown::Shutdown;
 use highwater_types::{ErrorCode, FeatureLevel, PartitionId, TopicName, TopicPartition, UserName};
-use tokio::sync::watch;
+use tokio::sync::{OnceCell, watch};
 
 use crate::answers::{Answers, Requests};
 use crate::front::Resources;
@@ -60,6 +60,8 @@ pub(crate) struct RequestState {
     /// The permissions that the request needs for as long as it waits or streams.
     pub(crate) in_use: Mutex<BTreeSet<Access<'static>>>,
     pub(crate) has_lost_login: AtomicBool,
+    /// The place of its answer in [`Budget::FetchedAnswers`]. A front keeps the request until the answer has its memory.
+    pub(crate) answer_place: OnceCell<Option<BytePermit>>,
 }
 
 /// What all requests share.
@@ -183,6 +185,7 @@ impl Service {
             span,
             in_use: Mutex::default(),
             has_lost_login: AtomicBool::new(false),
+            answer_place: OnceCell::new(),
         });
         Self { shared, request, origin: head.origin }
     }
@@ -219,12 +222,15 @@ impl Service {
         self.request.session.holder.as_ref()
     }
 
+    fn forwarded_user(&self) -> Option<&UserName> {
+        self.request.forwarded_user.as_ref().filter(|_| *self.login() == Login::Node)
+    }
+
     /// Returns the user against whose shares the topics, groups and transactional ids of this request count.
     pub(crate) fn creator(&self) -> Option<UserName> {
         let user = match self.login() {
             Login::User { name, .. } => name,
-            Login::Node => self.request.forwarded_user.as_ref()?,
-            Login::Anonymous | Login::Local => return None,
+            _ => self.forwarded_user()?,
         };
         (self.router.image().feature_level() >= FeatureLevel::THIRTEEN).then(|| Arc::clone(user))
     }
@@ -241,7 +247,21 @@ impl Service {
 
     /// Returns the client's share of the memory for answers.
     pub(crate) fn reader_memory(&self) -> ReaderMemory {
-        self.reader_memory.share_of(self.holder())
+        let forwarded = self.forwarded_user().cloned().map(Holder::User);
+        self.reader_memory.share_of(self.holder().or(forwarded.as_ref()))
+    }
+
+    /// Waits until the client may fetch one more answer that has no memory yet. Returns `None` if it needs no place.
+    pub(crate) async fn answer_place(&self) -> Result<Option<BytePermit>> {
+        if self.holder().is_none() || self.request.answer_place.initialized() {
+            return Ok(None);
+        }
+        Ok(Some(self.budget(Budget::FetchedAnswers).acquire(1).await?))
+    }
+
+    /// Does the same, and keeps the place until the request ends.
+    pub(crate) async fn keep_answer_place(&self) -> Result<()> {
+        self.request.answer_place.get_or_try_init(|| self.answer_place()).await.map(drop)
     }
 
     /// Returns the connections to other nodes, with the client's share of their calls.

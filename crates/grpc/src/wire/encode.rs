@@ -38,6 +38,13 @@ pub(crate) struct Encoded {
     pub(crate) holds_memory: bool,
 }
 
+impl Encoded {
+    /// Returns the answer with a permit for all its pieces.
+    pub(crate) fn holding(self, permit: BytePermit) -> Self {
+        holding(self.pieces, permit, false)
+    }
+}
+
 /// Encodes an answer without batches.
 pub(crate) fn encode<M: Message>(answer: Answer<M>) -> Encoded {
     encode_with(answer, pieces_of_message)

@@ -79,5 +79,9 @@ pub(super) async fn read(
         high_watermark: read.high_watermark,
         unreadable: unreadable.map(|range| Unreadable::new(partition, range)).collect(),
     };
-    Ok(Json(messages).into_response())
+    let mut response = Json(messages).into_response();
+    if let Some(permit) = answer.permit {
+        response.extensions_mut().insert(std::sync::Arc::new(permit));
+    }
+    Ok(response)
 }

@@ -12,7 +12,7 @@ use serde_json::json;
 use tokio::time::timeout;
 
 use super::fills::{Fill, Held, MIB, ack_and_publish, compressed};
-use super::harness::{ELSEWHERE, GREEDY, JOBS, Node, OTHER, TOPIC, declare_exclusive, sqs};
+use super::harness::{ELSEWHERE, GREEDY, JOBS, Node, OTHER, STREAM, TOPIC, declare_exclusive, sqs};
 use crate::amqp::harness::{TIMEOUT, encoded, get};
 use crate::kafka::requests::fetch_request;
 use crate::kafka::share_records::consumer::Consumer;
@@ -55,6 +55,8 @@ fn case_of(budget: Budget, keys: &[String]) -> Case {
             (&[HttpBody(PUBLISH, 4 * MIB), GrpcMessage(STREAM, 4 * MIB), KafkaRequest(0, 4 * MIB)], ALL, user)
         }
         Budget::Answers => (&[UnreadAnswers], 5 * MIB / 2, user),
+        Budget::FetchedAnswers => (&[WaitingWorker, LongPoll, RemoteRead], 0, user),
+        Budget::StreamBatches => (&[StreamConsumer], 2 * MIB, user),
         Budget::GrpcRequests => (&[GrpcMessage("/highwater.v1.ReadService/Read", MIB / 4)], 2 * MIB, user),
         Budget::HttpRequests => (&[HttpBody("/v1/topics", MIB / 5)], ALL, user),
         Budget::KafkaRequests => (&[KafkaRequest(3, 2 * MIB)], ALL, user),
@@ -82,7 +84,9 @@ fn case_of(budget: Budget, keys: &[String]) -> Case {
     };
     let place = match budget {
         Budget::PasswordChecks | Budget::Decompressions | Budget::Searches => Place::OneNodeInTurns,
-        Budget::ForwardedCalls | Budget::RemotePolls => Place::ThreeNodes,
+        Budget::FetchedAnswers | Budget::StreamBatches | Budget::ForwardedCalls | Budget::RemotePolls => {
+            Place::ThreeNodes
+        }
         _ => Place::OneNode,
     };
     Case { fills, left, holder, place }
@@ -183,12 +187,33 @@ fn one_user_fills_each_budget_of_a_node_while_another_works() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_user_fills_each_budget_between_nodes_while_another_works() {
     let node = Node::of_three().await;
+    node.create_remote_stream().await;
     let work = async || {
         let attributes = json!({"QueueUrl": JOBS, "AttributeNames": ["ApproximateNumberOfMessages"]});
         sqs(&node.http(OTHER), "GetQueueAttributes", &attributes).await.is(200);
         node.http(OTHER).post(&format!("/v1/queues/{JOBS}/idle/receive"), "").await.is(200);
     };
     fill_budgets(&node, &[Place::ThreeNodes], work).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_forwarded_read_that_finds_no_memory_after_its_wait_skips_no_record() {
+    let node = Node::of_three().await;
+    node.create_remote_stream().await;
+    let answers = node.fixture.server.budgets().share(Budget::Answers, Some(&Holder::User(GREEDY.into())));
+    let (taken, http) = (answers.acquire(answers.total()).await.unwrap(), node.http(GREEDY));
+    let path = format!("/v1/topics/{STREAM}/0/messages?from=end&wait=20s");
+    let write = async move {
+        until("the read has records and no memory", async || {
+            node.http(OTHER).post(&format!("/v1/topics/{STREAM}/messages"), "1").await.is(201);
+            answers.held_back() > 0
+        })
+        .await;
+        drop(taken);
+        node
+    };
+    let (read, _node) = tokio::join!(http.get(&path), write);
+    assert_ne!(read.is(200)["messages"], json!([]));
 }
 
 #[test]

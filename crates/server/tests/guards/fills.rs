@@ -11,7 +11,7 @@ use highwater_types::batch::Compression;
 use serde_json::json;
 use tokio::task::JoinSet;
 
-use super::harness::{GREEDY, JOBS, Node, TOPIC, basic, declare_exclusive, publish, sqs};
+use super::harness::{GREEDY, JOBS, Node, STREAM, TOPIC, basic, declare_exclusive, publish, sqs};
 use crate::batches::batch_with;
 use crate::grpc::harness::endpoint;
 use crate::grpc::raw::call_as;
@@ -38,6 +38,9 @@ pub(super) enum Fill {
     /// The same in a transaction.
     UncommittedMessage(usize),
     UnreadAnswers,
+    RemoteRead,
+    /// One that never acks.
+    StreamConsumer,
     Channel,
     AmqpConnection,
     HttpConnection,
@@ -69,6 +72,7 @@ impl Fill {
             Self::HttpBody(..)
             | Self::SqsBody(_)
             | Self::UnreadAnswers
+            | Self::RemoteRead
             | Self::HttpConnection
             | Self::WrongPassword
             | Self::Search
@@ -114,6 +118,7 @@ impl Fill {
                 "x".repeat(40_000),
             ),
             Self::UnreadAnswers => get(&format!("/v1/topics/{TOPIC}/0/messages?from=0")).repeat(16),
+            Self::RemoteRead => get(&format!("/v1/topics/{STREAM}/0/messages?from=0")),
             Self::WrongPassword => format!("GET /v1/topics {head}{}\r\n\r\n", basic(GREEDY, "wrong")),
             Self::Search => get(&format!("/console/messages?topic={TOPIC}")),
             Self::WaitingWorker => format!(
@@ -155,6 +160,15 @@ impl Fill {
             return Box::new(client);
         }
         let mut client = node.amqp(GREEDY).await;
+        if matches!(self, Self::StreamConsumer) {
+            client.call(Method::BasicQos { size: 0, count: 1, is_global: false }).await;
+            let (consumer, no_local, no_ack, is_exclusive, no_wait) = Default::default();
+            let (queue, arguments) = (STREAM.to_owned(), Table::from([("x-stream-offset", "first".into())]));
+            client
+                .call(Method::BasicConsume { queue, consumer, no_local, no_ack, is_exclusive, no_wait, arguments })
+                .await;
+            return Box::new(client);
+        }
         let (Self::QueuedMessage(bytes) | Self::UncommittedMessage(bytes)) = self else {
             let frames = if matches!(self, Self::PartialMessage) { 6 } else { 40 };
             // The node may stop reading.

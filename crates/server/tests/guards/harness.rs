@@ -11,14 +11,15 @@ use highwater_routing::table::Table;
 use highwater_tests::http::{Answer, Http};
 use highwater_tests::wait::until;
 use highwater_types::{PartitionId, TopicName};
-use kafka_protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
+use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
+use kafka_protocol::messages::{CreateTopicsRequest, SaslAuthenticateRequest, SaslHandshakeRequest};
 use ring::{digest, hmac};
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpSocket, TcpStream};
 use uuid::Uuid;
 
-use crate::amqp::harness::{Client as Amqp, FRAME_MAX};
+use crate::amqp::harness::{Client as Amqp, FRAME_MAX, declare};
 use crate::kafka::harness::{Client as Kafka, Fixture, text};
 
 pub(super) const GREEDY: &str = "greedy";
@@ -29,6 +30,9 @@ pub(super) const ELSEWHERE: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 2));
 pub(super) const TOPIC: &str = "team.orders";
 /// An SQS queue.
 pub(super) const JOBS: &str = "team-jobs";
+
+/// A stream of AMQP on another node.
+pub(super) const STREAM: &str = "team.stream";
 
 pub(super) struct Node {
     pub(super) fixture: Fixture,
@@ -68,6 +72,20 @@ impl Node {
         until("the node knows the queue", async || router.topic(&jobs).is_ok()).await;
         let topic_id = Uuid::from_bytes(router.topic(&TopicName::new(TOPIC).unwrap()).unwrap().id.to_bytes());
         Self { fixture, admin, topic_id, _others: fixtures }
+    }
+
+    /// Creates [`STREAM`] with some large messages.
+    pub(super) async fn create_remote_stream(&self) {
+        let elsewhere = self.fixture.server.node().router().node().get() as i32 % 3 + 1;
+        let replicas = CreatableReplicaAssignment::default().with_broker_ids(vec![elsewhere.into()]);
+        let topic = CreatableTopic::default().with_name(text(STREAM).into()).with_assignments(vec![replicas]);
+        let topics = vec![topic.with_num_partitions(-1).with_replication_factor(-1)];
+        let create = move |mut client: Kafka| client.call(7, &CreateTopicsRequest::default().with_topics(topics));
+        assert_eq!(self.kafka(OTHER, create).await.topics[0].error_code, 0);
+        self.amqp(OTHER).await.call(declare(STREAM, Table::from([("x-queue-type", "stream".into())]))).await;
+        for _ in 0..4 {
+            self.http(OTHER).post(&format!("/v1/topics/{STREAM}/messages"), json!("x".repeat(400_000))).await.is(201);
+        }
     }
 
     pub(super) fn http(&self, user: &str) -> Http {

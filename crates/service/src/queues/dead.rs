@@ -21,6 +21,7 @@ impl Service {
     /// Lists the dead letters of a queue group, with their journals.
     pub(crate) async fn list_dead(&self, request: v1::ListDeadRequest) -> Result<v1::ListDeadResponse> {
         self.check_filter(request.filter.as_ref())?;
+        self.keep_answer_place().await?;
         let request = &request;
         let max = messages_max(request.messages_max, request.with_records);
         let list = |led: LedPartition| async move { led.list_dead(request, max).await };

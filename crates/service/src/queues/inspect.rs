@@ -67,6 +67,7 @@ impl Service {
 
     /// Lists the next messages of a queue group without leasing them.
     pub(crate) async fn peek_queue(&self, request: v1::PeekQueueRequest) -> Result<v1::PeekQueueResponse> {
+        self.keep_answer_place().await?;
         let request = &request;
         let max = messages_max(request.messages_max, request.with_records);
         let peek = |led: LedPartition| async move { led.peek(request, max).await };

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use highwater_groups::queue::GroupId;
 use highwater_proto::{methods, v1};
+use highwater_runtime::admission::BytePermit;
 use highwater_types::queue::RECEIVE_WAIT_MS_MAX;
 use highwater_types::{PartitionId, TopicName};
 use tokio::sync::mpsc;
@@ -52,10 +53,12 @@ impl Service {
         let asks_all = partitions.len() <= FIRST_PARTITIONS
             || self.pollers.must_ask_all(delivery.id.topic, &delivery.group, request.worker, self.clock.instant());
         let at_first = if asks_all { usize::MAX } else { FIRST_PARTITIONS };
+        let mut place = None;
         let messages = tokio::select! {
-            messages = gather(&delivery, partitions, at_first, max, wait) => messages?,
+            messages = gather(&delivery, partitions, at_first, max, wait, &mut place) => messages?,
             () = self.shutdown.requested() => return Err(ApiError::shutting_down()),
         };
+        let _has_one = self.request.answer_place.set(place);
         delivery.trace(&messages);
         Ok(v1::ReceiveResponse { messages })
     }
@@ -112,12 +115,14 @@ async fn first_reports(
 }
 
 /// Gets messages from one partition after the other, as they report some, until there are enough or the time is up.
+/// The answer has its `place` only while it has messages or asks for some.
 async fn gather(
     delivery: &Delivery,
     partitions: std::ops::Range<u32>,
     at_first: usize,
     max: u32,
     wait: Duration,
+    place: &mut Option<BytePermit>,
 ) -> Result<Vec<v1::QueueMessage>> {
     let (event_sender, mut events) = mpsc::channel(EVENTS_MAX);
     let mut sources = Sources::new(delivery, partitions, event_sender);
@@ -134,6 +139,9 @@ async fn gather(
             return Ok(gathered);
         }
         if let Some(partition) = available.pop_front_if(|_| !is_granted) {
+            if place.is_none() {
+                *place = delivery.service.answer_place().await?;
+            }
             is_granted = sources.grant(partition, Grant { messages: left, bytes: ANSWER_BYTES.saturating_sub(bytes) });
             continue;
         }
@@ -148,6 +156,7 @@ async fn gather(
         if !gathered.is_empty() && !is_granted && unheard == 0 {
             return Ok(gathered);
         }
+        place.take_if(|_| gathered.is_empty() && !is_granted);
         let limit = if gathered.is_empty() && unheard > 0 { reported_by } else { deadline };
         let next = match is_granted {
             // Granted messages may be leased already, so the request waits for them.

@@ -41,7 +41,7 @@ impl Service {
     /// Repeats a `Take` until it gets messages, the wait is over, or the node stops.
     pub(super) async fn sqs_poll(&self, queue: &SqsQueue, take: Call, wait: Duration) -> Result<Reply> {
         let deadline = self.clock.instant() + wait;
-        let mut reply = self.sqs_call(queue, take.clone()).await?;
+        let mut reply = self.sqs_take(queue, &take).await?;
         if !reply.deliveries.is_empty() || wait.is_zero() {
             return Ok(reply);
         }
@@ -53,7 +53,16 @@ impl Service {
                 () = self.shutdown.requested() => break,
                 waited = Box::pin(timeout_at(deadline, self.until_visible(queue, wait))) => waited.unwrap_or(Ok(()))?,
             }
-            reply = self.sqs_call(queue, take.clone()).await?;
+            reply = self.sqs_take(queue, &take).await?;
+        }
+        Ok(reply)
+    }
+
+    async fn sqs_take(&self, queue: &SqsQueue, take: &Call) -> Result<Reply> {
+        let place = self.answer_place().await?;
+        let reply = self.sqs_call(queue, take.clone()).await?;
+        if !reply.deliveries.is_empty() {
+            let _has_one = self.request.answer_place.set(place);
         }
         Ok(reply)
     }

@@ -19,11 +19,12 @@ use tokio::sync::mpsc;
 
 use super::consume::invalid_argument;
 use super::{Consume, precondition};
-use crate::ApiError;
 use crate::convert::{END, START};
 use crate::messaging::Result;
 use crate::messaging::protocol::{ConsumerId, WINDOW_BYTES};
+use crate::read::bytes_of_records;
 use crate::service::Service;
+use crate::{Answer, ApiError, Budget, holding};
 
 /// The argument with the first position of a consumer, and the header with the offset of a message.
 pub(super) const STREAM_OFFSET: &str = "x-stream-offset";
@@ -170,8 +171,7 @@ impl Reader {
                 may_follow: count > FORWARDED_PARTITIONS_MAX,
                 ..Default::default()
             };
-            let answer = self.service.read(request).await.map(|answer| answer.message);
-            match answer {
+            match self.read(request).await {
                 Ok(answer) => {
                     self.pass_on(answer.batches, (count > 1).then_some(partition), *next).await?;
                     *next = answer.next_offset;
@@ -185,6 +185,25 @@ impl Reader {
             }
         }
         Ok(())
+    }
+
+    /// Reads batches that count against the user's share for as long as any message of them exists.
+    async fn read(&self, request: v1::ReadRequest) -> crate::Result<v1::ReadResponse> {
+        let (share, mut reserved) = (self.service.budget(Budget::StreamBatches), None);
+        loop {
+            let Answer { mut message, has_log_slices, permit } = self.service.read(request.clone()).await?;
+            if has_log_slices {
+                return Ok(message);
+            }
+            let bytes = bytes_of_records(&message).min(share.total());
+            if let Some(held) = reserved.take().or_else(|| share.try_acquire(bytes)).map(Arc::new) {
+                message.batches = message.batches.into_iter().map(|batch| holding(batch, Arc::clone(&held))).collect();
+                return Ok(message);
+            }
+            drop((message, permit));
+            // The next answer begins with the same batch, and may have more behind it.
+            reserved = Some(share.acquire(bytes.max(request.bytes_max as usize).min(share.total())).await?);
+        }
     }
 
     async fn pass_on(&self, batches: Vec<bytes::Bytes>, partition: Option<u32>, from: i64) -> crate::Result<()> {
