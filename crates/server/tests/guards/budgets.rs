@@ -103,14 +103,14 @@ async fn fill_budgets(node: &Node, places: &[Place], work: impl AsyncFn()) {
         let share = node.fixture.server.budgets().share(budget, Some(&case.holder));
         for fill in case.fills.iter().filter(|_| places.contains(&case.place)) {
             let what = format!("{} by {fill:?}", budget.name());
-            until(&format!("nothing is held before {what}"), async || share.held() == 0).await;
+            // Only a connection that finds the large messages full needs an overdraft.
+            let large = node.fixture.server.budgets().whole(Budget::LargeMessages);
+            until(&format!("nothing is held before {what}"), async || share.held() + large.held() == 0).await;
             let mut taken = share.acquire(share.total().saturating_sub(case.left)).await.ok();
             let (mut held, held_back) = (Held { keys: keys.clone(), ..Held::default() }, share.held_back());
             let is_full = || share.held_back() > held_back;
             while !is_full() {
                 let before = share.held();
-                // Only a connection that finds the large messages full needs an overdraft.
-                let large = node.fixture.server.budgets().whole(Budget::LargeMessages);
                 let large_before = large.held();
                 fill.take(node, &mut held).await;
                 let has_more = || share.held() > before || large.held() > large_before;

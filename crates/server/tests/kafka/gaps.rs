@@ -378,5 +378,10 @@ async fn compaction_and_retention(node: &Node) {
     let request = highwater_proto::v1::AlterTopicRequest { name: "expiring".to_owned(), set, ..Default::default() };
     let channel = crate::grpc::harness::endpoint(&node.fixture.server).connect().await.unwrap();
     highwater_proto::v1::admin_service_client::AdminServiceClient::new(channel).alter_topic(request).await.unwrap();
-    until("all records expire", async || node.read("expiring", "start").await.is_empty()).await;
+    // One page at a time, because the records of the next one may expire before it is read.
+    until("all records expire", async || {
+        let page = node.http.get("/v1/topics/expiring/0/messages?from=start").await.is(200);
+        page["messages"] == json!([]) && page["next_offset"] == AFTER + 2
+    })
+    .await;
 }
