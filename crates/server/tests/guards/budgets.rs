@@ -1,6 +1,7 @@
 //! One user fills each budget in each way, and another one goes on working on all fronts.
 
 use std::process::Command;
+use std::time::Duration;
 
 use highwater_amqp_wire::Method;
 use highwater_client::AccessKeyCredentials;
@@ -26,6 +27,9 @@ const SMALL_NODE: [(&str, &str); 4] = [
 ];
 /// By how much the peak of memory may grow, including that of the clients.
 const GROWTH_MAX: usize = 256 * MIB;
+/// How long a fill may take to show in its budget, and how many may fail to.
+const GROWTH_WAIT: Duration = Duration::from_secs(2);
+const STALLS_MAX: usize = 30;
 
 /// How a budget is filled.
 struct Case {
@@ -109,12 +113,16 @@ async fn fill_budgets(node: &Node, places: &[Place], work: impl AsyncFn()) {
             let mut taken = share.acquire(share.total().saturating_sub(case.left)).await.ok();
             let (mut held, held_back) = (Held { keys: keys.clone(), ..Held::default() }, share.held_back());
             let is_full = || share.held_back() > held_back;
+            let mut stalls = 0;
             while !is_full() {
                 let before = share.held();
                 let large_before = large.held();
                 fill.take(node, &mut held).await;
                 let has_more = || share.held() > before || large.held() > large_before;
-                until(&format!("the user takes more of {what}"), async || is_full() || has_more()).await;
+                // This only paces the fills. An earlier call may end meanwhile, so that the sum does not grow.
+                let grown = timeout(GROWTH_WAIT, until(&what, async || is_full() || has_more())).await;
+                stalls += usize::from(grown.is_err());
+                assert!(stalls < STALLS_MAX, "the user gets no more than {} of {what}", share.held());
             }
             taken.take_if(|_| case.place == Place::OneNodeInTurns);
             let worked = timeout(TIMEOUT, work()).await;
