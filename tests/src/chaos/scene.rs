@@ -223,7 +223,8 @@ impl Scene {
             }
             let log = self.cluster.log_tail(node);
             let end = log.lines().last().unwrap_or_default();
-            if end.contains("was removed from the cluster") {
+            // A node that is removed while it runs stops in order, so this is not its last line.
+            if log.contains("was removed from the cluster") {
                 continue;
             }
             assert!(end.contains("is damaged at byte"), "node {node} has ended by itself: {log}");
