@@ -300,6 +300,10 @@ async fn a_stalled_bucket_delays_neither_other_topics_after_a_deletion_nor_reten
     create(&node, CreateTopic { partitions: 16, ..tiered("busy") }).await;
     let id = highwater_types::TopicPartition { topic: deleted.id, partition: PartitionId::new(0) };
     assert!(node.router().open_partition(id).is_some(), "the other topic has opened while the last upload waits");
+    let leads = |number| node.router().partition(&name("busy"), PartitionId::new(number)).is_ok_and(|it| it.leads());
+    until(async || (0..16).all(leads)).await;
+    // The node's timers fire in order with this one, so the turns are given out before the next topic can get one.
+    tokio::time::sleep(2 * options(&dir).maintenance_pause).await;
 
     let began = highwater_bucket::now();
     create(&node, with(tiered("short"), "segment.ms=1 retention.ms=1")).await;
