@@ -3,7 +3,7 @@
 //! `cargo test --workspace` builds it before any test runs. Cargo is asked in the same terms, so it has nothing to do
 //! then. Building only the binary's package would enable other features in the dependencies, and compile most of them again.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::LazyLock;
 
@@ -42,4 +42,17 @@ fn build() -> PathBuf {
     let built = build.current_dir(env!("CARGO_MANIFEST_DIR")).status().expect("cargo runs");
     assert!(built.success(), "the binary was not built: {built}");
     profile.join("highwater")
+}
+
+/// Writes a shell script that can be run at once.
+///
+/// Another process writes it. If this one did, a child that another test starts meanwhile would inherit the open file, and
+/// Linux does not run a file that is open for writing.
+///
+/// # Panics
+/// If it cannot be written.
+pub fn write_script(path: &Path, commands: &str) {
+    let write = r#"printf '#!/bin/sh\n%s\n' "$1" >"$2" && chmod 755 "$2""#;
+    let written = Command::new("sh").args(["-c", write, "sh", commands]).arg(path).status();
+    assert!(written.is_ok_and(|status| status.success()), "cannot write {}", path.display());
 }

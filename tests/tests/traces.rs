@@ -3,9 +3,7 @@
 #![allow(clippy::expect_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 #![allow(clippy::disallowed_methods, reason = "this test writes a program")]
 
-use std::fs::Permissions;
 use std::io::Write as _;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
 
@@ -53,8 +51,7 @@ fn about(span: &Span, key: &str) -> String {
 fn with_variables(folder: &Path, binary: &str, variables: &[(&str, &str)]) -> String {
     let set: String = variables.iter().map(|(name, value)| format!("export {name}='{value}'\n")).collect();
     let program = folder.join("highwater");
-    std::fs::write(&program, format!("#!/bin/sh\n{set}exec '{binary}' \"$@\"\n")).expect("a program can be written");
-    std::fs::set_permissions(&program, Permissions::from_mode(0o755)).expect("it can be made executable");
+    highwater_tests::binary::write_script(&program, &format!("{set}exec '{binary}' \"$@\""));
     program.to_string_lossy().into_owned()
 }
 

@@ -2,7 +2,6 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
-use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
 
 use highwater_tests::Node;
@@ -26,8 +25,7 @@ fn idle_connections_leave_the_log_its_files() {
     highwater_broker::usage::raise_open_files_limit();
     let data = tempfile::tempdir().unwrap();
     let few_files = data.path().join("few-files");
-    std::fs::write(&few_files, format!("#!/bin/sh\nulimit -n {FILES}\nexec {BINARY} \"$@\"\n")).unwrap();
-    std::fs::set_permissions(&few_files, std::fs::Permissions::from_mode(0o755)).unwrap();
+    highwater_tests::binary::write_script(&few_files, &format!("ulimit -n {FILES}\nexec {BINARY} \"$@\""));
     let few_files = few_files.to_str().unwrap();
 
     let shown = std::process::Command::new(few_files).arg("config").output().unwrap();
