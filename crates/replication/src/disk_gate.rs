@@ -87,7 +87,8 @@ impl DiskGate {
     /// [`NoRoom`] if they may not.
     pub fn check_topic(&self, topic: TopicId) -> Result<(), NoRoom> {
         self.check()?;
-        if self.full_topics().contains(&topic) { Err(NoRoom::Share) } else { Ok(()) }
+        let is_full = self.0.full_topics.read().unwrap_or_else(PoisonError::into_inner).contains(&topic);
+        if is_full { Err(NoRoom::Share) } else { Ok(()) }
     }
 
     /// Returns whether records of any topic are refused.

@@ -9,6 +9,7 @@ use highwater_types::shares::is_within_share;
 use crate::cluster_description::ClusterDescription;
 use crate::controller::health::NodeProblem;
 use crate::router::Router;
+use crate::runtime::blocking;
 
 /// The most holders that health names.
 const NAMED_MAX: usize = 10;
@@ -26,12 +27,18 @@ struct Held {
 
 impl DiskShares {
     /// Applies the last measurement of the gate.
-    pub(super) fn update(&self) {
+    pub(super) async fn update(&self) {
         let gate = self.router.disk_gate();
         let free = gate.room_bytes();
         // Counting visits all partitions, so it is left out while even all used space would fit into one share.
         let is_scarce = free > 0 && !is_within_share(gate.total_bytes().saturating_sub(gate.free_bytes()), free);
-        let mut full = if is_scarce { self.holders() } else { BTreeMap::new() };
+        let mut full = BTreeMap::new();
+        if is_scarce {
+            // It takes the lock of each log, which a writer may hold while it waits for the disk.
+            let router = self.router.clone();
+            let Ok(counted) = blocking(move || holders(&router)).await else { return };
+            full = counted;
+        }
         full.retain(|_, held| !is_within_share(held.bytes, free));
         if full.is_empty() && gate.full_topics().is_empty() {
             return;
@@ -42,17 +49,17 @@ impl DiskShares {
         self.description.set_problems(&NodeProblem::DISK_SHARE, full.iter().take(NAMED_MAX).map(text).collect());
         gate.set_full_topics(full.into_values().flat_map(|held| held.topics).collect());
     }
+}
 
-    fn holders(&self) -> BTreeMap<TopicHolder, Held> {
-        let (image, mut holders) = (self.router.image(), BTreeMap::<_, Held>::new());
-        for (id, handle) in self.router.open_partitions() {
-            // Without logins, every client may delete the topics of the others anyway.
-            if let Some(topic) = image.topic_by_id(id.topic).filter(|it| it.creator.is_some() || image.has_admin()) {
-                let held = holders.entry(topic.holder()).or_default();
-                held.bytes += handle.allocated_bytes();
-                held.topics.push(id.topic);
-            }
+fn holders(router: &Router) -> BTreeMap<TopicHolder, Held> {
+    let (image, mut holders) = (router.image(), BTreeMap::<_, Held>::new());
+    for (id, handle) in router.open_partitions() {
+        // Without logins, every client may delete the topics of the others anyway.
+        if let Some(topic) = image.topic_by_id(id.topic).filter(|it| it.creator.is_some() || image.has_admin()) {
+            let held = holders.entry(topic.holder()).or_default();
+            held.bytes += handle.allocated_bytes();
+            held.topics.push(id.topic);
         }
-        holders
     }
+    holders
 }

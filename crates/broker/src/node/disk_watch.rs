@@ -22,7 +22,7 @@ pub(super) async fn run(data: Arc<DataDir>, shares: DiskShares, upkeep: Upkeep, 
     tokio::pin!(stop);
     let gate = shares.router.disk_gate();
     loop {
-        shares.update();
+        shares.update().await;
         data.limit_preallocation(gate.room_bytes() / 4);
         // With a low floor, a share ends long before it.
         let little = gate.floor_bytes().saturating_mul(4).max(gate.total_bytes() / 5);
