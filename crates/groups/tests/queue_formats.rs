@@ -60,6 +60,7 @@ fn config() -> QueueConfig {
         ttl_ms: None,
         share: None,
         retries_without_limit: false,
+        creator: None,
         delays_keep_order: false,
         breaker: Some(BreakerConfig {
             failures_percent: 80,

@@ -173,6 +173,7 @@ fn a_user_with_its_share_of_groups_goes_on_committing_and_can_make_room() {
     let (mut coordinator, (.., fill)) = (Coordinator::with_memory(usize::MAX), FILLS[0]);
     let count = coordinator.fill(fill);
     assert_eq!(count, 52_250);
+    assert_eq!(coordinator.refusal("greedy", share_member(group(usize::MAX), 1)), None);
     assert_eq!(coordinator.refusal("greedy", fill(group(0))), None);
     coordinator.refusal("greedy", Command::DeleteGroup { group: group(0) });
     coordinator.pass_seconds();

@@ -38,7 +38,10 @@ use crate::partition::{Reader, Space, Writes};
 pub(crate) const REQUESTS_WAITING_MAX: usize = 256;
 
 /// The most queue groups of one topic; each of them reads the log separately.
-const GROUPS_MAX: usize = 256;
+const GROUPS_MAX: usize = 320;
+
+/// The most of them that have the same creator, or none.
+const GROUPS_SHARE: usize = 256;
 
 /// The size of an entry with leases at which no further queue group adds its own.
 const HANDOVER_ENTRY_BYTES: usize = 1 << 20;
@@ -134,6 +137,8 @@ pub(crate) struct QueueGroups {
 pub(crate) struct State {
     groups: BTreeMap<GroupId, ActiveGroup>,
     scans: FuturesUnordered<BoxFuture<'static, (GroupId, Purpose, Scanned)>>,
+    /// The creators of the queue groups that are decided and not committed.
+    creating: BTreeMap<GroupId, Option<u64>>,
     /// The end of the log when the term began.
     first_log_end: Offset,
     /// The recipient of the news that the leases are recorded, until they are proposed.
@@ -179,8 +184,9 @@ impl Decider for QueueGroups {
                     QueueStart::At(offset) => offset.max(self.reader.log_start()),
                     QueueStart::End => self.reader.start_at_end(high_watermark),
                 };
-                match self.create(group, config, start) {
+                match self.create(state, group, config, start) {
                     Ok(Some(record)) => {
+                        state.creating.insert(record.group.clone(), config.creator);
                         batch.add(vec![record]);
                         batch.on_commit.created.push(reply);
                     }
@@ -249,6 +255,7 @@ impl Decider for QueueGroups {
                 group.deleted(&QueueError::UnknownGroup { group: record.group.clone() });
             }
         }
+        state.creating.retain(|name, _| image.queue(name).is_none());
         for reply in batch.on_commit.created {
             let _gone = reply.send(Ok(true));
         }
@@ -396,13 +403,23 @@ impl QueueGroups {
     }
 
     /// Returns the record that creates a queue group; `None` if the group exists, which then stays unchanged.
-    fn create(&self, group: GroupId, config: QueueConfig, start: Offset) -> Result<Option<QueueRecord>, QueueError> {
+    fn create(
+        &self,
+        state: &State,
+        group: GroupId,
+        config: QueueConfig,
+        start: Offset,
+    ) -> Result<Option<QueueRecord>, QueueError> {
         let image = self.image.lock();
         if image.queue(&group).is_some() {
             return Ok(None);
         }
-        if image.queues().len() >= GROUPS_MAX {
-            return Err(QueueError::TooManyGroups { max: GROUPS_MAX });
+        let coming = state.creating.iter().filter(|(name, _)| **name != group && image.queue(name).is_none());
+        let existing = image.queues().map(|(_, queue)| queue.config().creator);
+        let creators: Vec<Option<u64>> = existing.chain(coming.map(|(_, creator)| *creator)).collect();
+        let own = creators.iter().filter(|creator| **creator == config.creator).count();
+        if own >= GROUPS_SHARE || creators.len() >= GROUPS_MAX {
+            return Err(QueueError::TooManyGroups { max: if own >= GROUPS_SHARE { GROUPS_SHARE } else { GROUPS_MAX } });
         }
         let record = QueueRecord::create(group, config, start);
         record.map(Some).map_err(|reason| QueueError::Config { reason: reason.to_string() })

@@ -188,6 +188,8 @@ pub struct QueueConfig {
     pub retries_without_limit: bool,
     /// True if the later messages of a key wait for a delayed one. Only FIFO queues of SQS set it; needs feature level 11.
     pub delays_keep_order: bool,
+    /// A hash of the name of the user against whose share the queue group counts; needs feature level 13.
+    pub creator: Option<u64>,
 }
 
 // A later version that allows more than today's bounds has to increment the format.
@@ -196,6 +198,7 @@ message! {
         lease_ms = 1, lease_total_ms_max = 2, attempts_max = 3, backoff, order = 7, in_flight_max = 8,
         worker_in_flight_max = 9, oldest_every = 10, look_ahead = 11, entries_max = 12, dead_max = 13,
         on_expiry = 14, breaker = 15, ttl_ms = 16, share = 17, retries_without_limit = 18, delays_keep_order = 19,
+        creator = 20,
     }.check()
 }
 
@@ -214,6 +217,7 @@ macro_rules! derive_numbers {
                     share: None,
                     retries_without_limit: false,
                     delays_keep_order: false,
+                    creator: None,
                 }
             }
         }

@@ -2,13 +2,14 @@
 
 use std::io::Write as _;
 
+use futures_util::stream::{self, StreamExt};
 use highwater_amqp_wire::Method;
 use highwater_client::{CommitOffset, NewTopic, Offset, PartitionId};
 use highwater_tests::cluster::SmallDisk;
 use highwater_tests::wait::until;
 use serde_json::json;
 
-use super::harness::{GREEDY, Node, OTHER, TOPIC, sqs};
+use super::harness::{GREEDY, JOBS, Node, OTHER, TOPIC, sqs};
 use crate::amqp::harness::declare;
 use crate::kafka::harness::Fixture;
 
@@ -26,6 +27,17 @@ async fn no_front_gives_one_user_all_replicas() {
     assert!(refusals.iter().all(|text| text.contains("user 'greedy' would exceed its share")), "{refusals:#?}");
     let declared = node.amqp(OTHER).await.call(declare("team.other", Default::default())).await;
     assert!(matches!(declared, Method::QueueDeclareOk { .. }), "{declared:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_user_leaves_queue_groups_of_a_topic_to_the_others_even_with_concurrent_requests() {
+    let node = Node::of_three().await;
+    let receive = async |user, group: usize| {
+        node.http(user).post(&format!("/v1/queues/{JOBS}/{user}{group}/receive"), "").await.status
+    };
+    let statuses: Vec<_> = stream::iter(0..330).map(|group| receive(GREEDY, group)).buffered(50).collect().await;
+    assert_eq!(statuses.iter().filter(|status| **status == 200).count(), 256);
+    assert_eq!(receive(OTHER, 0).await, 200);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -5,6 +5,7 @@ use highwater_groups::queue::{Answer, Command, GroupId, QueueConfig, Reason, Sha
 use highwater_proto::{Method, methods, v1};
 use highwater_types::{ErrorCode, FeatureLevel, Timestamp, TopicName};
 use prost::Message;
+use ring::digest::{SHA256, digest};
 
 use super::outcomes::mismatched;
 use super::partitions::{LedPartition, PartitionRequest, offset_of};
@@ -146,6 +147,12 @@ impl Service {
         Ok(())
     }
 
+    /// Returns the settings of a new queue group that counts against the client's share.
+    pub(crate) fn with_creator(&self, config: QueueConfig) -> QueueConfig {
+        let hash = self.creator().and_then(|user| digest(&SHA256, user.as_bytes()).as_ref().first_chunk().copied());
+        QueueConfig { creator: hash.map(u64::from_be_bytes), ..config }
+    }
+
     async fn set_in_partitions(&self, request: &v1::SetQueueRequest) -> Result<v1::SetQueueResponse> {
         let set = |led: LedPartition| async move { set_in(self, &led, request).await };
         let first = |answers: Vec<_>| answers.into_iter().next().unwrap_or_default();
@@ -182,7 +189,7 @@ async fn set_in(service: &Service, led: &LedPartition, request: &v1::SetQueueReq
     let now = queues.config(&group);
     let config = settings::changed(now.unwrap_or_default(), &request.settings.unwrap_or_default())?;
     service.check_sqs_group(request, &now.unwrap_or_default(), &config)?;
-    let is_new = now.is_none() && queues.create(&group, config, request.from_end).await?;
+    let is_new = now.is_none() && queues.create(&group, service.with_creator(config), request.from_end).await?;
     if !is_new && !request.if_missing {
         match queues.ask(&group, Command::Configure { config: Box::new(config) }).await? {
             Answer::Configure(result) => result?,

@@ -74,10 +74,10 @@ pub(crate) async fn first_config(
     group: &GroupId,
     settings: &GroupConfig,
 ) -> Result<QueueConfig> {
-    Ok(match service.queue_config(topic.name.as_str(), group).await? {
+    Ok(service.with_creator(match service.queue_config(topic.name.as_str(), group).await? {
         Some(of_first_partition) => with_settings(of_first_partition, settings),
         None => config_of(settings, topic.partition_count()),
-    })
+    }))
 }
 
 async fn create(service: &Service, replica: &LocalReplica, group: &GroupId, settings: &GroupConfig) -> Result<()> {

@@ -116,6 +116,7 @@ pub(super) fn configure(step: &mut Step<'_>, ticket: Ticket, config: QueueConfig
     if checked.is_err() {
         return step.answer_now(ticket, Answer::Configure(checked));
     }
+    let config = QueueConfig { creator: step.view.config().creator, ..config };
     step.record(Change::Configured { config, start: step.view.queue.start() });
     step.answer(ticket, Answer::Configure(Ok(())));
 }

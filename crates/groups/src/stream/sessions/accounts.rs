@@ -23,12 +23,22 @@ const MEASURED_PER_MS: usize = 10;
 #[derive(Clone, Copy, Debug, Default)]
 struct Usage {
     groups: usize,
+    /// The share groups among them. Each kind has a limit of its own.
+    share_groups: usize,
     bytes: usize,
 }
 
 impl Usage {
     const fn plus(self, more: Self) -> Self {
-        Self { groups: self.groups + more.groups, bytes: self.bytes + more.bytes }
+        Self {
+            groups: self.groups + more.groups,
+            share_groups: self.share_groups + more.share_groups,
+            bytes: self.bytes + more.bytes,
+        }
+    }
+
+    const fn of_kind(self, is_share: bool) -> usize {
+        if is_share { self.share_groups } else { self.groups - self.share_groups }
     }
 }
 
@@ -65,7 +75,8 @@ impl Sessions {
         let Some((group, bytes)) = self.growth(image, command, context) else { return Ok(()) };
         let creator = self.accounts.creator(image, group).cloned();
         let groups = usize::from(creator.is_none() && !image.has(group));
-        let more = Usage { groups, bytes: bytes + groups * GROUP_BYTES };
+        let is_share = matches!(command, Command::Share(_));
+        let more = Usage { groups, share_groups: groups * usize::from(is_share), bytes: bytes + groups * GROUP_BYTES };
         if more.bytes == 0 {
             return Ok(());
         }
@@ -74,7 +85,7 @@ impl Sessions {
         }
         let (accounts, user) = (&mut self.accounts, creator.clone().unwrap_or(sender));
         let (own, all) = (accounts.by_user.get(&user).map_or(more, |own| own.plus(more)), accounts.all.plus(more));
-        if groups > 0 && !may_hold(own.groups, all.groups, limits::COORDINATOR_GROUPS_MAX) {
+        if groups > 0 && !may_hold(own.of_kind(is_share), all.of_kind(is_share), limits::COORDINATOR_GROUPS_MAX) {
             return Err(NoRoom::Groups(group.clone(), user));
         }
         if !may_hold(own.bytes, all.bytes, self.config.memory_bytes) {
@@ -96,7 +107,11 @@ impl Sessions {
         for (group, bytes) in sizes {
             let creator = self.accounts.creator(image, group);
             // The memory of groups without a creator had no limit, and must not lock everybody out after an upgrade.
-            let usage = Usage { groups: 1, bytes: creator.map_or(0, |_| GROUP_BYTES + bytes) };
+            let usage = Usage {
+                groups: 1,
+                share_groups: self.share.has(group).into(),
+                bytes: creator.map_or(0, |_| GROUP_BYTES + bytes),
+            };
             all = all.plus(usage);
             if let Some(user) = creator {
                 by_user.entry(user.clone()).and_modify(|own| *own = own.plus(usage)).or_insert(usage);
