@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use highwater_amqp_wire::{Code, Exception, Method, Output};
 use highwater_net::WriteHalf;
+use highwater_runtime::admission::BytePermit;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
@@ -28,6 +29,8 @@ pub(crate) struct Outbox {
 #[derive(Default)]
 struct State {
     frames: Output,
+    /// For the messages among these frames.
+    permits: Vec<BytePermit>,
     phase: Phase,
 }
 
@@ -48,12 +51,18 @@ impl Outbox {
 
     /// Adds frames, which stay together.
     pub(crate) fn add(&self, write: impl FnOnce(&mut Output)) {
+        self.add_holding(None, write);
+    }
+
+    /// Does the same, and keeps a permit until they are written.
+    pub(crate) fn add_holding(&self, permit: Option<BytePermit>, write: impl FnOnce(&mut Output)) {
         let mut state = self.state();
         if state.phase != Phase::Sealed {
             if state.frames.is_empty() {
                 self.filled.notify_one();
             }
             write(&mut state.frames);
+            state.permits.extend(permit);
         }
     }
 
@@ -132,9 +141,9 @@ impl Outbox {
     pub(crate) async fn write_to(self: Arc<Self>, mut stream: WriteHalf) -> WriteHalf {
         loop {
             self.filled.notified().await;
-            let (frames, phase) = {
+            let (frames, _permits, phase) = {
                 let mut state = self.state();
-                (state.frames.take(), state.phase)
+                (state.frames.take(), std::mem::take(&mut state.permits), state.phase)
             };
             if frames.len() >= UNSENT_BYTES_MAX {
                 self.emptied.notify_waiters();

@@ -167,8 +167,9 @@ pub(crate) async fn within_budget(
     let (head, body) = response.into_parts();
     let bytes = body.collect().await.map_err(Problem::internal)?.to_bytes();
     let memory = context.resources.reader_memory.share_of(holder);
-    let permit = match held.and_then(Arc::into_inner).filter(|held| 2 * held.bytes() >= bytes.len()) {
-        // Encoding adds a little. To wait for that, the answer would be without any memory behind all waiting reads.
+    let permit = match held.and_then(Arc::into_inner) {
+        // To wait for what the encoding has added, the answer would be without any memory behind all waiting reads.
+        Some(held) if held.bytes() < bytes.len() => memory.try_acquire(bytes.len()).unwrap_or(held),
         Some(mut held) => {
             held.shrink_to(bytes.len());
             held

@@ -158,10 +158,7 @@ impl ByteBudget {
     /// When the permit is of another budget or share.
     #[must_use]
     pub fn try_grow(&self, permit: &mut BytePermit, bytes: usize) -> bool {
-        let Some(more) = self.try_acquire(bytes) else { return false };
-        permit.permit.merge(more.permit);
-        permit.own.iter_mut().zip(more.own).for_each(|(held, more)| held.merge(more));
-        true
+        self.try_acquire(bytes).map(|more| permit.merge(more)).is_some()
     }
 
     /// Returns the number of free bytes.
@@ -239,6 +236,15 @@ impl BytePermit {
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.permit.num_permits()
+    }
+
+    /// Adds the bytes of another permit.
+    ///
+    /// # Panics
+    /// When it is of another budget or share.
+    pub fn merge(&mut self, more: Self) {
+        self.permit.merge(more.permit);
+        self.own.iter_mut().zip(more.own).for_each(|(held, more)| held.merge(more));
     }
 
     /// Moves `bytes` into a permit of their own, for a part of the work that ends separately; `None` if the permit has

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use highwater_routing::message::BODY_BYTES_MAX;
 use highwater_runtime::admission::{ByteBudget, Holder};
 
 use crate::metrics::{Family, Labels, Source};
@@ -15,6 +16,8 @@ const MIB: usize = 1 << 20;
 const CHANNEL_BYTES: usize = 4 << 10;
 /// The share of channels and consumers on a node with little memory.
 const CHANNELS_MIN: usize = 50_000;
+/// Twice the largest message of AMQP, so that one of these does not have to wait for all of a user's consumers.
+const DELIVERY_BYTES_MIN: usize = 2 * BODY_BYTES_MAX;
 
 /// What the settings and the machine determine of the budgets.
 #[derive(Clone, Copy, Debug)]
@@ -79,6 +82,14 @@ budgets! {
     Answers "answers" = |sizes| four_fifths_of(sizes.answer_bytes);
     /// Answers that are being fetched, or wait for their part of [`Budget::Answers`]. Their size is not known before.
     FetchedAnswers "fetched_answers" = |sizes| only_shares((sizes.answer_bytes / (4 * MIB)).max(8));
+    /// Large answers of other nodes with records, until their users have read them.
+    ForwardedAnswers "forwarded_answers" = |sizes| only_shares(sizes.answer_bytes);
+    /// Messages that the queues of this node have sent to AMQP's channels, until these pass them on.
+    QueueWindows "queue_windows" = |sizes| only_shares(sizes.answer_bytes.max(DELIVERY_BYTES_MIN));
+    /// Messages that these channels have passed on, until they are written to their connections.
+    UnsentMessages "unsent_messages" = |sizes| only_shares(sizes.answer_bytes.max(DELIVERY_BYTES_MIN));
+    /// Batches that are decompressed for AMQP's consumers of streams.
+    StreamRecords "stream_records" = |sizes| only_shares(sizes.answer_bytes.max(DELIVERY_BYTES_MIN));
     /// Batches from other nodes or the bucket, until AMQP's consumers of streams have taken them. That may last for ever.
     StreamBatches "stream_batches" = |sizes| only_shares(sizes.answer_bytes);
     /// Requests of gRPC without records. They have a budget of their own, so that producers do not block reads.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use highwater_broker::partition::{Acks, AppendAck, Position};
 use highwater_proto::v1;
-use highwater_types::{ErrorCode, LeaderEpoch, Offset, PartitionId, Timestamp, limits};
+use highwater_types::{ErrorCode, LeaderEpoch, Offset, OffsetRange, PartitionId, Timestamp, limits};
 
 use super::error::{ApiError, Result};
 
@@ -83,4 +83,8 @@ pub(crate) fn bytes_of(requested: u32, default: usize, max: usize) -> usize {
         Ok(bytes) => bytes.min(max),
         Err(_) => max,
     }
+}
+
+pub(crate) fn gap_to_wire(gap: &OffsetRange) -> v1::Gap {
+    v1::Gap { missing_from: gap.start.to_wire(), continues_at: gap.end.to_wire() }
 }

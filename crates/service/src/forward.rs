@@ -11,6 +11,7 @@
 //! Never: forwards a request that was forwarded already, so that no request goes in circles; repeats a change that may
 //! have been carried out.
 
+mod answers;
 mod dial;
 mod effect;
 mod nodes;
@@ -19,6 +20,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+pub(crate) use answers::AnswerReader;
 pub(crate) use effect::{Effect, done_in_part};
 use highwater_proto::Method;
 use highwater_types::{ErrorCode, NodeId, TopicPartition};
@@ -244,7 +246,10 @@ impl Pauses {
             return Ok(());
         }
         let Some(left) = self.left.checked_sub(1) else {
-            return Err(retry_here(error));
+            let advice =
+                "if that lasts, most of its replicas are down or have a full disk: see 'highwater cluster health'";
+            let message = format!("no leader was found ({}); {advice}", error.message);
+            return Err(retry_here(ApiError { message, ..error }));
         };
         self.left = left;
         tokio::time::sleep(SEARCH_PAUSE).await;

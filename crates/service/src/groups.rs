@@ -101,7 +101,8 @@ async fn delete_at(handle: &CoordinatorHandle, group: &GroupId) -> Result<()> {
     }
 }
 
-/// Reports an answer of another kind than expected. Any command may be refused because of a share group; all else is a bug.
+/// Reports an answer of another kind than expected. Any command may be refused because of a share group, or for lack of room;
+/// all else is a bug.
 pub(crate) fn mismatched(answer: &Answer) -> ApiError {
     if let Answer::NoRoom(error) = answer {
         return ApiError::new(ErrorCode::GroupLimit, error.to_string());

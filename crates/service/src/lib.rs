@@ -19,6 +19,7 @@
 #![recursion_limit = "256"]
 
 mod admin;
+mod answer_places;
 mod answers;
 mod append;
 mod audit;

@@ -19,6 +19,7 @@ mod mailbox;
 mod operate;
 mod protocol;
 mod relay;
+mod reservation;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};

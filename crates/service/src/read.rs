@@ -1,12 +1,11 @@
 //! Reads records, once or as a stream.
 //!
-//! Owns: single reads. Streams are in `stream`, the lookup of offsets in `lookup`, reads at other nodes in `remote`.
+//! Owns: single reads. Streams are in `stream`, the lookup of offsets in `lookup`.
 //!
 //! Never: copies a large batch. Answers are slices of the memory-mapped segments until they reach the socket.
 
 mod lookup;
 mod records;
-mod remote;
 mod stream;
 
 use std::time::Duration;
@@ -23,7 +22,7 @@ use super::Service;
 use super::answers::{Answer, COPIED_BELOW_BYTES};
 use super::convert::{bytes_of, position_of, wait_of};
 use super::error::{ApiError, Result};
-use super::forward::Target;
+use super::forward::{Leader, Target};
 use crate::traces::Delivered;
 
 /// The time limit for a leader's answer, in addition to the wait that a read requests.
@@ -58,6 +57,20 @@ impl Service {
                 return Ok(fetched);
             }
         }
+    }
+
+    async fn read_remote(&self, request: &v1::ReadRequest, leader: &Leader) -> Result<Fetched> {
+        let limit = FORWARD_TIMEOUT + wait_of(request.wait_ms_max);
+        self.admitted(self.nodes().read(leader, request.clone(), limit).await?).await
+    }
+
+    /// Makes sure that another node's answer has its memory.
+    async fn admitted(&self, mut answer: Answer<v1::ReadResponse>) -> Result<Fetched> {
+        let next_offset = Offset::from_wire(answer.message.next_offset)
+            .ok_or_else(|| ApiError::new(ErrorCode::Internal, "another node returned a negative offset"))?;
+        let bytes = bytes_of_records(&answer.message);
+        answer.permit = self.memory_for(answer.permit, bytes).await?;
+        Ok(Fetched { answer, bytes, next_offset })
     }
 
     async fn read_local(&self, request: &v1::ReadRequest) -> Result<Fetched> {

@@ -34,19 +34,23 @@ impl ReaderMemory {
         Self::of(ByteBudget::new(bytes))
     }
 
+    /// Returns another budget whose holders get the same notices.
+    pub(crate) fn beside(&self, budget: ByteBudget) -> Self {
+        Self { budget, wanted: Arc::clone(&self.wanted) }
+    }
+
     /// Returns the share of a holder, or without one the whole budget.
     #[must_use]
     pub fn share_of(&self, holder: Option<&Holder>) -> Self {
-        Self { budget: self.budget.share_of(holder), wanted: Arc::clone(&self.wanted) }
+        self.beside(self.budget.share_of(holder))
     }
 
     /// Waits until `bytes` are free, and takes them. A request for more than the budget or the share takes all of it.
     pub async fn acquire(&self, bytes: usize) -> Result<BytePermit, AdmissionError> {
-        let bytes = bytes.min(self.budget.total());
-        if let Some(permit) = self.budget.try_acquire(bytes) {
+        if let Some(permit) = self.try_acquire(bytes) {
             return Ok(permit);
         }
-        let mut acquiring = pin!(self.budget.acquire(bytes));
+        let mut acquiring = pin!(self.budget.acquire(bytes.min(self.budget.total())));
         loop {
             match timeout(NOTICE_INTERVAL, &mut acquiring).await {
                 Ok(acquired) => return acquired,
@@ -56,7 +60,8 @@ impl ReaderMemory {
     }
 
     /// Does the same if that needs no wait.
-    pub(crate) fn try_acquire(&self, bytes: usize) -> Option<BytePermit> {
+    #[must_use]
+    pub fn try_acquire(&self, bytes: usize) -> Option<BytePermit> {
         self.budget.try_acquire(bytes.min(self.budget.total()))
     }
 

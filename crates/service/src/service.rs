@@ -130,7 +130,6 @@ impl Shared {
             clock: options.clock,
             intake: intake::Intake::of(budgets.whole(Budget::Decompressions).clone()),
             shutdown,
-            reader_memory,
             client_timeout,
             peers: node.peers().clone(),
             nodes: forward::Nodes::new(
@@ -138,7 +137,9 @@ impl Shared {
                 node.peers().clone(),
                 node.router().clone(),
                 budgets.whole(Budget::ForwardedCalls).clone(),
+                reader_memory.beside(budgets.whole(Budget::ForwardedAnswers).clone()),
             ),
+            reader_memory,
             leaders: forward::KnownLeaders::default(),
             member_claims: groups::MemberClaims::default(),
             patterns: groups::Patterns::default(),
@@ -251,22 +252,10 @@ impl Service {
         self.reader_memory.share_of(self.holder().or(forwarded.as_ref()))
     }
 
-    /// Waits until the client may fetch one more answer that has no memory yet. Returns `None` if it needs no place.
-    pub(crate) async fn answer_place(&self) -> Result<Option<BytePermit>> {
-        if self.holder().is_none() || self.request.answer_place.initialized() {
-            return Ok(None);
-        }
-        Ok(Some(self.budget(Budget::FetchedAnswers).acquire(1).await?))
-    }
-
-    /// Does the same, and keeps the place until the request ends.
-    pub(crate) async fn keep_answer_place(&self) -> Result<()> {
-        self.request.answer_place.get_or_try_init(|| self.answer_place()).await.map(drop)
-    }
-
     /// Returns the connections to other nodes, with the client's share of their calls.
     pub(crate) fn nodes(&self) -> forward::Nodes {
-        self.nodes.share_of(self.holder())
+        let forwarded = self.forwarded_user().cloned().map(Holder::User);
+        self.nodes.share_of(self.holder().or(forwarded.as_ref()), forwarded.is_some())
     }
 
     pub(crate) fn address(&self) -> Option<IpAddr> {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use highwater_amqp_wire::{Exception, Method};
 use highwater_routing::message::Message;
+use highwater_runtime::admission::BytePermit;
 use highwater_service::messaging::{Channel, Delivery, Event};
 
 use super::{Task, keeping_up};
@@ -47,8 +48,8 @@ impl Task {
 
     fn send_event(&self, event: Event) -> Result<(), Exception> {
         match event {
-            Event::Deliver { consumer, delivery: Delivery { tag, is_redelivered, message } } => {
-                self.send_message(&message, |exchange, key| Method::BasicDeliver {
+            Event::Deliver { consumer, delivery: Delivery { tag, is_redelivered, message, permit } } => {
+                self.send_message(&message, permit, |exchange, key| Method::BasicDeliver {
                     consumer,
                     tag,
                     is_redelivered,
@@ -62,7 +63,7 @@ impl Task {
             }),
             Event::Return(message) => {
                 let text = "NO_ROUTE".to_owned();
-                self.send_message(&message, |exchange, key| Method::BasicReturn {
+                self.send_message(&message, None, |exchange, key| Method::BasicReturn {
                     code: NO_ROUTE,
                     text,
                     exchange,
@@ -83,9 +84,14 @@ impl Task {
     }
 
     /// Sends a message after a method, which is made from its exchange and its routing key.
-    pub(super) fn send_message(&self, message: &Message, method: impl FnOnce(Arc<str>, Arc<str>) -> Method) {
+    pub(super) fn send_message(
+        &self,
+        message: &Message,
+        permit: Option<BytePermit>,
+        method: impl FnOnce(Arc<str>, Arc<str>) -> Method,
+    ) {
         let method = method(Arc::clone(&message.exchange), Arc::clone(&message.routing_key));
-        self.link.outbox.add(|frames| {
+        self.link.outbox.add_holding(permit, |frames| {
             frames.method(self.number, &method);
             frames.content(self.number, message, self.link.terms.frame_max);
         });

@@ -103,8 +103,8 @@ impl Task {
                 let Some((delivery, left)) = self.channel.get(&queue, !no_ack).await? else {
                     return Ok(Some(Method::BasicGetEmpty));
                 };
-                let (Delivery { tag, is_redelivered, message }, messages) = (delivery, count(left));
-                self.send_message(&message, |exchange, key| Method::BasicGetOk {
+                let (Delivery { tag, is_redelivered, message, permit }, messages) = (delivery, count(left));
+                self.send_message(&message, permit, |exchange, key| Method::BasicGetOk {
                     tag,
                     is_redelivered,
                     exchange,

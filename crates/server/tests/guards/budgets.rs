@@ -59,7 +59,10 @@ fn case_of(budget: Budget, keys: &[String]) -> Case {
             (&[HttpBody(PUBLISH, 4 * MIB), GrpcMessage(STREAM, 4 * MIB), KafkaRequest(0, 4 * MIB)], ALL, user)
         }
         Budget::Answers => (&[UnreadAnswers], 5 * MIB / 2, user),
-        Budget::FetchedAnswers => (&[WaitingWorker, LongPoll, RemoteRead], 0, user),
+        Budget::FetchedAnswers => (&[WaitingWorker, LongPoll], 0, user),
+        Budget::ForwardedAnswers => (&[RemoteRead, RemoteReadStream], 0, user),
+        Budget::QueueWindows | Budget::UnsentMessages => (&[DeafConsumer], 6 * MIB, user),
+        Budget::StreamRecords => (&[CompressedStreamConsumer], 2 * MIB, user),
         Budget::StreamBatches => (&[StreamConsumer], 2 * MIB, user),
         Budget::GrpcRequests => (&[GrpcMessage("/highwater.v1.ReadService/Read", MIB / 4)], 2 * MIB, user),
         Budget::HttpRequests => (&[HttpBody("/v1/topics", MIB / 5)], ALL, user),
@@ -88,9 +91,11 @@ fn case_of(budget: Budget, keys: &[String]) -> Case {
     };
     let place = match budget {
         Budget::PasswordChecks | Budget::Decompressions | Budget::Searches => Place::OneNodeInTurns,
-        Budget::FetchedAnswers | Budget::StreamBatches | Budget::ForwardedCalls | Budget::RemotePolls => {
-            Place::ThreeNodes
-        }
+        Budget::FetchedAnswers
+        | Budget::ForwardedAnswers
+        | Budget::StreamBatches
+        | Budget::ForwardedCalls
+        | Budget::RemotePolls => Place::ThreeNodes,
         _ => Place::OneNode,
     };
     Case { fills, left, holder, place }
@@ -205,23 +210,50 @@ async fn one_user_fills_each_budget_between_nodes_while_another_works() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_forwarded_read_that_finds_no_memory_after_its_wait_skips_no_record() {
+async fn a_forwarded_read_that_waits_for_memory_gets_the_same_records() {
     let node = Node::of_three().await;
     node.create_remote_stream().await;
-    let answers = node.fixture.server.budgets().share(Budget::Answers, Some(&Holder::User(GREEDY.into())));
-    let (taken, http) = (answers.acquire(answers.total()).await.unwrap(), node.http(GREEDY));
-    let path = format!("/v1/topics/{STREAM}/0/messages?from=end&wait=20s");
-    let write = async move {
-        until("the read has records and no memory", async || {
-            node.http(OTHER).post(&format!("/v1/topics/{STREAM}/messages"), "1").await.is(201);
-            answers.held_back() > 0
-        })
-        .await;
+    let (http, path) = (node.http(GREEDY), format!("/v1/topics/{STREAM}/0/messages?from=1&max=1"));
+    let read = after_waiting(&node, Budget::ForwardedAnswers, http.get(&path)).await.is(200);
+    assert_eq!(read["messages"][0]["offset"], 1);
+    assert!(read == node.http(OTHER).get(&path).await.is(200));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn messages_that_wait_for_memory_keep_their_order_and_return_all_of_it() {
+    let node = Node::start(&[]).await;
+    for budget in [Budget::QueueWindows, Budget::UnsentMessages] {
+        let (mut client, queue) = (node.amqp(GREEDY).await, format!("team.{}", budget.name()));
+        client.declare(&queue).await;
+        let bodies: Vec<_> = (0..40).map(|number| vec![number; if number % 3 == 2 { 10 } else { 50_000 }]).collect();
+        for body in &bodies {
+            client.publish(&queue, body).await;
+        }
+        let fetch = async {
+            client.send(get(&queue)).await;
+            client.message().await
+        };
+        assert!(after_waiting(&node, budget, fetch).await == bodies[0]);
+        let consume = async {
+            client.consume(&queue).await;
+            for body in &bodies[1..] {
+                assert!(client.message().await == *body);
+            }
+        };
+        after_waiting(&node, budget, consume).await;
+        until("an idle consumer holds nothing", async || node.fixture.server.budgets().whole(budget).held() == 0).await;
+    }
+}
+
+/// Holds the greedy user's share of a budget until some work has found it used up.
+async fn after_waiting<T>(node: &Node, budget: Budget, work: impl Future<Output = T>) -> T {
+    let share = node.fixture.server.budgets().share(budget, Some(&Holder::User(GREEDY.into())));
+    let (taken, before) = (timeout(TIMEOUT, share.acquire(share.total())).await.unwrap(), share.held_back());
+    let release = async move {
+        until("the work waits for memory", async || share.held_back() > before).await;
         drop(taken);
-        node
     };
-    let (read, _node) = tokio::join!(http.get(&path), write);
-    assert_ne!(read.is(200)["messages"], json!([]));
+    tokio::join!(work, release).0
 }
 
 #[test]

@@ -5,6 +5,7 @@ use std::any::Any;
 use bytes::Bytes;
 use highwater_amqp_wire::{Method, PROTOCOL_HEADER};
 use highwater_client::{MessageOutcome, Record};
+use highwater_proto::{methods, v1};
 use highwater_routing::message::{Message, Properties};
 use highwater_routing::table::{Table, Value};
 use highwater_types::batch::Compression;
@@ -12,6 +13,7 @@ use serde_json::json;
 use tokio::task::JoinSet;
 
 use super::harness::{GREEDY, JOBS, Node, STREAM, TOPIC, basic, declare_exclusive, publish, sqs};
+use crate::amqp::harness::declare;
 use crate::batches::batch_with;
 use crate::grpc::harness::endpoint;
 use crate::grpc::raw::call_as;
@@ -39,8 +41,12 @@ pub(super) enum Fill {
     UncommittedMessage(usize),
     UnreadAnswers,
     RemoteRead,
+    RemoteReadStream,
+    /// A consumer of a queue that does not read its connection.
+    DeafConsumer,
     /// One that never acks.
     StreamConsumer,
+    CompressedStreamConsumer,
     Channel,
     AmqpConnection,
     HttpConnection,
@@ -81,12 +87,30 @@ impl Fill {
             Self::IdleGrpcConnection => {
                 Box::new(node.socket("grpc", b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").await)
             }
-            Self::GrpcMessage(path, bytes) => {
-                let channel = endpoint(&node.fixture.server).connect().await.unwrap();
-                let (sender, answer) = call_as(&channel, path, Some(GREEDY));
-                sender.send([&[0][..], &(bytes as u32).to_be_bytes(), &[0; 100]].concat().into()).await.unwrap();
-                held.calls.spawn(async { drop(answer.await) });
-                Box::new((channel, sender))
+            Self::GrpcMessage(path, bytes) => over_grpc(node, held, path, bytes, &[0; 100]).await,
+            Self::RemoteReadStream => {
+                let from = Some(v1::Position { at: Some(v1::position::At::Offset(0)) });
+                let open = v1::ReadOpen { topic: STREAM.into(), from, credit_bytes: 1 << 30, ..Default::default() };
+                let open = prost::Message::encode_to_vec(&v1::ReadStreamRequest {
+                    kind: Some(v1::read_stream_request::Kind::Open(open)),
+                });
+                over_grpc(node, held, methods::READ_STREAM.path(), open.len(), &open).await
+            }
+            Self::DeafConsumer => {
+                let (mut client, queue) = (node.amqp(GREEDY).await, format!("team.deaf{}", held.connections.len()));
+                client.declare(&queue).await;
+                for _ in 0..4 {
+                    client.publish(&queue, &vec![0; 4 * MIB]).await;
+                }
+                client.consume(&queue).await;
+                Box::new(client)
+            }
+            Self::StreamConsumer => consume_stream(node, STREAM).await,
+            Self::CompressedStreamConsumer => {
+                const NAME: &str = "team.compressed";
+                node.amqp(GREEDY).await.call(declare(NAME, Table::from([("x-queue-type", "stream".into())]))).await;
+                assert_eq!(node.kafka(GREEDY, |mut client| client.produce(NAME, 0, compressed())).await.0, 0);
+                consume_stream(node, NAME).await
             }
             Self::KafkaRequest(..) | Self::CompressedBatch | Self::FetchSession | Self::ShareSession => {
                 let (topic, member) = (node.topic_id, format!("m{}", held.connections.len()));
@@ -160,15 +184,6 @@ impl Fill {
             return Box::new(client);
         }
         let mut client = node.amqp(GREEDY).await;
-        if matches!(self, Self::StreamConsumer) {
-            client.call(Method::BasicQos { size: 0, count: 1, is_global: false }).await;
-            let (consumer, no_local, no_ack, is_exclusive, no_wait) = Default::default();
-            let (queue, arguments) = (STREAM.to_owned(), Table::from([("x-stream-offset", "first".into())]));
-            client
-                .call(Method::BasicConsume { queue, consumer, no_local, no_ack, is_exclusive, no_wait, arguments })
-                .await;
-            return Box::new(client);
-        }
         let (Self::QueuedMessage(bytes) | Self::UncommittedMessage(bytes)) = self else {
             let frames = if matches!(self, Self::PartialMessage) { 6 } else { 40 };
             // The node may stop reading.
@@ -187,6 +202,27 @@ impl Fill {
         publish(&mut client, &Message { routing_key, properties, ..Message::default() }).await;
         Box::new(client)
     }
+}
+
+/// Begins a call with the first bytes of a message, and reads none of its answers.
+async fn over_grpc(node: &Node, held: &mut Held, path: &'static str, bytes: usize, first: &[u8]) -> Box<dyn Any> {
+    let channel = endpoint(&node.fixture.server).connect().await.unwrap();
+    let (sender, answer) = call_as(&channel, path, Some(GREEDY));
+    sender.send([&[0][..], &(bytes as u32).to_be_bytes(), first].concat().into()).await.unwrap();
+    held.calls.spawn(async {
+        let _unread = answer.await;
+        std::future::pending().await
+    });
+    Box::new((channel, sender))
+}
+
+async fn consume_stream(node: &Node, name: &str) -> Box<dyn Any> {
+    let mut client = node.amqp(GREEDY).await;
+    client.call(Method::BasicQos { size: 0, count: 1, is_global: false }).await;
+    let (consumer, no_local, no_ack, is_exclusive, no_wait) = Default::default();
+    let (queue, arguments) = (name.to_owned(), Table::from([("x-stream-offset", "first".into())]));
+    client.call(Method::BasicConsume { queue, consumer, no_local, no_ack, is_exclusive, no_wait, arguments }).await;
+    Box::new(client)
 }
 
 /// Returns a batch that is too large to be checked on the spot.

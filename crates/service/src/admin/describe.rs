@@ -49,11 +49,7 @@ fn partition_of(
             true => assignment.replicas.iter().copied().chain(others).map(status).collect(),
             false => Vec::new(),
         },
-        gaps: best
-            .iter()
-            .flat_map(|report| &report.gaps)
-            .map(|gap| v1::Gap { missing_from: gap.start.to_wire(), continues_at: gap.end.to_wire() })
-            .collect(),
+        gaps: best.iter().flat_map(|report| &report.gaps).map(crate::convert::gap_to_wire).collect(),
         records: best.map(|report| report.records),
         open_transaction: open.map(|open| v1::OpenTransaction {
             transactional_id: open.transactional_id.unwrap_or_default(),

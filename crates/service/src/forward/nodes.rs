@@ -4,10 +4,13 @@
 //!
 //! Invariants:
 //! - The number of forwarded calls in flight is bounded; beyond it a call is rejected as overloaded.
-//! - A user with many calls has connections of its own, because the streams and the window of a connection are limited.
+//! - A user with many calls has connections of its own, because the streams of a connection are limited.
+//! - The window of a connection has room for those of all its streams, so a stream that is not read stops no other.
 //! - A change that may have reached the other node and got no answer has an unknown outcome.
 
 use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::marker::PhantomData;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -15,28 +18,33 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD_NO_PAD;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use futures_util::stream::{self, StreamExt};
 use highwater_broker::peer::Peers;
 use highwater_broker::router::Router;
 use highwater_net::Connector;
 use highwater_proto::untyped::{self, AnyRequest, UntypedCodec};
-use highwater_proto::{ERROR_METADATA_KEY, Method, PROXIED_METADATA_KEY, USER_METADATA_KEY, v1};
+use highwater_proto::{ERROR_METADATA_KEY, Method, PROXIED_METADATA_KEY, USER_METADATA_KEY, methods, v1};
 use highwater_runtime::admission::{ByteBudget, BytePermit, Holder};
 use highwater_types::{ErrorCode, NodeId, UserName, limits};
 use prost::Message;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::client::Grpc;
-use tonic::codegen::http::uri::PathAndQuery;
-use tonic::metadata::MetadataValue;
+use tonic::Status;
+use tonic::body::Body;
+use tonic::codec::{Codec, EncodeBody};
+use tonic::codegen::http::{self, HeaderValue, header};
+use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::transport::{Channel, Endpoint};
-use tonic::{Request, Response, Status, Streaming};
+use tower_service::Service as _;
 
+use super::answers::{AnswerReader, decoded};
 use super::dial::Dial;
 use super::effect::Effect;
 use crate::error::{ApiError, Result};
 use crate::login::node_authorization;
 use crate::produce::StreamKey;
+use crate::{Answer, ReaderMemory};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time limit for a node to accept a stream.
@@ -45,13 +53,14 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 /// connection is closed.
 const KEEPALIVE: Duration = Duration::from_secs(2);
 /// The receive window of a connection to another node.
-const WINDOW_BYTES: u32 = 16 << 20;
-/// The receive window of one stream: enough for a gigabyte per second between neighbouring machines, and small enough
-/// that dozens of clients that do not read leave room for the other streams of the connection.
+const WINDOW_BYTES: u32 = 1 << 30;
+/// The receive window of one stream: enough for a gigabyte per second between neighbouring machines.
 const STREAM_WINDOW_BYTES: u32 = 256 << 10;
+/// The same on the connections of a user with many calls. No budget counts what waits in a window.
+const OWN_STREAM_WINDOW_BYTES: u32 = 64 << 10;
 const FRAME_BYTES_MAX: u32 = 1 << 20;
-/// The calls that a user may have on the common connections: those whose windows are half that of a connection.
-const COMMON_CALLS_MAX: usize = (WINDOW_BYTES / STREAM_WINDOW_BYTES / 2) as usize;
+/// The calls that a user may have on the common connections.
+const COMMON_CALLS_MAX: usize = 32;
 /// The maximum number of open connections. Addresses rarely change, and nodes are few.
 const CHANNELS_MAX: usize = 256;
 /// The text before the key of a stream, in the header that marks a forwarded request. Older nodes ignore its value.
@@ -87,33 +96,42 @@ pub(crate) struct Nodes {
     router: Router,
     channels: Arc<Mutex<Channels>>,
     calls: ByteBudget,
+    /// For the answers with records that users get.
+    memory: ReaderMemory,
     holder: Option<Holder>,
+    /// True if the user's request has come through another node.
+    is_relaying: bool,
 }
 
 /// A stream that another node serves.
-#[derive(Debug)]
 pub(crate) struct RemoteStream<Q, A> {
     pub(crate) requests: mpsc::Sender<Q>,
     pub(crate) answers: RemoteAnswers<A>,
 }
 
 /// The answers of another node on a stream.
-#[derive(Debug)]
 pub(crate) struct RemoteAnswers<A> {
     leader: Leader,
-    stream: Streaming<A>,
+    stream: AnswerReader,
+    answer: PhantomData<fn() -> A>,
     _slot: BytePermit,
 }
 
 impl Nodes {
     /// Creates the connections, none of which is open yet.
-    pub(crate) fn new(connector: Connector, peers: Peers, router: Router, calls: ByteBudget) -> Self {
-        Self { connector, peers, router, channels: Arc::default(), calls, holder: None }
+    pub(crate) fn new(
+        connector: Connector,
+        peers: Peers,
+        router: Router,
+        calls: ByteBudget,
+        memory: ReaderMemory,
+    ) -> Self {
+        Self { connector, peers, router, channels: Arc::default(), calls, memory, holder: None, is_relaying: false }
     }
 
     /// Returns the connections as a holder uses them.
-    pub(crate) fn share_of(&self, holder: Option<&Holder>) -> Self {
-        Self { calls: self.calls.share_of(holder), holder: holder.cloned(), ..self.clone() }
+    pub(crate) fn share_of(&self, holder: Option<&Holder>, is_relaying: bool) -> Self {
+        Self { calls: self.calls.share_of(holder), holder: holder.cloned(), is_relaying, ..self.clone() }
     }
 
     /// Counts a stream of batches among the calls of its user. It is not refused, because memory bounds these streams.
@@ -134,8 +152,27 @@ impl Nodes {
         Q: Message + 'static,
         A: Message + Default + 'static,
     {
-        let answer = self.call_untyped(leader, traffic, method.path(), Arc::new(request), limit).await?;
-        leader.answer(Ok(untyped::decode(answer)), Effect::of(method.path()))
+        let answer = self.call_untyped(leader, traffic, method.path(), Arc::new(request), limit, None).await?;
+        leader.answer(Ok(untyped::decode(answer.message)), Effect::of(method.path()))
+    }
+
+    /// Reads at a node. A large answer to a user comes with the permit for its memory.
+    pub(crate) async fn read(
+        &self,
+        leader: &Leader,
+        request: v1::ReadRequest,
+        limit: Duration,
+    ) -> Result<Answer<v1::ReadResponse>> {
+        let call =
+            self.call_untyped(leader, Traffic::Other, methods::READ.path(), Arc::new(request), limit, self.memory());
+        leader.answer(Ok(decoded(call.await?)), Effect::None)
+    }
+
+    /// Returns the user's share of the memory for answers. Those that go on to another node have a share of their own, because
+    /// two nodes could otherwise wait for each other's memory.
+    fn memory(&self) -> Option<ReaderMemory> {
+        let holder = self.holder.as_ref()?;
+        Some(self.memory.share_of(Some(&if self.is_relaying { holder.part("relayed") } else { holder.clone() })))
     }
 
     /// Not generic, and boxed, so that it is compiled once, and requests that are answered on this node have no room for a
@@ -147,15 +184,19 @@ impl Nodes {
         path: &'static str,
         request: AnyRequest,
         limit: Duration,
-    ) -> BoxFuture<'a, Result<Bytes>> {
+        memory: Option<ReaderMemory>,
+    ) -> BoxFuture<'a, Result<Answer<Bytes>>> {
         Box::pin(async move {
             let _slot = self.slot()?;
-            let mut client = self.client(leader, traffic)?;
-            let call: BoxFuture<'_, Result<Bytes, Status>> = Box::pin(async {
-                ready(&mut client).await?;
-                let answer = client.unary(self.forwarded(request, None), PathAndQuery::from_static(path), UntypedCodec);
-                answer.await.map(Response::into_inner)
-            });
+            let channel = self.channel(leader, traffic)?;
+            let body = EncodeBody::new_client(
+                UntypedCodec,
+                stream::iter([Ok(request)]),
+                None,
+                Some(limits::MESSAGE_BYTES_MAX),
+            );
+            let request = self.forwarded(path, Body::new(body), None);
+            let call = async { send(channel, request, memory).await?.only().await };
             leader.answer(timeout(limit, call).await, Effect::of(path))
         })
     }
@@ -177,7 +218,7 @@ impl Nodes {
         // Queued before the call, because the server may wait for it before it answers.
         requests.try_send(first).map_err(|_| leader.unavailable("accepts no request"))?;
         let stream = self.open_with(&leader, None, method, outgoing, OPEN_TIMEOUT).await?;
-        Ok(RemoteStream { requests, answers: RemoteAnswers { leader, stream, _slot: slot } })
+        Ok(RemoteStream { requests, answers: RemoteAnswers { leader, stream, answer: PhantomData, _slot: slot } })
     }
 
     /// Opens a stream that sends the requests of a channel. The opening itself changes nothing. A stream of batches has a
@@ -189,41 +230,42 @@ impl Nodes {
         method: Method<Q, A>,
         requests: mpsc::Receiver<Q>,
         limit: Duration,
-    ) -> Result<Streaming<A>>
+    ) -> Result<AnswerReader>
     where
         Q: Message + 'static,
         A: Message + Default + 'static,
     {
-        let mut client = self.client(leader, key.map_or(Traffic::Other, |_| Traffic::Batches))?;
-        let requests = self.forwarded(ReceiverStream::new(requests), key);
-        let call: BoxFuture<'_, Result<Streaming<A>, Status>> = Box::pin(async {
-            ready(&mut client).await?;
-            client
-                .streaming(requests, PathAndQuery::from_static(method.path()), method.codec())
-                .await
-                .map(Response::into_inner)
-        });
+        let channel = self.channel(leader, key.map_or(Traffic::Other, |_| Traffic::Batches))?;
+        let requests = ReceiverStream::new(requests).map(Ok);
+        let body = EncodeBody::new_client(method.codec().encoder(), requests, None, Some(limits::MESSAGE_BYTES_MAX));
+        let call = Box::pin(send(channel, self.forwarded(method.path(), Body::new(body), key), self.memory()));
         match timeout(limit, call).await {
             Err(_) => Err(leader.unavailable("did not answer")),
             opened => leader.answer(opened, Effect::None),
         }
     }
 
-    /// Marks a request as forwarded. This node has checked the client.
-    fn forwarded<T>(&self, message: T, key: Option<StreamKey>) -> Request<T> {
-        let mut request = Request::new(message);
+    /// Returns a request that is marked as forwarded. This node has checked the client.
+    fn forwarded(&self, path: &'static str, body: Body, key: Option<StreamKey>) -> http::Request<Body> {
+        let mut metadata = MetadataMap::new();
         let mark = key.and_then(|key| format!("{STREAM_MARK}{key:x}").parse().ok());
-        request.metadata_mut().insert(PROXIED_METADATA_KEY, mark.unwrap_or(MetadataValue::from_static("1")));
+        metadata.insert(PROXIED_METADATA_KEY, mark.unwrap_or(MetadataValue::from_static("1")));
         if let Some(Holder::User(name)) = &self.holder {
-            request.metadata_mut().insert_bin(USER_METADATA_KEY, MetadataValue::from_bytes(name.as_bytes()));
+            metadata.insert_bin(USER_METADATA_KEY, MetadataValue::from_bytes(name.as_bytes()));
         }
         let image = self.router.image();
         if !image.node_secret().is_empty()
             && let Ok(value) = node_authorization(image.node_secret()).parse()
         {
-            request.metadata_mut().insert("authorization", value);
+            metadata.insert("authorization", value);
         }
-        request
+        let (mut head, body) = http::Request::new(body).into_parts();
+        (head.method, head.uri, head.version) =
+            (http::Method::POST, http::Uri::from_static(path), http::Version::HTTP_2);
+        head.headers = metadata.into_headers();
+        head.headers.insert(header::TE, HeaderValue::from_static("trailers"));
+        head.headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
+        http::Request::from_parts(head, body)
     }
 
     /// Reserves a slot for one call.
@@ -237,13 +279,8 @@ impl Nodes {
         })
     }
 
-    /// Returns a client of the node's gRPC listener. The connection opens on first use.
-    fn client(&self, leader: &Leader, traffic: Traffic) -> Result<Grpc<Channel>> {
-        let client = |channel| {
-            Grpc::new(channel)
-                .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
-                .max_encoding_message_size(limits::MESSAGE_BYTES_MAX)
-        };
+    /// Returns the connection to the node's gRPC listener, which opens on first use.
+    fn channel(&self, leader: &Leader, traffic: Traffic) -> Result<Channel> {
         // A call on a connection that has broken silently would wait for seconds, and then have an unknown outcome.
         if !self.peers.is_connected(leader.node) {
             return Err(leader.unavailable("cannot be reached from this node"));
@@ -251,9 +288,10 @@ impl Nodes {
         let is_relayed = self.peers.is_relayed(leader.node);
         let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
         let owner = self.holder.clone().filter(|_| self.calls.held() > COMMON_CALLS_MAX);
+        let window = if owner.is_some() { OWN_STREAM_WINDOW_BYTES } else { STREAM_WINDOW_BYTES };
         let key = (leader.node, leader.address.clone(), traffic, owner);
         if let Some((_, channel)) = channels.get(&key).filter(|(was_relayed, _)| *was_relayed == is_relayed) {
-            return Ok(client(channel.clone()));
+            return Ok(channel.clone());
         }
         let address = &leader.address;
         let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(|error| {
@@ -261,7 +299,7 @@ impl Nodes {
         })?;
         let channel = endpoint
             .connect_timeout(CONNECT_TIMEOUT)
-            .initial_stream_window_size(STREAM_WINDOW_BYTES)
+            .initial_stream_window_size(window)
             .initial_connection_window_size(WINDOW_BYTES)
             .max_frame_size(FRAME_BYTES_MAX)
             .http2_keep_alive_interval(KEEPALIVE)
@@ -276,15 +314,15 @@ impl Nodes {
             channels.clear();
         }
         channels.insert(key, (is_relayed, channel.clone()));
-        Ok(client(channel))
+        Ok(channel)
     }
 }
 
-impl<A> RemoteAnswers<A> {
+impl<A: Message + Default> RemoteAnswers<A> {
     /// Returns the next answer; `None` at the end. An error says that the stream has ended, and nothing about the requests
     /// that it has not answered.
-    pub(crate) async fn next(&mut self) -> Result<Option<A>> {
-        self.stream.message().await.map_err(|status| repeatable(self.leader.error_of(&status)))
+    pub(crate) async fn next(&mut self) -> Result<Option<Answer<A>>> {
+        self.stream.next_decoded().await.map_err(|status| repeatable(self.leader.error_of(&status)))
     }
 }
 
@@ -332,8 +370,14 @@ pub(crate) fn forwarded_user(value: &[u8]) -> Option<UserName> {
     Some(str::from_utf8(&BASE64_STANDARD_NO_PAD.decode(value).ok()?).ok()?.into())
 }
 
-async fn ready(client: &mut Grpc<Channel>) -> Result<(), Status> {
-    client.ready().await.map_err(|error| Status::unknown(format!("Service was not ready: {error}")))
+async fn send(
+    mut channel: Channel,
+    request: http::Request<Body>,
+    memory: Option<ReaderMemory>,
+) -> Result<AnswerReader, Status> {
+    let status = |error: tonic::transport::Error| Status::from_error(Box::new(error));
+    poll_fn(|context| channel.poll_ready(context)).await.map_err(status)?;
+    AnswerReader::new(channel.call(request).await.map_err(status)?, memory)
 }
 
 /// Turns the error of a broken call that changes nothing into a refusal, so that the search for a leader goes on.

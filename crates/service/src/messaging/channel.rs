@@ -34,7 +34,9 @@ use self::streams::StreamConsumer;
 use self::transaction::Transaction;
 use super::links::{Links, Report};
 use super::protocol::{Call, ConsumerId, NO_CONSUMER};
+use super::reservation::Reservation;
 use super::{Connection, QueueStatus, Result};
+use crate::Budget;
 use crate::service::Service;
 
 /// Something that a channel has to tell its client.
@@ -78,6 +80,8 @@ pub struct Channel {
     last_consumer: ConsumerId,
     streams: VecDeque<StreamConsumer>,
     deliveries: Deliveries,
+    /// For the next message that is passed on.
+    memory: Reservation,
     /// True if the next message is charged to the quota already.
     is_prepaid: bool,
     _place: BytePermit,
@@ -89,6 +93,7 @@ impl Channel {
         let links = Links::new(service.clone(), client);
         let (events, confirms, transaction, consumers, streams, deliveries) = Default::default();
         Self {
+            memory: Reservation::of(service.holder().map(|_| service.budget(Budget::UnsentMessages))),
             connection,
             service,
             number,

@@ -19,7 +19,8 @@ use self::link::Link;
 use self::locate::Location;
 use super::mailbox::Mailbox;
 use super::protocol::{
-    Address, Answer, Call, ConsumerId, Inbound, Item, LinkId, Notice, Publication, Request, Sink, Stored, Verdict,
+    Address, Answer, Attach, Call, ConsumerId, Inbound, Item, LinkId, Notice, Publication, Request, Sink, Stored,
+    Verdict,
 };
 use super::{Result, folded};
 use crate::service::Service;
@@ -91,7 +92,7 @@ impl Links {
     /// Notes that a delivered message has left the window.
     pub(super) fn taken(&mut self, address: Address, bytes: usize) {
         if let Some(link) = self.links.get_mut(&address) {
-            link.taken(bytes);
+            link.taken(bytes, self.service.holder().is_some());
         }
     }
 
@@ -181,7 +182,8 @@ impl Links {
             Location::Gone => return self.gone(address),
         };
         let id = self.service.messaging.new_link_id();
-        let attach = Box::new(link.attachment(address, self.owner, self.client.clone(), self.prefetch));
+        let attach = link.attachment(address, self.owner, self.client.clone(), self.prefetch);
+        let attach = Box::new(Attach { user: self.service.creator(), ..attach });
         let attachment = Inbound::Attach(id, attach, Sink { link: id, mailbox: self.notices.clone() });
         let host = match node == self.service.router.node() {
             true => self.service.attach_here(address, attachment),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use highwater_routing::message::Message;
 use highwater_routing::topology::QueueId;
-use highwater_types::{NodeId, Offset, Timestamp, TopicPartition, codes, message, oneof};
+use highwater_types::{NodeId, Offset, Timestamp, TopicPartition, UserName, codes, message, oneof};
 
 use super::mailbox::Mailbox;
 
@@ -17,6 +17,8 @@ pub(super) type ConsumerId = u64;
 pub(super) const NO_CONSUMER: ConsumerId = 0;
 /// A host stops delivering to a link when so many bytes have not been passed on to the client.
 pub(super) const WINDOW_BYTES: usize = 512 << 10;
+/// The part of a window that does not count against the share of its user, and that an idle link need not report as taken.
+pub(super) const WINDOW_BYTES_FREE: usize = 4 << 10;
 
 /// What a host serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -78,9 +80,11 @@ pub(super) struct Attach {
     pub(super) prefetch: usize,
     pub(super) subscriptions: Vec<Subscription>,
     pub(super) held: Vec<(Offset, ConsumerId)>,
+    /// The user against whose share the window counts.
+    pub(super) user: Option<UserName>,
 }
 
-message! { Attach { address = 1, client = 2, prefetch = 3, subscriptions = 4, held = 5, owner = 6 } }
+message! { Attach { address = 1, client = 2, prefetch = 3, subscriptions = 4, held = 5, owner = 6, user = 7 } }
 
 #[derive(Clone, Debug)]
 pub(super) struct Publication {
@@ -176,7 +180,7 @@ pub(super) struct Answer {
     /// For a purge, `ready` is the number of purged messages.
     pub(super) status: QueueStatus,
     pub(super) item: Option<Item>,
-    /// True if a subscription conflicts with an exclusive one.
+    /// True if a subscription conflicts with an exclusive one, or if a message found no memory in time.
     pub(super) is_refused: bool,
 }
 

@@ -91,7 +91,7 @@ impl Service {
                 },
                 piece = stream.answers.next() => {
                     let Some(piece) = piece? else { return Ok(()) };
-                    for (link, notice) in reader.read::<Notice>(&piece)? {
+                    for (link, notice) in reader.read::<Notice>(&piece.message)? {
                         if let Some(sink) = sinks.get(&link) {
                             sink.send(notice);
                         }

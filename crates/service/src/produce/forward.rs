@@ -16,13 +16,12 @@ use highwater_proto::{methods, v1};
 use highwater_runtime::admission::BytePermit;
 use highwater_types::{ErrorCode, NodeId, TopicPartition};
 use tokio::sync::{mpsc, oneshot};
-use tonic::Streaming;
 
 use super::{CheckedBatch, StreamKey, outcome_of, request_of};
 use crate::Service;
 use crate::append::PendingAppend;
 use crate::error::{ApiError, Result};
-use crate::forward::{Leader, is_not_led, retry_here};
+use crate::forward::{AnswerReader, Leader, is_not_led, retry_here};
 
 /// The time limit for a leader to accept a stream.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -166,7 +165,7 @@ impl LeaderStream {
         &mut self,
         batches: &mut mpsc::Receiver<Forwarded>,
         requests: &mpsc::Sender<v1::ProduceRequest>,
-        answers: &mut Streaming<v1::ProduceResponse>,
+        answers: &mut AnswerReader,
     ) -> Option<ApiError> {
         let mut next = None;
         let mut number = 0;
@@ -184,8 +183,8 @@ impl LeaderStream {
                     room.send(request_of(&batch, number));
                     self.sent.insert(number, Sent { id: batch.id, permit, answer });
                 },
-                answer = answers.message() => match answer {
-                    Ok(Some(answer)) => self.on_answer(answer),
+                answer = answers.next_decoded() => match answer {
+                    Ok(Some(answer)) => self.on_answer(answer.message),
                     Ok(None) => return Some(self.broken("the node ended it")),
                     Err(status) => return Some(self.broken(status.message())),
                 },

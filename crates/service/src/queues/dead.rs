@@ -21,7 +21,6 @@ impl Service {
     /// Lists the dead letters of a queue group, with their journals.
     pub(crate) async fn list_dead(&self, request: v1::ListDeadRequest) -> Result<v1::ListDeadResponse> {
         self.check_filter(request.filter.as_ref())?;
-        self.keep_answer_place().await?;
         let request = &request;
         let max = messages_max(request.messages_max, request.with_records);
         let list = |led: LedPartition| async move { led.list_dead(request, max).await };
@@ -30,7 +29,7 @@ impl Service {
             let Part { messages, has_more } = Part::joined(parts, max);
             v1::ListDeadResponse { messages, has_more }
         };
-        self.at_partitions(methods::LIST_DEAD, request, list, merge).await
+        self.with_answer_place(|| self.at_partitions(methods::LIST_DEAD, request, list, merge)).await
     }
 
     /// Refuses a filter that an older node would take for another one.

@@ -67,7 +67,6 @@ impl Service {
 
     /// Lists the next messages of a queue group without leasing them.
     pub(crate) async fn peek_queue(&self, request: v1::PeekQueueRequest) -> Result<v1::PeekQueueResponse> {
-        self.keep_answer_place().await?;
         let request = &request;
         let max = messages_max(request.messages_max, request.with_records);
         let peek = |led: LedPartition| async move { led.peek(request, max).await };
@@ -77,7 +76,7 @@ impl Service {
             let Part { messages, has_more } = Part::joined(parts, max);
             v1::PeekQueueResponse { messages, has_more }
         };
-        self.at_partitions(methods::PEEK_QUEUE, request, peek, merge).await
+        self.with_answer_place(|| self.at_partitions(methods::PEEK_QUEUE, request, peek, merge)).await
     }
 }
 

@@ -58,7 +58,7 @@ impl Service {
             messages = gather(&delivery, partitions, at_first, max, wait, &mut place) => messages?,
             () = self.shutdown.requested() => return Err(ApiError::shutting_down()),
         };
-        let _has_one = self.request.answer_place.set(place);
+        self.keep_answer_place(place);
         delivery.trace(&messages);
         Ok(v1::ReceiveResponse { messages })
     }

@@ -210,8 +210,8 @@ impl Session<'_> {
                 return Ok(None);
             }
         };
-        self.credit = self.credit.saturating_sub_unsigned(bytes_of_records(&response) as u64);
-        self.continue_at(response.next_offset);
+        self.credit = self.credit.saturating_sub_unsigned(bytes_of_records(&response.message) as u64);
+        self.continue_at(response.message.next_offset);
         Ok(Some(Some(self.service.admitted(response).await?.answer)))
     }
 

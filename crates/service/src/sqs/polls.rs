@@ -62,7 +62,7 @@ impl Service {
         let place = self.answer_place().await?;
         let reply = self.sqs_call(queue, take.clone()).await?;
         if !reply.deliveries.is_empty() {
-            let _has_one = self.request.answer_place.set(place);
+            self.keep_answer_place(place);
         }
         Ok(reply)
     }

@@ -53,10 +53,6 @@ fn restored(plan: &PartitionPlan) -> v1::RestoredPartition {
         end: plan.records.end.to_wire(),
         newest_ms: plan.newest.map(Timestamp::as_ms),
         continues_at: plan.continues_at().to_wire(),
-        missing: plan
-            .missing
-            .iter()
-            .map(|gap| v1::Gap { missing_from: gap.start.to_wire(), continues_at: gap.end.to_wire() })
-            .collect(),
+        missing: plan.missing.iter().map(crate::convert::gap_to_wire).collect(),
     }
 }

@@ -121,6 +121,12 @@ impl Records {
         &self.header
     }
 
+    /// Returns the size of all records, after their decompression.
+    #[must_use]
+    pub const fn size_bytes(&self) -> usize {
+        self.data.len()
+    }
+
     /// Returns the lowest possible offset delta of the next record.
     pub(super) const fn offset_delta_next(&self) -> u32 {
         self.offset_delta_next

@@ -58,11 +58,11 @@ impl Service {
     }
 
     /// Acquires reader memory for the records in another node's message.
-    async fn relayed(&self, response: v1::SessionResponse) -> Result<Answer<v1::SessionResponse>> {
-        let Some(Answered::Records(v1::SessionRecords { read: Some(read), .. })) = &response.kind else {
-            return Ok(response.into());
+    async fn relayed(&self, mut answer: Answer<v1::SessionResponse>) -> Result<Answer<v1::SessionResponse>> {
+        let Some(Answered::Records(v1::SessionRecords { read: Some(read), .. })) = &answer.message.kind else {
+            return Ok(answer);
         };
-        let permit = Some(self.reader_memory().acquire(bytes_of_records(read)).await?);
-        Ok(Answer { message: response, permit, has_log_slices: false })
+        answer.permit = self.memory_for(answer.permit, bytes_of_records(read)).await?;
+        Ok(answer)
     }
 }

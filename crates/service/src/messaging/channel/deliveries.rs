@@ -1,12 +1,15 @@
 //! Passes messages on to the client within its prefetch and its quota, numbers them, and settles them by these numbers.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures_util::future::BoxFuture;
 use highwater_routing::message::Message;
+use highwater_routing::refusal::{Refusal, RefusalKind};
+use highwater_runtime::admission::BytePermit;
 use highwater_types::{Offset, Operation, QuotaKind};
 use tokio::time::{Sleep, sleep};
 
@@ -16,7 +19,7 @@ use crate::messaging::operate::{call, check_not_stream};
 use crate::messaging::protocol::{Address, Call, ConsumerId, Item, Verdict};
 
 /// A message for the client.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct Delivery {
     /// Its number in the channel, from 1.
     pub tag: u64,
@@ -24,6 +27,8 @@ pub struct Delivery {
     pub is_redelivered: bool,
     /// The message.
     pub message: Arc<Message>,
+    /// The front keeps this until the message is written.
+    pub permit: Option<BytePermit>,
 }
 
 /// What a client decides about a message.
@@ -81,7 +86,15 @@ impl Channel {
             }
             let (answer, address) =
                 (call(&mut self.links, &queue, Call::Get {}).await?, Address::Queue { id: queue.id });
-            Ok(answer.item.map(|item| (self.pass_on(address, item, needs_ack), answer.status.ready)))
+            if answer.is_refused {
+                let text = format!(
+                    "no memory for a message of {queue}: the user's consumers do not read what was sent to them; close them, or lower their prefetch"
+                );
+                return Err(Refusal::new(RefusalKind::ResourceLimit, text));
+            }
+            let Some(item) = answer.item else { return Ok(None) };
+            let permit = poll_fn(|context| self.memory.poll_take(context, item.bytes)).await;
+            Ok(Some((self.pass_on(address, item, needs_ack, permit), answer.status.ready)))
         })
     }
 
@@ -139,6 +152,7 @@ impl Channel {
 
     /// Gives back the messages that have arrived for a consumer that has ended.
     pub(super) fn return_unsent(&mut self) {
+        self.memory.leave_line();
         let (counted, uncounted) =
             (std::mem::take(&mut self.deliveries.counted), std::mem::take(&mut self.deliveries.uncounted));
         counted.into_iter().chain(uncounted).for_each(|(address, item)| self.arrive(address, item));
@@ -152,15 +166,17 @@ impl Channel {
         let (has_room, first) = (*shared_prefetch == 0 || unacked.len() < usize::from(*shared_prefetch), *last_tag);
         // The three sources take turns.
         (first..first + 3).find_map(|turn| {
-            let (address, item) = match turn % 3 {
-                0 => self.deliveries.uncounted.pop_front()?,
-                1 if has_room => self.deliveries.counted.pop_front()?,
+            let source = match turn % 3 {
+                0 => &mut self.deliveries.uncounted,
+                1 if has_room => &mut self.deliveries.counted,
                 2 if has_room => return self.next_of_streams(context),
                 _ => return None,
             };
+            let Poll::Ready(permit) = self.memory.poll_take(context, source.front()?.1.bytes) else { return None };
+            let (address, item) = source.pop_front()?;
             let (consumer, needs_ack) =
                 self.consumers.get(&item.consumer).map(|one| (Arc::clone(&one.tag), one.needs_ack))?;
-            Some(Event::Deliver { consumer, delivery: self.pass_on(address, item, needs_ack) })
+            Some(Event::Deliver { consumer, delivery: self.pass_on(address, item, needs_ack, permit) })
         })
     }
 
@@ -183,14 +199,19 @@ impl Channel {
         for _ in 0..self.streams.len() {
             self.streams.rotate_left(1);
             let stream = self.streams.front_mut()?;
-            let (id, Poll::Ready(next)) = (stream.id, stream.poll_next(context, self.deliveries.prefetch)) else {
+            let (id, Poll::Ready(next)) =
+                (stream.id, stream.poll_next(context, self.deliveries.prefetch, &mut self.memory))
+            else {
                 continue;
             };
             return match next {
-                Some(Ok(message)) => {
+                Some(Ok((message, permit))) => {
                     let (consumer, tag) = (Arc::clone(&self.consumers.get(&id)?.tag), self.next_tag(message.size()));
                     self.deliveries.unacked.insert(tag, Origin::Stream(id));
-                    Some(Event::Deliver { consumer, delivery: Delivery { tag, is_redelivered: false, message } })
+                    Some(Event::Deliver {
+                        consumer,
+                        delivery: Delivery { tag, is_redelivered: false, message, permit },
+                    })
                 }
                 Some(Err(refusal)) => Some(Event::Failed(refusal)),
                 None => self.remove_consumer(id).map(Event::Cancelled),
@@ -199,14 +220,14 @@ impl Channel {
         None
     }
 
-    fn pass_on(&mut self, address: Address, item: Item, needs_ack: bool) -> Delivery {
+    fn pass_on(&mut self, address: Address, item: Item, needs_ack: bool, permit: Option<BytePermit>) -> Delivery {
         let tag = self.next_tag(item.bytes);
         self.links.taken(address, item.bytes);
         match needs_ack {
             true => drop(self.deliveries.unacked.insert(tag, Origin::Queue(address, item.offset))),
             false => self.links.settle(address, Verdict::Ack, vec![item.offset]),
         }
-        Delivery { tag, is_redelivered: item.is_redelivered, message: item.message }
+        Delivery { tag, is_redelivered: item.is_redelivered, message: item.message, permit }
     }
 
     /// Charges a message to the client's quota, and returns its tag.

@@ -13,7 +13,8 @@ use highwater_routing::message::Message;
 use highwater_routing::refusal::{Refusal, RefusalKind};
 use highwater_routing::table::Value;
 use highwater_routing::topology::{Queue, age_ms, no_queue};
-use highwater_types::batch::{self, Records};
+use highwater_runtime::admission::BytePermit;
+use highwater_types::batch::{self, BatchHeader, Compression, Records};
 use highwater_types::{ErrorCode, Timestamp};
 use tokio::sync::mpsc;
 
@@ -22,6 +23,7 @@ use super::{Consume, precondition};
 use crate::convert::{END, START};
 use crate::messaging::Result;
 use crate::messaging::protocol::{ConsumerId, WINDOW_BYTES};
+use crate::messaging::reservation::Reservation;
 use crate::read::bytes_of_records;
 use crate::service::Service;
 use crate::{Answer, ApiError, Budget, holding};
@@ -42,7 +44,12 @@ struct Part {
     records: Records,
     partition: Option<u32>,
     from: i64,
+    /// For records that were compressed.
+    _permit: Option<BytePermit>,
 }
+
+/// A message with the permit of its delivery.
+type Next = (Arc<Message>, Option<BytePermit>);
 
 #[derive(Debug)]
 pub(super) struct StreamConsumer {
@@ -51,6 +58,8 @@ pub(super) struct StreamConsumer {
     queue: Arc<Queue>,
     parts: mpsc::Receiver<Result<Part>>,
     current: Option<Part>,
+    /// A message of that part that waits for memory.
+    waiting: Option<Message>,
 }
 
 impl StreamConsumer {
@@ -72,15 +81,24 @@ impl StreamConsumer {
         let reader = Reader { service: service.clone(), queue: Arc::clone(queue), parts: sender };
         let starts = reader.starts(request.arguments.get(STREAM_OFFSET)).await?;
         service.shutdown.spawn(reader.run(starts));
-        Ok(Self { id, unacked: 0, queue: Arc::clone(queue), parts, current: None })
+        Ok(Self { id, unacked: 0, queue: Arc::clone(queue), parts, current: None, waiting: None })
     }
 
     /// Returns the next message that the prefetch allows; `None` when the stream is deleted.
-    pub(super) fn poll_next(&mut self, context: &mut Context<'_>, prefetch: u16) -> Poll<Option<Result<Arc<Message>>>> {
+    pub(super) fn poll_next(
+        &mut self,
+        context: &mut Context<'_>,
+        prefetch: u16,
+        memory: &mut Reservation,
+    ) -> Poll<Option<Result<Next>>> {
         while self.unacked < if prefetch == 0 { u16::MAX } else { prefetch } {
             if let Some(message) = self.next_of_part()? {
+                let Poll::Ready(permit) = memory.poll_take(context, message.size()) else {
+                    self.waiting = Some(message);
+                    break;
+                };
                 self.unacked += 1;
-                return Poll::Ready(Some(Ok(Arc::new(message))));
+                return Poll::Ready(Some(Ok((Arc::new(message), permit))));
             }
             self.current = None;
             let Some(part) = ready!(self.parts.poll_recv(context)) else { return Poll::Ready(None) };
@@ -90,7 +108,10 @@ impl StreamConsumer {
     }
 
     fn next_of_part(&mut self) -> Result<Option<Message>> {
-        let Some(Part { records, partition, from }) = &mut self.current else { return Ok(None) };
+        if self.waiting.is_some() {
+            return Ok(self.waiting.take());
+        }
+        let Some(Part { records, partition, from, .. }) = &mut self.current else { return Ok(None) };
         let next = records.find(|record| !record.as_ref().is_ok_and(|record| record.offset.to_wire() < *from));
         let Some(record) = next.transpose().map_err(ApiError::from)? else { return Ok(None) };
         let mut message = Message::from_record(&record, &self.queue.name);
@@ -210,12 +231,31 @@ impl Reader {
         for bytes in batches {
             // The place comes first, so that one batch at a time is decompressed.
             let Ok(place) = self.parts.reserve().await else { break };
-            let opened = decode_batches(vec![bytes], |mut one| one.pop().map(batch::records)).await;
-            if let Some(records) = opened.map_err(|_| ApiError::shutting_down())?.transpose()? {
-                place.send(Ok(Part { records, partition, from }));
-            }
+            let (records, _permit) = self.open(bytes).await?;
+            place.send(Ok(Part { records, partition, from, _permit }));
         }
         Ok(())
+    }
+
+    /// Returns the records of a batch. Their size shows only when they are decompressed, which is repeated if they must wait.
+    async fn open(&self, batch: bytes::Bytes) -> crate::Result<(Records, Option<BytePermit>)> {
+        let decode = async || -> crate::Result<Records> {
+            let opened =
+                decode_batches(vec![batch.clone()], |mut one| batch::records(one.pop().unwrap_or_default())).await;
+            Ok(opened.map_err(|_| ApiError::shutting_down())??)
+        };
+        if self.service.holder().is_none() || BatchHeader::read(&batch)?.compression == Compression::None {
+            return Ok((decode().await?, None));
+        }
+        let share = self.service.budget(Budget::StreamRecords);
+        let (turn, records) = (self.service.intake.place(self.service.holder()).await?, decode().await?);
+        let bytes = records.size_bytes().min(share.total());
+        if let permit @ Some(_) = share.try_acquire(bytes) {
+            return Ok((records, permit));
+        }
+        drop((turn, records));
+        let permit = share.acquire(bytes).await?;
+        Ok((decode().await?, Some(permit)))
     }
 }
 

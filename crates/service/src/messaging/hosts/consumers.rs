@@ -1,12 +1,14 @@
 //! The consumers of a queue, the messages that each link has, and whose turn it is. No I/O.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::task::{Context, Poll};
 
 use highwater_groups::queue::AckToken;
 use highwater_types::Offset;
 
-use crate::messaging::protocol::{ConsumerId, LinkId, Subscription, WINDOW_BYTES};
+use crate::messaging::protocol::{ConsumerId, LinkId, Subscription, WINDOW_BYTES, WINDOW_BYTES_FREE};
+use crate::messaging::reservation::Reservation;
 
 pub(super) type Key = (LinkId, ConsumerId);
 
@@ -16,7 +18,14 @@ struct Holder {
     client: String,
     prefetch: usize,
     window_used: usize,
+    memory: Reservation,
     held: BTreeMap<Offset, (AckToken, ConsumerId)>,
+}
+
+impl Holder {
+    fn release_spare_memory(&mut self) {
+        self.memory.shrink_to(self.window_used.saturating_sub(WINDOW_BYTES_FREE));
+    }
 }
 
 struct Consumer {
@@ -36,6 +45,8 @@ pub(super) struct Consumers {
     /// The consumers of the current round: the highest priority first, and then the one that has waited longest.
     turns: BinaryHeap<(i64, Reverse<u64>, Key)>,
     tick: u64,
+    /// The links that wait for memory, or have got it since the last round.
+    short_of_memory: BTreeSet<LinkId>,
     /// The size of the last message, by which the room in a window is estimated.
     last_bytes: usize,
 }
@@ -49,8 +60,8 @@ impl Consumers {
         self.consumers.len()
     }
 
-    pub(super) fn attach(&mut self, link: LinkId, owner: u64, client: String, prefetch: usize) {
-        self.holders.insert(link, Holder { owner, client, prefetch, ..Holder::default() });
+    pub(super) fn attach(&mut self, link: LinkId, owner: u64, client: String, prefetch: usize, memory: Reservation) {
+        self.holders.insert(link, Holder { owner, client, prefetch, memory, ..Holder::default() });
     }
 
     pub(super) fn link_of(&self, owner: u64) -> Option<LinkId> {
@@ -77,7 +88,44 @@ impl Consumers {
     }
 
     pub(super) fn taken(&mut self, link: LinkId, bytes: usize) {
-        self.holders.entry(link).and_modify(|holder| holder.window_used = holder.window_used.saturating_sub(bytes));
+        self.holders.entry(link).and_modify(|holder| {
+            holder.window_used = holder.window_used.saturating_sub(bytes);
+            if holder.memory.is_waiting() || !self.short_of_memory.contains(&link) {
+                holder.release_spare_memory();
+            }
+        });
+    }
+
+    /// Returns whether the user of a link has memory for one more message. If not, the link gets none until there is some.
+    pub(super) fn reserve(&mut self, link: LinkId, bytes: usize) -> bool {
+        let Some(holder) = self.holders.get_mut(&link) else { return true };
+        if holder.memory.grow_to((holder.window_used + bytes).saturating_sub(WINDOW_BYTES_FREE)) {
+            return true;
+        }
+        // Two links that each hold a part of what they need could wait for each other.
+        holder.memory.leave_line();
+        holder.release_spare_memory();
+        self.short_of_memory.insert(link);
+        holder.memory.grow_to((holder.window_used + bytes).saturating_sub(WINDOW_BYTES_FREE))
+    }
+
+    pub(super) fn waits_for_memory(&self, link: LinkId) -> bool {
+        self.holders.get(&link).is_some_and(|holder| holder.memory.is_waiting())
+    }
+
+    /// Is ready when a link has got the memory that it waited for. What the next round does not use is returned afterwards.
+    pub(super) fn poll_memory(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        let mut has_grown = false;
+        self.short_of_memory.retain(|link| {
+            let Some(holder) = self.holders.get_mut(link) else { return false };
+            let was_waiting = holder.memory.is_waiting();
+            match was_waiting {
+                true => has_grown |= holder.memory.poll_grown(context).is_ready(),
+                false => holder.release_spare_memory(),
+            }
+            was_waiting
+        });
+        if has_grown { Poll::Ready(()) } else { Poll::Pending }
     }
 
     /// Adds a consumer, unless it or an existing one is exclusive.
@@ -146,6 +194,7 @@ impl Consumers {
         let (Some(holder), Some(consumer)) = (self.holders.get(&key.0), self.consumers.get(&key)) else { return 0 };
         let in_window = WINDOW_BYTES.saturating_sub(holder.window_used).div_ceil(self.last_bytes.max(SMALLEST_BYTES));
         match holder.prefetch {
+            _ if holder.memory.is_waiting() => 0,
             1.. if consumer.subscription.needs_ack => holder.prefetch.saturating_sub(consumer.unsettled).min(in_window),
             _ => in_window,
         }
@@ -154,13 +203,15 @@ impl Consumers {
 
 #[cfg(test)]
 mod tests {
+    use highwater_runtime::admission::ByteBudget;
+
     use super::*;
 
     /// Subscribes one consumer on each of the links 0, 1, …, given its prefetch, priority and time.
     fn consumers(is_single_active: bool, links: &[(usize, i64, i64)]) -> Consumers {
         let mut consumers = Consumers::new(is_single_active);
         for (link, &(prefetch, priority, since)) in (0..).zip(links) {
-            consumers.attach(link, link, String::new(), prefetch);
+            consumers.attach(link, link, String::new(), prefetch, Reservation::default());
             assert!(
                 consumers.subscribe(
                     link,
@@ -198,6 +249,21 @@ mod tests {
         assert_eq!(deliver(&mut consumers, 0..9, WINDOW_BYTES / 2).len(), 2);
         consumers.taken(0, WINDOW_BYTES / 2);
         assert_eq!(deliver(&mut consumers, 2..9, 100 * WINDOW_BYTES).len(), 1);
+    }
+
+    #[test]
+    fn a_link_without_memory_gets_no_turn_and_returns_what_it_does_not_use() {
+        let (mut consumers, share) = (consumers(false, &[(0, 0, 0), (0, 0, 0)]), ByteBudget::new(100_000));
+        consumers.attach(0, 0, String::new(), 0, Reservation::of(Some(share.clone())));
+        let (elsewhere, context) = (share.try_acquire(100_000), &mut Context::from_waker(std::task::Waker::noop()));
+        assert!(consumers.reserve(0, WINDOW_BYTES_FREE) && !consumers.reserve(0, 50_000));
+        assert_eq!(deliver(&mut consumers, 0..2, 10), [1, 1]);
+        assert!(consumers.poll_memory(context).is_pending());
+        drop(elsewhere);
+        assert!(consumers.poll_memory(context).is_ready() && consumers.reserve(0, 50_000));
+        assert_eq!(deliver(&mut consumers, 2..3, 10), [0]);
+        assert!(consumers.poll_memory(context).is_pending());
+        assert_eq!(share.held(), 0);
     }
 
     #[test]

@@ -43,7 +43,8 @@ pub(super) struct QueueHost<'a> {
     dead_letters: DeadLetters,
     sizes: Sizes,
     lifetime: Lifetime,
-    calls: Vec<(LinkId, Call)>,
+    /// The unanswered calls, with the times of their arrival.
+    calls: Vec<(LinkId, Call, Instant)>,
     /// Messages below this offset may have been delivered by an earlier leader.
     inherited_end: Offset,
     /// Nothing is delivered before this time.
@@ -128,7 +129,8 @@ impl<'a> QueueHost<'a> {
         self.settlements.confirm(context, self.links)?;
         let has_news =
             self.store.poll_news(context, self.links)?.is_ready() | self.dead_letters.poll_step(context)?.is_ready();
-        if self.poll_download(context).is_ready()
+        if self.consumers.poll_memory(context).is_ready()
+            || self.poll_download(context).is_ready()
             || has_more
             || has_news
             || self.links.mailbox.poll_filled(context).is_ready()
@@ -155,7 +157,7 @@ impl<'a> QueueHost<'a> {
                 Request::Taken { bytes } => self.consumers.taken(link, bytes),
                 Request::Call(call) => self.begin_call(link, call),
                 Request::Detach {} => {
-                    self.calls.retain(|(caller, _)| *caller != link);
+                    self.calls.retain(|(caller, ..)| *caller != link);
                     self.leave(link);
                 }
             }
@@ -176,17 +178,17 @@ impl<'a> QueueHost<'a> {
             Call::Get {} | Call::Status { is_use: true } => self.lifetime.used_at = self.now,
             Call::Status { is_use: false } | Call::Purge {} => {}
         }
-        self.calls.push((link, call));
+        self.calls.push((link, call, self.now));
     }
 
     async fn answer_calls(&mut self) -> Result<()> {
         let waits = |call: &Call| self.claims_until.is_some() && matches!(call, Call::Get {} | Call::Purge {});
-        for (link, call) in self.calls.extract_if(.., |(_, call)| !waits(call)).collect::<Vec<_>>() {
+        for (link, call, since) in self.calls.extract_if(.., |(_, call, _)| !waits(call)).collect::<Vec<_>>() {
             let mut answer = Answer::default();
             match call {
                 Call::Get {} => {
-                    let Some(found) = self.get(link).await? else {
-                        self.calls.push((link, call));
+                    let Some(found) = self.get(link, since).await? else {
+                        self.calls.push((link, call, since));
                         continue;
                     };
                     answer = found;

@@ -7,8 +7,8 @@ use tokio::time::Instant;
 
 use crate::messaging::mailbox::Mailbox;
 use crate::messaging::protocol::{
-    Address, Attach, Call, ConsumerId, Inbound, LinkId, NO_CONSUMER, Notice, Publication, Request, Subscription,
-    Verdict, WINDOW_BYTES,
+    Address, Attach, Call, ConsumerId, Inbound, Item, LinkId, NO_CONSUMER, Notice, Publication, Request, Subscription,
+    Verdict, WINDOW_BYTES, WINDOW_BYTES_FREE,
 };
 
 #[derive(Debug, Default)]
@@ -24,6 +24,9 @@ pub(super) struct Link {
     /// The final verdicts that are not stored yet.
     settling: BTreeMap<Offset, Verdict>,
     call: Option<Call>,
+    /// The bytes of the messages that have arrived and are not passed on.
+    untaken_bytes: usize,
+    /// Those that are passed on, of which the host does not know yet.
     taken_bytes: usize,
 }
 
@@ -84,9 +87,12 @@ impl Link {
         self.send(Request::Settle { verdict, offsets });
     }
 
-    pub(super) fn taken(&mut self, bytes: usize) {
+    /// A window that `is_counted` must not stay so while its link is idle.
+    pub(super) fn taken(&mut self, bytes: usize, is_counted: bool) {
+        self.untaken_bytes = self.untaken_bytes.saturating_sub(bytes);
         self.taken_bytes += bytes;
-        if self.taken_bytes >= WINDOW_BYTES / 4 {
+        if self.taken_bytes >= if is_counted && self.untaken_bytes == 0 { WINDOW_BYTES_FREE } else { WINDOW_BYTES / 4 }
+        {
             let bytes = std::mem::take(&mut self.taken_bytes);
             self.send(Request::Taken { bytes });
         }
@@ -95,7 +101,7 @@ impl Link {
     pub(super) fn attachment(&self, address: Address, owner: u64, client: String, prefetch: usize) -> Attach {
         let settling = self.settling.keys().map(|offset| (*offset, NO_CONSUMER));
         let held = self.held.iter().map(|(offset, consumer)| (*offset, *consumer)).chain(settling).collect();
-        Attach { address, owner, client, prefetch, subscriptions: self.subscriptions.clone(), held }
+        Attach { address, owner, client, prefetch, subscriptions: self.subscriptions.clone(), held, user: None }
     }
 
     /// Takes the host that has got the attachment.
@@ -130,11 +136,11 @@ impl Link {
                 }
             }
             Notice::Stored { sequences, .. } => sequences.iter().for_each(|one| drop(self.publications.remove(one))),
-            Notice::Delivered(item) => drop(self.held.insert(item.offset, item.consumer)),
+            Notice::Delivered(item) => self.hold(item),
             Notice::Settled { offsets } => offsets.iter().for_each(|offset| _ = self.settling.remove(offset)),
             Notice::Cancelled { consumer } => self.unsubscribe(*consumer),
             Notice::Answer(answer) => {
-                self.held.extend(answer.item.as_ref().map(|item| (item.offset, item.consumer)));
+                answer.item.iter().for_each(|item| self.hold(item));
                 self.end_call(!answer.is_refused);
             }
             Notice::Detached { .. } => return,
@@ -147,6 +153,11 @@ impl Link {
         self.settling.clear();
         self.lost_since = None;
         (std::mem::take(&mut self.publications).into_keys().collect(), self.end_call(false))
+    }
+
+    fn hold(&mut self, item: &Item) {
+        self.held.insert(item.offset, item.consumer);
+        self.untaken_bytes += item.bytes;
     }
 
     fn end_call(&mut self, is_granted: bool) -> Option<Call> {

@@ -7,10 +7,10 @@ use std::time::Duration;
 use highwater_proto::v1::work_request::Kind;
 use highwater_proto::v1::work_response::Kind as Answered;
 use highwater_proto::{methods, v1};
-use highwater_runtime::admission::BytePermit;
 use highwater_types::ErrorCode;
 
 use super::{Channels, Delivery, Event, Grant, Place, Request, SETTLES_MAX, Stopped, places, unknown};
+use crate::Answer;
 use crate::error::{ApiError, Result};
 use crate::forward::{Leader, RemoteStream};
 use crate::queues::outcomes::TokenOutcome;
@@ -25,8 +25,6 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);
 struct Unanswered {
     /// The number of messages of the grant.
     granted: Option<u32>,
-    /// Held from the grant until its messages have their memory. A single receive has a place of its own.
-    answer_place: Option<BytePermit>,
     /// The outcomes, by the number of the settle request.
     settling: BTreeMap<u64, Vec<Place>>,
 }
@@ -85,12 +83,7 @@ impl Delivery {
                             // The answer to an empty request shows that the leader has the one before it.
                             vec![Kind::Keep(v1::WorkKeep {}), unanswered.settle(u64::MAX, Vec::new())]
                         }
-                        Some(Request::Grant(grant)) => {
-                            if !self.is_polling && unanswered.answer_place.is_none() {
-                                unanswered.answer_place = self.service.answer_place().await.ok().flatten();
-                            }
-                            vec![unanswered.grant(grant)]
-                        }
+                        Some(Request::Grant(grant)) => vec![unanswered.grant(grant)],
                         Some(Request::Settle(number, outcomes)) => vec![unanswered.settle(number, outcomes)],
                         Some(Request::Cancelled(rejected)) => {
                             let parts = channels.outcomes_of_cancel(rejected.as_ref()).into_iter();
@@ -108,7 +101,6 @@ impl Delivery {
                 }
             }
         };
-        unanswered.answer_place = None;
         if let Some(granted) = unanswered.granted {
             channels.send_messages(granted, Vec::new(), None).await;
         }
@@ -121,17 +113,13 @@ impl Delivery {
     /// Passes an answer of the leader to the session.
     async fn pass_on(
         &self,
-        answer: v1::WorkResponse,
+        answer: Answer<v1::WorkResponse>,
         unanswered: &mut Unanswered,
         channels: &mut Channels,
     ) -> Result<()> {
-        match answer.kind {
+        match answer.message.kind {
             Some(Answered::Messages(v1::WorkMessages { messages })) => {
-                let permit = match messages.is_empty() {
-                    true => None,
-                    false => Some(self.service.reader_memory().acquire(messages.iter().map(bytes_of).sum()).await?),
-                };
-                unanswered.answer_place = None;
+                let permit = self.service.memory_for(answer.permit, messages.iter().map(bytes_of).sum()).await?;
                 let tokens = messages.iter().filter_map(|message| token::from_wire(&message.token).ok());
                 tokens.for_each(|(_, token)| channels.leased.insert(token));
                 channels.send_messages(unanswered.granted.take().unwrap_or_default(), messages, permit).await;

@@ -3,19 +3,25 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use highwater_groups::queue::{Lease, Outcome};
 use highwater_routing::table::Value;
 use highwater_routing::topology::QueueKind;
+use highwater_runtime::admission::Holder;
 use highwater_types::Offset;
+use tokio::time::Instant;
 
 use super::QueueHost;
-use crate::Result;
 use crate::messaging::hosts::consumers::Key;
 use crate::messaging::protocol::{Answer, Attach, ConsumerId, Item, LinkId, NO_CONSUMER, Notice};
+use crate::messaging::reservation::Reservation;
+use crate::{Budget, Result};
 
 /// The most messages that are leased at once, so that publications do not wait long.
 pub(super) const ROUND_MAX: usize = 1_024;
+/// The longest wait of a fetched message for memory. Its channel takes no other messages meanwhile, and these may hold it all.
+const MEMORY_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl QueueHost<'_> {
     /// Returns how many messages are worth asking the store for.
@@ -37,23 +43,30 @@ impl QueueHost<'_> {
         if room == 0 {
             return Ok(());
         }
-        let mut unsent = Vec::new();
+        let (mut unsent, mut is_stopped) = (Vec::new(), false);
         for lease in self.store.hold(room).await?.leases {
-            let Some(key) = self.download.is_none().then(|| self.consumers.next_turn()).flatten() else {
+            let Some(key) = (!is_stopped).then(|| self.consumers.next_turn()).flatten() else {
                 unsent.push((lease.token, Outcome::Unsent));
                 continue;
             };
-            if let Some(item) = self.item(key, &lease).await? {
-                self.links.send(key.0, Notice::Delivered(item));
+            match self.item(key, &lease).await? {
+                Some(item) => self.links.send(key.0, Notice::Delivered(item)),
+                // Later messages must not overtake one that has returned to the queue.
+                None => is_stopped = self.download.is_some() || self.consumers.waits_for_memory(key.0),
             }
         }
         self.return_to_queue(unsent).await
     }
 
-    /// Returns `None` if the call has to wait for the bucket. It does not wait for one that is late, because its client
-    /// may also want to publish.
-    pub(super) async fn get(&mut self, link: LinkId) -> Result<Option<Answer>> {
+    /// Returns `None` if the call has to wait for the bucket or for memory. It does not wait for a bucket that is late,
+    /// because its client may also want to publish.
+    pub(super) async fn get(&mut self, link: LinkId, since: Instant) -> Result<Option<Answer>> {
         while self.download.is_none() {
+            if self.consumers.waits_for_memory(link) {
+                return Ok(
+                    (self.now >= since + MEMORY_TIMEOUT).then(|| Answer { is_refused: true, ..Answer::default() })
+                );
+            }
             let mut status = self.store.status().await?;
             let Some(lease) = self.store.hold(1).await?.leases.pop() else { return Ok(Some(Answer::default())) };
             status.ready = status.ready.saturating_sub(1);
@@ -64,14 +77,15 @@ impl QueueHost<'_> {
         Ok(self.is_bucket_late.then(Answer::default))
     }
 
-    /// Reads a leased message, and notes that a consumer has it. One that is still in the bucket returns to the queue.
+    /// Reads a leased message, and notes that a consumer has it. One that is still in the bucket, or finds no memory,
+    /// returns to the queue.
     async fn item(&mut self, key: Key, lease: &Lease) -> Result<Option<Item>> {
         let offset = lease.offset;
         let message = match self.store.message(offset).await {
             Ok(message) => message,
             Err(error) => {
                 self.download = Some(self.store.download(offset, error)?);
-                return Box::pin(self.return_to_queue(vec![(lease.token, Outcome::Unsent)])).await.map(|()| None);
+                return self.postpone(lease).await;
             }
         };
         self.is_bucket_late = false;
@@ -84,6 +98,9 @@ impl QueueHost<'_> {
             headers.insert("x-delivery-count", Value::I64((lease.attempt - 1).into()));
         }
         let bytes = message.size();
+        if !self.consumers.reserve(key.0, bytes) {
+            return self.postpone(lease).await;
+        }
         self.consumers.hold(key, lease.token, bytes);
         self.sizes.hold(offset);
         self.delivered.add(1, self.now);
@@ -91,14 +108,19 @@ impl QueueHost<'_> {
         Ok(Some(Item { consumer: key.1, offset, is_redelivered, message, bytes }))
     }
 
+    async fn postpone(&mut self, lease: &Lease) -> Result<Option<Item>> {
+        Box::pin(self.return_to_queue(vec![(lease.token, Outcome::Unsent)])).await.map(|()| None)
+    }
+
     /// Gives a new link what its channel had before, here or at an earlier host, as far as nobody else has it by now.
     pub(super) async fn restore(&mut self, link: LinkId, attach: Attach) -> Result<()> {
         if let Some(replaced) = self.consumers.link_of(attach.owner) {
             self.leave_with(replaced, &Outcome::Requeue);
-            self.calls.retain(|(caller, _)| *caller != replaced);
+            self.calls.retain(|(caller, ..)| *caller != replaced);
             self.flush_settlements(true).await?;
         }
-        self.consumers.attach(link, attach.owner, attach.client, attach.prefetch);
+        let share = attach.user.map(|user| self.service.budgets.share(Budget::QueueWindows, Some(&Holder::User(user))));
+        self.consumers.attach(link, attach.owner, attach.client, attach.prefetch, Reservation::of(share));
         for subscription in attach.subscriptions {
             if !self.consumers.subscribe(link, subscription) {
                 self.links.send(link, Notice::Cancelled { consumer: subscription.consumer });

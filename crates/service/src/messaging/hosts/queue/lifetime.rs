@@ -47,9 +47,9 @@ impl QueueHost<'_> {
     /// Returns when the host has to run even if nothing is announced.
     pub(super) fn next_check(&self) -> Option<Instant> {
         let idle = self.lifetime.alone_since.map(|since| since + rates::PERIOD);
-        // Other protocols add messages without the host.
-        let length = self.drops_head().then(|| self.now + CHECK_INTERVAL);
-        [self.deletion(), idle, length].into_iter().flatten().min()
+        // Other protocols add messages without the host, and calls that wait have time limits.
+        let regular = (self.drops_head() || !self.calls.is_empty()).then(|| self.now + CHECK_INTERVAL);
+        [self.deletion(), idle, regular].into_iter().flatten().min()
     }
 
     /// Returns when the queue is deleted unless it is used before.
