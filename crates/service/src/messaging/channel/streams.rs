@@ -1,11 +1,12 @@
 //! Consumers of streams: each reads all partitions of a topic from a position, and its acks only give it credit.
 
+mod parts;
+
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use highwater_broker::partition::decode_batches;
 use highwater_metadata::Topic;
 use highwater_proto::v1;
 use highwater_proto::v1::position::At;
@@ -14,39 +15,25 @@ use highwater_routing::refusal::{Refusal, RefusalKind};
 use highwater_routing::table::Value;
 use highwater_routing::topology::{Queue, age_ms, no_queue};
 use highwater_runtime::admission::BytePermit;
-use highwater_types::batch::{self, BatchHeader, Compression, Records};
 use highwater_types::{ErrorCode, Timestamp};
-use tokio::sync::mpsc;
+use tokio::sync::{Semaphore, mpsc, watch};
 
+use self::parts::Part;
 use super::consume::invalid_argument;
 use super::{Consume, precondition};
 use crate::convert::{END, START};
 use crate::messaging::Result;
 use crate::messaging::protocol::{ConsumerId, WINDOW_BYTES};
 use crate::messaging::reservation::Reservation;
-use crate::read::bytes_of_records;
 use crate::service::Service;
-use crate::{Answer, ApiError, Budget, holding};
 
 /// The argument with the first position of a consumer, and the header with the offset of a message.
 pub(super) const STREAM_OFFSET: &str = "x-stream-offset";
-/// The header with the partition of a message, if its topic has several.
-const STREAM_PARTITION: &str = "x-stream-partition";
 /// A topic with more partitions is read from local followers too, because a node can forward only so many calls.
 const FORWARDED_PARTITIONS_MAX: u32 = 16;
 /// The longest wait of a read, after which the reader checks that its stream still exists.
 const WAIT_MS: u32 = 2_000;
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
-
-/// A batch of a partition, of which the records from an offset on are wanted.
-#[derive(Debug)]
-struct Part {
-    records: Records,
-    partition: Option<u32>,
-    from: i64,
-    /// For records that were compressed.
-    _permit: Option<BytePermit>,
-}
 
 /// A message with the permit of its delivery.
 type Next = (Arc<Message>, Option<BytePermit>);
@@ -55,11 +42,10 @@ type Next = (Arc<Message>, Option<BytePermit>);
 pub(super) struct StreamConsumer {
     pub(super) id: ConsumerId,
     pub(super) unacked: u16,
-    queue: Arc<Queue>,
     parts: mpsc::Receiver<Result<Part>>,
-    current: Option<Part>,
-    /// A message of that part that waits for memory.
-    waiting: Option<Message>,
+    current: Part,
+    wants_part: watch::Sender<bool>,
+    has_asked: bool,
 }
 
 impl StreamConsumer {
@@ -78,10 +64,17 @@ impl StreamConsumer {
             return Err(precondition(format!("consumer prefetch count is not set for stream {queue}")));
         }
         let (sender, parts) = mpsc::channel(1);
-        let reader = Reader { service: service.clone(), queue: Arc::clone(queue), parts: sender };
+        let wants_part = watch::Sender::new(false);
+        let reader = Reader {
+            service: service.clone(),
+            queue: Arc::clone(queue),
+            parts: sender,
+            wants_part: wants_part.clone(),
+            turn: Semaphore::new(1),
+        };
         let starts = reader.starts(request.arguments.get(STREAM_OFFSET)).await?;
         service.shutdown.spawn(reader.run(starts));
-        Ok(Self { id, unacked: 0, queue: Arc::clone(queue), parts, current: None, waiting: None })
+        Ok(Self { id, unacked: 0, parts, current: Part::default(), wants_part, has_asked: false })
     }
 
     /// Returns the next message that the prefetch allows; `None` when the stream is deleted.
@@ -92,35 +85,18 @@ impl StreamConsumer {
         memory: &mut Reservation,
     ) -> Poll<Option<Result<Next>>> {
         while self.unacked < if prefetch == 0 { u16::MAX } else { prefetch } {
-            if let Some(message) = self.next_of_part()? {
-                let Poll::Ready(permit) = memory.poll_take(context, message.size()) else {
-                    self.waiting = Some(message);
-                    break;
-                };
+            if let Some(next) = self.current.messages.front() {
+                let permit = ready!(memory.poll_take(context, next.size()));
                 self.unacked += 1;
-                return Poll::Ready(Some(Ok((Arc::new(message), permit))));
+                return Poll::Ready(self.current.take().map(|message| Ok((message, permit))));
             }
-            self.current = None;
+            if !std::mem::replace(&mut self.has_asked, true) {
+                self.wants_part.send_replace(true);
+            }
             let Some(part) = ready!(self.parts.poll_recv(context)) else { return Poll::Ready(None) };
-            self.current = Some(part?);
+            (self.current, self.has_asked) = (part?, false);
         }
         Poll::Pending
-    }
-
-    fn next_of_part(&mut self) -> Result<Option<Message>> {
-        if self.waiting.is_some() {
-            return Ok(self.waiting.take());
-        }
-        let Some(Part { records, partition, from, .. }) = &mut self.current else { return Ok(None) };
-        let next = records.find(|record| !record.as_ref().is_ok_and(|record| record.offset.to_wire() < *from));
-        let Some(record) = next.transpose().map_err(ApiError::from)? else { return Ok(None) };
-        let mut message = Message::from_record(&record, &self.queue.name);
-        let headers = message.properties.headers.get_or_insert_default();
-        headers.insert(STREAM_OFFSET, Value::I64(record.offset.to_wire()));
-        if let Some(partition) = *partition {
-            headers.insert(STREAM_PARTITION, Value::I64(partition.into()));
-        }
-        Ok(Some(message))
     }
 }
 
@@ -129,6 +105,10 @@ struct Reader {
     service: Service,
     queue: Arc<Queue>,
     parts: mpsc::Sender<Result<Part>>,
+    /// Set by the consumer when it has credit and no message.
+    wants_part: watch::Sender<bool>,
+    /// The partitions take turns, so that one batch at a time is decompressed.
+    turn: Semaphore,
 }
 
 impl Reader {
@@ -193,10 +173,7 @@ impl Reader {
                 ..Default::default()
             };
             match self.read(request).await {
-                Ok(answer) => {
-                    self.pass_on(answer.batches, (count > 1).then_some(partition), *next).await?;
-                    *next = answer.next_offset;
-                }
+                Ok(answer) => self.pass_on(answer, (count > 1).then_some(partition), next).await?,
                 Err(error) if error.code.is_retryable() || error.code == ErrorCode::OffsetOutOfRange => {
                     // Retention has overtaken the consumer, which sees that in the offsets.
                     *next = error.valid.map_or(*next, |valid| valid.start.to_wire().max(*next));
@@ -206,56 +183,6 @@ impl Reader {
             }
         }
         Ok(())
-    }
-
-    /// Reads batches that count against the user's share for as long as any message of them exists.
-    async fn read(&self, request: v1::ReadRequest) -> crate::Result<v1::ReadResponse> {
-        let (share, mut reserved) = (self.service.budget(Budget::StreamBatches), None);
-        loop {
-            let Answer { mut message, has_log_slices, permit } = self.service.read(request.clone()).await?;
-            if has_log_slices {
-                return Ok(message);
-            }
-            let bytes = bytes_of_records(&message).min(share.total());
-            if let Some(held) = reserved.take().or_else(|| share.try_acquire(bytes)).map(Arc::new) {
-                message.batches = message.batches.into_iter().map(|batch| holding(batch, Arc::clone(&held))).collect();
-                return Ok(message);
-            }
-            drop((message, permit));
-            // The next answer begins with the same batch, and may have more behind it.
-            reserved = Some(share.acquire(bytes.max(request.bytes_max as usize).min(share.total())).await?);
-        }
-    }
-
-    async fn pass_on(&self, batches: Vec<bytes::Bytes>, partition: Option<u32>, from: i64) -> crate::Result<()> {
-        for bytes in batches {
-            // The place comes first, so that one batch at a time is decompressed.
-            let Ok(place) = self.parts.reserve().await else { break };
-            let (records, _permit) = self.open(bytes).await?;
-            place.send(Ok(Part { records, partition, from, _permit }));
-        }
-        Ok(())
-    }
-
-    /// Returns the records of a batch. Their size shows only when they are decompressed, which is repeated if they must wait.
-    async fn open(&self, batch: bytes::Bytes) -> crate::Result<(Records, Option<BytePermit>)> {
-        let decode = async || -> crate::Result<Records> {
-            let opened =
-                decode_batches(vec![batch.clone()], |mut one| batch::records(one.pop().unwrap_or_default())).await;
-            Ok(opened.map_err(|_| ApiError::shutting_down())??)
-        };
-        if self.service.holder().is_none() || BatchHeader::read(&batch)?.compression == Compression::None {
-            return Ok((decode().await?, None));
-        }
-        let share = self.service.budget(Budget::StreamRecords);
-        let (turn, records) = (self.service.intake.place(self.service.holder()).await?, decode().await?);
-        let bytes = records.size_bytes().min(share.total());
-        if let permit @ Some(_) = share.try_acquire(bytes) {
-            return Ok((records, permit));
-        }
-        drop((turn, records));
-        let permit = share.acquire(bytes).await?;
-        Ok((decode().await?, Some(permit)))
     }
 }
 
