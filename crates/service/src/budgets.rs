@@ -16,6 +16,8 @@ const MIB: usize = 1 << 20;
 const CHANNEL_BYTES: usize = 4 << 10;
 /// The share of channels and consumers on a node with little memory.
 const CHANNELS_MIN: usize = 50_000;
+/// The memory of a stream between nodes whose window is full.
+const WORKER_STREAM_BYTES: usize = 128 << 10;
 /// Twice the largest message of AMQP, so that one of these does not have to wait for all of a user's consumers.
 const DELIVERY_BYTES_MIN: usize = 2 * BODY_BYTES_MAX;
 
@@ -34,6 +36,12 @@ pub struct Sizes {
     pub node_connections: usize,
     /// The number of cores.
     pub cores: usize,
+}
+
+impl Sizes {
+    const fn memory_bytes(self) -> usize {
+        self.produce_bytes + self.answer_bytes + self.window_bytes
+    }
 }
 
 impl Default for Sizes {
@@ -84,13 +92,13 @@ budgets! {
     FetchedAnswers "fetched_answers" = |sizes| only_shares((sizes.answer_bytes / (4 * MIB)).max(8));
     /// Large answers of other nodes with records, until their users have read them.
     ForwardedAnswers "forwarded_answers" = |sizes| only_shares(sizes.answer_bytes);
-    /// Messages that the queues of this node have sent to AMQP's channels, until these pass them on.
+    /// Messages that the queues and the readers of streams on this node have sent to AMQP's channels, until these pass them on.
     QueueWindows "queue_windows" = |sizes| only_shares(sizes.answer_bytes.max(DELIVERY_BYTES_MIN));
     /// Messages that these channels have passed on, until they are written to their connections.
     UnsentMessages "unsent_messages" = |sizes| only_shares(sizes.answer_bytes.max(DELIVERY_BYTES_MIN));
     /// Batches that are decompressed for AMQP's consumers of streams.
     StreamRecords "stream_records" = |sizes| only_shares(sizes.answer_bytes.max(DELIVERY_BYTES_MIN));
-    /// Batches from other nodes or the bucket, until AMQP's consumers of streams have taken them. That may last for ever.
+    /// Batches from other nodes or the bucket, until AMQP's consumers of streams have taken them.
     StreamBatches "stream_batches" = |sizes| only_shares(sizes.answer_bytes);
     /// Requests of gRPC without records. They have a budget of their own, so that producers do not block reads.
     GrpcRequests "grpc_requests" = |_| a_quarter_beyond(16 * MIB);
@@ -117,7 +125,7 @@ budgets! {
     MessagesInMemory "messages_in_memory" = |_| a_quarter_beyond(256 * MIB);
     /// Channels and consumers of AMQP.
     Channels "channels" = |sizes| {
-        a_quarter_beyond(CHANNELS_MIN.max((sizes.produce_bytes + sizes.answer_bytes + sizes.window_bytes) / CHANNEL_BYTES))
+        a_quarter_beyond(CHANNELS_MIN.max(sizes.memory_bytes() / CHANNEL_BYTES))
     };
     /// The connections of one front. The listener enforces their total.
     FrontConnections "front_connections" = |sizes| only_shares(nearly_all(sizes.front_connections));
@@ -133,6 +141,8 @@ budgets! {
     Searches "searches" = |_| in_turns(2);
     /// Calls and streams that are forwarded to other nodes.
     ForwardedCalls "forwarded_calls" = |_| a_quarter_beyond(1_024);
+    /// The streams of workers to partitions that other nodes lead. They last, and must not crowd out those calls.
+    WorkerStreams "worker_streams" = |sizes| a_quarter_beyond((sizes.memory_bytes() / WORKER_STREAM_BYTES).clamp(1_024, 16_384));
     /// The SQS queues for which long polls wait at other nodes, which leaves room for other forwarded calls.
     RemotePolls "remote_polls" = |_| a_quarter_beyond(512);
     /// Kafka's fetch sessions.
@@ -203,7 +213,7 @@ impl Source for Budgets {
     }
 
     fn gather(&self) -> BoxFuture<'_, Vec<Family>> {
-        let mut family = Family::counter("share_reached_total", "Times that a user or address found its share used up");
+        let mut family = Family::counter("share_reached", "Times that a user or address found its share used up");
         for budget in Budget::ALL {
             family.push(Labels::new([("budget", budget.name().to_owned())]), self.whole(budget).held_back());
         }

@@ -6,12 +6,13 @@
 //! ```
 //!
 //! Owns: the order of these attempts, what is learnt from their results, and the time that a search may take. The
-//! connections are in `nodes`.
+//! calls are in `nodes`.
 //!
 //! Never: forwards a request that was forwarded already, so that no request goes in circles; repeats a change that may
 //! have been carried out.
 
 mod answers;
+mod connections;
 mod dial;
 mod effect;
 mod nodes;
@@ -21,10 +22,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 pub(crate) use answers::AnswerReader;
+pub(crate) use connections::Traffic;
 pub(crate) use effect::{Effect, done_in_part};
 use highwater_proto::Method;
 use highwater_types::{ErrorCode, NodeId, TopicPartition};
-pub(crate) use nodes::{Leader, Nodes, RemoteStream, Traffic, forwarded_user, stream_key};
+pub(crate) use nodes::{Leader, Nodes, RemoteStream, forwarded_user, stream_key};
 use prost::Message;
 
 use super::Service;

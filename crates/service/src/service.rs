@@ -21,7 +21,6 @@ use highwater_broker::raft::Leadership;
 use highwater_broker::router::Router;
 use highwater_broker::transactions::Transactions;
 use highwater_metadata::Access;
-use highwater_net::Port;
 use highwater_runtime::admission::{ByteBudget, BytePermit, Holder};
 use highwater_runtime::clock::Clock;
 use highwater_runtime::shutdown::Shutdown;
@@ -132,13 +131,7 @@ impl Shared {
             shutdown,
             client_timeout,
             peers: node.peers().clone(),
-            nodes: forward::Nodes::new(
-                node.tls().connector(Port::GRPC),
-                node.peers().clone(),
-                node.router().clone(),
-                budgets.whole(Budget::ForwardedCalls).clone(),
-                reader_memory.beside(budgets.whole(Budget::ForwardedAnswers).clone()),
-            ),
+            nodes: forward::Nodes::new(node, &budgets, &reader_memory),
             reader_memory,
             leaders: forward::KnownLeaders::default(),
             member_claims: groups::MemberClaims::default(),

@@ -419,7 +419,9 @@ impl QueueGroups {
         let creators: Vec<Option<u64>> = existing.chain(coming.map(|(_, creator)| *creator)).collect();
         let own = creators.iter().filter(|creator| **creator == config.creator).count();
         if own >= GROUPS_SHARE || creators.len() >= GROUPS_MAX {
-            return Err(QueueError::TooManyGroups { max: if own >= GROUPS_SHARE { GROUPS_SHARE } else { GROUPS_MAX } });
+            let (max, whose) =
+                if own >= GROUPS_SHARE { (GROUPS_SHARE, "for one user") } else { (GROUPS_MAX, "in all") };
+            return Err(QueueError::TooManyGroups { max, whose });
         }
         let record = QueueRecord::create(group, config, start);
         record.map(Some).map_err(|reason| QueueError::Config { reason: reason.to_string() })

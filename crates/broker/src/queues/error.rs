@@ -42,10 +42,12 @@ pub enum QueueError {
         reason: String,
     },
     /// The partition already has the most queue groups that it may have.
-    #[error("the topic has reached the limit of {max} queue groups; delete one with 'highwater queue delete'")]
+    #[error("the topic has reached the limit of {max} queue groups {whose}; delete one with 'highwater queue delete'")]
     TooManyGroups {
         /// The most queue groups of a topic.
         max: usize,
+        /// Whom that limit is for.
+        whose: &'static str,
     },
     /// The leader may have changed. The request may or may not have been carried out.
     #[error("the leader changed before the request was committed; it may or may not have been carried out")]

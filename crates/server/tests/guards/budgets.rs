@@ -9,12 +9,14 @@ use highwater_routing::table::{Table, Value};
 use highwater_runtime::admission::Holder;
 use highwater_service::Budget;
 use highwater_tests::wait::until;
+use highwater_types::batch::Compression;
 use serde_json::json;
 use tokio::time::timeout;
 
-use super::fills::{Fill, Held, MIB, ack_and_publish, compressed};
+use super::fills::{Fill, Held, MIB, ack_and_publish, compressed, consume_stream};
 use super::harness::{ELSEWHERE, GREEDY, JOBS, Node, OTHER, STREAM, TOPIC, declare_exclusive, sqs};
 use crate::amqp::harness::{TIMEOUT, encoded, get};
+use crate::batches::batch_with;
 use crate::kafka::requests::fetch_request;
 use crate::kafka::share_records::consumer::Consumer;
 
@@ -62,8 +64,8 @@ fn case_of(budget: Budget, keys: &[String]) -> Case {
         Budget::FetchedAnswers => (&[WaitingWorker, LongPoll], 0, user),
         Budget::ForwardedAnswers => (&[RemoteRead, RemoteReadStream], 0, user),
         Budget::QueueWindows | Budget::UnsentMessages => (&[DeafConsumer], 6 * MIB, user),
-        Budget::StreamRecords => (&[CompressedStreamConsumer], 2 * MIB, user),
-        Budget::StreamBatches => (&[StreamConsumer], 2 * MIB, user),
+        Budget::StreamRecords => (&[CompressedStreamConsumer], 0, user),
+        Budget::StreamBatches => (&[StreamConsumer], 0, user),
         Budget::GrpcRequests => (&[GrpcMessage("/highwater.v1.ReadService/Read", MIB / 4)], 2 * MIB, user),
         Budget::HttpRequests => (&[HttpBody("/v1/topics", MIB / 5)], ALL, user),
         Budget::KafkaRequests => (&[KafkaRequest(3, 2 * MIB)], ALL, user),
@@ -82,7 +84,8 @@ fn case_of(budget: Budget, keys: &[String]) -> Case {
         Budget::Decompressions => (&[CompressedBatch], 0, user),
         Budget::Searches => (&[Search], 0, user),
         // More than a connection between nodes has streams.
-        Budget::ForwardedCalls => (&[WaitingWorker], 270, user),
+        Budget::WorkerStreams => (&[WaitingWorker], 270, user),
+        Budget::ForwardedCalls => (&[RemoteReadStream], 3, user),
         Budget::RemotePolls => (&[LongPoll], 0, user),
         Budget::FetchSessions | Budget::FetchPartitions => (&[FetchSession], 0, user),
         Budget::ShareSessions | Budget::SharePartitions => (&[ShareSession], 0, user),
@@ -95,6 +98,7 @@ fn case_of(budget: Budget, keys: &[String]) -> Case {
         | Budget::ForwardedAnswers
         | Budget::StreamBatches
         | Budget::ForwardedCalls
+        | Budget::WorkerStreams
         | Budget::RemotePolls => Place::ThreeNodes,
         _ => Place::OneNode,
     };
@@ -243,6 +247,32 @@ async fn messages_that_wait_for_memory_keep_their_order_and_return_all_of_it() {
         after_waiting(&node, budget, consume).await;
         until("an idle consumer holds nothing", async || node.fixture.server.budgets().whole(budget).held() == 0).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn slow_consumers_of_a_stream_take_turns_at_memory_that_is_enough_for_one() {
+    let node = Node::of_three().await;
+    node.create_remote_stream().await;
+    let bodies: Vec<_> = (0..4).map(|number| vec![number; 200_000]).collect();
+    let batch = batch_with(&bodies.iter().map(Vec::as_slice).collect::<Vec<_>>(), Compression::Lz4, None);
+    node.produce_to_stream(batch).await;
+    let budgets = node.fixture.server.budgets();
+    let shares =
+        [Budget::StreamBatches, Budget::StreamRecords].map(|it| budgets.share(it, Some(&Holder::User(GREEDY.into()))));
+    let _rest = shares.each_ref().map(|share| share.try_acquire(share.total() - MIB).unwrap());
+    let mut consumers = futures_util::future::join_all((0..4).map(|_| consume_stream(&node, STREAM))).await;
+    for tag in 1..=8 {
+        for consumer in &mut consumers {
+            let body = consumer.message().await;
+            assert!(if tag <= 4 { body.len() == 400_002 } else { body == bodies[tag as usize - 5] }, "message {tag}");
+        }
+        for consumer in &mut consumers {
+            consumer.send(Method::BasicAck { tag, is_multiple: false }).await;
+        }
+    }
+    assert!(shares.iter().any(|share| share.held_back() > 0));
+    let metrics = node.http("admin").get("/metrics").await.text;
+    assert!(metrics.contains("highwater_share_reached_total{"), "{metrics}");
 }
 
 /// Holds the greedy user's share of a budget until some work has found it used up.

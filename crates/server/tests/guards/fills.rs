@@ -105,12 +105,12 @@ impl Fill {
                 client.consume(&queue).await;
                 Box::new(client)
             }
-            Self::StreamConsumer => consume_stream(node, STREAM).await,
+            Self::StreamConsumer => Box::new(consume_stream(node, STREAM).await),
             Self::CompressedStreamConsumer => {
                 const NAME: &str = "team.compressed";
                 node.amqp(GREEDY).await.call(declare(NAME, Table::from([("x-queue-type", "stream".into())]))).await;
                 assert_eq!(node.kafka(GREEDY, |mut client| client.produce(NAME, 0, compressed())).await.0, 0);
-                consume_stream(node, NAME).await
+                Box::new(consume_stream(node, NAME).await)
             }
             Self::KafkaRequest(..) | Self::CompressedBatch | Self::FetchSession | Self::ShareSession => {
                 let (topic, member) = (node.topic_id, format!("m{}", held.connections.len()));
@@ -216,13 +216,13 @@ async fn over_grpc(node: &Node, held: &mut Held, path: &'static str, bytes: usiz
     Box::new((channel, sender))
 }
 
-async fn consume_stream(node: &Node, name: &str) -> Box<dyn Any> {
+pub(super) async fn consume_stream(node: &Node, name: &str) -> crate::amqp::harness::Client {
     let mut client = node.amqp(GREEDY).await;
     client.call(Method::BasicQos { size: 0, count: 1, is_global: false }).await;
     let (consumer, no_local, no_ack, is_exclusive, no_wait) = Default::default();
     let (queue, arguments) = (name.to_owned(), Table::from([("x-stream-offset", "first".into())]));
     client.call(Method::BasicConsume { queue, consumer, no_local, no_ack, is_exclusive, no_wait, arguments }).await;
-    Box::new(client)
+    client
 }
 
 /// Returns a batch that is too large to be checked on the spot.

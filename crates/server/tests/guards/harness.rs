@@ -38,7 +38,7 @@ pub(super) struct Node {
     pub(super) fixture: Fixture,
     pub(super) admin: Admin,
     pub(super) topic_id: Uuid,
-    _others: Vec<Fixture>,
+    others: Vec<Fixture>,
 }
 
 impl Node {
@@ -71,7 +71,7 @@ impl Node {
         let router = fixture.server.node().router();
         until("the node knows the queue", async || router.topic(&jobs).is_ok()).await;
         let topic_id = Uuid::from_bytes(router.topic(&TopicName::new(TOPIC).unwrap()).unwrap().id.to_bytes());
-        Self { fixture, admin, topic_id, _others: fixtures }
+        Self { fixture, admin, topic_id, others: fixtures }
     }
 
     /// Creates [`STREAM`] with some large messages.
@@ -86,6 +86,13 @@ impl Node {
         for _ in 0..4 {
             self.http(OTHER).post(&format!("/v1/topics/{STREAM}/messages"), json!("x".repeat(400_000))).await.is(201);
         }
+    }
+
+    pub(super) async fn produce_to_stream(&self, batch: bytes::Bytes) {
+        let has_it =
+            |it: &&Fixture| it.server.node().router().partition(&STREAM.parse().unwrap(), PartitionId::new(0)).is_ok();
+        let leader = self.others.iter().find(has_it).unwrap();
+        assert_eq!(Self::kafka_at(leader, OTHER, |mut client| client.produce(STREAM, 0, batch)).await.0, 0);
     }
 
     pub(super) fn http(&self, user: &str) -> Http {
@@ -107,13 +114,21 @@ impl Node {
         user: &str,
         run: impl FnOnce(Kafka) -> T + Send + 'static,
     ) -> T {
+        Self::kafka_at(&self.fixture, user, run).await
+    }
+
+    async fn kafka_at<T: Send + 'static>(
+        fixture: &Fixture,
+        user: &str,
+        run: impl FnOnce(Kafka) -> T + Send + 'static,
+    ) -> T {
         let login = SaslAuthenticateRequest::default().with_auth_bytes(format!("\0{user}\0{user}").into());
         let run = move |mut client: Kafka| {
             client.call(1, &SaslHandshakeRequest::default().with_mechanism(text("PLAIN")));
             assert_eq!(client.call(2, &login).error_code, 0);
             run(client)
         };
-        self.fixture.client(run).await
+        fixture.client(run).await
     }
 
     /// Connects to a front from the greedy user's address, and sends some bytes.

@@ -3,6 +3,8 @@
 //! A large answer gets its memory when its length is known, before its bytes are read. Until then, flow control keeps it at the
 //! other node. The decoder of `tonic` cannot wait there, and it keeps the buffer of the last answer while its stream is idle.
 
+use std::sync::Arc;
+
 use bytes::{Buf, Bytes};
 use futures_util::future::BoxFuture;
 use highwater_proto::untyped;
@@ -13,6 +15,7 @@ use prost::Message;
 use sync_wrapper::SyncWrapper;
 use tonic::body::Body;
 use tonic::codegen::http::{HeaderMap, Response};
+use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use crate::{Answer, ReaderMemory};
@@ -30,6 +33,7 @@ pub(crate) struct AnswerReader {
     /// The beginning of what the stage waits for.
     taken: Vec<u8>,
     stage: Stage,
+    _connection: Option<Arc<Channel>>,
 }
 
 enum Stage {
@@ -44,7 +48,12 @@ impl AnswerReader {
     pub(super) fn new(response: Response<Body>, memory: Option<ReaderMemory>) -> Result<Self, Status> {
         let stage = status_in(response.headers()).transpose()?.map_or(Stage::Prefix, |()| Stage::Ended);
         let body = SyncWrapper::new(response.into_body());
-        Ok(Self { body, memory, rest: Bytes::new(), taken: Vec::new(), stage })
+        Ok(Self { body, memory, rest: Bytes::new(), taken: Vec::new(), stage, _connection: None })
+    }
+
+    /// Counts among the calls of a connection for as long as it exists.
+    pub(super) fn on(self, connection: Arc<Channel>) -> Self {
+        Self { _connection: Some(connection), ..self }
     }
 
     /// Returns the next answer; `None` after the last one of a successful call. Cancel-safe.

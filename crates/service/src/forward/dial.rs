@@ -1,6 +1,7 @@
 //! Opens a connection to the client API of another node: at its address for clients, or over the link between the nodes
 //! if that is relayed, if the address cannot be reached from here, or if it has a certificate that is only for clients.
 
+use std::io;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -26,6 +27,10 @@ pub(super) struct Dial {
 
 impl Dial {
     async fn open(self, address: String) -> Result<Stream, ConnectError> {
+        if highwater_runtime::is_simulated() {
+            // A simulated node has no sockets.
+            return self.tunnel().await.ok_or_else(|| io::Error::from(io::ErrorKind::NotConnected).into());
+        }
         if (self.peers.is_relayed(self.node) || !self.connector.can_verify())
             && let Some(tunnel) = self.tunnel().await
         {

@@ -1,17 +1,12 @@
 //! Calls other nodes as a client of their gRPC API.
 //!
-//! Owns: the connections to their listeners, which are encrypted as those for replication are.
-//!
 //! Invariants:
 //! - The number of forwarded calls in flight is bounded; beyond it a call is rejected as overloaded.
-//! - A user with many calls has connections of its own, because the streams of a connection are limited.
-//! - The window of a connection has room for those of all its streams, so a stream that is not read stops no other.
 //! - A change that may have reached the other node and got no answer has an unknown outcome.
 
-use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::marker::PhantomData;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -19,9 +14,9 @@ use base64::prelude::BASE64_STANDARD_NO_PAD;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, StreamExt};
-use highwater_broker::peer::Peers;
+use highwater_broker::node::Node;
 use highwater_broker::router::Router;
-use highwater_net::Connector;
+use highwater_net::Port;
 use highwater_proto::untyped::{self, AnyRequest, UntypedCodec};
 use highwater_proto::{ERROR_METADATA_KEY, Method, PROXIED_METADATA_KEY, USER_METADATA_KEY, methods, v1};
 use highwater_runtime::admission::{ByteBudget, BytePermit, Holder};
@@ -35,34 +30,21 @@ use tonic::body::Body;
 use tonic::codec::{Codec, EncodeBody};
 use tonic::codegen::http::{self, HeaderValue, header};
 use tonic::metadata::{MetadataMap, MetadataValue};
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 use tower_service::Service as _;
 
 use super::answers::{AnswerReader, decoded};
-use super::dial::Dial;
+use super::connections::{Connections, Traffic};
 use super::effect::Effect;
 use crate::error::{ApiError, Result};
 use crate::login::node_authorization;
 use crate::produce::StreamKey;
-use crate::{Answer, ReaderMemory};
+use crate::{Answer, Budget, Budgets, ReaderMemory};
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time limit for a node to accept a stream.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
-/// The idle time after which a node is pinged while calls wait for it, and the time it has to answer before the
-/// connection is closed.
-const KEEPALIVE: Duration = Duration::from_secs(2);
-/// The receive window of a connection to another node.
-const WINDOW_BYTES: u32 = 1 << 30;
-/// The receive window of one stream: enough for a gigabyte per second between neighbouring machines.
-const STREAM_WINDOW_BYTES: u32 = 256 << 10;
-/// The same on the connections of a user with many calls. No budget counts what waits in a window.
-const OWN_STREAM_WINDOW_BYTES: u32 = 64 << 10;
-const FRAME_BYTES_MAX: u32 = 1 << 20;
 /// The calls that a user may have on the common connections.
 const COMMON_CALLS_MAX: usize = 32;
-/// The maximum number of open connections. Addresses rarely change, and nodes are few.
-const CHANNELS_MAX: usize = 256;
 /// The text before the key of a stream, in the header that marks a forwarded request. Older nodes ignore its value.
 const STREAM_MARK: &str = "stream=";
 
@@ -74,28 +56,14 @@ pub(crate) struct Leader {
     pub(crate) address: String,
 }
 
-/// The purpose of a connection to another node. Separate connections keep batches that wait for memory from blocking
-/// other calls.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Traffic {
-    /// Batches to store.
-    Batches,
-    /// All other calls.
-    Other,
-}
-
-/// The connections by their node, its address, their purpose and their user, each with whether it is relayed.
-type Channels = BTreeMap<(NodeId, String, Traffic, Option<Holder>), (bool, Channel)>;
-
 /// The connections to other nodes. Cheap to clone; clones share state.
 #[derive(Clone, Debug)]
 pub(crate) struct Nodes {
-    connector: Connector,
-    peers: Peers,
+    connections: Arc<Connections>,
     /// Has the secret by which other nodes recognize this one.
     router: Router,
-    channels: Arc<Mutex<Channels>>,
     calls: ByteBudget,
+    worker_streams: ByteBudget,
     /// For the answers with records that users get.
     memory: ReaderMemory,
     holder: Option<Holder>,
@@ -119,19 +87,27 @@ pub(crate) struct RemoteAnswers<A> {
 
 impl Nodes {
     /// Creates the connections, none of which is open yet.
-    pub(crate) fn new(
-        connector: Connector,
-        peers: Peers,
-        router: Router,
-        calls: ByteBudget,
-        memory: ReaderMemory,
-    ) -> Self {
-        Self { connector, peers, router, channels: Arc::default(), calls, memory, holder: None, is_relaying: false }
+    pub(crate) fn new(node: &Node, budgets: &Budgets, reader_memory: &ReaderMemory) -> Self {
+        Self {
+            connections: Arc::new(Connections::new(node.tls().connector(Port::GRPC), node.peers().clone())),
+            router: node.router().clone(),
+            calls: budgets.whole(Budget::ForwardedCalls).clone(),
+            worker_streams: budgets.whole(Budget::WorkerStreams).clone(),
+            memory: reader_memory.beside(budgets.whole(Budget::ForwardedAnswers).clone()),
+            holder: None,
+            is_relaying: false,
+        }
     }
 
     /// Returns the connections as a holder uses them.
     pub(crate) fn share_of(&self, holder: Option<&Holder>, is_relaying: bool) -> Self {
-        Self { calls: self.calls.share_of(holder), holder: holder.cloned(), is_relaying, ..self.clone() }
+        Self {
+            calls: self.calls.share_of(holder),
+            worker_streams: self.worker_streams.share_of(holder),
+            holder: holder.cloned(),
+            is_relaying,
+            ..self.clone()
+        }
     }
 
     /// Counts a stream of batches among the calls of its user. It is not refused, because memory bounds these streams.
@@ -187,7 +163,7 @@ impl Nodes {
         memory: Option<ReaderMemory>,
     ) -> BoxFuture<'a, Result<Answer<Bytes>>> {
         Box::pin(async move {
-            let _slot = self.slot()?;
+            let _slot = self.slot(traffic)?;
             let channel = self.channel(leader, traffic)?;
             let body = EncodeBody::new_client(
                 UntypedCodec,
@@ -213,7 +189,7 @@ impl Nodes {
         Q: Message + 'static,
         A: Message + Default + 'static,
     {
-        let slot = self.slot()?;
+        let slot = self.slot(Traffic::of_stream(method.path()))?;
         let (requests, outgoing) = mpsc::channel(waiting_max);
         // Queued before the call, because the server may wait for it before it answers.
         requests.try_send(first).map_err(|_| leader.unavailable("accepts no request"))?;
@@ -235,7 +211,7 @@ impl Nodes {
         Q: Message + 'static,
         A: Message + Default + 'static,
     {
-        let channel = self.channel(leader, key.map_or(Traffic::Other, |_| Traffic::Batches))?;
+        let channel = self.channel(leader, Traffic::of_stream(method.path()))?;
         let requests = ReceiverStream::new(requests).map(Ok);
         let body = EncodeBody::new_client(method.codec().encoder(), requests, None, Some(limits::MESSAGE_BYTES_MAX));
         let call = Box::pin(send(channel, self.forwarded(method.path(), Body::new(body), key), self.memory()));
@@ -268,53 +244,28 @@ impl Nodes {
         http::Request::from_parts(head, body)
     }
 
+    const fn budget(&self, traffic: Traffic) -> &ByteBudget {
+        if matches!(traffic, Traffic::Workers) { &self.worker_streams } else { &self.calls }
+    }
+
     /// Reserves a slot for one call.
-    fn slot(&self) -> Result<BytePermit> {
-        self.calls.try_acquire(1).ok_or_else(|| {
-            let message = format!(
-                "too many forwarded calls are in flight (at most {}); call the leader directly",
-                self.calls.total()
-            );
+    fn slot(&self, traffic: Traffic) -> Result<BytePermit> {
+        self.budget(traffic).try_acquire(1).ok_or_else(|| {
+            let max = self.budget(traffic).total();
+            let message = match traffic {
+                Traffic::Workers => format!(
+                    "the workers of this node have reached the limit of {max} partitions on other nodes; use fewer workers \
+                     that take more messages each, or spread them over the nodes"
+                ),
+                _ => format!("too many forwarded calls are in flight (at most {max}); call the leader directly"),
+            };
             ApiError::new(ErrorCode::Overloaded, message)
         })
     }
 
-    /// Returns the connection to the node's gRPC listener, which opens on first use.
-    fn channel(&self, leader: &Leader, traffic: Traffic) -> Result<Channel> {
-        // A call on a connection that has broken silently would wait for seconds, and then have an unknown outcome.
-        if !self.peers.is_connected(leader.node) {
-            return Err(leader.unavailable("cannot be reached from this node"));
-        }
-        let is_relayed = self.peers.is_relayed(leader.node);
-        let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
-        let owner = self.holder.clone().filter(|_| self.calls.held() > COMMON_CALLS_MAX);
-        let window = if owner.is_some() { OWN_STREAM_WINDOW_BYTES } else { STREAM_WINDOW_BYTES };
-        let key = (leader.node, leader.address.clone(), traffic, owner);
-        if let Some((_, channel)) = channels.get(&key).filter(|(was_relayed, _)| *was_relayed == is_relayed) {
-            return Ok(channel.clone());
-        }
-        let address = &leader.address;
-        let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(|error| {
-            ApiError::new(ErrorCode::LeaderUnavailable, format!("invalid node address {address:?}: {error}"))
-        })?;
-        let channel = endpoint
-            .connect_timeout(CONNECT_TIMEOUT)
-            .initial_stream_window_size(window)
-            .initial_connection_window_size(WINDOW_BYTES)
-            .max_frame_size(FRAME_BYTES_MAX)
-            .http2_keep_alive_interval(KEEPALIVE)
-            .keep_alive_timeout(KEEPALIVE)
-            .connect_with_connector_lazy(Dial {
-                connector: self.connector.clone(),
-                peers: self.peers.clone(),
-                node: leader.node,
-            });
-        channels.retain(|(.., owner), _| owner.is_none() || self.calls.share_of(owner.as_ref()).held() > 0);
-        if channels.len() >= CHANNELS_MAX {
-            channels.clear();
-        }
-        channels.insert(key, (is_relayed, channel.clone()));
-        Ok(channel)
+    fn channel(&self, leader: &Leader, traffic: Traffic) -> Result<Arc<Channel>> {
+        let owner = self.holder.clone().filter(|_| self.budget(traffic).held() > COMMON_CALLS_MAX);
+        self.connections.for_call(leader, traffic, owner)
     }
 }
 
@@ -341,7 +292,7 @@ impl Leader {
         Err(if effect == Effect::None { repeatable(error) } else { error })
     }
 
-    fn unavailable(&self, what: &str) -> ApiError {
+    pub(super) fn unavailable(&self, what: &str) -> ApiError {
         ApiError::new(ErrorCode::LeaderUnavailable, format!("node {} ({}) {what}", self.node, self.address))
     }
 
@@ -371,13 +322,14 @@ pub(crate) fn forwarded_user(value: &[u8]) -> Option<UserName> {
 }
 
 async fn send(
-    mut channel: Channel,
+    connection: Arc<Channel>,
     request: http::Request<Body>,
     memory: Option<ReaderMemory>,
 ) -> Result<AnswerReader, Status> {
     let status = |error: tonic::transport::Error| Status::from_error(Box::new(error));
+    let mut channel = Channel::clone(&connection);
     poll_fn(|context| channel.poll_ready(context)).await.map_err(status)?;
-    AnswerReader::new(channel.call(request).await.map_err(status)?, memory)
+    Ok(AnswerReader::new(channel.call(request).await.map_err(status)?, memory)?.on(connection))
 }
 
 /// Turns the error of a broken call that changes nothing into a refusal, so that the search for a leader goes on.
