@@ -103,7 +103,8 @@ impl PartitionHandle {
         let needed_from = self.queues.done_below(&QueueRetention::Interest).filter(|_| !is_full);
         let by_policy = end_by(&policy, needed_from.unwrap_or(committed)).filter(|end| !waits(offset_of(end)));
         // Uses this replica's own state, which holds only what is committed.
-        let by_queues = self.queues.done_below(queues).and_then(all_below);
+        let by_queues =
+            self.queues.done_below(queues).and_then(|done| all_below(done.min(needed_from.unwrap_or(done))));
         let by_deletion = all_below(self.reader.deleted_below.get());
         by_policy.into_iter().chain(by_queues).chain(by_deletion).max_by_key(offset_of)
     }
