@@ -15,7 +15,7 @@ use crate::clock::Clock;
 
 /// The size at which a frame of gathered messages is sent.
 const GATHERED_BYTES_MAX: usize = 256 * 1024;
-/// The time that a message may wait for others to share its frame. Heartbeats also confirm reads, so it has to be
+/// The time that a message may wait for others to share its frame. The heartbeats of a core also confirm reads, so it is
 /// short.
 const GATHERING: Duration = Duration::from_millis(5);
 

@@ -172,8 +172,8 @@ impl ReplicaClient {
     }
 
     /// Sends an append without entries, and waits for its reply.
-    pub(in crate::raft) async fn send_heartbeat(&self, request: &Request) -> Result<Reply, Rpc> {
-        self.call(Lane::Urgent, Timing::Soon, request, Duration::from_millis(HEARTBEAT_MS)).await
+    pub(in crate::raft) async fn send_heartbeat(&self, request: &Request, timing: Timing) -> Result<Reply, Rpc> {
+        self.call(Lane::Urgent, timing, request, Duration::from_millis(HEARTBEAT_MS)).await
     }
 
     pub(super) fn timed_out(&self, within: Duration) -> Rpc {

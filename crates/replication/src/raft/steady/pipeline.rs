@@ -16,7 +16,7 @@ use highwater_types::EntryId;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use tokio::time::Instant;
 
-use crate::peer::{Answer, Frame};
+use crate::peer::{Answer, Frame, Timing};
 use crate::raft::config::{IN_FLIGHT_BYTES_MAX, IN_FLIGHT_MAX};
 use crate::raft::driver::Driver;
 use crate::raft::joined;
@@ -167,7 +167,9 @@ impl Pipeline {
             // It may overtake appends, so it names no entry that is still in flight.
             let last = self.peer.matched.unwrap_or(self.sent);
             let (client, request) = (Arc::clone(&self.client), at.request(last, Vec::new()));
-            let answer = async move { client.send_heartbeat(&request).await.ok() }.boxed();
+            // A worker waits for each read barrier before it gets its messages.
+            let timing = if self.asked_reads < at.reads { Timing::Now } else { Timing::Soon };
+            let answer = async move { client.send_heartbeat(&request, timing).await.ok() }.boxed();
             self.heartbeat = Some((answer, at.sent(last, 0, now)));
             (self.is_heartbeat_due, self.asked_reads, self.needs_poll) = (false, at.reads, true);
         }
