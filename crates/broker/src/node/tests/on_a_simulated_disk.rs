@@ -158,7 +158,11 @@ fn many_busy_partitions_share_their_checkpoints_until_they_are_few() {
             };
             tokio::time::timeout(Duration::from_secs(60), has_applied).await.unwrap();
             assert!(ahead().iter().all(|replica| replica.awaits_shared_checkpoint() == is_awaited));
-            node.network.share_checkpoints(ahead(), Arc::clone(node.data.flusher())).await;
+            let mut writing = node.network.share_checkpoints(ahead(), Arc::clone(node.data.flusher()));
+            if futures_util::FutureExt::now_or_never(&mut writing).is_none() {
+                assert!(!ahead().iter().any(Replica::awaits_shared_checkpoint), "the first write may fail");
+                writing.await;
+            }
             assert_eq!(ahead().len(), left);
         }
         disk.crash(CrashMode::LosePending);

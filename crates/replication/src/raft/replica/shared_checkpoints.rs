@@ -37,13 +37,17 @@ impl PeerNetwork {
     pub fn share_checkpoints(&self, ahead: Vec<Replica>, flusher: Arc<Flusher>) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let are_many = flusher.shares_maintenance_of(ahead.len());
-            let were_many = self.shares_checkpoints.swap(are_many, Ordering::Relaxed);
+            // Replicas rely on these writes only after one has succeeded. Otherwise one whose maintenance always falls into
+            // a failing write would never get a checkpoint.
+            let were_many = self.shares_checkpoints.fetch_and(are_many, Ordering::Relaxed);
             if (are_many || were_many)
                 && !ahead.is_empty()
                 && let Err(error) = write_together(&ahead, flusher).await
             {
                 tracing::debug!(error = &error as &dyn std::error::Error, "checkpoints are written one by one");
                 self.shares_checkpoints.store(false, Ordering::Relaxed);
+            } else {
+                self.shares_checkpoints.store(are_many, Ordering::Relaxed);
             }
         })
     }
