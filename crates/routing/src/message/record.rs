@@ -1,7 +1,9 @@
 //! The mapping between messages and the records of a topic.
 //!
 //! The value of the record is the body. Three headers hold everything else exactly. The other headers repeat parts of it
-//! as text for the clients of other protocols, and are not read back.
+//! as text for the clients of other protocols. Where such a client has changed or added one, that text wins.
+
+mod corrections;
 
 use std::borrow::Cow;
 
@@ -26,6 +28,8 @@ const KEY: &str = "x-record-key";
 /// The header of a message that counts the headers of its record that AMQP cannot carry.
 const OMITTED: &str = "x-omitted-headers";
 
+/// The headers with the exchange, the routing key and the properties.
+const EXACT_HEADERS: usize = 3;
 /// Leaves room for the headers that a queue adds.
 const HEADERS_MAX: usize = RECORD_HEADERS_MAX - 8;
 /// The most bytes of headers that are copied in either direction. The properties of a message have to fit into one frame,
@@ -38,7 +42,7 @@ const PERSISTENT: u8 = 2;
 impl Message {
     /// Appends the headers of the record that stores this message.
     pub fn record_headers(&self, out: &mut Vec<(Cow<'static, str>, Bytes)>) {
-        let (properties, end) = (&self.properties, out.len() + HEADERS_MAX);
+        let properties = &self.properties;
         // The three values share one buffer.
         let mut exact = Vec::with_capacity(self.exchange.len() + self.routing_key.len() + properties.heap_size() + 32);
         exact.extend_from_slice(self.exchange.as_bytes());
@@ -48,26 +52,7 @@ impl Message {
         out.push((AMQP_EXCHANGE.into(), exact.split_to(self.exchange.len())));
         out.push((AMQP_ROUTING_KEY.into(), exact.split_to(self.routing_key.len())));
         out.push((AMQP_PROPERTIES.into(), exact));
-
-        let shown = [
-            (CONTENT_TYPE, &properties.content_type),
-            (MESSAGE_ID, &properties.message_id),
-            (CORRELATION_ID, &properties.correlation_id),
-            (REPLY_TO, &properties.reply_to),
-        ];
-        out.extend(shown.into_iter().filter_map(|(name, value)| Some((name.into(), value.clone()?))));
-
-        let mut room = COPIED_BYTES_MAX;
-        for (name, value) in properties.headers.iter().flat_map(Table::iter).take(end - out.len()) {
-            let name = if is_reserved(name) { format!("{ESCAPE}{name}") } else { name.to_owned() };
-            let text = match value {
-                Value::Text(bytes) | Value::Bytes(bytes) => bytes.clone(),
-                other => other.to_string().into(),
-            };
-            if take_room(&mut room, name.len() + text.len()) {
-                out.push((name.into(), text));
-            }
-        }
+        out.extend(text_copies(properties).map(|(name, text)| (name.into_owned().into(), text)));
     }
 
     /// Returns the message that a record of `queue` stores.
@@ -76,7 +61,9 @@ impl Message {
     #[must_use]
     pub fn from_record(record: &Record, queue: &str) -> Self {
         let foreign = || Self { routing_key: queue.into(), properties: foreign_properties(record), ..Self::default() };
-        let message = Self::from_record_headers(|name| header(record, name)).unwrap_or_else(foreign);
+        let mut message = Self::from_record_headers(|name| header(record, name));
+        message.iter_mut().for_each(|message| corrections::apply(&mut message.properties, record));
+        let message = message.unwrap_or_else(foreign);
         Self { body: record.value.clone().unwrap_or_default(), ..message }
     }
 
@@ -91,6 +78,39 @@ impl Message {
             routing_key: name(AMQP_ROUTING_KEY)?.into(),
             body: Bytes::new(),
         })
+    }
+}
+
+/// Returns the headers of a record that repeat properties as text.
+fn text_copies(properties: &Properties) -> impl Iterator<Item = (Cow<'_, str>, Bytes)> {
+    let (mut room, count_max) = (COPIED_BYTES_MAX, HEADERS_MAX - EXACT_HEADERS - shown(properties).count());
+    let headers = properties.headers.iter().flat_map(Table::iter).take(count_max).map(|(name, value)| {
+        let name: Cow<'_, str> = if is_reserved(name) { format!("{ESCAPE}{name}").into() } else { name.into() };
+        match value {
+            Value::Text(bytes) | Value::Bytes(bytes) => (name, bytes.clone()),
+            other => (name, other.to_string().into()),
+        }
+    });
+    let shown = shown(properties).map(|(name, value)| (name.into(), value.clone()));
+    shown.chain(headers.filter(move |(name, text): &(_, Bytes)| take_room(&mut room, name.len() + text.len())))
+}
+
+fn shown(properties: &Properties) -> impl Iterator<Item = (&'static str, &Bytes)> {
+    let Properties { content_type, message_id, correlation_id, reply_to, .. } = properties;
+    let all = [
+        (CONTENT_TYPE, content_type),
+        (MESSAGE_ID, message_id),
+        (CORRELATION_ID, correlation_id),
+        (REPLY_TO, reply_to),
+    ];
+    all.into_iter().filter_map(|(name, value)| Some((name, value.as_ref()?)))
+}
+
+fn value_of(header: Option<&Bytes>) -> Value {
+    match header {
+        None => Value::Void,
+        Some(text) if std::str::from_utf8(text).is_ok() => Value::Text(text.clone()),
+        Some(bytes) => Value::Bytes(bytes.clone()),
     }
 }
 
@@ -124,12 +144,7 @@ fn foreign_properties(record: &Record) -> Properties {
             omitted += 1;
             continue;
         }
-        let value = match value {
-            None => Value::Void,
-            Some(text) if std::str::from_utf8(text).is_ok() => Value::Text(text.clone()),
-            Some(bytes) => Value::Bytes(bytes.clone()),
-        };
-        headers.push((name.to_owned(), value));
+        headers.push((name.to_owned(), value_of(value)));
     }
     if omitted > 0 {
         headers.push((OMITTED.to_owned(), Value::I32(omitted)));

@@ -65,6 +65,37 @@ fn samples() -> Vec<(Value, &'static [u8], &'static str)> {
 }
 
 #[test]
+fn headers_that_another_client_has_changed_or_added_arrive_with_their_types() {
+    let message = |region: &str, retries, delay| {
+        with_headers([
+            ("region", region.into()),
+            ("retries", Value::I32(retries)),
+            ("delay", Value::I64(delay)),
+            ("same", Value::U8(1)),
+        ])
+    };
+    let mut edited = stored(&message("wrong", 3, 5));
+    edited.headers.reverse();
+    assert_eq!(Message::from_record(&edited, "q"), message("wrong", 3, 5));
+    let large = "x".repeat(130_000);
+    let changes = [
+        ("region", "right"),
+        ("retries", "0"),
+        ("amqp.header.delay", "6"),
+        ("reply-to", "r"),
+        ("new", "n"),
+        ("large", &large),
+    ];
+    edited.headers.retain(|header| changes.iter().all(|(name, _)| *name != header.name.as_str()));
+    edited.headers.extend(record(None, b"", &changes.map(|(name, text)| (name, Some(text.as_bytes())))).headers);
+    let mut expected = message("right", 0, 6);
+    expected.properties.reply_to = Some("r".into());
+    expected.properties.headers.as_mut().unwrap().insert("new", "n".into());
+    expected.properties.headers.as_mut().unwrap().insert("x-omitted-headers", Value::I32(1));
+    assert_eq!(Message::from_record(&edited, "q"), expected);
+}
+
+#[test]
 fn the_stored_form_of_values_never_changes() {
     for (value, bytes, text) in samples() {
         assert_eq!(value.to_string(), text);
