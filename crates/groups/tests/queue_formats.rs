@@ -61,6 +61,7 @@ fn config() -> QueueConfig {
         share: None,
         retries_without_limit: false,
         creator: None,
+        counts_requeues: false,
         delays_keep_order: false,
         breaker: Some(BreakerConfig {
             failures_percent: 80,

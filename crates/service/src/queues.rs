@@ -5,7 +5,9 @@
 //!
 //! Never: decides about a message; the partition's queue does.
 
+mod added_partitions;
 mod dead;
+mod declared;
 mod delivery;
 mod inspect;
 mod jobs;

@@ -190,6 +190,8 @@ pub struct QueueConfig {
     pub delays_keep_order: bool,
     /// A hash of the name of the user against whose share the queue group counts; needs feature level 13.
     pub creator: Option<u64>,
+    /// True if an operator has asked that requeues over AMQP count as failed attempts; needs feature level 13.
+    pub counts_requeues: bool,
 }
 
 // A later version that allows more than today's bounds has to increment the format.
@@ -198,7 +200,7 @@ message! {
         lease_ms = 1, lease_total_ms_max = 2, attempts_max = 3, backoff, order = 7, in_flight_max = 8,
         worker_in_flight_max = 9, oldest_every = 10, look_ahead = 11, entries_max = 12, dead_max = 13,
         on_expiry = 14, breaker = 15, ttl_ms = 16, share = 17, retries_without_limit = 18, delays_keep_order = 19,
-        creator = 20,
+        creator = 20, counts_requeues = 21,
     }.check()
 }
 
@@ -218,6 +220,7 @@ macro_rules! derive_numbers {
                     retries_without_limit: false,
                     delays_keep_order: false,
                     creator: None,
+                    counts_requeues: false,
                 }
             }
         }

@@ -164,7 +164,8 @@ impl Client {
                 altered.iter_mut().for_each(|(_, partitions)| added.append(partitions));
                 results.push(altered);
             }
-            self.0.until_led(added).await;
+            self.0.until_led(added.clone()).await;
+            self.0.extend_queues(&added).await;
             results
         })
     }

@@ -62,7 +62,11 @@ impl Service {
             whole.workers = workers_of(&whole.partitions);
             whole
         };
-        self.at_partitions(methods::DESCRIBE_QUEUE, request, describe, merge).await
+        let mut described = self.at_partitions(methods::DESCRIBE_QUEUE, request, describe, merge).await?;
+        if request.partition.is_none() {
+            Box::pin(self.describe_unvisited(&mut described)).await?;
+        }
+        Ok(described)
     }
 
     /// Lists the next messages of a queue group without leasing them.

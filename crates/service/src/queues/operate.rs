@@ -30,6 +30,10 @@ impl Service {
         if !request.if_missing && now.is_some_and(|now| config.lease_total_ms_max < now.lease_total_ms_max) {
             self.check_webhook_timeouts(&request.topic, &group, &config)?;
         }
+        if self.declared(&request.topic, &request.group).is_some() {
+            // It has one partition, whose leader has to know which settings were named.
+            return self.set_in_partitions(&request).await;
+        }
         let whole = v1::SetQueueRequest { settings: Some(settings::to_wire(&config)), ..request };
         let answer = self.set_in_partitions(&whole).await?;
         Ok(v1::SetQueueResponse { is_new: now.is_none(), ..answer })
@@ -37,6 +41,7 @@ impl Service {
 
     /// Deletes a queue group.
     pub(crate) async fn delete_queue(&self, request: v1::DeleteQueueRequest) -> Result<v1::DeleteQueueResponse> {
+        self.check_undeclared(&request.topic, &request.group)?;
         self.run_command(methods::DELETE_QUEUE, &request, &request.group, Command::Delete).await
     }
 
@@ -188,7 +193,7 @@ async fn set_in(service: &Service, led: &LedPartition, request: &v1::SetQueueReq
     let (group, queues) = (GroupId::new(&request.group)?, led.handle.queues());
     let now = queues.config(&group);
     let config = settings::changed(now.unwrap_or_default(), &request.settings.unwrap_or_default())?;
-    service.check_sqs_group(request, &now.unwrap_or_default(), &config)?;
+    let config = service.within_declaration(request, &now.unwrap_or_default(), config)?;
     let is_new = now.is_none() && queues.create(&group, service.with_creator(config), request.from_end).await?;
     if !is_new && !request.if_missing {
         match queues.ask(&group, Command::Configure { config: Box::new(config) }).await? {

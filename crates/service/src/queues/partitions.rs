@@ -1,6 +1,6 @@
 //! Lets the leaders of a topic's partitions answer a request about its queue groups, and joins their answers.
 
-use futures_util::stream::{self, FuturesOrdered, StreamExt, TryStreamExt};
+use futures_util::stream::{self, FuturesOrdered, StreamExt};
 use highwater_broker::partition::PartitionHandle;
 use highwater_proto::{Method, v1};
 use highwater_types::{ErrorCode, Offset, PartitionId, TopicName};
@@ -81,7 +81,7 @@ impl Service {
         };
         let count = topic.partition_count();
         Ok(merge(match Effect::of(method.path()) {
-            Effect::None => stream::iter(0..count).map(call).buffered(CALLS_MAX).try_collect().await?,
+            Effect::None => ask_all(count, call).await?,
             Effect::Change => change_all(count, call).await?,
         }))
     }
@@ -108,6 +108,18 @@ impl Service {
         let id = self.partition_id(topic, partition)?;
         self.at_leader(id, self.may_ask_others(), method, request, local).await
     }
+}
+
+/// Returns the answers of the partitions that have the queue group. The first one decides whether it exists.
+async fn ask_all<A, F: Future<Output = Result<A>>>(count: u32, ask: impl Fn(u32) -> F) -> Result<Vec<A>> {
+    let (mut results, mut answers) = (stream::iter(0..count).map(ask).buffered(CALLS_MAX), Vec::new());
+    while let Some(result) = results.next().await {
+        match result {
+            Err(error) if error.code == ErrorCode::UnknownGroup && !answers.is_empty() => {}
+            result => answers.push(result?),
+        }
+    }
+    Ok(answers)
 }
 
 /// Makes a change in every partition, and begins no further one after a failure. Those in flight are awaited, because the

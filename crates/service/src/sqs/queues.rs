@@ -6,7 +6,6 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use futures_util::future::BoxFuture;
-use highwater_groups::queue::QueueConfig;
 use highwater_metadata::{Access, MetadataImage, SQS_GROUP, SqsCommand, SqsQueue};
 use highwater_proto::v1;
 use highwater_types::Operation::{Alter, Create, Delete, Describe, Read};
@@ -16,7 +15,7 @@ use super::calls::partition_of;
 use super::redrive::is_source_of;
 use super::tags::check_tags;
 use super::{ErrorKind, Result, Sqs, SqsError};
-use crate::{ApiError, Service};
+use crate::Service;
 
 const CREATE: &str = "create_sqs_queue";
 const NAME_BYTES_MAX: usize = 80;
@@ -161,27 +160,6 @@ impl Service {
         {
             tracing::debug!(queue = name, %error, "the queue group of an SQS queue is not up to date yet");
         }
-    }
-
-    /// Refuses a change to a queue group that the attributes of its SQS queue would undo.
-    pub(crate) fn check_sqs_group(
-        &self,
-        request: &v1::SetQueueRequest,
-        now: &QueueConfig,
-        next: &QueueConfig,
-    ) -> crate::Result<()> {
-        let v1::SetQueueRequest { topic, group, if_missing, .. } = request;
-        if *if_missing || group != SQS_GROUP || self.sqs_queue(topic).is_err() {
-            return Ok(());
-        }
-        let settings = [
-            (now.lease_ms != next.lease_ms, "lease", "set its attribute VisibilityTimeout instead"),
-            (now.attempts_max != next.attempts_max, "max-attempts", "set its attribute RedrivePolicy instead"),
-            (now.order != next.order, "order", "create a queue of the other type instead"),
-            (now.on_expiry != next.on_expiry, "on-expiry", "it always drops expired messages"),
-        ];
-        let Some((_, setting, advice)) = settings.into_iter().find(|(differs, ..)| *differs) else { return Ok(()) };
-        Err(ApiError::invalid(format!("the setting '{setting}' belongs to the SQS queue '{topic}'; {advice}")))
     }
 }
 

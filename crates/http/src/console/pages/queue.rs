@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 
 use highwater_proto::v1::{self, MessageState};
+use highwater_routing::topology::QUEUE_GROUP;
 use highwater_service::topics::check_name;
 use highwater_types::{Operation, ResourceKind};
 use maud::{Markup, html};
@@ -50,16 +51,16 @@ impl Page for Queue {
         let points =
             |measure: fn(String) -> Measure| visit.client.context.history.sum([(name.clone(), measure(group.clone()))]);
         let (may, fixed) = (|operation| visit.offers(operation, ResourceKind::Group, group), self.fields());
+        let is_declared = visit.client.is_declared_queue(topic, group);
         let body = html! {
             p {
-                "Works on " (Topic::link(topic)) ". A lease lasts " (age(settings.lease_ms)) ", and a message is dead after "
-                (counted(settings.attempts_max().into(), "failed attempt")) "."
+                "Works on " (Topic::link(topic)) ". " (rules(&settings, is_declared.then_some(group)))
             }
             .row {
                 a.button href="#settings" { "Settings" }
                 @if may(Operation::Delete) {
                     (form::<PurgeQueue>(visit, &fixed, html! { button { "Purge…" } }))
-                    (form::<DeleteQueue>(visit, &fixed, html! { button { "Delete…" } }))
+                    @if !is_declared { (form::<DeleteQueue>(visit, &fixed, html! { button { "Delete…" } })) }
                 }
             }
             #pause data-live { (self.pause(visit, partitions)) }
@@ -228,4 +229,19 @@ fn partition_table(visit: &Visit, partitions: &[v1::QueuePartition]) -> Markup {
         }
     };
     html! { (table("Partitions", &headings, rows)) (links) }
+}
+
+/// Says when a lease ends and when a message is dead. `declared` is the group if it belongs to a queue of AMQP or SQS.
+fn rules(settings: &v1::QueueSettings, declared: Option<&str>) -> Markup {
+    let attempts = counted(settings.attempts_max().into(), "failed attempt");
+    html! {
+        @match declared {
+            Some(QUEUE_GROUP) => {
+                "An AMQP consumer keeps a message for as long as its channel is open. Its requeues count towards the limit of "
+                (attempts) " only with x-delivery-limit, or once max-attempts or backoff has been set."
+            }
+            Some(_) => { "The visibility timeout is " (age(settings.lease_ms)) ". Only a redrive policy limits the receives." }
+            None => { "A lease lasts " (age(settings.lease_ms)) ", and a message is dead after " (attempts) "." }
+        }
+    }
 }
