@@ -180,11 +180,21 @@ impl Channel {
         self.events.pop_front().or_else(|| self.next_delivery(context))
     }
 
+    /// Fails if the client is about to be told that the channel cannot go on.
+    fn check_events(&mut self) -> Result<()> {
+        self.take_reports();
+        self.events.iter().try_for_each(|event| match event {
+            Event::Failed(refusal) => Err(refusal.clone()),
+            _ => Ok(()),
+        })
+    }
+
     fn take_reports(&mut self) {
         while let Some(report) = self.links.next_report() {
             match report {
                 Report::Stored(sequences, outcome) => self.confirms.note(&sequences, &outcome),
                 Report::Delivered(address, item) => self.arrive(address, item),
+                Report::Failed(refusal) => self.events.push_back(Event::Failed(refusal)),
                 Report::Cancelled(id) => {
                     let ended = self.remove_consumer(id);
                     self.events.extend(ended.map(Event::Cancelled));

@@ -19,7 +19,7 @@ use self::link::Link;
 use self::locate::Location;
 use super::mailbox::Mailbox;
 use super::protocol::{
-    Address, Answer, Attach, Call, ConsumerId, Inbound, Item, LinkId, Notice, Publication, Request, Sink, Stored,
+    Address, Answer, Attach, Call, ConsumerId, Inbound, Item, LinkId, Lost, Notice, Publication, Request, Sink, Stored,
     Verdict,
 };
 use super::{Result, folded};
@@ -38,6 +38,8 @@ pub(super) enum Report {
     Stored(Vec<u64>, Stored),
     Delivered(Address, Item),
     Cancelled(ConsumerId),
+    /// Something has happened that neither a confirm nor a nack can tell.
+    Failed(Refusal),
 }
 
 #[derive(Debug)]
@@ -56,7 +58,7 @@ pub(super) struct Links {
     answer: Option<Result<Option<Answer>>>,
     retry: Option<Pin<Box<Sleep>>>,
     sweep_at: usize,
-    /// Why settlements were given up, until [`Links::until_settled`] reports it.
+    /// Why settlements were given up or came too late, until [`Links::until_settled`] reports it.
     unsettled: Option<Refusal>,
 }
 
@@ -84,8 +86,8 @@ impl Links {
     }
 
     pub(super) fn settle(&mut self, address: Address, verdict: Verdict, offsets: Vec<Offset>) {
-        if let Some(link) = self.links.get_mut(&address) {
-            link.settle(verdict, offsets);
+        if self.links.get_mut(&address).is_some_and(|link| !link.settle(verdict, offsets)) {
+            self.unsettled = Some(self.lost_messages(address));
         }
     }
 
@@ -113,6 +115,13 @@ impl Links {
             self.remove(address);
         }
         self.answer.take().unwrap_or(Ok(None))
+    }
+
+    /// Makes one attempt to attach to a host, unless there is a link to it. Returns whether that link is attached.
+    pub(super) async fn open(&mut self, address: Address) -> bool {
+        self.with_link(address, |_| ());
+        self.until(|links| links.links.get(&address).is_none_or(Link::is_attached)).await;
+        self.links.contains_key(&address)
     }
 
     /// Waits until every publication has its outcome.
@@ -205,9 +214,29 @@ impl Links {
                 Notice::Answer(answer) => self.answer = Some(Ok(Some(answer))),
                 Notice::Detached { .. } if matches!(address, Address::Replies { .. }) => self.gone(address),
                 Notice::Detached { reason } => self.lost(address, &reason),
+                Notice::Settled { lost: Some(lost), .. } => self.lose(address, &lost),
                 Notice::Attached {} | Notice::Settled { .. } => {}
             }
         }
+    }
+
+    fn lose(&mut self, address: Address, lost: &Lost) {
+        let Some(loss) = self.links.get_mut(&address).map(|link| link.lose(lost)) else { return };
+        if loss.has_late_verdict || loss.has_second_worker {
+            self.unsettled = Some(self.lost_messages(address));
+        }
+        if loss.has_second_worker {
+            self.reports.push_back(Report::Failed(self.lost_messages(address)));
+        }
+    }
+
+    /// Closes the connection, because client libraries recover from that, and mostly not from a closed channel.
+    fn lost_messages(&self, address: Address) -> Refusal {
+        let text = format!(
+            "unacked messages of {} were taken back during a change of its leader, and their acks do not count; connect again",
+            self.service.name_of(address)
+        );
+        Refusal::new(RefusalKind::Unavailable, text)
     }
 
     /// Schedules another attempt for a link without a host.
@@ -239,7 +268,15 @@ impl Links {
     }
 
     fn give_up(&mut self, address: Address, outcome: Stored, answer: Result<Option<Answer>>) {
-        let Some((sequences, call)) = self.links.get_mut(&address).map(Link::give_up) else { return };
+        let Some((mut publications, call)) = self.links.get_mut(&address).map(Link::give_up) else { return };
+        // What has reached a host may be committed when its replicas are back, so it gets no nack.
+        if let Stored::Failed { reason } = &outcome
+            && publications.extract_if(.., |one| one.stamp.is_repeated).count() > 0
+        {
+            let text = format!("unconfirmed messages may or may not be stored: {reason}");
+            self.reports.push_back(Report::Failed(Refusal::new(RefusalKind::Unavailable, text)));
+        }
+        let sequences: Vec<u64> = publications.iter().map(|one| one.sequence).collect();
         if !sequences.is_empty() {
             self.reports.push_back(Report::Stored(sequences, outcome));
         }

@@ -227,6 +227,8 @@ pub(super) enum Notice {
     Delivered(Item),
     Settled {
         offsets: Vec<Offset>,
+        /// What the link has claimed in vain at its attachment.
+        lost: Option<Lost>,
     },
     Answer(Answer),
     /// A subscription could not be restored.
@@ -241,10 +243,22 @@ pub(super) enum Notice {
 
 oneof! {
     Notice {
-        Attached {} = 1, Stored { sequences = 1, outcome = 2 } = 2, Delivered(item) = 3, Settled { offsets = 1 } = 4,
-        Answer(answer) = 5, Cancelled { consumer = 1 } = 6, Detached { reason = 1 } = 7,
+        Attached {} = 1, Stored { sequences = 1, outcome = 2 } = 2, Delivered(item) = 3,
+        Settled { offsets = 1, lost = 2 } = 4, Answer(answer) = 5,
+        Cancelled { consumer = 1 } = 6, Detached { reason = 1 } = 7,
     }
 }
+
+/// Messages that a link had at an earlier host, and does not have any more.
+#[derive(Clone, Debug)]
+pub(super) struct Lost {
+    /// Those that other consumers have or will get.
+    pub(super) open: Vec<Offset>,
+    /// Those that are done or dead.
+    pub(super) finished: Vec<Offset>,
+}
+
+message! { Lost { open = 1, finished = 2 } }
 
 /// The outcome of a publication.
 #[derive(Clone, Debug, PartialEq, Eq)]

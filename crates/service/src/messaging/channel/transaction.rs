@@ -55,6 +55,7 @@ impl Channel {
     pub fn commit(&mut self) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
             let Transaction { publications, settlements, .. } = self.end_transaction()?;
+            self.check_events()?;
             self.confirms.has_refusal = false;
             publications.into_iter().for_each(|outgoing| self.send(outgoing));
             self.links.until_stored().await;
@@ -64,6 +65,7 @@ impl Channel {
                     "partial tx completion: a queue has not stored a message, and nothing was acked",
                 ));
             }
+            self.check_events()?;
             settlements.into_iter().for_each(|(settled, settlement)| self.apply(settled, settlement));
             self.links.until_settled().await
         })

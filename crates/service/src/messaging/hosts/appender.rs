@@ -76,6 +76,8 @@ pub(super) struct Appender {
     pub(super) replica: LocalReplica,
     /// True if the routing key becomes the key of the record.
     has_keys: bool,
+    /// The latest death among the dead letters that have come as repetitions.
+    pub(super) repeated_until: Option<Timestamp>,
     in_flight: VecDeque<(PendingAppend, Vec<Receipt>)>,
 }
 
@@ -86,7 +88,7 @@ impl Appender {
         let handle = service.router.open_partition(id).ok_or_else(not_here)?;
         let replica = LocalReplica { topic, partition: id.partition, handle };
         replica.check_leader()?;
-        Ok(Self { service: service.clone(), replica, has_keys, in_flight: VecDeque::new() })
+        Ok(Self { service: service.clone(), replica, has_keys, repeated_until: None, in_flight: VecDeque::new() })
     }
 
     pub(super) async fn append(&mut self, mut rest: &[Incoming], links: &Attached) -> Result<()> {

@@ -164,7 +164,9 @@ impl Consumers {
 
     /// Begins a round of deliveries, and returns about how many messages the consumers can take.
     pub(super) fn begin_round(&mut self) -> usize {
-        let seniority = |(_, consumer): &(&Key, &Consumer)| (consumer.subscription.since, consumer.joined);
+        // A consumer that returns from a frozen node must not work beside the one that has replaced it.
+        let seniority =
+            |(_, consumer): &(&Key, &Consumer)| (consumer.unsettled == 0, consumer.subscription.since, consumer.joined);
         let only = self.is_single_active.then(|| self.consumers.iter().min_by_key(seniority)).flatten();
         self.turns.clear();
         let mut total = 0;
@@ -272,5 +274,8 @@ mod tests {
         assert_eq!(deliver(&mut consumers, 0..4, 10), [1, 1]);
         assert_eq!(consumers.detach(1).len(), 2);
         assert_eq!(deliver(&mut consumers, 0..2, 10), [0, 0]);
+        consumers.attach(1, 1, String::new(), 0, Reservation::default());
+        assert!(consumers.subscribe(1, Subscription { since: 10, ..Subscription::default() }));
+        assert_eq!(deliver(&mut consumers, 2..3, 10), [0], "the oldest one waits until the other has settled");
     }
 }

@@ -3,36 +3,34 @@
 //! Invariant: a dead message is dropped only after every queue that it is routed to has stored it. A failure in between
 //! repeats the move with the same stamps. Of the messages without a route, a durable queue keeps the newest as
 //! ordinary dead letters.
+//!
+//! Each target has a backlog of its own, so one that is full or away delays no other.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod backlog;
+
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
-use std::time::Duration;
+use std::task::{Context, Poll};
 
-use futures_util::future::{BoxFuture, OptionFuture};
-use highwater_groups::queue::{self as engine, Command, DeathCause, Entry, EntryState};
+use highwater_groups::queue::{Command, DeathCause, Entry, EntryState};
 use highwater_routing::message::{DeathReason, Message};
 use highwater_routing::topology::{Home, Queue, Target};
-use highwater_runtime::admission::BytePermit;
-use highwater_types::{Offset, OffsetRange, Timestamp};
+use highwater_types::{Holes, Offset, OffsetRange, Timestamp};
 
-use super::store::Store;
+use self::backlog::{Backlog, Letter, Source};
+use super::store::{Download, Pending, Store};
 use crate::Result;
 use crate::messaging::channel::delay_ms;
 use crate::messaging::folded;
-use crate::messaging::links::{Links, Report};
-use crate::messaging::protocol::{Address, Publication, Stamp, Stored};
+use crate::messaging::protocol::{Address, Stamp};
 use crate::service::Service;
 
 /// The reason in the history of a message that made room for a newer one. It is stored, and must not change.
 pub(super) const OVER_LENGTH: &str = "the queue exceeded its length limit";
-/// The most messages and bytes that are moved at once.
+/// The most messages and bytes that are routed or sent at once.
 const MOVED_MAX: (usize, usize) = (1_000, 2 << 20);
 /// The most messages and bytes that are kept. Retention can copy so much out of the log, so they do not hold its segments.
 const KEPT_MAX: (usize, usize) = (1_000, 8 << 20);
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
-
-type Copies = Vec<(Address, Publication)>;
 
 struct Death {
     offset: Offset,
@@ -40,117 +38,198 @@ struct Death {
     at: Timestamp,
 }
 
+/// A dead message that is routed.
+#[derive(Clone, Copy)]
+struct Routed {
+    /// Tells the deaths of a message that was redriven apart.
+    at: Timestamp,
+    missing_copies: usize,
+}
+
 pub(super) struct DeadLetters {
     service: Service,
     queue: Arc<Queue>,
-    /// The sizes of the dead messages without a route.
+    /// Shared only while the engine is inspected.
+    routed: Arc<BTreeMap<Offset, Routed>>,
+    /// The sizes of those without a target.
     kept: BTreeMap<Offset, usize>,
-    /// Publications that the queue has refused, and that go to the exchange instead.
-    refused: Vec<(Copies, BytePermit)>,
-    /// The running move or drop. It returns the messages to drop next.
-    running: Option<BoxFuture<'static, Result<Vec<Offset>>>>,
+    backlogs: BTreeMap<Address, Backlog>,
+    /// Where the search for new dead messages goes on, if one runs.
+    search_from: Option<Offset>,
+    /// What that search waits for.
+    download: Option<Download>,
+    /// The messages to drop next.
     finished: Vec<Offset>,
+    dropping: Option<(Pending, Vec<Offset>)>,
     /// True until the messages that were dead before this host have been seen. Their move may have begun.
     is_resuming: bool,
 }
 
 impl DeadLetters {
     pub(super) fn new(service: Service, queue: Arc<Queue>) -> Self {
-        Self {
-            service,
-            queue,
-            kept: BTreeMap::new(),
-            refused: Vec::new(),
-            running: None,
-            finished: Vec::new(),
-            is_resuming: true,
-        }
+        let (routed, kept, backlogs, search_from, download, finished, dropping) = Default::default();
+        Self { service, queue, routed, kept, backlogs, search_from, download, finished, dropping, is_resuming: true }
     }
 
-    pub(super) const fn is_busy(&self) -> bool {
-        self.running.is_some()
+    pub(super) fn is_busy(&self) -> bool {
+        self.search_from.is_some() || !self.backlogs.is_empty() || !self.finished.is_empty() || self.dropping.is_some()
+    }
+
+    /// Returns whether messages are dead, or about to be, that may still have to reach a target.
+    pub(super) async fn are_owed(&mut self, store: &mut Store) -> Result<bool> {
+        let routed = Arc::clone(&self.routed);
+        let has_more = store.inspect(move |leases, queue, context| {
+            queue.dead(from(Offset::ZERO)).any(|(offset, _)| !routed.contains_key(&offset))
+                || leases.stats(queue, context, &Holes::default()).settling > 0
+                || leases.next_deadline(queue, context).is_some_and(|due| due <= context.now)
+        });
+        Ok(!self.backlogs.is_empty() || has_more.await?)
     }
 
     /// Dead-letters a message that was never stored, if the node has the memory. Its publisher is told of the refusal.
-    pub(super) fn add_refused(&mut self, message: &Message) {
+    pub(super) fn add_refused(&mut self, message: &Arc<Message>) {
         if let Some(permit) = self.service.memory_of(&self.queue).try_acquire(message.size()) {
             let clock = &self.service.clock;
             let stamp = Stamp { id: clock.unique_id().as_u64_pair(), since: clock.now(), is_repeated: false };
-            self.refused.push((self.route(message, DeathReason::MaxLength, stamp), permit));
+            let source = Source::Refused { message: Arc::clone(message), _permit: Arc::new(permit) };
+            self.route(message, Letter { source, reason: DeathReason::MaxLength, stamp, delay_ms: 0 });
         }
     }
 
-    /// Is ready when the running step has ended.
+    /// Is ready when there may be a next step.
     pub(super) fn poll_step(&mut self, context: &mut Context<'_>) -> Poll<Result<()>> {
-        let Some(running) = &mut self.running else { return Poll::Pending };
-        let finished = ready!(running.as_mut().poll(context));
-        self.running = None;
-        Poll::Ready(finished.map(|finished| self.finished = finished))
+        self.download.take_if(|download| download.as_mut().poll(context).is_ready());
+        let mut has_step = self.search_from.is_some() && self.download.is_none();
+        if let Some((pending, offsets)) = &mut self.dropping
+            && pending.as_mut().poll(context)?.is_ready()
+        {
+            let routed = Arc::make_mut(&mut self.routed);
+            offsets.iter().for_each(|offset| _ = routed.remove(offset));
+            (self.dropping, has_step) = (None, true);
+        }
+        let mut stored = Vec::new();
+        for backlog in self.backlogs.values_mut() {
+            has_step |= backlog.poll_idle(context, &mut stored).is_ready();
+        }
+        stored.iter().for_each(|letter| self.note_copy(letter));
+        if has_step || !stored.is_empty() { Poll::Ready(Ok(())) } else { Poll::Pending }
     }
 
-    /// Begins the next step, if there is one.
+    /// Begins the next steps, if there are any.
     pub(super) async fn advance(&mut self, store: &mut Store) -> Result<()> {
         if self.is_busy() {
-            return Ok(());
+            Box::pin(self.take_steps(store)).await?;
         }
-        if !self.finished.is_empty() {
-            let ranges = self.finished.drain(..).map(|offset| OffsetRange::new(offset, offset.saturating_add(1)));
-            let dropped = store.send(Command::DropDead { ranges: ranges.collect() }).await?;
-            self.running = Some(Box::pin(async { dropped.await.map(|()| Vec::new()) }));
-        } else if std::mem::take(&mut store.news.has_deaths) || !self.refused.is_empty() {
-            Box::pin(self.begin_move(store)).await?;
+        if self.search_from.is_none() && std::mem::take(&mut store.news.has_deaths) {
+            self.search_from = Some(Offset::ZERO);
         }
         Ok(())
     }
 
-    async fn begin_move(&mut self, store: &mut Store) -> Result<()> {
-        let known: BTreeSet<Offset> = self.kept.keys().copied().collect();
-        let (new, revived) = store.inspect(move |_, queue, _| changes(queue, &known)).await?;
-        revived.iter().for_each(|offset| _ = self.kept.remove(offset));
-        let is_repeated = self.is_resuming;
-        self.is_resuming &= new.len() == MOVED_MAX.0;
-        if new.is_empty() && self.refused.is_empty() {
-            return Ok(());
+    async fn take_steps(&mut self, store: &mut Store) -> Result<()> {
+        if let Some(start) = self.search_from.filter(|_| self.download.is_none()) {
+            self.search_from = self.route_some(store, start).await?;
+            self.is_resuming &= self.search_from.is_some();
+            let evicted = self.evict();
+            self.finished.extend(evicted);
         }
-        // There may be more than one step takes.
-        store.news.has_deaths = true;
-        let (refused, permits): (Vec<Copies>, Vec<BytePermit>) = self.refused.drain(..).unzip();
-        let (mut copies, mut finished, mut bytes) = (refused.concat(), Vec::new(), 0);
-        let mut download = None;
-        for Death { offset, reason, at } in new {
-            // The time tells the deaths of a message that was redriven apart.
-            let sender = folded(self.queue.id.to_bytes()) ^ at.as_ms().cast_unsigned();
-            let stamp = Stamp { id: (sender, offset.get()), since: at, is_repeated };
-            let message = match store.message(offset).await {
-                Ok(message) => message,
-                Err(error) => {
-                    (download, self.is_resuming) = (Some(store.download(offset, error)?), is_repeated);
-                    break;
-                }
-            };
-            let (size, routed) =
-                message.map(|message| (message.size(), self.route(&message, reason, stamp))).unwrap_or_default();
-            if routed.is_empty() && matches!(self.queue.home, Home::Topic(_)) {
-                self.kept.insert(offset, size);
-            } else {
-                copies.extend(routed);
-                finished.push(offset);
-            }
-            bytes += size;
-            if bytes >= MOVED_MAX.1 {
-                self.is_resuming = is_repeated;
-                break;
+        if self.dropping.is_none() && !self.finished.is_empty() {
+            let offsets: Vec<Offset> = self.finished.drain(..self.finished.len().min(MOVED_MAX.0)).collect();
+            let ranges = offsets.iter().map(|offset| OffsetRange::new(*offset, offset.saturating_add(1))).collect();
+            self.dropping = Some((store.send(Command::DropDead { ranges }).await?, offsets));
+        }
+        self.backlogs.retain(|_, backlog| !backlog.is_empty());
+        let (bytes_max, mut revived) = (MOVED_MAX.1 / self.backlogs.len().max(1), Vec::new());
+        for backlog in self.backlogs.values_mut().filter(|backlog| backlog.is_idle()) {
+            revived.extend(backlog.send(store, &self.queue, bytes_max).await?);
+        }
+        for letter in revived {
+            if let Some((offset, _)) = self.routed_as(&letter) {
+                Arc::make_mut(&mut self.routed).remove(&offset);
             }
         }
-        finished.extend(self.evict());
-        let links = Links::new(self.service.clone(), String::new());
-        self.running = Some(Box::pin(async move {
-            store_all(links, copies).await;
-            drop(permits);
-            OptionFuture::from(download).await;
-            Ok(finished)
-        }));
         Ok(())
+    }
+
+    /// Routes the first new dead messages from an offset on, and returns where to go on.
+    async fn route_some(&mut self, store: &mut Store, start: Offset) -> Result<Option<Offset>> {
+        let (routed, mut revived): (_, Vec<Offset>) = (Arc::clone(&self.routed), self.kept.keys().copied().collect());
+        let changes = store.inspect(move |_, queue, _| {
+            let is_new = |death: &Death| routed.get(&death.offset).is_none_or(|known| known.at != death.at);
+            revived.retain(|offset| {
+                queue.entry(*offset).and_then(|entry| death_of((*offset, entry))).is_none_or(|it| is_new(&it))
+            });
+            (
+                queue.dead(from(start)).filter_map(death_of).filter(is_new).take(MOVED_MAX.0 + 1).collect::<Vec<_>>(),
+                revived,
+            )
+        });
+        let ((new, revived), mut bytes) = (changes.await?, 0);
+        for offset in revived {
+            self.kept.remove(&offset);
+            Arc::make_mut(&mut self.routed).remove(&offset);
+        }
+        for (count, death) in new.into_iter().enumerate() {
+            if count == MOVED_MAX.0 || bytes >= MOVED_MAX.1 {
+                return Ok(Some(death.offset));
+            }
+            match store.message(death.offset).await {
+                Ok(message) => bytes += self.add(&death, message.as_deref()),
+                Err(error) => {
+                    self.download = Some(store.download(death.offset, error)?);
+                    return Ok(Some(death.offset));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Routes a dead message, and returns its size.
+    fn add(&mut self, &Death { offset, reason, at }: &Death, message: Option<&Message>) -> usize {
+        let sender = folded(self.queue.id.to_bytes()) ^ at.as_ms().cast_unsigned();
+        let stamp = Stamp { id: (sender, offset.get()), since: at, is_repeated: self.is_resuming };
+        let letter = Letter { source: Source::Stored(offset), reason, stamp, delay_ms: 0 };
+        let (size, missing_copies) =
+            message.map(|message| (message.size(), self.route(message, letter))).unwrap_or_default();
+        Arc::make_mut(&mut self.routed).insert(offset, Routed { at, missing_copies });
+        match self.queue.home {
+            _ if missing_copies > 0 => {}
+            Home::Topic(_) => drop(self.kept.insert(offset, size)),
+            Home::Memory { .. } => self.finished.push(offset),
+        }
+        size
+    }
+
+    /// Adds a letter to the backlogs of its targets, and returns their number.
+    fn route(&mut self, message: &Message, mut letter: Letter) -> usize {
+        let Some(exchange) = &self.queue.options.dead_letter_exchange else { return 0 };
+        let (message, image) = (letter.copy_of(message, &self.queue), self.service.router.image());
+        let headers = message.properties.headers.as_ref();
+        let Ok(routed) = image.topology().route(&self.queue.vhost, exchange, &message.routing_key, headers) else {
+            return 0;
+        };
+        letter.delay_ms = delay_ms(&routed, &message);
+        let cycles = |target: &Target| matches!(target, Target::Queue(queue) if message.would_cycle(&queue.name));
+        let targets = routed.targets.iter().filter(|target| !cycles(target));
+        let addresses: Vec<Address> = targets.filter_map(|target| Address::of(&image, target, &message)).collect();
+        for address in &addresses {
+            self.backlogs.entry(*address).or_insert_with(|| Backlog::new(&self.service, *address)).push(letter.clone());
+        }
+        addresses.len()
+    }
+
+    fn note_copy(&mut self, letter: &Letter) {
+        let Some((offset, routed)) = self.routed_as(letter) else { return };
+        routed.missing_copies = routed.missing_copies.saturating_sub(1);
+        if routed.missing_copies == 0 {
+            self.finished.push(offset);
+        }
+    }
+
+    /// Returns the dead message of a letter, unless it has died again since.
+    fn routed_as(&mut self, letter: &Letter) -> Option<(Offset, &mut Routed)> {
+        let Source::Stored(offset) = letter.source else { return None };
+        Some((offset, Arc::make_mut(&mut self.routed).get_mut(&offset).filter(|it| it.at == letter.stamp.since)?))
     }
 
     /// Returns the oldest kept messages that are over the limits.
@@ -164,31 +243,10 @@ impl DeadLetters {
         }
         evicted
     }
-
-    fn route(&self, message: &Message, reason: DeathReason, stamp: Stamp) -> Copies {
-        let Queue { vhost, name, options, .. } = &*self.queue;
-        let Some(exchange) = &options.dead_letter_exchange else { return Vec::new() };
-        let (key, image) = (options.dead_letter_routing_key.as_deref(), self.service.router.image());
-        let mut message = message.dead_lettered(name, reason, exchange, key, stamp.since);
-        // An adopted topic may have records that were never checked, and the next queue would vouch for them.
-        message.properties.user_id.take_if(|_| self.queue.is_adopted());
-        let message = Arc::new(message);
-        let routed = image.topology().route(vhost, exchange, &message.routing_key, message.properties.headers.as_ref());
-        let Ok(routed) = routed else { return Vec::new() };
-        let delay_ms = delay_ms(&routed, &message);
-        let publication =
-            Publication { sequence: 0, message: Arc::clone(&message), delay_ms, is_dead_letter: true, stamp };
-        let cycles = |target: &Target| matches!(target, Target::Queue(queue) if message.would_cycle(&queue.name));
-        let targets = routed.targets.iter().filter(|target| !cycles(target));
-        targets.filter_map(|target| Some((Address::of(&image, target, &message)?, publication.clone()))).collect()
-    }
 }
 
-/// Returns the first dead messages that are not known, and the known ones that are no longer dead.
-fn changes(queue: &engine::Queue, known: &BTreeSet<Offset>) -> (Vec<Death>, Vec<Offset>) {
-    let new = queue.dead(OffsetRange::new(Offset::ZERO, Offset::MAX)).filter(|(offset, _)| !known.contains(offset));
-    let revived = known.iter().copied().filter(|offset| !queue.entry(*offset).is_some_and(Entry::is_dead));
-    (new.take(MOVED_MAX.0).filter_map(death_of).collect(), revived.collect())
+fn from(start: Offset) -> OffsetRange {
+    OffsetRange::new(start, Offset::MAX)
 }
 
 fn death_of((offset, entry): (Offset, &Entry)) -> Option<Death> {
@@ -201,29 +259,4 @@ fn death_of((offset, entry): (Offset, &Entry)) -> Option<Death> {
         DeathCause::Rejected => DeathReason::Rejected,
     };
     Some(Death { offset, reason, at })
-}
-
-/// Publishes each copy until it is stored, or its queue is deleted.
-async fn store_all(mut links: Links, copies: Copies) {
-    let mut left: BTreeMap<u64, (Address, Publication)> = (0..).zip(copies).collect();
-    let mut has_warned = false;
-    loop {
-        for (sequence, (address, publication)) in &mut left {
-            links.publish(*address, Publication { sequence: *sequence, ..publication.attempt() });
-        }
-        links.until_stored().await;
-        while let Some(Report::Stored(sequences, outcome)) = links.next_report() {
-            match outcome {
-                Stored::Yes {} | Stored::Gone {} => sequences.iter().for_each(|sequence| drop(left.remove(sequence))),
-                Stored::Failed { reason } if !std::mem::replace(&mut has_warned, true) => {
-                    tracing::warn!(?reason, "dead letters stay in their queue until their destination takes them");
-                }
-                Stored::Failed { .. } | Stored::Full {} => {}
-            }
-        }
-        if left.is_empty() {
-            return;
-        }
-        tokio::time::sleep(RETRY_PAUSE).await;
-    }
 }

@@ -43,6 +43,7 @@ pub(super) fn id_of(stamp: &Stamp) -> Bytes {
 impl Appender {
     /// Confirms and removes the publications that the partition has already.
     pub(super) async fn remove_duplicates(&mut self, incoming: &mut Vec<Incoming>, links: &Attached) -> Result<()> {
+        self.find_overtaken(incoming, links);
         let repeated = incoming.iter().map(|one| &one.publication).filter(|one| one.stamp.is_repeated);
         let Some(since) = repeated.clone().map(|one| one.stamp.since).min() else { return Ok(()) };
         let wanted = repeated.map(|one| (id_of(&one.stamp), Arc::clone(&one.message))).collect();
@@ -51,6 +52,23 @@ impl Appender {
         let stored = incoming.extract_if(.., |one| found.contains(&id_of(&one.publication.stamp)));
         links.confirm(&stored.map(|one| one.receipt()).collect::<Vec<_>>(), &Stored::Yes {});
         Ok(())
+    }
+
+    /// A former leader's first attempt to move a dead letter can arrive after its successor's repetition. It was attached here
+    /// before it lost the lead, so this host has seen that repetition.
+    fn find_overtaken(&mut self, incoming: &mut Vec<Incoming>, links: &Attached) {
+        let dead_letters = incoming.iter().map(|one| &one.publication).filter(|one| one.is_dead_letter);
+        let latest = dead_letters.filter(|one| one.stamp.is_repeated).map(|one| one.stamp.since).max();
+        self.repeated_until = self.repeated_until.max(latest);
+        let mut seen = BTreeSet::new();
+        let twins = incoming.extract_if(.., |Incoming { publication: one, .. }| {
+            one.stamp.is_repeated |= one.is_dead_letter && Some(one.stamp.since) <= self.repeated_until;
+            one.is_dead_letter && one.stamp.is_repeated && !seen.insert(one.stamp.id)
+        });
+        // Their senders try again, when the search can find the first of the two.
+        for twin in twins {
+            links.confirm(&[twin.receipt()], &Stored::Failed { reason: "another node is moving them".to_owned() });
+        }
     }
 }
 

@@ -99,11 +99,13 @@ impl<'a> QueueHost<'a> {
             self.now = self.service.clock.instant();
             self.claims_until.take_if(|until| *until <= self.now);
             let incoming = self.take_requests().await?;
-            self.flush_settlements(!incoming.is_empty() || !self.calls.is_empty()).await?;
+            // A get would wait behind the sync of the ack before it.
+            let needs_settlements = self.calls.iter().any(|(_, call, _)| !matches!(call, Call::Get {}));
+            self.flush_settlements(!incoming.is_empty() || needs_settlements).await?;
             self.store_publications(incoming).await?;
             self.deliver().await?;
             self.drop_excess().await?;
-            if self.links.is_stopped || self.is_over().await {
+            if self.links.is_stopped || self.is_over().await? {
                 return Ok(());
             }
             if !self.calls.is_empty() {

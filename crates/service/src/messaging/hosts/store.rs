@@ -101,6 +101,17 @@ impl Store {
         matches!(&self.medium, Medium::Memory(memory) if !memory.is_empty())
     }
 
+    pub(super) fn counts_requeues(&self) -> bool {
+        matches!(&self.medium, Medium::Log(log) if log.queues().config(&self.group).is_some_and(|it| it.counts_requeues))
+    }
+
+    /// Confirms that no other node had taken over the queue when the result was first polled.
+    pub(super) fn confirm_leader(&self) -> Pending {
+        let Medium::Log(log) = &self.medium else { return Box::pin(async { Ok(()) }) };
+        let queues = log.queues().clone();
+        Box::pin(async move { Ok(queues.confirm_leader().await?) })
+    }
+
     /// Sets the number of workers that overviews show.
     pub(super) fn show_consumers(&mut self, count: usize) {
         if let Medium::Log(log) = &mut self.medium {

@@ -1,14 +1,14 @@
 //! One link: everything that a channel has at a host, kept so that it can be repeated to the next host.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_types::Offset;
 use tokio::time::Instant;
 
 use crate::messaging::mailbox::Mailbox;
 use crate::messaging::protocol::{
-    Address, Attach, Call, ConsumerId, Inbound, Item, LinkId, NO_CONSUMER, Notice, Publication, Request, Subscription,
-    Verdict, WINDOW_BYTES, WINDOW_BYTES_FREE,
+    Address, Attach, Call, ConsumerId, Inbound, Item, LinkId, Lost, NO_CONSUMER, Notice, Publication, Request,
+    Subscription, Verdict, WINDOW_BYTES, WINDOW_BYTES_FREE,
 };
 
 #[derive(Debug, Default)]
@@ -23,11 +23,23 @@ pub(super) struct Link {
     held: BTreeMap<Offset, ConsumerId>,
     /// The final verdicts that are not stored yet.
     settling: BTreeMap<Offset, Verdict>,
+    /// Those of them that an earlier host may have stored.
+    repeated: BTreeSet<Offset>,
+    /// Held messages that have ended while the link had no host, for example by their time to live.
+    void: BTreeSet<Offset>,
     call: Option<Call>,
     /// The bytes of the messages that have arrived and are not passed on.
     untaken_bytes: usize,
     /// Those that are passed on, of which the host does not know yet.
     taken_bytes: usize,
+}
+
+/// What lost messages mean for the client.
+pub(super) struct Loss {
+    /// It has settled one of them in vain.
+    pub(super) has_late_verdict: bool,
+    /// It still works on one that the queue gives to others.
+    pub(super) has_second_worker: bool,
 }
 
 impl Link {
@@ -48,7 +60,7 @@ impl Link {
     }
 
     pub(super) fn is_consuming(&self) -> bool {
-        !self.subscriptions.is_empty() || !self.held.is_empty()
+        !self.subscriptions.is_empty() || !self.held.is_empty() || !self.void.is_empty()
     }
 
     pub(super) fn is_idle(&self) -> bool {
@@ -79,12 +91,25 @@ impl Link {
         self.call = Some(call);
     }
 
-    pub(super) fn settle(&mut self, verdict: Verdict, mut offsets: Vec<Offset>) {
+    /// Returns false if a final verdict is known to come too late.
+    pub(super) fn settle(&mut self, verdict: Verdict, mut offsets: Vec<Offset>) -> bool {
+        let has_void = offsets.extract_if(.., |offset| self.void.remove(offset)).count() > 0;
         offsets.retain(|offset| self.held.remove(offset).is_some());
         if verdict.is_final() {
             self.settling.extend(offsets.iter().map(|offset| (*offset, verdict)));
         }
         self.send(Request::Settle { verdict, offsets });
+        !(has_void && verdict.is_final())
+    }
+
+    /// Forgets messages that the host has not given back.
+    pub(super) fn lose(&mut self, Lost { open, finished }: &Lost) -> Loss {
+        let is_settling = |offset| self.settling.contains_key(offset);
+        let has_late_verdict =
+            open.iter().chain(finished.iter().filter(|it| !self.repeated.contains(it))).any(is_settling);
+        self.void.extend(finished.iter().filter(|offset| self.held.remove(offset).is_some()));
+        let has_second_worker = open.iter().filter(|offset| self.held.remove(offset).is_some()).count() > 0;
+        Loss { has_late_verdict, has_second_worker }
     }
 
     /// A window that `is_counted` must not stay so while its link is idle.
@@ -119,7 +144,9 @@ impl Link {
     /// Leaves the host, and returns the id that the link had there.
     pub(super) fn detach(&mut self) -> Option<LinkId> {
         self.send(Request::Detach {});
-        self.is_attached = false;
+        if std::mem::take(&mut self.is_attached) {
+            self.repeated = self.settling.keys().copied().collect();
+        }
         self.host.take().map(|(id, _)| id)
     }
 
@@ -137,7 +164,7 @@ impl Link {
             }
             Notice::Stored { sequences, .. } => sequences.iter().for_each(|one| drop(self.publications.remove(one))),
             Notice::Delivered(item) => self.hold(item),
-            Notice::Settled { offsets } => offsets.iter().for_each(|offset| _ = self.settling.remove(offset)),
+            Notice::Settled { offsets, .. } => offsets.iter().for_each(|offset| _ = self.settling.remove(offset)),
             Notice::Cancelled { consumer } => self.unsubscribe(*consumer),
             Notice::Answer(answer) => {
                 answer.item.iter().for_each(|item| self.hold(item));
@@ -148,11 +175,11 @@ impl Link {
         (self.attempts, self.lost_since) = (0, None);
     }
 
-    /// Forgets everything that waits for an answer. Returns the sequences of the publications, and the call.
-    pub(super) fn give_up(&mut self) -> (Vec<u64>, Option<Call>) {
+    /// Forgets everything that waits for an answer. Returns the publications, and the call.
+    pub(super) fn give_up(&mut self) -> (Vec<Publication>, Option<Call>) {
         self.settling.clear();
         self.lost_since = None;
-        (std::mem::take(&mut self.publications).into_keys().collect(), self.end_call(false))
+        (std::mem::take(&mut self.publications).into_values().collect(), self.end_call(false))
     }
 
     fn hold(&mut self, item: &Item) {
@@ -164,7 +191,7 @@ impl Link {
         match self.call? {
             Call::Subscribe(subscription) if is_granted => self.subscriptions.push(subscription),
             Call::Cancel { consumer } => self.unsubscribe(consumer),
-            Call::Leave {} => (self.subscriptions, self.held) = Default::default(),
+            Call::Leave {} => (self.subscriptions, self.held, self.void) = Default::default(),
             _ => {}
         }
         self.call.take()

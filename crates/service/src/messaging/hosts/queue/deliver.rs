@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::QueueHost;
 use crate::messaging::hosts::consumers::Key;
-use crate::messaging::protocol::{Answer, Attach, ConsumerId, Item, LinkId, NO_CONSUMER, Notice};
+use crate::messaging::protocol::{Answer, Attach, ConsumerId, Item, LinkId, Lost, NO_CONSUMER, Notice};
 use crate::messaging::reservation::Reservation;
 use crate::{Budget, Result};
 
@@ -68,7 +68,14 @@ impl QueueHost<'_> {
                 );
             }
             let mut status = self.store.status().await?;
-            let Some(lease) = self.store.hold(1).await?.leases.pop() else { return Ok(Some(Answer::default())) };
+            let Some(lease) = self.store.hold(1).await?.leases.pop() else {
+                // An ack that is not stored yet may be what keeps the next message back.
+                if status.ready == 0 || self.settlements.is_empty() {
+                    return Ok(Some(Answer::default()));
+                }
+                self.store_settlements().await?;
+                continue;
+            };
             status.ready = status.ready.saturating_sub(1);
             if let item @ Some(_) = self.item((link, NO_CONSUMER), &lease).await? {
                 return Ok(Some(Answer { status, item, is_refused: false }));
@@ -117,7 +124,7 @@ impl QueueHost<'_> {
         if let Some(replaced) = self.consumers.link_of(attach.owner) {
             self.leave_with(replaced, &Outcome::Requeue);
             self.calls.retain(|(caller, ..)| *caller != replaced);
-            self.flush_settlements(true).await?;
+            self.store_settlements().await?;
         }
         let share = attach.user.map(|user| self.service.budgets.share(Budget::QueueWindows, Some(&Holder::User(user))));
         self.consumers.attach(link, attach.owner, attach.client, attach.prefetch, Reservation::of(share));
@@ -126,12 +133,16 @@ impl QueueHost<'_> {
                 self.links.send(link, Notice::Cancelled { consumer: subscription.consumer });
             }
         }
-        let held: BTreeMap<Offset, ConsumerId> = attach.held.into_iter().collect();
+        let mut held: BTreeMap<Offset, ConsumerId> = attach.held.into_iter().collect();
         for offsets in held.keys().copied().collect::<Vec<_>>().chunks(ROUND_MAX) {
             for lease in self.store.hold_again(offsets.to_vec()).await?.leases {
-                self.consumers.hold((link, held.get(&lease.offset).copied().unwrap_or(NO_CONSUMER)), lease.token, 0);
+                self.consumers.hold((link, held.remove(&lease.offset).unwrap_or(NO_CONSUMER)), lease.token, 0);
                 self.sizes.hold(lease.offset);
             }
+        }
+        if !held.is_empty() {
+            let (open, finished) = held.into_keys().partition(|offset| self.store.is_open(*offset));
+            self.links.send(link, Notice::Settled { offsets: Vec::new(), lost: Some(Lost { open, finished }) });
         }
         Ok(())
     }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::QueueHost;
+use crate::Result;
 use crate::messaging::hosts::{CHECK_INTERVAL, rates};
 
 pub(super) struct Lifetime {
@@ -13,7 +14,7 @@ pub(super) struct Lifetime {
     alone_since: Option<Instant>,
     has_consumers: bool,
     had_consumers: bool,
-    /// The earliest time for a deletion, after one has failed.
+    /// The earliest time for a deletion, after one has failed or had to wait.
     deletes_from: Instant,
 }
 
@@ -25,7 +26,7 @@ impl Lifetime {
 
 impl QueueHost<'_> {
     /// Deletes the queue if its time has come. Returns whether the host has to end.
-    pub(super) async fn is_over(&mut self) -> bool {
+    pub(super) async fn is_over(&mut self) -> Result<bool> {
         let (lifetime, now) = (&mut self.lifetime, self.now);
         if std::mem::replace(&mut lifetime.has_consumers, self.consumers.len() > 0) {
             (lifetime.used_at, lifetime.had_consumers) = (now, true);
@@ -34,14 +35,29 @@ impl QueueHost<'_> {
         if self.deletion().is_some_and(|at| at <= now) {
             let is_listed = self.service.router.image().topology().queue_by_id(self.queue.id).is_some();
             self.lifetime.deletes_from = now + CHECK_INTERVAL;
-            return !is_listed || Box::pin(self.service.drop_queue(self.queue.id)).await.is_ok();
+            return Ok(!is_listed || Box::pin(self.delete()).await?);
         }
         if self.lifetime.alone_since.is_some_and(|since| since + rates::PERIOD <= now) {
             self.lifetime.alone_since = Some(now);
             let is_busy = self.store.has_only_copies() || self.dead_letters.is_busy() || self.store.news.has_deaths;
-            return !is_busy && self.deletion().is_none() && !self.service.needs_host(&self.queue, &self.store.group);
+            return Ok(!is_busy
+                && self.deletion().is_none()
+                && !self.service.needs_host(&self.queue, &self.store.group));
         }
-        false
+        Ok(false)
+    }
+
+    /// Returns whether it has deleted the queue.
+    async fn delete(&mut self) -> Result<bool> {
+        if self.queue.options.dead_letter_exchange.is_some() {
+            self.store_settlements().await?;
+            if self.dead_letters.are_owed(&mut self.store).await? {
+                return Ok(false);
+            }
+        }
+        // A node that was frozen has not seen the clients of its successor.
+        self.store.confirm_leader().await?;
+        Ok(self.service.drop_queue(self.queue.id).await.is_ok())
     }
 
     /// Returns when the host has to run even if nothing is announced.

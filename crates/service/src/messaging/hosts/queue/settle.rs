@@ -1,6 +1,7 @@
 //! Turns the verdicts of clients into outcomes of the engine, and confirms them when they are stored.
 
 use std::collections::VecDeque;
+use std::future::poll_fn;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -36,6 +37,10 @@ impl Settlements {
         self.due.get_or_insert(due);
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.due.is_none() && self.in_flight.is_empty()
+    }
+
     /// Tells links which of their verdicts are stored.
     pub(super) fn confirm(&mut self, context: &mut Context<'_>, links: &Attached) -> Result<()> {
         while let Some(Poll::Ready(stored)) =
@@ -43,7 +48,7 @@ impl Settlements {
         {
             stored?;
             for (link, offsets) in self.in_flight.pop_front().into_iter().flat_map(|(_, receipts)| receipts) {
-                links.send(link, Notice::Settled { offsets });
+                links.send(link, Notice::Settled { offsets, lost: None });
             }
         }
         Ok(())
@@ -55,6 +60,9 @@ impl QueueHost<'_> {
         let outcome = match verdict {
             Verdict::Ack => Outcome::Ack,
             Verdict::Reject => Outcome::Reject { reason: self.reason("rejected", link) },
+            Verdict::Requeue if self.store.counts_requeues() => {
+                Outcome::Fail { reason: self.reason("requeued", link), retry_after_ms: None }
+            }
             Verdict::Requeue => self.requeued("requeued", link),
             Verdict::Unsent => Outcome::Unsent,
         };
@@ -85,11 +93,11 @@ impl QueueHost<'_> {
         }
     }
 
-    /// Only a queue with a delivery limit counts a return as an attempt, which needs a record.
+    /// Only a queue with a limit of deliveries or attempts counts a return as an attempt, which needs a record.
     fn requeued(&self, how: &str, link: LinkId) -> Outcome {
-        match self.queue.options.delivery_limit {
-            Some(_) => Outcome::Lost { reason: self.reason(how, link) },
-            None => Outcome::Requeue,
+        match self.queue.options.delivery_limit.is_some() || self.store.counts_requeues() {
+            true => Outcome::Lost { reason: self.reason(how, link) },
+            false => Outcome::Requeue,
         }
     }
 
@@ -105,6 +113,16 @@ impl QueueHost<'_> {
         }
         let returns = std::mem::take(&mut self.settlements.returns);
         self.return_to_queue(returns).await
+    }
+
+    /// Does the same for all outcomes, and waits until they are stored.
+    pub(super) async fn store_settlements(&mut self) -> Result<()> {
+        self.flush_settlements(true).await?;
+        poll_fn(|context| {
+            self.settlements.confirm(context, self.links)?;
+            if self.settlements.is_empty() { Poll::Ready(Ok(())) } else { Poll::Pending }
+        })
+        .await
     }
 
     /// Waits until the messages are deliverable again, so that no later one overtakes them.
