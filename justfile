@@ -86,6 +86,10 @@ simulate SEEDS FIRST="1":
 resimulate SEED TEST="three_nodes":
     HIGHWATER_SEED={{ SEED }} cargo test --locked --workspace --test simulation -- --nocapture --exact {{ TEST }}
 
+# check the promises of all fronts with queues, with many seeds: just conformance 100, or just conformance 1 42 for seed 42
+conformance SEEDS FIRST="1":
+    HIGHWATER_SEEDS={{ SEEDS }} HIGHWATER_FIRST_SEED={{ FIRST }} cargo test --locked --workspace --test server conformance
+
 # cut the power of real ext4 and XFS this many times for each way of acknowledging; needs root, loop devices and xfsprogs
 power-loss CUTS="50" SEED="1":
     HIGHWATER_POWER_CUTS={{ CUTS }} HIGHWATER_SEED={{ SEED }} cargo test --locked --workspace --test system power_loss -- --nocapture

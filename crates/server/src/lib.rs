@@ -18,7 +18,7 @@ pub mod config;
 mod connections;
 mod container;
 mod first_user;
-mod fronts;
+pub mod fronts;
 mod listener;
 mod metrics;
 mod node_options;

@@ -13,6 +13,7 @@ mod batches;
 mod clocks;
 mod cluster;
 mod config;
+mod conformance;
 mod grpc;
 mod guards;
 mod http;

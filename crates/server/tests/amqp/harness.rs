@@ -1,5 +1,7 @@
 //! A client that sends single frames, and the methods that many tests need.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use highwater_amqp_wire::{ContentHeader, Frame, FrameKind, Method, MethodId, Output, PROTOCOL_HEADER};
 use highwater_net::{Port, Stream, Tls, Trust};
@@ -17,6 +19,8 @@ pub(crate) const CLOSE: Method = Method::ConnectionClose { code: 200, text: Stri
 
 pub(crate) struct Client {
     stream: Stream,
+    /// The longest wait for the server to send something.
+    patience: Duration,
     received: Vec<u8>,
     frame_max: u32,
     /// The channel on which methods are sent and expected, apart from those of the connection.
@@ -32,8 +36,11 @@ impl Client {
     pub(crate) async fn connect_to(server: &Server, tls: &Tls) -> Self {
         let address = server.address_of("amqp").unwrap().to_string();
         let connector = tls.connector(Port { name: "amqp", alpn: None, trust: Trust::Clients });
-        let stream = connector.connect(&address).await.unwrap();
-        Self { stream, received: Vec::new(), frame_max: FRAME_MAX, channel: 1, heartbeats: 0 }
+        Self::over(connector.connect(&address).await.unwrap(), TIMEOUT)
+    }
+
+    pub(crate) fn over(stream: Stream, patience: Duration) -> Self {
+        Self { stream, patience, received: Vec::new(), frame_max: FRAME_MAX, channel: 1, heartbeats: 0 }
     }
 
     /// Connects and sends a login, but does not wait for the answer.
@@ -107,12 +114,22 @@ impl Client {
         self.next().await
     }
 
+    /// Sends frames, and returns the next method on any channel; `None` if the connection is closed.
+    pub(crate) async fn exchange(&mut self, frames: &[u8]) -> Option<Method> {
+        self.stream.write_all(frames).await.ok()?;
+        Some(Method::decode(&self.frame(FrameKind::Method).await?.1).unwrap())
+    }
+
     /// Publishes through the default exchange.
     pub(crate) async fn publish(&mut self, queue: &str, body: &[u8]) {
+        self.write(&self.publication(queue, body)).await;
+    }
+
+    pub(crate) fn publication(&self, queue: &str, body: &[u8]) -> Vec<u8> {
         let mut frames = Output::default();
         frames.method(self.channel, &publish(queue));
         frames.content(self.channel, &Message { body: body.to_vec().into(), ..Message::default() }, self.frame_max);
-        self.write(&frames.pieces().collect::<Vec<_>>().concat()).await;
+        frames.pieces().collect::<Vec<_>>().concat()
     }
 
     /// Sends the method and the header of a message, and `frames` full frames of its body.
@@ -229,7 +246,10 @@ impl Client {
 
     async fn read(&mut self) -> bool {
         self.received.reserve(64 << 10);
-        matches!(timeout(TIMEOUT, self.stream.read_buf(&mut self.received)).await.expect("the server answers"), Ok(1..))
+        matches!(
+            timeout(self.patience, self.stream.read_buf(&mut self.received)).await.expect("the server answers"),
+            Ok(1..)
+        )
     }
 }
 

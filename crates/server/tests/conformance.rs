@@ -1,0 +1,53 @@
+//! What every front with queues promises, checked on whole nodes with simulated disks, links and time.
+//!
+//! A new front needs a driver, and a line in the table below. `HIGHWATER_SEEDS` and `HIGHWATER_FIRST_SEED` select the seeds.
+
+#![allow(clippy::print_stdout, reason = "a test that fails shows its seed and its faults")]
+
+mod amqp_queues;
+mod cluster;
+mod drivers;
+mod machine;
+mod promises;
+mod queue_groups;
+mod random;
+
+/// Makes a test of each promise, with the sizes of its clusters, for each front.
+macro_rules! table {
+    (fronts { $($front:ident: $new:expr,)+ } promises $promises:tt) => {
+        $(mod $front {
+            table!($new, $promises);
+        })+
+    };
+    ($new:expr, { $($module:ident::$promise:ident: $sizes:expr,)+ }) => {
+        $(#[test]
+        fn $promise() {
+            use super::*;
+            for size in $sizes {
+                cluster::simulate(size, async |cluster| $module::$promise(&drivers::Scene::new(cluster, $new).await).await);
+            }
+        })+
+    };
+}
+
+table! {
+    fronts {
+        amqp: drivers::amqp::new,
+        http: drivers::http::new,
+        share: drivers::share::new,
+        sqs: drivers::sqs::new,
+    }
+    promises {
+        promises::a_message_has_one_worker_and_ends_with_its_ack: [1, 3],
+        promises::a_power_loss_keeps_messages_and_acks: [1, 3],
+        promises::a_planned_change_of_leader_keeps_a_lease_or_refuses_its_ack: [3],
+        promises::work_goes_on_beside_a_broken_link_or_a_frozen_leader: [3],
+        promises::the_ack_of_a_lost_lease_is_not_confirmed: [3],
+        promises::an_unknown_outcome_is_no_refusal: [3],
+        promises::a_jump_of_the_clock_takes_no_message: [1, 3],
+        promises::acks_delete_nothing_that_another_group_has_not_finished: [1, 3],
+        promises::a_deleted_queue_is_gone: [1, 3],
+        promises::a_limit_of_attempts_is_applied_or_refused: [1, 3],
+        random::random_faults_lose_and_repeat_nothing: [3],
+    }
+}

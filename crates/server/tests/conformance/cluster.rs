@@ -1,0 +1,165 @@
+//! A cluster whose machines take turns with the test, and what an operator can do to it.
+
+use std::cell::{RefCell, RefMut};
+use std::rc::Rc;
+use std::time::Duration;
+
+use futures_util::future::LocalBoxFuture;
+use highwater_broker::partition::PartitionHandle;
+use highwater_broker::peer::MemoryNetwork;
+use highwater_proto::v1;
+use highwater_runtime::clock::Clock;
+use highwater_service::Client;
+use highwater_tests::Dice;
+use highwater_tests::wait::until;
+use highwater_types::PartitionId;
+use serde_json::Value;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
+use tokio::time::{sleep, timeout};
+
+use super::machine::{Machine, Power, address, runtime};
+
+/// The length of a turn, and so about the time that a message needs between two machines.
+const STEP: Duration = Duration::from_millis(4);
+const RUN_MAX: Duration = Duration::from_secs(900);
+
+#[derive(Clone)]
+pub(super) struct Cluster {
+    machines: Rc<[RefCell<Machine>]>,
+    pub(super) network: MemoryNetwork,
+    pub(super) seed: u64,
+}
+
+/// Runs a test once for each seed.
+pub(super) fn simulate(size: usize, test: impl AsyncFn(&Cluster)) {
+    let number = |name| std::env::var(name).map_or(1, |text| text.parse::<u64>().unwrap());
+    for seed in (number("HIGHWATER_FIRST_SEED")..).take(number("HIGHWATER_SEEDS") as usize) {
+        println!("seed {seed}, {size} nodes");
+        let (_simulation, network) = (highwater_runtime::simulate(seed), MemoryNetwork::new(Clock::system()));
+        let machine = |number| Machine::new(number, size, network.clone(), Dice::new(seed).fork(number as u64)).into();
+        let cluster = Cluster { machines: (0..size).map(machine).collect(), network, seed };
+        cluster.run(Box::pin(async {
+            cluster.mend().await;
+            test(&cluster).await;
+        }));
+    }
+}
+
+pub(super) async fn pass_seconds(seconds: u64) {
+    sleep(Duration::from_secs(seconds)).await;
+}
+
+impl Cluster {
+    fn run(&self, mut test: LocalBoxFuture<'_, ()>) {
+        let (clients, mut now) = (runtime(&mut Dice::new(self.seed)), Duration::ZERO);
+        while clients.block_on(async { timeout(STEP, &mut test).await }).is_err() {
+            now += STEP;
+            assert!(now < RUN_MAX, "the test does not end");
+            self.machines.iter().for_each(|machine| machine.borrow_mut().run(now, STEP));
+        }
+        (0..self.size()).for_each(|number| self.network.vanish(&address(number)));
+    }
+
+    pub(super) fn size(&self) -> usize {
+        self.machines.len()
+    }
+
+    pub(super) fn machine(&self, number: usize) -> RefMut<'_, Machine> {
+        self.machines[number].borrow_mut()
+    }
+
+    pub(super) fn set(&self, number: usize, power: Power) {
+        println!("machine {number}: {power:?}");
+        self.machine(number).power = power;
+    }
+
+    pub(super) fn cut(&self, one: usize, other: usize) {
+        println!("machines {one} and {other}: cut");
+        self.network.cut(&address(one), &address(other));
+    }
+
+    /// Ends all faults, and waits until every node serves.
+    pub(super) async fn mend(&self) {
+        self.network.heal_all();
+        self.machines.iter().for_each(|machine| machine.borrow_mut().power = Power::On);
+        until("all nodes are ready", async || self.machines.iter().all(|it| it.borrow().serving().is_some())).await;
+        for number in 0..self.size() {
+            until("the node is in contact", async || self.admin(number, async |admin| !admin.is_turned_away()).await)
+                .await;
+        }
+    }
+
+    pub(super) fn connect(&self, number: usize, port: &str) -> Option<DuplexStream> {
+        Some(self.machine(number).serving()?.connect(port))
+    }
+
+    /// Calls the service of a node.
+    pub(super) async fn admin<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
+        &self,
+        number: usize,
+        call: impl FnOnce(Client) -> F,
+    ) -> T {
+        let serving = self.machine(number).serving().unwrap();
+        serving.runtime.spawn(call(serving.admin.clone())).await.unwrap()
+    }
+
+    /// Returns the status and the JSON of an answer; `None` if there is none. `request` is a method and a path.
+    pub(super) async fn http(&self, number: usize, request: &str, header: &str, body: &Value) -> Option<(u16, Value)> {
+        let (mut stream, mut answer) = (self.connect(number, "http")?, String::new());
+        let body = if body.is_null() { String::new() } else { body.to_string() };
+        let head = format!("Host: localhost\r\nContent-Type: application/json\r\nContent-Length: {}\r\n", body.len());
+        stream.write_all(format!("{request} HTTP/1.0\r\n{head}{header}\r\n{body}").as_bytes()).await.ok()?;
+        stream.read_to_string(&mut answer).await.ok()?;
+        let (head, body) = answer.split_once("\r\n\r\n")?;
+        Some((head[9..12].parse().unwrap(), serde_json::from_str(body).unwrap_or_default()))
+    }
+
+    /// Sends a request to the last node, which has to succeed.
+    pub(super) async fn ask(&self, request: &str, body: Value) -> Value {
+        let (status, answer) = self.http(self.size() - 1, request, "", &body).await.unwrap();
+        assert!(status < 300, "{request}: {answer}");
+        answer
+    }
+
+    pub(super) async fn alter(&self, request: v1::AlterTopicRequest) {
+        self.admin(self.size() - 1, async move |admin| admin.alter_topic(request).await).await.unwrap();
+    }
+
+    pub(super) async fn set_queue(&self, topic: &str, group: &str, settings: v1::QueueSettings) -> Result<(), String> {
+        let request = v1::SetQueueRequest {
+            topic: topic.into(),
+            group: group.into(),
+            settings: Some(settings),
+            ..Default::default()
+        };
+        self.admin(self.size() - 1, async move |admin| admin.set_queue(request).await)
+            .await
+            .map(drop)
+            .map_err(|error| error.message)
+    }
+
+    /// Returns a node's replica of the first partition.
+    pub(super) fn replica(&self, number: usize, topic: &str) -> Option<PartitionHandle> {
+        self.machine(number).serving()?.router.partition(&topic.parse().unwrap(), PartitionId::new(0)).ok()
+    }
+
+    pub(super) fn leader(&self, topic: &str) -> Option<usize> {
+        let term = |number| {
+            Some(self.replica(number, topic)?.leadership())
+                .filter(|led| led.serves_writes)
+                .map(|led| (led.term, number))
+        };
+        (0..self.size()).filter_map(term).max().map(|(_, number)| number)
+    }
+
+    /// Makes a node the preferred leader of a topic's first partition, and waits until it leads.
+    pub(super) async fn lead(&self, topic: &str, number: usize) {
+        let to = self.machine(number).serving().unwrap().router.node().get();
+        let transfer = async || {
+            let request = v1::TransferLeaderRequest { topic: topic.into(), partition: 0, to };
+            self.admin(number, async move |admin| admin.transfer_leader(request).await).await.is_ok()
+        };
+        until("the transfer begins", transfer).await;
+        until("the node leads", async || self.leader(topic) == Some(number)).await;
+    }
+}

@@ -1,0 +1,107 @@
+//! The few things that the promises ask of a client, in terms that all fronts share.
+
+pub(super) mod amqp;
+pub(super) mod http;
+pub(super) mod share;
+pub(super) mod sqs;
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use tokio::time::{Instant, sleep};
+
+use super::cluster::Cluster;
+
+/// The name of the queue, and of its topic.
+pub(super) const QUEUE: &str = "jobs";
+
+/// What a client is told about a change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Outcome {
+    Done,
+    Refused,
+    Unknown,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Taken {
+    pub(super) body: String,
+    /// What the driver needs to settle it.
+    pub(super) receipt: String,
+}
+
+/// One client of one node. It connects again after an error, but repeats no request.
+#[async_trait(?Send)]
+pub(super) trait Driver {
+    fn group(&self) -> &'static str;
+
+    fn hands_leases_over(&self) -> bool {
+        true
+    }
+
+    async fn declare(&mut self);
+
+    async fn publish(&mut self, body: &str) -> Outcome;
+
+    /// Takes one message if there is one now.
+    async fn take(&mut self) -> Option<Taken>;
+
+    /// Acks a message, or returns it to the queue after a failed attempt.
+    async fn settle(&mut self, taken: &Taken, is_ack: bool) -> Outcome;
+}
+
+/// Creates a client of a node, with a name that no other one has.
+pub(super) type NewDriver = fn(Cluster, usize, &str) -> Box<dyn Driver>;
+
+impl dyn Driver {
+    pub(super) async fn publish_all(&mut self, bodies: &[&str]) {
+        for body in bodies {
+            assert_eq!(self.publish(body).await, Outcome::Done);
+        }
+    }
+
+    pub(super) async fn take_within(&mut self, seconds: u64) -> Option<Taken> {
+        let deadline = Instant::now() + Duration::from_secs(seconds);
+        loop {
+            match self.take().await {
+                None if Instant::now() < deadline => sleep(Duration::from_millis(250)).await,
+                taken => return taken,
+            }
+        }
+    }
+
+    /// Takes a message within the time that a failover may need.
+    pub(super) async fn next(&mut self) -> Taken {
+        self.take_within(10).await.expect("a message arrives")
+    }
+
+    pub(super) async fn ack_next(&mut self) -> String {
+        let taken = self.next().await;
+        assert_eq!(self.settle(&taken, true).await, Outcome::Done);
+        taken.body
+    }
+}
+
+/// A cluster with a queue that its first node leads.
+pub(super) struct Scene {
+    pub(super) cluster: Cluster,
+    new: NewDriver,
+}
+
+impl Scene {
+    pub(super) async fn new(cluster: &Cluster, new: NewDriver) -> Self {
+        let scene = Self { cluster: cluster.clone(), new };
+        scene.client("owner").declare().await;
+        cluster.lead(QUEUE, 0).await;
+        scene
+    }
+
+    /// Returns a client of the last node.
+    pub(super) fn client(&self, name: &str) -> Box<dyn Driver> {
+        self.client_at(self.cluster.size() - 1, name)
+    }
+
+    pub(super) fn client_at(&self, node: usize, name: &str) -> Box<dyn Driver> {
+        (self.new)(self.cluster.clone(), node, name)
+    }
+}

@@ -1,0 +1,156 @@
+//! The promises that hold for every front. With three nodes, clients use one that does not lead the queue.
+
+use highwater_proto::v1;
+use highwater_tests::wait::until;
+use highwater_types::Offset;
+use serde_json::Value;
+
+use super::cluster::pass_seconds;
+use super::drivers::{Outcome, QUEUE, Scene};
+use super::machine::Power;
+
+/// Longer than a lease lasts by default.
+pub(super) const LEASE_SECONDS: u64 = 35;
+
+pub(super) async fn a_message_has_one_worker_and_ends_with_its_ack(scene: &Scene) {
+    let (mut one, mut other) = (scene.client("one"), scene.client_at(0, "other"));
+    one.publish_all(&["a", "b"]).await;
+    let held = one.next().await;
+    assert_eq!([&held.body, &other.ack_next().await], ["a", "b"]);
+    assert_eq!(other.take_within(3).await, None);
+    assert_eq!(one.settle(&held, false).await, Outcome::Done);
+    assert_eq!(other.ack_next().await, "a");
+    drop(other);
+    pass_seconds(LEASE_SECONDS).await;
+    assert_eq!(one.take_within(1).await, None);
+}
+
+pub(super) async fn a_power_loss_keeps_messages_and_acks(scene: &Scene) {
+    let (cluster, mut client) = (&scene.cluster, scene.client("one"));
+    client.publish_all(&["held", "acked", "waiting"]).await;
+    assert_eq!([client.next().await.body, client.ack_next().await], ["held", "acked"]);
+    (0..cluster.size()).for_each(|node| cluster.set(node, Power::Off));
+    pass_seconds(1).await;
+    cluster.mend().await;
+    assert_eq!([client.ack_next().await, client.ack_next().await], ["held", "waiting"]);
+    assert_eq!(client.take_within(3).await, None);
+}
+
+pub(super) async fn a_planned_change_of_leader_keeps_a_lease_or_refuses_its_ack(scene: &Scene) {
+    let (mut one, mut other) = (scene.client("one"), scene.client_at(1, "other"));
+    one.publish_all(&["a"]).await;
+    let held = one.next().await;
+    scene.cluster.lead(QUEUE, 1).await;
+    if !one.hands_leases_over() {
+        assert_eq!(one.settle(&held, true).await, Outcome::Refused);
+        return assert_eq!(other.ack_next().await, "a");
+    }
+    assert_eq!([other.take_within(3).await, one.take().await], [None, None]);
+    assert_eq!(one.settle(&held, true).await, Outcome::Done);
+}
+
+pub(super) async fn work_goes_on_beside_a_broken_link_or_a_frozen_leader(scene: &Scene) {
+    let (cluster, mut client) = (&scene.cluster, scene.client("one"));
+    client.publish_all(&["a", "b"]).await;
+    cluster.cut(0, 2);
+    pass_seconds(5).await;
+    assert_eq!(client.ack_next().await, "a");
+    cluster.mend().await;
+    pass_seconds(10).await;
+    cluster.set(0, Power::Frozen);
+    pass_seconds(5).await;
+    client.publish_all(&["c"]).await;
+    assert_eq!([client.ack_next().await, client.ack_next().await], ["b", "c"]);
+}
+
+pub(super) async fn the_ack_of_a_lost_lease_is_not_confirmed(scene: &Scene) {
+    let (mut first, mut second) = (scene.client_at(0, "first"), scene.client("second"));
+    first.publish_all(&["a"]).await;
+    let lost = first.next().await;
+    scene.cluster.set(0, Power::Frozen);
+    pass_seconds(2).await;
+    let held = second.next().await;
+    scene.cluster.set(0, Power::On);
+    assert_ne!(first.settle(&lost, true).await, Outcome::Done);
+    assert_eq!(held.body, lost.body);
+}
+
+pub(super) async fn an_unknown_outcome_is_no_refusal(scene: &Scene) {
+    let (cluster, mut client) = (&scene.cluster, scene.client("one"));
+    // With two replicas, the queue can lose its majority while the cluster keeps its own.
+    let replicas = [0, 1].map(|node| cluster.machine(node).serving().unwrap().router.node().get()).to_vec();
+    cluster.alter(v1::AlterTopicRequest { name: QUEUE.into(), replicas: Some(2), ..Default::default() }).await;
+    pass_seconds(5).await;
+    let request = v1::MoveReplicasRequest { topic: QUEUE.into(), partition: 0, replicas };
+    cluster.admin(2, async move |admin| admin.move_replicas(request).await).await.unwrap();
+    until("the replica has left", async || cluster.replica(2, QUEUE).is_none()).await;
+    cluster.lead(QUEUE, 0).await;
+    client.publish_all(&["a"]).await;
+    cluster.set(1, Power::Frozen);
+    let (outcome, ()) = tokio::join!(client.publish("b"), async {
+        pass_seconds(45).await;
+        cluster.mend().await;
+    });
+    assert_eq!([client.ack_next().await, client.ack_next().await], ["a", "b"]);
+    assert_ne!(outcome, Outcome::Refused);
+}
+
+pub(super) async fn a_jump_of_the_clock_takes_no_message(scene: &Scene) {
+    let (mut one, mut other) = (scene.client("one"), scene.client("other"));
+    one.publish_all(&["held", "waiting"]).await;
+    let held = one.next().await;
+    for days in [30, -30, 0] {
+        scene.cluster.machine(0).clock_ahead_ms = days * 86_400_000;
+        pass_seconds(6).await;
+    }
+    assert_eq!(other.ack_next().await, "waiting");
+    assert_eq!(one.settle(&held, true).await, Outcome::Done);
+}
+
+pub(super) async fn acks_delete_nothing_that_another_group_has_not_finished(scene: &Scene) {
+    let (cluster, mut client) = (&scene.cluster, scene.client("one"));
+    let set = [("segment.ms".to_owned(), "1000".to_owned())].into();
+    cluster.alter(v1::AlterTopicRequest { name: QUEUE.into(), set, ..Default::default() }).await;
+    cluster.set_queue(QUEUE, "archive", v1::QueueSettings::default()).await.unwrap();
+    client.publish_all(&["a"]).await;
+    client.ack_next().await;
+    pass_seconds(20).await;
+    assert_eq!(cluster.ask(&format!("GET /v1/queues/{QUEUE}/archive"), Value::Null).await["waiting"], 1);
+    cluster.ask(&format!("POST /v1/queues/{QUEUE}/archive/purge"), Value::Null).await;
+    until("the space is freed", async || cluster.replica(0, QUEUE).unwrap().watermarks().log_start > Offset::ZERO)
+        .await;
+}
+
+/// A queue that stays has to remember its acks.
+pub(super) async fn a_deleted_queue_is_gone(scene: &Scene) {
+    let (cluster, mut client) = (&scene.cluster, scene.client("one"));
+    client.publish_all(&["a"]).await;
+    client.ack_next().await;
+    let request = format!("DELETE /v1/queues/{QUEUE}/{}", client.group());
+    let (status, problem) = cluster.http(cluster.size() - 1, &request, "", &Value::Null).await.unwrap();
+    let image = cluster.machine(0).serving().unwrap().router.image();
+    if image.topology().queue("/", QUEUE).is_some() || image.sqs_queue(QUEUE).is_some() {
+        assert!(status == 400 && problem.to_string().contains("highwater topic delete jobs"), "{status} {problem}");
+        assert_eq!(client.take_within(3).await, None);
+    } else {
+        assert!(status < 300 && cluster.replica(0, QUEUE).unwrap().queues().image().queues().len() == 0, "{problem}");
+    }
+}
+
+pub(super) async fn a_limit_of_attempts_is_applied_or_refused(scene: &Scene) {
+    let (cluster, mut client) = (&scene.cluster, scene.client("one"));
+    // The default is the hardest case, because it may not look like a change.
+    let attempts_max = highwater_service::default_queue_settings().attempts_max;
+    if let Err(refusal) =
+        cluster.set_queue(QUEUE, client.group(), v1::QueueSettings { attempts_max, ..Default::default() }).await
+    {
+        return assert!(refusal.contains("'max-attempts' belongs to the SQS queue"), "{refusal}");
+    }
+    client.publish_all(&["poison"]).await;
+    for _ in 0..attempts_max.unwrap() {
+        let taken = client.take_within(60).await.unwrap();
+        assert_eq!(client.settle(&taken, false).await, Outcome::Done);
+    }
+    assert_eq!(client.take_within(3).await, None);
+    assert_eq!(cluster.ask(&format!("GET /v1/queues/{QUEUE}/{}", client.group()), Value::Null).await["dead"], 1);
+}
