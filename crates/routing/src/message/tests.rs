@@ -65,6 +65,16 @@ fn samples() -> Vec<(Value, &'static [u8], &'static str)> {
 }
 
 #[test]
+fn a_correction_may_be_as_large_as_what_it_replaces_and_a_decimal_stays_one() {
+    let message = |letter: &str, scale, value| {
+        with_headers([("large", letter.repeat(70_000).as_str().into()), ("price", Value::Decimal { scale, value })])
+    };
+    let (mut edited, corrected) = (stored(&message("a", 2, 150)), message("b", 1, 25));
+    edited.headers.splice(3.., stored(&corrected).headers.split_off(3));
+    assert!(Message::from_record(&edited, "q") == corrected);
+}
+
+#[test]
 fn headers_that_another_client_has_changed_or_added_arrive_with_their_types() {
     let message = |region: &str, retries, delay| {
         with_headers([

@@ -24,7 +24,12 @@ pub(super) fn apply(properties: &mut Properties, record: &Record) {
     let (mut room, mut omitted) = (COPIED_BYTES_MAX.saturating_sub(stored.len()), 0);
     for RecordHeader { name, value } in corrections {
         let name = name.as_str().strip_prefix(ESCAPE).unwrap_or(name.as_str());
-        match name.len() <= NAME_BYTES_MAX && take_room(&mut room, name.len() + value.as_ref().map_or(0, Bytes::len)) {
+        let replaced = match properties.headers.as_ref().and_then(|headers| headers.get(name)) {
+            Some(Value::Text(bytes) | Value::Bytes(bytes)) => name.len() + bytes.len(),
+            _ => 0,
+        };
+        let growth = (name.len() + value.as_ref().map_or(0, Bytes::len)).saturating_sub(replaced);
+        match name.len() <= NAME_BYTES_MAX && take_room(&mut room, growth) {
             true => set(properties, name, value.as_ref()),
             false => omitted += 1,
         }
@@ -79,6 +84,13 @@ fn of_same_type(earlier: &Value, bytes: &Bytes) -> Option<Value> {
         Value::Bool(_) => text.parse().map(Value::Bool).ok(),
         Value::F32(_) => text.parse().map(f32::to_bits).map(Value::F32).ok(),
         Value::F64(_) => text.parse().map(f64::to_bits).map(Value::F64).ok(),
+        Value::Decimal { .. } => {
+            let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
+            Some(Value::Decimal {
+                scale: fraction.len().try_into().ok()?,
+                value: format!("{whole}{fraction}").parse().ok()?,
+            })
+        }
         Value::Timestamp(_) => text.parse().map(Value::Timestamp).ok(),
         Value::I64(_) => text.parse().map(Value::I64).ok(),
         _ => earlier.as_i64().and(text.parse().map(Value::I32).or_else(|_| text.parse().map(Value::I64)).ok()),
