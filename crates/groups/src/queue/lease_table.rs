@@ -91,6 +91,8 @@ pub struct LeaseTable {
     breaker: Breaker,
     /// Everything below it is scanned, except for the offsets in `rescans`.
     cursor: Offset,
+    /// The look-ahead does not limit the scan up to here, because clients have messages there from an earlier leader.
+    claimed_end: Offset,
     /// Messages whose headers have to be read again, such as redriven ones.
     rescans: RangeSet,
     /// Messages without a slot, not scanned or dead, about which a record is in flight.
@@ -125,6 +127,7 @@ impl LeaseTable {
             attempts: FailedAttempts::new(queue),
             breaker: Breaker::new(queue, context.now),
             cursor: queue.start(),
+            claimed_end: Offset::ZERO,
             rescans: RangeSet::default(),
             locked: BTreeSet::new(),
             leased_since_oldest: 0,

@@ -183,3 +183,40 @@ fn a_get_finds_the_message_that_the_ack_before_it_has_unblocked() {
         }
     });
 }
+
+#[test]
+fn consumers_keep_more_messages_than_a_new_leader_looks_ahead() {
+    simulate(3, async |cluster| {
+        let scene = Scene::new(cluster, amqp::new).await;
+        cluster
+            .set_queue(QUEUE, "amqp", v1::QueueSettings { look_ahead: Some(4), ..Default::default() })
+            .await
+            .unwrap();
+        let (mut clients, mut held) = (["a", "b", "c"].map(|name| scene.client(name)), Vec::new());
+        clients[0].publish_all(&["m"; 30]).await;
+        for number in 0..30 {
+            held.push(clients[number % 3].next().await);
+        }
+        cluster.lead(QUEUE, 1).await;
+        assert_eq!(scene.client("other").take_within(3).await, None);
+        for (number, taken) in held.iter().enumerate() {
+            assert_eq!(clients[number % 3].settle(taken, true).await, Outcome::Done);
+        }
+    });
+}
+
+#[test]
+fn a_held_message_that_expires_at_a_new_leader_does_not_close_the_connection() {
+    simulate(3, async |cluster| {
+        let mut consumer = declare_with(cluster, QUEUE, Table::from([("x-message-ttl", Value::I32(2_000))])).await;
+        cluster.lead(QUEUE, 0).await;
+        consumer.consume(QUEUE).await;
+        for (body, leader) in [("a", 1), ("b", 2), ("c", 0), ("d", 0)] {
+            amqp::new(cluster.clone(), 2, "one").publish_all(&[body]).await;
+            assert_eq!(consumer.message().await, body.as_bytes());
+            pass_seconds(3).await;
+            cluster.lead(QUEUE, leader).await;
+            pass_seconds(2).await;
+        }
+    });
+}

@@ -250,7 +250,7 @@ oneof! {
 }
 
 /// Messages that a link had at an earlier host, and does not have any more.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Lost {
     /// Those that other consumers have or will get.
     pub(super) open: Vec<Offset>,

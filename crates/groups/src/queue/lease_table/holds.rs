@@ -19,7 +19,8 @@ impl LeaseTable {
         step.answer_now(ticket, Answer::Acquire(acquired));
     }
 
-    /// Ignores pauses and limits, because the client has these messages already.
+    /// Ignores pauses and limits, because the client has these messages already. Those that are not scanned yet are
+    /// scanned next, for another attempt.
     pub(super) fn hold_again(
         &mut self,
         step: &mut Step<'_>,
@@ -28,6 +29,9 @@ impl LeaseTable {
         mut offsets: Vec<Offset>,
     ) {
         offsets.retain(|offset| {
+            if self.slots.get(*offset).is_none() && !step.view.queue.is_done(*offset) {
+                self.claimed_end = self.claimed_end.max(offset.saturating_add(1));
+            }
             let is_ready = self.slots.get(*offset).is_some_and(|slot| slot.state == State::Ready);
             if is_ready {
                 self.unindex(*offset, State::LOCKED);

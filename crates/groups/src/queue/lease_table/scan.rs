@@ -47,6 +47,7 @@ impl LeaseTable {
     /// it, and stops at the limit of the window.
     fn scan_limit(&self, view: View<'_>) -> usize {
         let ([ready, ..], look_ahead) = (self.slots.counts, view.config().look_ahead);
+        let ready = if self.cursor < self.claimed_end { 0 } else { ready };
         // At the limit of dead messages nothing is delivered, and scanning could find unreadable messages, which are
         // dead too.
         if ready.saturating_mul(2) > look_ahead || view.is_dead_full() || self.is_full(view) {

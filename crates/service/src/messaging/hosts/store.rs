@@ -9,10 +9,11 @@ use std::task::{self, Poll};
 
 use futures_util::future::BoxFuture;
 use highwater_broker::queues::received;
+use highwater_groups::queue::lease_table::MessageState;
 use highwater_groups::queue::limits::REQUEST_OUTCOMES_MAX;
 use highwater_groups::queue::{
-    self as engine, AckToken, Acquired, Answer, Backoff, Command, Context, GroupId, LeaseTable, OnExpiry, Outcome,
-    QueueConfig, WorkerId,
+    self as engine, AckToken, Acquired, Answer, Backoff, Command, Context, GroupId, Lease, LeaseTable, OnExpiry,
+    Outcome, QueueConfig, WorkerId,
 };
 use highwater_routing::message::Message;
 use highwater_routing::topology::{Home, Queue, QueueOptions};
@@ -24,9 +25,13 @@ use self::memory::MemoryStore;
 use super::appender::Incoming;
 use super::attached::Attached;
 use super::not_here;
+use crate::messaging::protocol::Lost;
 use crate::messaging::{QUEUE_GROUP, QueueStatus};
 use crate::service::Service;
 use crate::{ApiError, Result};
+
+/// How often a message is claimed that the engine has not read yet.
+const CLAIM_ATTEMPTS: usize = 4;
 
 /// Resolves when a change is stored.
 pub(super) type Pending = BoxFuture<'static, Result<()>>;
@@ -200,10 +205,42 @@ impl Store {
         Ok(acquired)
     }
 
-    pub(super) async fn hold_again(&mut self, offsets: Vec<Offset>) -> Result<Acquired> {
-        // Only scanned messages can be held.
-        self.inspect(|_, _, _| ()).await?;
-        self.ask(Command::HoldAgain { worker: self.worker.clone(), offsets }).await.map(acquired)
+    /// Holds messages that a client has already, given in order, and adds those that it cannot keep to `lost`.
+    pub(super) async fn hold_again(&mut self, mut offsets: Vec<Offset>, lost: &mut Lost) -> Result<Vec<Lease>> {
+        let mut leases = Vec::new();
+        // Only scanned messages can be held, and each inspection waits for the scan.
+        for attempts_left in (0..=CLAIM_ATTEMPTS).rev() {
+            let states = self.inspect(move |leases, queue, context| {
+                offsets.into_iter().map(|offset| (offset, leases.state_of(queue, offset, context))).collect::<Vec<_>>()
+            });
+            let mut is_settling = false;
+            offsets = Vec::new();
+            for (offset, state) in states.await? {
+                match state {
+                    MessageState::Ready | MessageState::Unseen if attempts_left > 0 => offsets.push(offset),
+                    MessageState::Done(_) | MessageState::Dead { .. } => lost.finished.push(offset),
+                    // Its time to live has ended, or another consumer has settled it. The record shows what becomes of it.
+                    MessageState::Settling if attempts_left > 0 => {
+                        is_settling = true;
+                        offsets.push(offset);
+                    }
+                    _ => lost.open.push(offset),
+                }
+            }
+            if is_settling {
+                // This removes nothing, but its answer waits for the records in flight.
+                self.ask(Command::Remove { tokens: Vec::new() }).await?;
+            }
+            let held =
+                acquired(self.ask(Command::HoldAgain { worker: self.worker.clone(), offsets: offsets.clone() }).await?)
+                    .leases;
+            offsets.retain(|offset| held.binary_search_by_key(offset, |lease| lease.offset).is_err());
+            leases.extend(held);
+            if offsets.is_empty() {
+                break;
+            }
+        }
+        Ok(leases)
     }
 
     /// Looks at the engine after it has scanned the stored messages, as far as it looks ahead.

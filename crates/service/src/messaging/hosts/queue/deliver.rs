@@ -133,16 +133,16 @@ impl QueueHost<'_> {
                 self.links.send(link, Notice::Cancelled { consumer: subscription.consumer });
             }
         }
+        let mut lost = Lost::default();
         let mut held: BTreeMap<Offset, ConsumerId> = attach.held.into_iter().collect();
         for offsets in held.keys().copied().collect::<Vec<_>>().chunks(ROUND_MAX) {
-            for lease in self.store.hold_again(offsets.to_vec()).await?.leases {
+            for lease in self.store.hold_again(offsets.to_vec(), &mut lost).await? {
                 self.consumers.hold((link, held.remove(&lease.offset).unwrap_or(NO_CONSUMER)), lease.token, 0);
                 self.sizes.hold(lease.offset);
             }
         }
         if !held.is_empty() {
-            let (open, finished) = held.into_keys().partition(|offset| self.store.is_open(*offset));
-            self.links.send(link, Notice::Settled { offsets: Vec::new(), lost: Some(Lost { open, finished }) });
+            self.links.send(link, Notice::Settled { offsets: Vec::new(), lost: Some(lost) });
         }
         Ok(())
     }
