@@ -140,12 +140,13 @@ const GROUPS: [Row; 28] = rows! { id;
     list_coordinated_transactions() sync;
 };
 
-const TOPICS: [Row; 20] = rows! { id;
+const TOPICS: [Row; 21] = rows! { id;
     managed_host("secret-vhost") sync;
     count_named_queues(&mut []);
     nodes_with_full_disk();
     virtual_host("secret-vhost") sync;
     virtual_hosts() sync;
+    is_declared_queue(TOPIC, GROUP) sync;
     create_virtual_host("another");
     delete_virtual_host("secret-vhost");
     topic_view(TOPIC) sync;

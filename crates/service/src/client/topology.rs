@@ -23,10 +23,9 @@ impl Client {
         self.0.router.image().topology().vhosts().filter(may_enter).map(str::to_owned).collect()
     }
 
-    /// Returns whether a queue group holds the state of a queue of AMQP or SQS, which the client may see.
-    #[must_use]
-    pub fn is_declared_queue(&self, topic: &str, group: &str) -> bool {
-        self.topic_view(topic).is_ok() && self.0.declared(topic, group).is_some()
+    /// Returns whether a queue group holds the state of a queue of AMQP or SQS.
+    pub fn is_declared_queue(&self, topic: &str, group: &str) -> crate::Result<bool> {
+        self.topic_view(topic).map(|_| self.0.declared(topic, group).is_some())
     }
 
     /// Creates a virtual host, unless it exists.

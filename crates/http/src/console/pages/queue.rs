@@ -51,7 +51,7 @@ impl Page for Queue {
         let points =
             |measure: fn(String) -> Measure| visit.client.context.history.sum([(name.clone(), measure(group.clone()))]);
         let (may, fixed) = (|operation| visit.offers(operation, ResourceKind::Group, group), self.fields());
-        let is_declared = visit.client.is_declared_queue(topic, group);
+        let is_declared = visit.client.is_declared_queue(topic, group)?;
         let body = html! {
             p {
                 "Works on " (Topic::link(topic)) ". " (rules(&settings, is_declared.then_some(group)))
