@@ -4,7 +4,7 @@
 #![no_main]
 
 // The crate of this file would bring the whole broker into the build.
-#[path = "../../crates/sqs/src/tree.rs"]
+#[path = "../../crates/fronts/sqs/src/tree.rs"]
 mod tree;
 
 use libfuzzer_sys::fuzz_target;

@@ -30,7 +30,7 @@ async fn works(script: &str, tool: Tool, nodes: u64) {
     run(script, &mut cluster).await.expect("it is installed");
 }
 
-/// Records the transcripts that `crates/server/tests/kafka/transcripts.rs` replays. Run this after installing another
+/// Records the transcripts that `crates/apps/server/tests/kafka/transcripts.rs` replays. Run this after installing another
 /// version of a client.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "writes into the source tree: cargo test -p highwater-tests --test system record_the -- --ignored"]
@@ -47,7 +47,7 @@ async fn record_the_transcripts() {
             ran = run(script, &mut cluster) => ran.expect("it can be installed"),
             () = tap.serve(&onward) => {}
         }
-        let fixture = root().join(format!("crates/server/tests/kafka/fixtures/{name}.hex"));
+        let fixture = root().join(format!("crates/apps/server/tests/kafka/fixtures/{name}.hex"));
         std::fs::write(fixture, tap.transcript()).expect("the source tree can be written");
     }
 }

@@ -207,5 +207,5 @@ fn cargo_install_finds_one_package_with_binaries() {
         .filter(has_binary)
         .map(|file| file.split("/src/").next().unwrap_or(file).trim_end_matches("/Cargo.toml"))
         .collect();
-    assert_eq!(folders.into_iter().collect::<Vec<_>>(), ["crates/cli"], "make other programs examples");
+    assert_eq!(folders.into_iter().collect::<Vec<_>>(), ["crates/apps/cli"], "make other programs examples");
 }

@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 
 /// The crates of this workspace that each crate may depend on.
 const ARROWS: &[(&str, &[&str])] = &[
-    ("base2histogram", &[]),
     ("golden", &[]),
     ("types", &[]),
     ("notation", &["types"]),
@@ -45,7 +44,7 @@ const SYNC: &[&str] = &["types", "storage", "routing", "amqp-wire", "metadata", 
 const OF_FRONTS: &[&str] = &["types", "notation", "runtime", "net", "routing", "amqp-wire", "proto", "service"];
 
 /// The only file that may contain `unsafe`.
-const UNSAFE_FILE: &str = "crates/storage/src/disk/map.rs";
+const UNSAFE_FILE: &str = "crates/engine/storage/src/disk/map.rs";
 
 /// The maximum number of lines in a file, without its test module.
 const FILE_LINES_MAX: usize = 500;
@@ -57,7 +56,8 @@ fn root() -> PathBuf {
 /// Returns every source file of the tree, by its path from the root.
 fn sources() -> BTreeMap<String, String> {
     let mut found = BTreeMap::new();
-    let mut folders: Vec<PathBuf> = ["crates", "tests", "fuzz"].iter().map(|name| root().join(name)).collect();
+    let mut folders: Vec<PathBuf> =
+        ["crates", "patches", "tests", "fuzz"].iter().map(|name| root().join(name)).collect();
     while let Some(folder) = folders.pop() {
         let Ok(entries) = std::fs::read_dir(&folder) else { continue };
         for entry in entries {
@@ -87,9 +87,10 @@ fn table(manifest: &str, name: &str) -> Vec<String> {
 }
 
 fn manifests() -> Vec<(String, String)> {
-    let crates = std::fs::read_dir(root().join("crates")).expect("the folder of the crates");
-    let folders = crates.map(|entry| entry.expect("a readable folder").path());
-    folders
+    let inside =
+        |folder: PathBuf| std::fs::read_dir(folder).expect("a folder").map(|entry| entry.expect("an entry").path());
+    inside(root().join("crates"))
+        .flat_map(inside)
         .map(|folder| {
             let text = std::fs::read_to_string(folder.join("Cargo.toml")).expect("every crate has a manifest");
             (folder.file_name().expect("a name").to_string_lossy().into_owned(), text)
@@ -106,7 +107,7 @@ fn crates_use_only_what_the_arrows_allow() {
             let Some(used) = used.strip_prefix("highwater-") else { continue };
             assert!(
                 allowed.contains(&used) || (name == "server" && arrows(used).is_none()),
-                "crates/{name} must not use crates/{used}; see docs/internals/architecture.md"
+                "the crate {name} must not use {used}; see docs/internals/architecture.md"
             );
         }
     }
@@ -117,7 +118,7 @@ fn crates_that_must_not_wait_have_no_async_dependency() {
     for (name, manifest) in manifests() {
         for used in table(&manifest, "dependencies") {
             let is_fine = !SYNC.contains(&name.as_str()) || !ASYNC_CRATES.contains(&used.as_str());
-            assert!(is_fine, "crates/{name} is synchronous and must not use {used}");
+            assert!(is_fine, "the crate {name} is synchronous and must not use {used}");
         }
     }
 }

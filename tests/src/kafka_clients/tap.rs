@@ -1,6 +1,6 @@
 //! A proxy between Kafka clients and a node that records all frames, in the order in which they arrive.
 //!
-//! Used to create `crates/server/tests/kafka/fixtures`. Each line is a frame: `CONNECTION > BYTES` from a client, and
+//! Used to create `crates/apps/server/tests/kafka/fixtures`. Each line is a frame: `CONNECTION > BYTES` from a client, and
 //! `CONNECTION < BYTES` from the node.
 
 use std::collections::BTreeMap;
