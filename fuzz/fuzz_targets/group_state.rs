@@ -1,9 +1,9 @@
-//! Decodes arbitrary bytes as records of stream groups, and as a snapshot of them.
+//! Decodes arbitrary bytes as records of consumer groups, and as a snapshot of them.
 //!
 //! Finds panics, excessive memory use, and data that changes when it is encoded again.
 #![no_main]
 
-use highwater_groups::stream::{GroupsImage, record};
+use highwater_groups::consumer::{GroupsImage, record};
 use highwater_types::LogIndex;
 use libfuzzer_sys::fuzz_target;
 

@@ -30,9 +30,7 @@ pub struct Http {
 /// A whole answer.
 #[derive(Debug)]
 pub struct Answer {
-    /// The status.
     pub status: u16,
-    /// The headers.
     pub headers: HeaderMap,
     /// The body.
     pub text: String,
@@ -124,7 +122,6 @@ pub struct Receiver {
 #[derive(Debug)]
 pub struct Call {
     headers: HeaderMap,
-    /// The body.
     pub body: Bytes,
     status: oneshot::Sender<(u16, Option<String>)>,
 }

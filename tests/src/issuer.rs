@@ -24,7 +24,6 @@ pub struct SigningKey(EcdsaKeyPair);
 pub struct Issuer {
     /// Its address, which is in its tokens.
     pub address: String,
-    /// Its key.
     pub key: SigningKey,
     key_set: String,
     asked: Arc<AtomicUsize>,

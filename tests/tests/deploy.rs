@@ -75,7 +75,7 @@ fn metrics(text: &str) -> BTreeSet<&str> {
     words.filter(|word| word.starts_with("highwater_")).collect()
 }
 
-/// Uses a cluster in each way that has metrics. Returns a member of a stream group, which goes on reading.
+/// Uses a cluster in each way that has metrics. Returns a member of a consumer group, which goes on reading.
 fn used(binary: &str, server: &str) -> std::process::Child {
     let run = |line: &str, input: &str| {
         let words: Vec<&str> = line.split(' ').collect();

@@ -16,7 +16,6 @@ use crate::history::Report;
 /// The result of a run.
 #[derive(Debug, Serialize)]
 pub struct Outcome {
-    /// The seed.
     pub seed: u64,
     /// The duration.
     pub seconds: u64,

@@ -9,10 +9,8 @@ use serde::Serialize;
 
 use crate::history::{Answer, Call, Event, Fate, Kind, OpId, Partition};
 
-/// A fault of a leader.
 #[derive(Clone, Debug)]
 pub struct LeaderFault {
-    /// The class of the fault.
     pub class: String,
     /// The time of the fault, in microseconds of the history.
     pub at_us: u64,

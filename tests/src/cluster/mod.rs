@@ -381,7 +381,6 @@ impl Cluster {
         binary.clone_into(&mut self.binary);
     }
 
-    /// Returns the binary.
     #[must_use]
     pub fn binary(&self) -> &Path {
         &self.binary

@@ -11,7 +11,6 @@ use std::time::Duration;
 pub enum End {
     /// Any process that is not a node.
     Client,
-    /// A node.
     Node(u64),
 }
 

@@ -17,7 +17,6 @@ use super::{Amqp, Member};
 #[serde(transparent)]
 pub struct OpId(pub u64);
 
-/// An event.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Event {
     /// Microseconds since the start of the run. Only leases and progress depend on times; everything else on the order
@@ -76,30 +75,24 @@ pub enum Kind {
     Failed {
         /// The request's number.
         op: OpId,
-        /// The error.
         error: String,
     },
     /// The request may have taken effect.
     Unknown {
         /// The request's number.
         op: OpId,
-        /// The error.
         error: String,
     },
     /// A reader starts at an offset of a partition; its earlier polls of this partition no longer matter.
     Assigned {
-        /// The reader.
         reader: u32,
-        /// The partition.
         partition: Partition,
         /// The offset at which it starts.
         from: u64,
     },
     /// A reader received records.
     Polled {
-        /// The reader.
         reader: u32,
-        /// The partition.
         partition: Partition,
         /// The offsets and the records, in the order in which they were received.
         records: Vec<(u64, Seen)>,
@@ -107,19 +100,13 @@ pub enum Kind {
         high_watermark: Option<u64>,
     },
     /// A reader no longer reads a partition.
-    Released {
-        /// The reader.
-        reader: u32,
-        /// The partition.
-        partition: Partition,
-    },
+    Released { reader: u32, partition: Partition },
     /// A reader has read a partition from its start to its end.
     ReadToEnd {
         /// The node that was used; 0 if the client chose the nodes itself.
         node: u64,
         /// The reader, whose polls contain the records.
         reader: u32,
-        /// The partition.
         partition: Partition,
         /// Whether it reached the end.
         complete: bool,
@@ -127,18 +114,14 @@ pub enum Kind {
     /// A reader received records of a partition that transactions write to. Its offsets have gaps, and a member of a
     /// group may receive a record again.
     PolledCommitted {
-        /// The reader.
         reader: u32,
-        /// The partition.
         partition: Partition,
         /// The offset of the record.
         offset: u64,
-        /// The record.
         record: Seen,
     },
     /// All transactions have ended, and a reader has read all partitions of a topic that they wrote to.
     ReadAllCommitted {
-        /// The reader.
         reader: u32,
         /// The number of the topic in the history.
         topic: u32,
@@ -158,29 +141,21 @@ pub enum Kind {
         clients: Vec<String>,
     },
     /// A client did what it is there for.
-    Progress {
-        /// The client.
-        client: String,
-    },
+    Progress { client: String },
     /// These clients need not make progress any more.
-    ProgressExcused {
-        /// The clients.
-        clients: Vec<String>,
-    },
+    ProgressExcused { clients: Vec<String> },
     /// The machine that runs all nodes and clients stood still until now.
     MachineStalled {
         /// The duration in milliseconds.
         ms: u64,
     },
-    /// A reader is a member of a generation of a stream group.
+    /// A reader is a member of a generation of a consumer group.
     Joined {
         /// The reader. A member that joins again after it was removed is another reader.
         reader: u32,
-        /// The group.
         group: u32,
         /// The member's place in the group, which a static member keeps when it restarts.
         seat: u64,
-        /// The generation.
         generation: i32,
         /// The partitions that the member reported to hold.
         held: Vec<Partition>,
@@ -188,24 +163,14 @@ pub enum Kind {
         given: Vec<Partition>,
     },
     /// A member has left its group, or was replaced: no later commit of it may be accepted.
-    Left {
-        /// The reader.
-        reader: u32,
-    },
+    Left { reader: u32 },
     /// A group has read everything, and these are its offsets.
-    Drained {
-        /// The group.
-        group: u32,
-        /// The offsets.
-        offsets: Vec<(Partition, Option<u64>)>,
-    },
+    Drained { group: u32, offsets: Vec<(Partition, Option<u64>)> },
     /// A node reported the leader of a partition.
     LeaderSeen {
         /// The node that reported it.
         asked: u64,
-        /// The partition.
         partition: Partition,
-        /// The leader.
         leader: u64,
         /// The leader epoch.
         epoch: u64,
@@ -214,11 +179,9 @@ pub enum Kind {
     },
     /// The state of a running replica.
     Watermarks {
-        /// The node.
         node: u64,
         /// The number of the node's start.
         life: u64,
-        /// The partition.
         partition: Partition,
         /// The term; 0 while the replica stops.
         term: u64,
@@ -228,49 +191,31 @@ pub enum Kind {
         committed: u64,
     },
     /// A queue is about to be created. It starts at the first message.
-    QueueMade {
-        /// The queue.
-        queue: Queue,
-        /// Its settings.
-        settings: Settings,
-    },
+    QueueMade { queue: Queue, settings: Settings },
     /// A fault starts.
     Fault {
         /// The class, such as `kill`.
         class: String,
-        /// The target.
         target: String,
     },
     /// A fault is over.
-    FaultOver {
-        /// The class.
-        class: String,
-    },
+    FaultOver { class: String },
     /// All faults are over: from now on everything must work.
     Healed,
     /// The content of a replica's files, after its node was stopped.
     ReplicaSeen(Replica),
     /// After the faults: the topics that a node knows.
-    TopicsSeen {
-        /// The node.
-        node: u64,
-        /// The names.
-        names: Vec<String>,
-    },
-    /// After the faults: a node's state of a coordinator of stream groups.
+    TopicsSeen { node: u64, names: Vec<String> },
+    /// After the faults: a node's state of a coordinator of consumer groups.
     GroupsSeen {
-        /// The node.
         node: u64,
-        /// The coordinator.
         coordinator: u32,
         /// The state, as text in several parts.
         state: Vec<String>,
     },
     /// After the faults: a node's state of the queues on a partition.
     QueuesSeen {
-        /// The node.
         node: u64,
-        /// The partition.
         partition: Partition,
         /// The state, as text in several parts.
         state: Vec<String>,
@@ -280,10 +225,7 @@ pub enum Kind {
     /// The run is complete: everything was read, so what is missing is lost.
     Concluded,
     /// A remark for people.
-    Note {
-        /// The text.
-        text: String,
-    },
+    Note { text: String },
 }
 
 /// The requests of clients.
@@ -292,63 +234,47 @@ pub enum Kind {
 pub enum Call {
     /// Store these values, in this order. They are sent until there is an answer, but are stored once.
     Produce {
-        /// The partition.
         partition: Partition,
-        /// The values.
         values: Vec<Value>,
     },
     /// Return the current end of a partition.
     EndOffset {
-        /// The partition.
         partition: Partition,
     },
     /// List all topics.
     ListTopics,
-    /// Create a topic.
     CreateTopic {
-        /// The name.
         name: String,
     },
-    /// Delete a topic.
     DeleteTopic {
-        /// The name.
         name: String,
         /// The number of the topic in the history.
         topic: u32,
     },
-    /// Set offsets of a stream group.
+    /// Set offsets of a consumer group.
     Commit {
-        /// The group.
         group: u32,
         /// The member and the generation in which it assumes to be; `None` for an operator, who may set offsets back.
         by: Option<(u32, i32)>,
-        /// The offsets.
         offsets: Vec<(Partition, u64)>,
     },
-    /// Return the committed offsets of a stream group.
+    /// Return the committed offsets of a consumer group.
     FetchOffsets {
-        /// The group.
         group: u32,
     },
     /// Lease messages of a queue.
     Acquire {
-        /// The queue.
         queue: Queue,
-        /// The worker.
         worker: u32,
     },
     /// Report the outcomes of messages. The tokens need not be the worker's own.
     Settle {
-        /// The queue.
         queue: Queue,
-        /// The worker.
         worker: u32,
-        /// The outcomes.
         outcomes: Vec<(Token, Outcome)>,
     },
     /// Change a queue, as an operator.
     Operate {
-        /// The queue.
         queue: Queue,
         /// The change.
         operation: Operation,
@@ -356,7 +282,6 @@ pub enum Call {
     /// Store all of these values or none. The call is done if the transaction was committed, and has failed if it was
     /// aborted or refused.
     Transact {
-        /// The values.
         values: Vec<(Partition, Value)>,
         /// The message that is acknowledged in the same step. Such a message ends in no other way.
         input: Option<(Queue, u64)>,
@@ -385,25 +310,16 @@ pub enum Answer {
         end: u64,
     },
     /// The names of the topics.
-    Topics {
-        /// The names.
-        names: Vec<String>,
-    },
-    /// The committed offsets of a stream group.
+    Topics { names: Vec<String> },
+    /// The committed offsets of a consumer group.
     Offsets {
         /// The offset in each requested partition; `None` if there is none.
         offsets: Vec<(Partition, Option<u64>)>,
     },
     /// The leased messages.
-    Leased {
-        /// The leases.
-        leases: Vec<Lease>,
-    },
+    Leased { leases: Vec<Lease> },
     /// The results of outcomes, in their order.
-    Settled {
-        /// The results.
-        results: Vec<Settled>,
-    },
+    Settled { results: Vec<Settled> },
     /// Success without any data.
     Plain,
 }
@@ -461,9 +377,7 @@ impl Seen {
 /// The content of a replica's files.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Replica {
-    /// The node.
     pub node: u64,
-    /// The partition.
     pub partition: Partition,
     /// The first offset in the log.
     pub log_start: u64,
@@ -474,11 +388,8 @@ pub struct Replica {
 /// An entry of a replica's log.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ReplicaEntry {
-    /// The index.
     pub index: u64,
-    /// The term.
     pub term: u64,
-    /// The kind.
     pub kind: String,
     /// The offset of its first record, or of the next one if it has none.
     pub base_offset: u64,
@@ -486,7 +397,6 @@ pub struct ReplicaEntry {
     pub records: u32,
     /// The checksum of the payload.
     pub crc: u32,
-    /// The values.
     pub values: Vec<Value>,
 }
 

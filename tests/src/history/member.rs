@@ -8,20 +8,15 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "snake_case")]
 pub enum Member {
     /// It is about to send its first heartbeat.
-    Started {
-        /// The member.
-        member: u32,
-    },
+    Started { member: u32 },
     /// It was given a partition.
     Took {
-        /// The member.
         member: u32,
         /// The number of the partition.
         partition: u32,
     },
     /// It received a record.
     Read {
-        /// The member.
         member: u32,
         /// The number of the partition.
         partition: u32,
@@ -31,7 +26,6 @@ pub enum Member {
     /// It has stopped reading a partition, and has not yet told the coordinator.
     #[serde(alias = "lost")]
     GaveUp {
-        /// The member.
         member: u32,
         /// The number of the partition.
         partition: u32,

@@ -49,7 +49,6 @@ pub(super) struct Past {
     pub(super) ends: Rising,
     /// The topics whose deletion was requested.
     pub(super) deleted: BTreeSet<u32>,
-    /// The queues.
     pub(super) queues: BTreeMap<Queue, Settings>,
     /// The number of the attempt that each lease belongs to.
     pub(super) attempts: BTreeMap<(Queue, Token), u32>,

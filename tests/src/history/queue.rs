@@ -9,9 +9,7 @@ use super::event::Partition;
 /// A queue: one queue group on one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Queue {
-    /// The queue group.
     pub group: u32,
-    /// The partition.
     pub partition: Partition,
 }
 
@@ -46,7 +44,6 @@ pub struct Token {
 /// A message that a worker was given.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lease {
-    /// The token.
     pub token: Token,
     /// The number of the attempt, from 1.
     pub attempt: u32,

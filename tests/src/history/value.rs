@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 /// The identity of a record of the workload: its producer and its sequence number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Value {
-    /// The producer.
     #[serde(rename = "p")]
     pub producer: u32,
     /// The sequence number, which rises with each record of the producer.
@@ -29,7 +28,6 @@ impl fmt::Display for Value {
 pub const FIRST_THIN_PRODUCER: u32 = 1_000_000;
 
 impl Value {
-    /// Creates a value.
     #[must_use]
     pub const fn new(producer: u32, number: u64) -> Self {
         Self { producer, number }

@@ -55,7 +55,6 @@ pub enum ProviderError {
     Authority {
         /// The file, or the place in the system.
         path: String,
-        /// The reason.
         reason: String,
     },
     /// It does not answer, or with something else.
@@ -63,7 +62,6 @@ pub enum ProviderError {
     Keys {
         /// The address or the file.
         place: String,
-        /// The reason.
         reason: String,
     },
 }
@@ -99,7 +97,6 @@ pub enum TokenError {
         "the token's claim '{claim}' does not contain '{audience}'; see auth.oidc_audience and auth.oidc_audience_claim"
     )]
     OtherAudience {
-        /// The claim.
         claim: String,
         /// The audience of this cluster.
         audience: String,
@@ -111,16 +108,10 @@ pub enum TokenError {
     KeysUnavailable,
     /// It does not name a user.
     #[error("the token has no claim '{claim}' with a name")]
-    NoUser {
-        /// The claim.
-        claim: String,
-    },
+    NoUser { claim: String },
     /// No key of the provider has this id.
     #[error("the identity provider has no key '{id}'")]
-    UnknownKey {
-        /// The id.
-        id: String,
-    },
+    UnknownKey { id: String },
 }
 
 impl Provider {

@@ -30,7 +30,6 @@ const SMALL_ANSWER_BYTES: usize = 512;
 /// A message for a client, with the permit for the memory that it holds until it is sent.
 #[derive(Debug)]
 pub struct Answer<M> {
-    /// The message.
     pub message: M,
     /// The permit, unless the message is small.
     pub permit: Option<BytePermit>,

@@ -10,7 +10,7 @@ use std::time::Duration;
 use highwater_broker::controller::ControllerHandle;
 use highwater_broker::coordinator::{self, CoordinatorHandle};
 use highwater_broker::router::Router;
-use highwater_groups::stream::GroupId;
+use highwater_groups::consumer::GroupId;
 use highwater_metadata::{CreateTopic, GROUPS_TOPIC};
 use highwater_types::{ErrorCode, NodeId, PartitionId, TopicName, TopicPartition};
 

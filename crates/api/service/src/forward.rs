@@ -38,7 +38,7 @@ const SEARCH_PAUSE: Duration = Duration::from_millis(50);
 const SEARCH_PAUSES_MAX: u32 = 100;
 /// The number of times that a search follows a named leader without a pause.
 const HINTS_AT_ONCE: u32 = 2;
-/// The time limit for another node's answer about a stream group or a queue group.
+/// The time limit for another node's answer about a consumer group or a queue group.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum number of leaders that are remembered; at the limit all are forgotten.
 const LEADERS_MAX: usize = 16_384;

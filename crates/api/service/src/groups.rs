@@ -1,9 +1,9 @@
-//! Stream groups: the sessions of their members, and the requests of operators.
+//! Consumer groups: the sessions of their members, and the requests of operators.
 //!
-//! Owns: the mapping between names and ids, and finding the coordinator of a stream group. A member's stream is in
+//! Owns: the mapping between names and ids, and finding the coordinator of a consumer group. A member's stream is in
 //! `session`; Kafka's two protocols are in `classic` and `consumers`, and `coordinator` sends their requests.
 //!
-//! Never: decides about a stream group; its coordinator does.
+//! Never: decides about a consumer group; its coordinator does.
 
 pub(crate) mod classic;
 pub(crate) mod consumers;
@@ -17,7 +17,7 @@ mod seek;
 mod session;
 
 use highwater_broker::coordinator::CoordinatorHandle;
-use highwater_groups::stream::{Answer, Command, GroupId, MemberId};
+use highwater_groups::consumer::{Answer, Command, GroupId, MemberId};
 use highwater_proto::{Method, methods, v1};
 use highwater_types::{ErrorCode, PartitionId, TopicPartition};
 use prost::Message;
@@ -30,7 +30,7 @@ use super::error::{ApiError, Result};
 use super::{Service, coordinators};
 
 impl Service {
-    /// Deletes a stream group without members.
+    /// Deletes a consumer group without members.
     pub(crate) async fn delete_group(&self, request: v1::DeleteGroupRequest) -> Result<v1::DeleteGroupResponse> {
         let group = &GroupId::new(&request.group)?;
         let id = self.coordinator_of_existing(group).await?;
@@ -40,7 +40,7 @@ impl Service {
         self.at_coordinator(id, methods::DELETE_GROUP, &request, delete).await
     }
 
-    /// Removes a member from its stream group.
+    /// Removes a member from its consumer group.
     pub(crate) async fn fence_member(&self, request: v1::FenceMemberRequest) -> Result<v1::FenceMemberResponse> {
         let group = &GroupId::new(&request.group)?;
         let id = self.coordinator_of_existing(group).await?;
@@ -73,15 +73,15 @@ impl Service {
         self.at_leader(id, self.may_ask_others(), method, request, local).await
     }
 
-    /// Returns the coordinator of a stream group, and creates the coordinators if necessary.
+    /// Returns the coordinator of a consumer group, and creates the coordinators if necessary.
     async fn coordinator_of(&self, group: &GroupId) -> Result<TopicPartition> {
         coordinators::of_group(&self.router, &self.controller, group).await
     }
 
-    /// Returns the coordinator of a stream group for a request that makes no sense for a new one.
+    /// Returns the coordinator of a consumer group for a request that makes no sense for a new one.
     async fn coordinator_of_existing(&self, group: &GroupId) -> Result<TopicPartition> {
         if coordinators::count(&self.router).is_none() {
-            // Coordinators exist from the first stream group on, and this request must not create them.
+            // Coordinators exist from the first consumer group on, and this request must not create them.
             return Err(ApiError::new(ErrorCode::UnknownGroup, format!("group '{group}' does not exist")));
         }
         self.coordinator_of(group).await
@@ -93,7 +93,7 @@ impl Service {
     }
 }
 
-/// Deletes a stream group at its coordinator.
+/// Deletes a consumer group at its coordinator.
 async fn delete_at(handle: &CoordinatorHandle, group: &GroupId) -> Result<()> {
     match handle.ask(Command::DeleteGroup { group: group.clone() }).await? {
         Answer::DeleteGroup(result) => Ok(result?),

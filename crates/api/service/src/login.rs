@@ -77,9 +77,7 @@ pub(crate) enum Login {
     Node,
     /// Somebody who may use the data directory of this node.
     Local,
-    /// A user.
     User {
-        /// The name.
         name: Arc<str>,
         /// What the user has shown.
         by: Proof,

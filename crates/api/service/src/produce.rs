@@ -61,7 +61,6 @@ const FORWARD_TIMEOUT: Duration = Duration::from_secs(30);
 /// A request to store a batch, with the permit for its bytes.
 #[derive(Debug)]
 pub struct ProduceCall {
-    /// The request.
     pub request: v1::ProduceRequest,
     /// The permit, which is held until the batch is decided.
     pub permit: BytePermit,
@@ -101,7 +100,7 @@ impl Service {
     ) -> Result<()> {
         let forwarder = self.may_forward().then(|| Forwarder::new(self.clone()));
         let (service, forwarder) = (&self, forwarder.as_ref());
-        let session = Session {
+        let session = ProduceStream {
             service,
             accepted: requests.then(move |call| service.accept(forwarder, call)).boxed(),
             lanes: Lanes::new(),
@@ -261,7 +260,7 @@ impl Service {
 }
 
 /// One produce stream.
-struct Session<'a> {
+struct ProduceStream<'a> {
     service: &'a Service,
     accepted: BoxStream<'a, Result<(Lane, Accepted<Traced<Pending>>)>>,
     lanes: Lanes<Traced<Pending>>,
@@ -272,7 +271,7 @@ struct Session<'a> {
     shutdown: Pin<Box<WaitForCancellationFutureOwned>>,
 }
 
-impl Session<'_> {
+impl ProduceStream<'_> {
     /// Answers until the stream ends. Gives up on a client that does not read its answers, because its partly received
     /// message occupies memory for as long as the stream lasts.
     async fn run(mut self, answers: Answers<Vec<v1::ProduceResponse>>) -> Result<()> {

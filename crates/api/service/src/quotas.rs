@@ -233,7 +233,6 @@ pub type LimitChange = (QuotaKind, Option<u64>);
 pub struct Quota {
     /// The clients.
     pub entity: QuotaEntity,
-    /// Their limits.
     pub limits: BTreeMap<QuotaKind, u64>,
 }
 

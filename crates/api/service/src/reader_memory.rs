@@ -82,7 +82,6 @@ impl ReaderMemory {
         self.wanted.notified().await;
     }
 
-    /// Returns the budget.
     pub const fn budget(&self) -> &ByteBudget {
         &self.budget
     }

@@ -15,7 +15,6 @@ pub type PartitionResults<T, Topic = String> = Vec<(Topic, Vec<(i32, Result<T, R
 pub struct Rejection {
     /// The part of the request.
     pub subject: Subject,
-    /// The error.
     pub error: ApiError,
 }
 

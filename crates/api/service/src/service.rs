@@ -101,7 +101,7 @@ pub(crate) struct Shared {
     /// Set when the fronts start.
     pub(crate) webhook_caller: OnceLock<Arc<dyn WebhookCaller>>,
     /// The settings of consumer groups.
-    pub(crate) group_config: highwater_groups::stream::Config,
+    pub(crate) group_config: highwater_groups::consumer::Config,
     pub(crate) transactions: Transactions,
     pub(crate) transaction_timeout_max: Duration,
     pub(crate) own_producers: transactions::OwnProducers,

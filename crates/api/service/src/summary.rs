@@ -24,11 +24,10 @@ pub struct Summary {
     pub nodes: usize,
     /// The number of nodes that have reported.
     pub nodes_answering: usize,
-    /// The topics.
     pub topics: BTreeMap<TopicName, TopicSummary>,
     /// The queue groups, by topic and name.
     pub queues: BTreeMap<(TopicName, String), QueueSummary>,
-    /// The stream groups, if they were requested.
+    /// The consumer groups, if they were requested.
     pub groups: BTreeMap<String, GroupSummary>,
 }
 
@@ -72,7 +71,7 @@ pub struct QueueSummary {
     unread: Vec<PartitionId>,
 }
 
-/// The counts of a stream group.
+/// The counts of a consumer group.
 #[derive(Clone, Debug, Default)]
 pub struct GroupSummary {
     /// The number of members.
@@ -157,7 +156,7 @@ impl Service {
         self.summary(with_groups).await
     }
 
-    /// Returns the counts of topics and queue groups, and on request those of stream groups, which take a second
+    /// Returns the counts of topics and queue groups, and on request those of consumer groups, which take a second
     /// request to each node.
     pub(crate) async fn summary(&self, with_groups: bool) -> Summary {
         let image = self.router.image();

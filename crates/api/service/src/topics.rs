@@ -34,13 +34,11 @@ impl TopicView {
         Self(topic)
     }
 
-    /// Returns the id.
     #[must_use]
     pub fn id(&self) -> TopicId {
         self.0.id
     }
 
-    /// Returns the name.
     #[must_use]
     pub fn name(&self) -> &str {
         self.0.name.as_str()

@@ -47,7 +47,6 @@ impl VirtualHost {
         Self { service, name: name.into(), connection: None }
     }
 
-    /// Returns its name.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name

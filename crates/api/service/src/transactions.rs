@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use highwater_broker::partition::AppendError;
 use highwater_broker::planted::{Bug, is_planted};
-use highwater_groups::stream::GroupId;
+use highwater_groups::consumer::GroupId;
 use highwater_groups::transaction::{Answer, Command, Ending, TransactionalId};
 pub use highwater_groups::transaction::{ID_EXPIRY_MS, Producer};
 use highwater_groups::transaction::{Status, Transaction};
@@ -82,7 +82,7 @@ impl Service {
         self.coordinate(Route::Local, &id, Command::Join { producer, participants, may_add: true }).await.map(drop)
     }
 
-    /// Does the same for the offsets of a stream group.
+    /// Does the same for the offsets of a consumer group.
     pub(crate) async fn add_offsets_to_transaction(&self, id: &str, producer: Producer, group: &GroupId) -> Result<()> {
         let coordinator = coordinators::of_group(&self.router, &self.controller, group).await?;
         self.add_to_transaction(id, producer, vec![coordinator]).await
@@ -102,7 +102,7 @@ impl Service {
         Ok(self.coordinate(Route::Forward, &id, join).await?.transaction.clone())
     }
 
-    /// Does the same for the offsets of a stream group.
+    /// Does the same for the offsets of a consumer group.
     pub(crate) async fn join_offsets(
         &self,
         id: &str,

@@ -1,14 +1,14 @@
-//! Benchmarks of stream groups against a running server. Each creates the topics and groups that it needs, under names
+//! Benchmarks of consumer groups against a running server. Each creates the topics and groups that it needs, under names
 //! that begin with `bench-`.
 //!
 //! `cargo bench -p highwater-client --bench groups -- WHAT HOST:PORT [NUMBER]`
 //!
 //! | WHAT | NUMBER | prints |
 //! |---|---|---|
-//! | `commits` | members, each in its own stream group, with one commit in flight (64) | commits per second |
+//! | `commits` | members, each in its own consumer group, with one commit in flight (64) | commits per second |
 //! | `fan-out` | connections (10) | MB/s of one group with this many members, and of this many groups of one |
 //! | `rebalance` | group members (1000) | time until one more member has its partitions, and the longest delay |
-//! | `memory` | stream groups, each with 100 offsets (10000) | the growth of the server's memory |
+//! | `memory` | consumer groups, each with 100 offsets (10000) | the growth of the server's memory |
 
 #![allow(clippy::disallowed_methods, clippy::print_stdout, clippy::unwrap_used, reason = "a benchmark prints figures")]
 
@@ -130,7 +130,7 @@ async fn rate(server: &str, topic: &str, groups: impl Iterator<Item = String>) -
 
 async fn fan_out(server: &str, connections: usize) -> Result<(), Failure> {
     const TOPIC: &str = "bench-fan-out";
-    /// Enough data that no stream group reaches the end during the measurement.
+    /// Enough data that no consumer group reaches the end during the measurement.
     const BYTES: usize = 12 << 30;
     const RECORD_BYTES: usize = 1024;
     let client = Client::connect(server).await?;

@@ -36,7 +36,7 @@ use tokio::task::JoinHandle;
 use tokio_util::task::AbortOnDropHandle;
 
 use self::poll_monitor::PollMonitor;
-use self::session::Session;
+use self::session::ConsumerSession;
 use self::shared::Shared;
 use self::state::{State, StateOptions};
 use self::topic_check::{check_topics, report_unknown_topics};
@@ -125,7 +125,7 @@ impl Consumer {
         };
         let (client, topics) = (settings.client.clone(), settings.subscription.topics.clone());
         let shared = Arc::new(Shared::new(group.clone(), State::new(options, settings.subscription.clone())));
-        let session = Session {
+        let session = ConsumerSession {
             shared: Arc::clone(&shared),
             slot: client.shared.connections.slot(Purpose::Read),
             locator: LeaderLocator::new(&client.shared.connections, Subject::whole(format!("group {group}"))),

@@ -23,6 +23,7 @@
 //!
 //! Never: depends on the server's crates. Everything that client and server must agree on is in `highwater-types` and
 //! `highwater-proto`.
+#![deny(missing_docs)]
 
 /// The examples of the guide, which must compile too.
 #[cfg(doctest)]

@@ -24,7 +24,7 @@ use std::sync::Arc;
 use crate::queue::{IntoOutcome, MessageOutcome, QueueMessage};
 
 use self::handle::Shared;
-use self::session::Session;
+use self::session::WorkerSession;
 
 pub use config::WorkerBuilder;
 pub use error::WorkError;
@@ -98,6 +98,6 @@ impl Worker {
             let handling = handler(message);
             Box::pin(async move { handling.await.into_outcome() })
         });
-        Session::new(self.settings, self.shared, handler)?.run().await
+        WorkerSession::new(self.settings, self.shared, handler)?.run().await
     }
 }

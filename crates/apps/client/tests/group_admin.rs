@@ -1,4 +1,4 @@
-//! The operator's calls for stream groups: requests reach the server complete, refusals are returned, and changes are
+//! The operator's calls for consumer groups: requests reach the server complete, refusals are returned, and changes are
 //! not repeated.
 
 use std::time::Duration;

@@ -175,7 +175,6 @@ impl Server {
         self.ports.addresses.get(protocol).map(|bound| bound.named.clone()).unwrap_or_default()
     }
 
-    /// Returns the node.
     #[must_use]
     pub fn node(&self) -> &Node {
         &self.node

@@ -40,7 +40,6 @@ const BACKLOG: u32 = 8_192;
 pub struct BindError {
     /// The setting.
     pub key: String,
-    /// The address.
     pub address: SocketAddr,
     /// The system's error.
     pub source: io::Error,

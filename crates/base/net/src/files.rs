@@ -25,7 +25,6 @@ pub(crate) const WITH_EXTENSIONS: &str = "openssl x509 -req -extfile <(echo subj
 pub struct KeyFiles {
     /// The certificate, followed by the intermediate ones.
     pub certificate: PathBuf,
-    /// Its key.
     pub key: PathBuf,
 }
 
@@ -102,7 +101,6 @@ pub(crate) struct Contents {
 }
 
 impl TlsFiles {
-    /// Reads the files.
     pub(crate) fn read(&self) -> Result<Contents, TlsError> {
         let pair = |files: &KeyFiles| {
             Ok::<_, TlsError>(Pair { certificate: read(&files.certificate)?, key: read(&files.key)? })

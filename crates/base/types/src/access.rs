@@ -66,7 +66,7 @@ numbered! {
     ResourceKind {
         /// A topic.
         Topic = 2, "topic";
-        /// A stream group or a queue group.
+        /// A consumer group or a queue group.
         Group = 3, "group";
         /// The cluster as a whole.
         Cluster = 4, "cluster";

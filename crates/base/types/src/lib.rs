@@ -13,6 +13,7 @@
 //! | index, term | position of an *entry* in the underlying Raft log, and its leader's term; not visible to users |
 //! | batch | one or more records with a common checksum and optional compression, stored as one entry of the log |
 //! | high watermark | the first offset that is not yet committed; readers stop before it |
+#![deny(missing_docs)]
 
 pub mod access;
 pub mod batch;

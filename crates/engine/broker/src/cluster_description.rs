@@ -68,9 +68,7 @@ pub struct ClusterDescription {
 /// The report of a node about itself.
 #[derive(Clone, Debug, PartialEq)]
 pub struct NodeReport {
-    /// The node.
     pub node: NodeId,
-    /// Its version.
     pub version: String,
     /// The highest feature level that it supports.
     pub feature_level: FeatureLevel,

@@ -1,4 +1,4 @@
-//! A coordinator on this node: two tasks over one Raft group, which decide for stream groups and for transactions, and
+//! A coordinator on this node: two tasks over one Raft group, which decide for consumer groups and for transactions, and
 //! handles for the fronts.
 //!
 //! Owns: the path of a command through the engine of crate `groups` as a replicated decision (see `decisions`), and
@@ -8,7 +8,7 @@
 //! ```text
 //!   CoordinatorHandle ──command──► DecisionTask ──records──► Replica ──commit──► CoordinatorState
 //!                                    │                                                 │ replay
-//!                                    └── StreamGroups: sessions.decide(image) ◄──── image ────► read by describe
+//!                                    └── ConsumerGroups: sessions.decide(image) ◄──── image ────► read by describe
 //! ```
 //!
 //! The coordinators are the partitions of an internal topic, so placement, moves, drain, leader balance and catch-up
@@ -29,7 +29,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use highwater_groups::stream::Config;
+use highwater_groups::consumer::Config;
 use highwater_metadata::{GROUPS_TOPIC, MetadataImage};
 use highwater_storage::{Log, LogKey, RetentionPolicy, VoteFile};
 use highwater_types::partitioner::partition_of;
@@ -47,7 +47,7 @@ use crate::decisions::{DecisionTask, SharedImage};
 use crate::partition::Space;
 use crate::raft::{PeerNetwork, Replica, ReplicaError, ReplicaFailure, ReplicaSpec};
 use crate::transactions::Transactions;
-use decider::StreamGroups;
+use decider::ConsumerGroups;
 use notifier::RebalanceNotifier;
 use state::CoordinatorState;
 
@@ -74,7 +74,6 @@ pub struct CoordinatorSpec {
     pub log: Log,
     /// The file that keeps the Raft votes.
     pub votes: Arc<VoteFile>,
-    /// This node.
     pub node: NodeId,
     /// The first voters of a Raft group that has no members yet, this node among them. Empty when this replica is to
     /// wait for a leader.
@@ -85,7 +84,7 @@ pub struct CoordinatorSpec {
     pub clock: Clock,
     /// The cluster's metadata, which includes the number of partitions of each topic.
     pub images: watch::Receiver<Arc<MetadataImage>>,
-    /// The operator's settings for stream groups.
+    /// The operator's settings for consumer groups.
     pub config: Config,
     /// The connection to the participants of transactions.
     pub calls: Transactions,
@@ -122,7 +121,7 @@ impl Coordinator {
         let ((transactions, commands), space) = (mpsc::channel(REQUESTS_WAITING_MAX), Space::default());
         let ids = TransactionalIds { image: image.clone(), calls, clock: clock.clone(), space: space.clone() };
         let ids = DecisionTask::new(ids, replica.clone(), log.clone(), clock.clone(), commands);
-        let decider = StreamGroups::new(image.clone(), images, clock.clone(), config, notifier.clone(), space);
+        let decider = ConsumerGroups::new(image.clone(), images, clock.clone(), config, notifier.clone(), space);
         let handle = CoordinatorHandle {
             requests,
             transactions,

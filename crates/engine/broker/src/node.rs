@@ -143,7 +143,6 @@ impl Node {
         })
     }
 
-    /// Returns the identity of this node.
     #[must_use]
     pub fn identity(&self) -> Identity {
         self.identity
@@ -180,7 +179,7 @@ impl Node {
     }
 
     /// Returns the settings of consumer groups.
-    pub fn group_config(&self) -> highwater_groups::stream::Config {
+    pub fn group_config(&self) -> highwater_groups::consumer::Config {
         self.partitions.group_config()
     }
 

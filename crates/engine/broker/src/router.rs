@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_groups::stream::GroupsImage;
+use highwater_groups::consumer::GroupsImage;
 use highwater_metadata::{MetadataImage, Topic, is_internal};
 use highwater_types::{ErrorCode, NodeId, PartitionId, TopicId, TopicName, TopicPartition};
 use tokio::sync::watch;
@@ -27,7 +27,7 @@ pub(crate) type OpenPartitions = HashMap<TopicPartition, Open>;
 pub(crate) enum Open {
     /// A partition with records.
     Partition(PartitionHandle),
-    /// A partition of the internal topic whose partitions coordinate stream groups.
+    /// A partition of the internal topic whose partitions coordinate consumer groups.
     Coordinator(CoordinatorHandle),
 }
 
@@ -84,14 +84,10 @@ pub enum RouteError {
     },
     /// The topic is internal to the server.
     #[error("topic '{topic}' is internal: clients can neither write nor read it")]
-    Internal {
-        /// The topic.
-        topic: TopicName,
-    },
+    Internal { topic: TopicName },
     /// The topic has fewer partitions.
     #[error("topic '{topic}' has no partition {partition}; it has {count}, numbered from 0")]
     UnknownPartition {
-        /// The topic.
         topic: TopicName,
         /// The requested partition.
         partition: PartitionId,
@@ -101,21 +97,14 @@ pub enum RouteError {
     /// Other nodes hold the partition.
     #[error("partition {partition} of topic '{topic}' is not on this node; try node {instead}")]
     Elsewhere {
-        /// The topic.
         topic: TopicName,
-        /// The partition.
         partition: PartitionId,
         /// The partition's preferred leader, or another replica if that one is fenced.
         instead: NodeId,
     },
     /// The partition belongs on this node, but is being opened or closed.
     #[error("partition {partition} of topic '{topic}' is being opened or closed on this node; try again")]
-    NotOpen {
-        /// The topic.
-        topic: TopicName,
-        /// The partition.
-        partition: PartitionId,
-    },
+    NotOpen { topic: TopicName, partition: PartitionId },
 }
 
 impl RouteError {
@@ -190,7 +179,7 @@ impl Router {
         self.open(topic, partition, |open| open.coordinator().cloned())
     }
 
-    /// Returns the stream groups of the coordinators that this node leads.
+    /// Returns the consumer groups of the coordinators that this node leads.
     pub fn led_group_images(&self) -> Vec<GroupsImage> {
         let coordinators = self.open_coordinators();
         let led = coordinators.iter().filter(|(_, handle)| handle.leadership().borrow().serves_writes);

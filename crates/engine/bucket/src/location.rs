@@ -28,7 +28,6 @@ pub enum Location {
 pub struct S3Options {
     /// The URL of the server.
     pub endpoint: Option<String>,
-    /// The region.
     pub region: Option<String>,
     /// Whether the metadata service of the machine or the container may be asked for credentials.
     pub uses_instance_role: bool,
@@ -59,7 +58,6 @@ impl Checksum {
 }
 
 impl Location {
-    /// Returns the location of a directory.
     pub fn directory(path: impl Into<PathBuf>) -> Self {
         Self::Directory(path.into())
     }

@@ -37,7 +37,6 @@ struct State {
      (data.free_bytes_min); free space, shorten a retention, or delete topics"
 )]
 pub struct BelowFloor {
-    /// The free bytes.
     pub free_bytes: u64,
     /// The floor, in bytes.
     pub floor_bytes: u64,

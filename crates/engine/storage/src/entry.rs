@@ -23,7 +23,7 @@ pub enum EntryKind {
     Metadata = 4,
     /// A change of a queue's state.
     GroupDelta = 5,
-    /// Changes of stream groups.
+    /// Changes of consumer groups.
     Groups = 6,
     /// The new first offset of a partition, after records were deleted.
     RecordsDeleted = 7,
@@ -77,7 +77,6 @@ impl EntryKind {
 pub struct NewEntry {
     /// Term and index. The index follows the log's last index; the term is not lower than the log's last term.
     pub id: EntryId,
-    /// Kind of the entry.
     pub kind: EntryKind,
     /// Payload. For [`EntryKind::Data`] exactly one record batch. The log sets its base offset and leader epoch while
     /// writing, and does not change these bytes.
@@ -92,7 +91,6 @@ pub struct NewEntry {
 pub struct Entry {
     /// Term and index of the entry. For a run of joined entries, of the first one that was asked for.
     pub id: EntryId,
-    /// Kind of the entry.
     pub kind: EntryKind,
     /// Offset of the first record. For an entry without records, the offset of the next record after it. For joined
     /// entries, the first offset of their whole run.

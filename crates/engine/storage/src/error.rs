@@ -22,11 +22,8 @@ pub(crate) fn lacks_descriptors(error: &io::Error) -> bool {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum FileStep {
-    /// Create the file.
     Create,
-    /// Open the file.
     Open,
-    /// Read the file.
     Read,
     /// Write to the file.
     Write,
@@ -40,7 +37,6 @@ pub enum FileStep {
     SyncFilesystem,
     /// Give the file its final name.
     Rename,
-    /// Remove the file.
     Remove,
     /// Map the file into memory.
     Map,
@@ -50,7 +46,6 @@ pub enum FileStep {
     CreateDir,
     /// Read the free space of a filesystem.
     Space,
-    /// Lock the file.
     Lock,
 }
 
@@ -129,7 +124,6 @@ pub enum FileError {
     /// lose votes and acknowledgements of this node.
     #[error("{} is damaged: {damage}; {REPLACE_THE_NODE}", file.display())]
     Damaged {
-        /// The file.
         file: PathBuf,
         /// Description of the damage.
         damage: Damage,
@@ -137,7 +131,6 @@ pub enum FileError {
     /// A newer Highwater wrote the file.
     #[error("{} has format version {found}, this build reads up to {supported}; run a newer highwater", file.display())]
     NewerFormat {
-        /// The file.
         file: PathBuf,
         /// Version of the file.
         found: u16,

@@ -132,9 +132,7 @@ pub struct FlushCounts {
     pub rounds: u64,
     /// Syncs of single files.
     pub file_syncs: u64,
-    /// Syncs of the filesystem.
     pub filesystem_syncs: u64,
-    /// Syncs of the journal.
     pub journal_syncs: u64,
 }
 

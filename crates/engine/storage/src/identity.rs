@@ -27,7 +27,6 @@ const IDENTITY_BYTES: usize = 40;
 /// Cluster, node and UUID of a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Identity {
-    /// The cluster.
     pub cluster: ClusterId,
     /// The node's id in the cluster.
     pub node: NodeId,
@@ -47,7 +46,6 @@ pub enum SetIdentityError {
     /// The directory already has another identity.
     #[error("{} says that this directory is {present}; it cannot become {wanted}", file.display())]
     AlreadySet {
-        /// The identity file.
         file: PathBuf,
         /// Identity in the file.
         present: Identity,

@@ -36,9 +36,7 @@ pub struct LogFiles {
 /// A segment in the folder of a log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SegmentFile {
-    /// Number of the segment.
     pub number: SegmentNumber,
-    /// Path of the file.
     pub path: PathBuf,
     /// True if the file exists.
     pub exists: bool,

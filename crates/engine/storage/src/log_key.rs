@@ -26,7 +26,6 @@ impl LogKey {
         self.0
     }
 
-    /// Returns the number.
     #[must_use]
     pub const fn number(self) -> u32 {
         self.1

@@ -82,7 +82,6 @@ impl FileKind {
 pub struct Sealed {
     /// Version of the payload, at most [`FileKind::version`].
     pub version: u16,
-    /// The payload.
     pub payload: Bytes,
 }
 

@@ -26,9 +26,7 @@ pub const NOW: Timestamp = Timestamp::from_ms(0);
 
 /// An open log without a data directory. Flush rounds and background work run only when the test starts them.
 pub struct TestLog {
-    /// The log.
     pub log: Log,
-    /// Its flusher.
     pub flusher: Arc<Flusher>,
     /// Its background work.
     pub background: Arc<Background>,

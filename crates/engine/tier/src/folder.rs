@@ -33,7 +33,6 @@ impl Tier {
         Self(Arc::clone(&self.0), home)
     }
 
-    /// Returns the bucket.
     #[must_use]
     pub fn bucket(&self) -> &Bucket {
         &self.0.bucket
@@ -81,7 +80,6 @@ pub struct Folder {
 }
 
 impl Folder {
-    /// Returns the bucket.
     #[must_use]
     pub fn bucket(&self) -> &Bucket {
         &self.cache.bucket

@@ -30,7 +30,6 @@ pub enum FrameKind {
     Heartbeat = 8,
 }
 
-/// A frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Frame<'a> {
     /// The type.

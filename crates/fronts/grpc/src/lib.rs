@@ -51,7 +51,6 @@ struct Grpc {
     standard: StandardServices,
 }
 
-/// Returns the front.
 #[must_use]
 pub fn front(options: Options, resources: &Resources) -> Arc<dyn Front> {
     Arc::new(Grpc {

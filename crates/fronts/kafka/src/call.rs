@@ -45,7 +45,6 @@ pub(super) enum BadRequest {
     NotServed {
         /// The number of the API.
         key: i16,
-        /// Its version.
         version: i16,
     },
 }

@@ -9,7 +9,7 @@ mod session;
 
 use std::sync::atomic::Ordering;
 
-use self::session::Session;
+use self::session::CachedFetchSession;
 pub(crate) use self::session::{SessionLimits, SessionSlot};
 use super::call::{Call, throttle_ms};
 use super::context::Context;
@@ -20,7 +20,7 @@ pub(super) async fn answer(mut call: Call, context: &Context, slot: &mut Session
     let turn = front.turns.fetch_add(1, Ordering::Relaxed);
     let request = request::read(&mut call.body, call.version, turn, &mut slot.rack)?;
     Ok(match slot.enter(&request, client.holder(), &front.fetch_sessions, client.clock().instant()) {
-        Ok(Some(Session { id, partitions, .. })) => {
+        Ok(Some(CachedFetchSession { id, partitions, .. })) => {
             let changes = client.fetch_in(partitions, &request.fetch).await;
             response::changed(call.writer(), call.version, throttle_ms(client), *id, changes)
         }

@@ -102,7 +102,6 @@ pub(super) enum FrameError {
     TooLarge {
         /// The size of the request.
         bytes: usize,
-        /// The limit.
         limit: usize,
     },
     /// The client stopped sending within a request.

@@ -67,7 +67,6 @@ pub(super) struct Logged {
     pub(super) logins: LogOnce<IpAddr>,
 }
 
-/// Returns the front.
 #[must_use]
 pub fn front(mut options: Options, resources: &Resources) -> Arc<dyn Front> {
     // Absolute, because clients on other machines do not know the working directory.

@@ -3,7 +3,6 @@
 /// The names of a list or a map.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Names {
-    /// The name of the whole.
     pub(crate) whole: &'static str,
     /// The name of each item in the Query protocol.
     pub(crate) item: &'static str,

@@ -1,4 +1,4 @@
-//! Consumption of partitions: stream groups ([`stream`]), whose members share partitions, and queue groups ([`queue`]),
+//! Consumption of partitions: consumer groups ([`consumer`]), whose members share partitions, and queue groups ([`queue`]),
 //! whose workers share messages. Both can read the same topics, and take part in a [`transaction`].
 //!
 //! Owns: the decisions about groups, the records that persist these decisions, and the image that the replayed records
@@ -7,11 +7,11 @@
 //! Never: reads a clock, draws a random number, touches a disk or a socket, or awaits. Time and randomness are
 //! arguments.
 
+pub mod consumer;
 mod memory;
 mod outbox;
 #[doc(hidden)]
 pub mod planted;
 pub mod queue;
 pub mod share;
-pub mod stream;
 pub mod transaction;

@@ -1,4 +1,4 @@
-//! The outbox: holds answers back until the records they depend on are committed. Stream groups and queues share it.
+//! The outbox: holds answers back until the records they depend on are committed. Consumer groups and queues share it.
 //!
 //! Owns: the order of answers. They are released in the order in which they were decided; only answers that depend on
 //! no record overtake.

@@ -1,4 +1,4 @@
-//! Queues: each message of a partition is leased to one worker at a time until it is acked or dead. Stream groups,
+//! Queues: each message of a partition is leased to one worker at a time until it is acked or dead. Consumer groups,
 //! other queue groups and replays read the same log independently.
 //!
 //! Owns, for each partition and queue group, two parts that must not be confused:
@@ -41,7 +41,7 @@ pub mod ranges;
 pub mod record;
 mod results;
 
-pub use crate::stream::ids::{GroupId, Moment, Ticket};
+pub use crate::consumer::ids::{GroupId, Moment, Ticket};
 pub use command::{Acquired, Answer, Command, Context, Decision, Lease, Outcome, Reply, Settled, Stall};
 pub use config::{Backoff, BreakerConfig, OnExpiry, Order, QueueConfig, ShareConfig};
 pub use entry::{Attempt, DeathCause, DropCause, Ending, Entry, EntryState};

@@ -1,6 +1,6 @@
 //! The members of Kafka's share groups, and the partitions from which each of them fetches.
 //!
-//! A coordinator decides for its share groups along with its stream groups, so that a name belongs to only one of them.
+//! A coordinator decides for its share groups along with its consumer groups, so that a name belongs to only one of them.
 //!
 //! Never: knows offsets or locks. Those are in the [queue group](crate::queue) of the same name in each partition, and
 //! they do not depend on assignments, so several members may have the same partition.

@@ -1,4 +1,4 @@
-//! Transactions: records in several partitions, offsets of stream groups and the ack of a queue message, which all
+//! Transactions: records in several partitions, offsets of consumer groups and the ack of a queue message, which all
 //! count or all do not.
 //!
 //! Owns: the [`Status`] that a coordinator keeps for each transactional id, and (in `decide`) how commands change it.
@@ -25,9 +25,9 @@ use highwater_types::{ProducerEpoch, ProducerId, Timestamp, TopicPartition, User
 
 pub use self::decide::{Answer, Command, Decision, Ending, TransactionError, decide};
 pub use self::table::StatusTable;
+use crate::consumer::GroupId;
+use crate::consumer::ids::checked_text;
 use crate::queue::{AckToken, WorkerId};
-use crate::stream::GroupId;
-use crate::stream::ids::checked_text;
 
 /// The time after which an unused transactional id is forgotten, as in Kafka.
 pub const ID_EXPIRY_MS: u64 = 7 * 24 * 3_600 * 1_000;
@@ -62,7 +62,6 @@ pub struct Transaction {
 pub struct QueueAck {
     /// The partition of the message.
     pub at: TopicPartition,
-    /// The queue group.
     pub group: GroupId,
     /// The holder of the lease.
     pub worker: WorkerId,
@@ -104,7 +103,7 @@ pub struct Status {
     pub transaction: Transaction,
     /// How far that one is.
     pub phase: Phase,
-    /// The partitions that need its marker, sorted. A coordinator stands for the offsets of its stream groups.
+    /// The partitions that need its marker, sorted. A coordinator stands for the offsets of its consumer groups.
     pub participants: Vec<TopicPartition>,
     /// When it began, or when the instance did if it has begun none.
     pub began_at: Timestamp,

@@ -3,8 +3,8 @@
 
 use crate::format_checks::{check_bytes, check_refused_formats, check_refused_records, damaged};
 use bytes::Bytes;
-use highwater_groups::stream::record::{self, Generation};
-use highwater_groups::stream::{
+use highwater_groups::consumer::record::{self, Generation};
+use highwater_groups::consumer::{
     Assignment, Client, ClientHost, ClientId, CommittedOffset, GenerationId, GroupId, GroupRecord, GroupsImage,
     InstanceId, Interest, Member, MemberId, Progress, Protocol, ProtocolName, ProtocolType, RackId, ServerAssignor,
 };

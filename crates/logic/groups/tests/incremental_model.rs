@@ -7,12 +7,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use highwater_groups::stream::command::{
+use highwater_groups::consumer::command::{
     CommitOffsets, ConsumerError, GroupState, HeartbeatError, Identity, JoinError, Joined, NewOffset, SyncError,
     SyncGroup,
 };
-use highwater_groups::stream::consumer_protocol::{read_assignment, read_subscription, write_assignment};
-use highwater_groups::stream::{
+use highwater_groups::consumer::consumer_protocol::{read_assignment, read_subscription, write_assignment};
+use highwater_groups::consumer::{
     Answer, Assignment, Command, Decision, GenerationId, GroupId, GroupRecord, MemberId, Reply, Ticket,
 };
 use highwater_types::{PartitionId, TopicPartition};

@@ -1,7 +1,7 @@
 //! An incremental group of 200 members.
 
-use highwater_groups::stream::Answer;
-use highwater_groups::stream::command::ConsumerAnswer;
+use highwater_groups::consumer::Answer;
+use highwater_groups::consumer::command::ConsumerAnswer;
 
 use crate::coordinator::Coordinator;
 use crate::incremental_model::command;

@@ -1,4 +1,4 @@
-//! Tests of stream groups and queues: formats, transcripts, and models.
+//! Tests of consumer groups and queues: formats, transcripts, and models.
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, clippy::cast_possible_truncation)] // tests
 
 mod coordinator;

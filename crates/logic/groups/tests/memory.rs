@@ -1,12 +1,12 @@
-//! Measures the memory of ten thousand stream groups and the speed of offset commits.
+//! Measures the memory of ten thousand consumer groups and the speed of offset commits.
 #![allow(clippy::disallowed_methods, reason = "reads its own memory and a clock")]
 #![allow(clippy::unwrap_used, clippy::cast_possible_truncation, clippy::print_stdout, reason = "a test")]
 
 use std::time::Instant;
 
 use bytes::Bytes;
-use highwater_groups::stream::command::{CommitOffsets, JoinGroup, NewOffset};
-use highwater_groups::stream::{
+use highwater_groups::consumer::command::{CommitOffsets, JoinGroup, NewOffset};
+use highwater_groups::consumer::{
     Client, ClientHost, ClientId, Command, Config, Context, GroupId, GroupsImage, Moment, Protocol, ProtocolName,
     ProtocolType, Sessions, Ticket, record,
 };
@@ -63,7 +63,7 @@ fn context(nonce: u128) -> Context<'static> {
     }
 }
 
-/// Checks a fifth of the 10,000 stream groups that fit into 200 MiB.
+/// Checks a fifth of the 10,000 consumer groups that fit into 200 MiB.
 #[test]
 fn two_thousand_groups_fit_into_40_mib() {
     fit(2_000);
@@ -75,7 +75,7 @@ fn ten_thousand_groups_fit_into_200_mib() {
     fit(10_000);
 }
 
-/// Creates stream groups with 100 offsets and two members each, on a leader.
+/// Creates consumer groups with 100 offsets and two members each, on a leader.
 fn fit(groups: u32) {
     let before = resident_bytes();
     let mut image = GroupsImage::default();

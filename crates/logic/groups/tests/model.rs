@@ -1,9 +1,9 @@
 //! Checks invariants of one coordinator under random clients and crashes of its leader:
 //!
-//! - No generation of a stream group is recorded twice, and none decreases.
+//! - No generation of a consumer group is recorded twice, and none decreases.
 //! - Committed offsets match the records, and each commit stands in the log within the generation of its member.
-//! - A member is in one stream group only once; a partition that the server assigned has one owner.
-//! - A member of a cooperative stream group never gets a partition that another member still reads.
+//! - A member is in one consumer group only once; a partition that the server assigned has one owner.
+//! - A member of a cooperative consumer group never gets a partition that another member still reads.
 //! - An answer is sent only when the records that it depends on are committed.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,11 +11,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::coordinator::Coordinator;
 use crate::stream_ops::{CLIENTS, Op, ops};
 use bytes::Bytes;
-use highwater_groups::stream::command::{
+use highwater_groups::consumer::command::{
     CommitOffsets, HeartbeatError, Identity, JoinError, JoinGroup, Joined, Leaver, NewOffset, SeekOffsets, SyncError,
     SyncGroup, Synced,
 };
-use highwater_groups::stream::{
+use highwater_groups::consumer::{
     Answer, Client, ClientHost, ClientId, Command, Config, Decision, GenerationId, GroupId, GroupRecord, GroupsImage,
     InstanceId, MemberId, Protocol, ProtocolName, ProtocolType, Reply, Ticket,
 };
@@ -276,7 +276,7 @@ impl World {
         }
     }
 
-    /// Checks that no other current member of the stream group reads a newly assigned partition.
+    /// Checks that no other current member of the consumer group reads a newly assigned partition.
     fn check_not_held(&self, client: usize, given: &BTreeSet<TopicPartition>) {
         let Some(group) = self.coordinator.image.group(&group_of(client)) else { return };
         let me = &self.readers[client];

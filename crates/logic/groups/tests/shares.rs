@@ -1,14 +1,14 @@
 //! One user fills a coordinator in each way. Its memory stays within the limit, and another user still has room.
 #![allow(clippy::disallowed_methods, reason = "reads its own memory")]
 
-use highwater_groups::share;
-use highwater_groups::stream::command::{
+use highwater_groups::consumer::command::{
     CommitOffsets, ConsumerChanges, ConsumerHeartbeat, JoinGroup, NewOffset, NoRoom,
 };
-use highwater_groups::stream::{
+use highwater_groups::consumer::{
     Answer, Client, ClientHost, ClientId, Command, GenerationId, GroupId, GroupRecord, GroupsImage, MemberId, Protocol,
     ProtocolName, ProtocolType, limits, record,
 };
+use highwater_groups::share;
 use highwater_groups::transaction::{Producer, Transaction, TransactionalId};
 use highwater_types::{PartitionId, ProducerEpoch, ProducerId, TopicPartition};
 

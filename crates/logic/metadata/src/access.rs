@@ -16,7 +16,6 @@ pub const RULES_MAX: usize = 10_000;
 /// Something that a client wants to do.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Access<'a> {
-    /// The operation.
     pub operation: Operation,
     /// The kind of the resource.
     pub resource: ResourceKind,
@@ -33,7 +32,7 @@ impl<'a> Access<'a> {
         Self { operation, resource: ResourceKind::Topic, name: name.into(), is_prefix: false }
     }
 
-    /// Returns the access to a stream group or a queue group.
+    /// Returns the access to a consumer group or a queue group.
     #[must_use]
     pub fn group(operation: Operation, name: &'a str) -> Self {
         Self { operation, resource: ResourceKind::Group, name: name.into(), is_prefix: false }

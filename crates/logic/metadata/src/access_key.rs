@@ -5,7 +5,6 @@ use highwater_types::{Timestamp, message};
 /// The most access keys of a cluster.
 pub const ACCESS_KEYS_MAX: usize = 10_000;
 
-/// An access key.
 #[derive(Clone, PartialEq, Eq)]
 pub struct AccessKey {
     /// The name by which it is withdrawn.

@@ -51,7 +51,6 @@ pub enum Command {
     JoinNode(JoinNode),
     /// Sets the state that the operator wants for a node.
     SetNodeState {
-        /// The node.
         node: NodeId,
         /// The wanted state.
         state: NodeState,
@@ -65,26 +64,21 @@ pub enum Command {
     },
     /// Marks a node as fenced, because it does not send heartbeats to the controller.
     FenceNode {
-        /// The node.
         node: NodeId,
     },
     /// Marks a node as no longer fenced, because its heartbeats arrive again.
     UnfenceNode {
-        /// The node.
         node: NodeId,
     },
     /// Removes a decommissioned node without replicas from the cluster, for good.
     RemoveNode {
-        /// The node.
         node: NodeId,
     },
-    /// Creates a topic.
     CreateTopic(CreateTopic),
     /// Creates a topic on nodes that the client has chosen.
     CreateTopicOn(OnNodes<CreateTopic>),
     /// Deletes a topic with all its records.
     DeleteTopic {
-        /// Its name.
         name: TopicName,
     },
     /// Changes a topic.
@@ -100,35 +94,29 @@ pub enum Command {
     },
     /// Moves a partition to these nodes, the preferred leader first.
     MoveReplicas {
-        /// The partition.
         partition: TopicPartition,
         /// The nodes that are to hold it.
         target: Vec<NodeId>,
     },
     /// Does the same with any number of nodes, which the partition then keeps.
     ResizePartition {
-        /// The partition.
         partition: TopicPartition,
         /// The nodes that are to hold it.
         target: Vec<NodeId>,
     },
     /// Cancels a move that is not finished and moves the partition back.
     CancelMove {
-        /// The partition.
         partition: TopicPartition,
     },
     /// Reports that exactly the nodes of the target are the members of the partition's Raft group.
     FinishMove {
-        /// The partition.
         partition: TopicPartition,
         /// The generation of the assignment that was reached.
         generation: u32,
     },
     /// Makes a node that holds a partition its preferred leader.
     PreferLeader {
-        /// The partition.
         partition: TopicPartition,
-        /// The node.
         node: NodeId,
     },
     /// Starts or stops balancing replicas and leaders over the nodes. Balancing stops by itself when they are even.
@@ -140,7 +128,6 @@ pub enum Command {
     RaiseFeatureLevel,
     /// Creates a user, or replaces the password of one.
     SetUser {
-        /// The user.
         user: User,
         /// Whether the user may or must exist.
         mode: SetUserMode,
@@ -154,7 +141,6 @@ pub enum Command {
     },
     /// Deletes a user.
     RemoveUser {
-        /// The name.
         name: String,
     },
     /// Gives a user these roles, and no others.
@@ -166,40 +152,32 @@ pub enum Command {
     },
     /// Adds rules about permissions. Those that exist already stay.
     AddRules {
-        /// The rules.
         rules: Vec<AccessRule>,
     },
     /// Removes rules about permissions. Those that do not exist are ignored.
     RemoveRules {
-        /// The rules.
         rules: Vec<AccessRule>,
     },
-    /// Creates an access key.
     CreateAccessKey(AccessKey),
     /// Withdraws an access key.
     RemoveAccessKey {
-        /// Its name.
         name: String,
     },
-    /// Creates a token.
     CreateToken(Token),
     /// Withdraws a token.
     RemoveToken {
-        /// Its name.
         name: String,
     },
     /// Changes some quotas of clients, and leaves the others.
     AlterQuota {
         /// The clients.
         entity: QuotaEntity,
-        /// The changes.
         changes: Vec<QuotaChange>,
     },
     /// Creates or replaces a webhook.
     SetWebhook(Webhook),
     /// Replaces the secret of a webhook.
     RotateWebhookSecret {
-        /// Its name.
         name: String,
         /// The new secret.
         secret: Bytes,
@@ -208,7 +186,6 @@ pub enum Command {
     },
     /// Removes a webhook if it exists.
     RemoveWebhook {
-        /// Its name.
         name: String,
     },
     /// Reserves a block of producer ids that were never handed out.
@@ -233,7 +210,6 @@ pub enum Command {
     ConfigureGroup {
         /// The group, which need not exist.
         group: String,
-        /// The change.
         change: GroupConfigChange,
     },
 }
@@ -406,7 +382,6 @@ pub enum Reply {
     },
     /// A queue that was declared.
     Queue {
-        /// The queue.
         queue: Arc<Queue>,
         /// `false` if it existed before.
         is_new: bool,

@@ -159,7 +159,6 @@ impl MetadataImage {
         self.has_admin
     }
 
-    /// Returns a user.
     #[must_use]
     pub fn user(&self, name: &str) -> Option<&Arc<User>> {
         self.users.get(name)
@@ -217,7 +216,6 @@ impl MetadataImage {
         self.webhooks.values()
     }
 
-    /// Returns the access keys.
     pub fn access_keys(&self) -> impl ExactSizeIterator<Item = &AccessKey> {
         self.access_keys.values()
     }
@@ -228,7 +226,6 @@ impl MetadataImage {
         self.access_keys.get(id)
     }
 
-    /// Returns the tokens.
     pub fn tokens(&self) -> impl ExactSizeIterator<Item = &Token> {
         self.tokens.values()
     }

@@ -17,7 +17,6 @@ pub const LISTENER_NAME_BYTES_MAX: usize = 64;
 /// The longest name of a rack, in bytes.
 pub const RACK_BYTES_MAX: usize = 64;
 
-/// The registration of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeRegistration {
     /// Its number in the cluster.
@@ -65,7 +64,6 @@ names! { NodeState { Active = "active", Draining = "draining", Decommissioning =
 /// A node of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
-    /// Its registration.
     pub registration: NodeRegistration,
     /// The state that the operator wants for it.
     pub state: NodeState,

@@ -25,7 +25,6 @@ use crate::racks::rack_mates;
 /// A node that may get replicas.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Place {
-    /// The node.
     pub node: NodeId,
     /// Its rack; empty when it shares none.
     pub rack: String,

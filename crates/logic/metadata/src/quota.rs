@@ -26,7 +26,6 @@ message! { Quota { entity = 1, limits = 2 } }
 /// A change of one limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QuotaChange {
-    /// The kind.
     pub kind: QuotaKind,
     /// The new limit; `None` removes it.
     pub limit: Option<u64>,

@@ -36,29 +36,21 @@ pub use highwater_types::wire::DecodeError;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MetadataRecord {
     /// The cluster is formed with this id. This is the first record.
-    ClusterFormed {
-        /// The cluster.
-        cluster: ClusterId,
-    },
+    ClusterFormed { cluster: ClusterId },
     /// A node is in the cluster with this registration.
     NodeRegistered(NodeRegistration),
     /// A topic is created.
     TopicCreated(Topic),
     /// A topic is deleted with all its records, its named queue or SQS queue, and the bindings to them.
-    TopicDeleted {
-        /// The topic.
-        topic: TopicId,
-    },
+    TopicDeleted { topic: TopicId },
     /// A topic overrides exactly these settings; all others have their defaults.
     TopicConfigured {
-        /// The topic.
         topic: TopicId,
         /// All settings that it overrides.
         settings: TopicSettings,
     },
     /// A topic has additional partitions.
     PartitionsAdded {
-        /// The topic.
         topic: TopicId,
         /// The number of the first new partition.
         first: PartitionId,
@@ -72,7 +64,6 @@ pub enum MetadataRecord {
     },
     /// The operator wants a new state for a node.
     NodeStateSet {
-        /// The node.
         node: NodeId,
         /// The wanted state.
         state: NodeState,
@@ -80,30 +71,15 @@ pub enum MetadataRecord {
         successor: Option<NodeId>,
     },
     /// A node is fenced, because the controller gets no heartbeats from it.
-    NodeFenced {
-        /// The node.
-        node: NodeId,
-    },
+    NodeFenced { node: NodeId },
     /// A node is no longer fenced.
-    NodeUnfenced {
-        /// The node.
-        node: NodeId,
-    },
+    NodeUnfenced { node: NodeId },
     /// A node is removed from the cluster. Its number and its data directory are never accepted again.
-    NodeRemoved {
-        /// The node.
-        node: NodeId,
-    },
+    NodeRemoved { node: NodeId },
     /// A partition has a new assignment.
-    PartitionAssigned {
-        /// The partition.
-        partition: TopicPartition,
-        /// The assignment.
-        assignment: Assignment,
-    },
+    PartitionAssigned { partition: TopicPartition, assignment: Assignment },
     /// A topic has a new number of replicas for each partition.
     TopicReplicasSet {
-        /// The topic.
         topic: TopicId,
         /// The number of replicas.
         replicas: u32,
@@ -121,15 +97,9 @@ pub enum MetadataRecord {
     /// A user exists with this password.
     UserSet(User),
     /// A user is deleted.
-    UserRemoved {
-        /// The name.
-        name: String,
-    },
+    UserRemoved { name: String },
     /// The nodes recognize each other by this secret when they call each other for clients.
-    NodeSecretSet {
-        /// The secret.
-        secret: Bytes,
-    },
+    NodeSecretSet { secret: Bytes },
     /// This rule about permissions exists.
     RuleAdded(AccessRule),
     /// This rule about permissions does not exist any more.
@@ -137,10 +107,7 @@ pub enum MetadataRecord {
     /// This access key exists.
     AccessKeySet(AccessKey),
     /// An access key is withdrawn.
-    AccessKeyRemoved {
-        /// Its id.
-        id: String,
-    },
+    AccessKeyRemoved { id: String },
     /// This token exists.
     TokenSet(Token),
     /// A token is withdrawn.
@@ -153,19 +120,13 @@ pub enum MetadataRecord {
     /// This webhook exists.
     WebhookSet(Webhook),
     /// A webhook does not exist any more.
-    WebhookRemoved {
-        /// Its name.
-        name: String,
-    },
+    WebhookRemoved { name: String },
     /// A virtual host, an exchange, a named queue or a binding is created or deleted.
     Topology(Change),
     /// An SQS queue exists with this definition.
     SqsQueueSet(Arc<SqsQueue>),
     /// An SQS queue is deleted, and its topic stays.
-    SqsQueueDeleted {
-        /// Its name.
-        name: TopicName,
-    },
+    SqsQueueDeleted { name: TopicName },
     /// A move task has moved more messages.
     SqsMoveAdvanced(MoveProgress),
     /// A deleted topic may have objects in the bucket.
@@ -179,9 +140,7 @@ pub enum MetadataRecord {
     BucketSet(crate::SharedBucket),
     /// A group has exactly these settings of its own.
     GroupConfigured {
-        /// The group.
         group: String,
-        /// The settings.
         settings: GroupOverrides,
         /// Set for the first settings of a group: the user against whose share they count.
         creator: Option<UserName>,

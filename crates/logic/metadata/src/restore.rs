@@ -51,7 +51,6 @@ message! { Remains { topic = 1, deleted_at = 2, is_expired = 3 } }
 pub enum RemainsCommand {
     /// Makes a topic of them. It gets a new id, because a node may still have logs with the old one.
     Restore {
-        /// Its name.
         name: TopicName,
         /// Its origin, without the nodes.
         origin: Origin,

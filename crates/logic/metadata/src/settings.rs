@@ -30,7 +30,6 @@ use crate::units;
 const TEXT_BYTES_MAX: usize = 4_096;
 
 impl Setting {
-    /// Returns its name.
     #[must_use]
     pub const fn name(self) -> &'static str {
         self.definition().name
@@ -255,7 +254,6 @@ pub enum SettingError {
     /// The text is not a value of the setting.
     #[error("'{value}' is not a valid value for {setting}; {}", expected(*.setting))]
     Malformed {
-        /// The setting.
         setting: Setting,
         /// The refused text.
         value: String,
@@ -263,7 +261,6 @@ pub enum SettingError {
     /// The value is too small, too large, or may not be unlimited.
     #[error("{value} is out of range for {setting}; {}", expected(*.setting))]
     OutOfRange {
-        /// The setting.
         setting: Setting,
         /// The refused text.
         value: String,
@@ -286,10 +283,7 @@ pub enum SettingError {
     Tiering(#[from] TieringError),
     /// The same setting is named more than once.
     #[error("{setting} is given more than once")]
-    GivenTwice {
-        /// The setting.
-        setting: Setting,
-    },
+    GivenTwice { setting: Setting },
 }
 
 fn meant(typed: &str) -> String {

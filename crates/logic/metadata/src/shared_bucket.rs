@@ -10,7 +10,6 @@ use crate::{Member, MetadataImage};
 /// The bucket of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SharedBucket {
-    /// Its id.
     pub id: BucketId,
     /// The data directories of the nodes that have read this id from their bucket.
     pub found_by: Vec<NodeUuid>,

@@ -8,7 +8,6 @@ use highwater_types::{Timestamp, TopicId, TopicName, codes, message, oneof};
 /// The queue group of an SQS queue's topic.
 pub const SQS_GROUP: &str = "sqs";
 
-/// An SQS queue.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SqsQueue {
     /// The topic with its messages, which has one partition.
@@ -43,7 +42,6 @@ pub struct SqsQueue {
     pub redrive: Option<Redrive>,
     /// The attributes that have no effect on messages, such as `Policy`.
     pub other_attributes: BTreeMap<String, String>,
-    /// Its tags.
     pub tags: BTreeMap<String, String>,
     /// The last tasks that have moved its messages, the newest first. All but the first have ended.
     pub move_tasks: Vec<MoveTask>,
@@ -109,7 +107,6 @@ message! { Redrive { target = 1, receives_max = 2 } }
 /// A task that moves the messages of a dead-letter queue to other queues.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MoveTask {
-    /// Its id.
     pub id: String,
     /// The queue that gets all messages; `None` if each returns to the queue that it came from.
     pub destination: Option<String>,
@@ -123,7 +120,6 @@ pub struct MoveTask {
     pub to_move: u64,
     /// The number of messages that it is known to have moved.
     pub moved: u64,
-    /// Its status.
     pub status: MoveStatus,
     /// The reason why it has failed.
     pub failure: Option<String>,

@@ -9,7 +9,7 @@ use crate::assignment::{Assignment, count};
 use crate::restore::Origin;
 use crate::settings::{Setting, SettingValue, TopicSettings, majority};
 
-/// The topic whose partitions are the coordinators of stream groups. It holds no records.
+/// The topic whose partitions are the coordinators of consumer groups. It holds no records.
 pub const GROUPS_TOPIC: &str = "__groups";
 
 /// The prefix of names that are reserved for internal topics.
@@ -36,12 +36,10 @@ pub(crate) fn level_of(name: &TopicName) -> FeatureLevel {
     }
 }
 
-/// A topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topic {
     /// Its id. A later topic with the same name has another id.
     pub id: TopicId,
-    /// Its name.
     pub name: TopicName,
     /// The time of its creation.
     pub created_at: Timestamp,

@@ -10,10 +10,8 @@ pub const ROLES_MAX: usize = 16;
 /// The longest name of a user, in bytes.
 const NAME_BYTES_MAX: usize = 128;
 
-/// A user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct User {
-    /// The name.
     pub name: String,
     /// A random number that changes with the password. A login is valid as long as it stays.
     pub password_id: u64,

@@ -16,7 +16,6 @@ const RESERVED_PREFIXES: [&str; 2] = ["highwater-", "webhook-"];
 /// A webhook. It ends with its topic.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Webhook {
-    /// Its name.
     pub name: String,
     /// The topic of its messages.
     pub topic: TopicName,

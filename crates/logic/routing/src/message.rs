@@ -17,7 +17,6 @@ pub use properties::Properties;
 /// The maximum size of a message's body in bytes, which is RabbitMQ's default.
 pub const BODY_BYTES_MAX: usize = 16 << 20;
 
-/// A message.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Message {
     /// The exchange to which the message was published. The name of the default exchange is empty.
@@ -26,7 +25,6 @@ pub struct Message {
     pub routing_key: Arc<str>,
     /// The properties, including the headers.
     pub properties: Properties,
-    /// The body.
     pub body: Bytes,
 }
 

@@ -1,4 +1,4 @@
-//! All replicas of a coordinator end with the same state of its stream groups.
+//! All replicas of a coordinator end with the same state of its consumer groups.
 
 use super::*;
 

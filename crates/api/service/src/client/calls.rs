@@ -80,19 +80,19 @@ calls! {
     init_producer(InitProducerRequest) -> InitProducerResponse;
     /// Returns the offsets of positions in partitions of a topic.
     lookup_offsets(LookupOffsetsRequest) -> LookupOffsetsResponse;
-    /// Commits offsets for a stream group without members.
+    /// Commits offsets for a consumer group without members.
     commit_offsets(CommitOffsetsRequest) -> CommitOffsetsResponse;
-    /// Lists the stream groups of all coordinators, or of the one that another node requests.
+    /// Lists the consumer groups of all coordinators, or of the one that another node requests.
     list_groups(ListGroupsRequest) -> ListGroupsResponse;
-    /// Describes a stream group: its members, its committed offsets and its lag.
+    /// Describes a consumer group: its members, its committed offsets and its lag.
     describe_group(DescribeGroupRequest) -> DescribeGroupResponse;
-    /// Sets the committed offsets of a stream group to a position, or shifts them.
+    /// Sets the committed offsets of a consumer group to a position, or shifts them.
     seek_group(SeekGroupRequest) -> SeekGroupResponse;
-    /// Deletes a stream group without members.
+    /// Deletes a consumer group without members.
     delete_group(DeleteGroupRequest) -> DeleteGroupResponse;
-    /// Deletes committed offsets of a stream group.
+    /// Deletes committed offsets of a consumer group.
     delete_offsets(DeleteOffsetsRequest) -> DeleteOffsetsResponse;
-    /// Removes a member from its stream group.
+    /// Removes a member from its consumer group.
     fence_member(FenceMemberRequest) -> FenceMemberResponse;
     /// Settles messages, whether they came from [`Client::receive_messages`] or from a worker's stream.
     settle_messages(SettleRequest) -> SettleResponse;

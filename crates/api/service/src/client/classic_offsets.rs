@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use futures_util::future::BoxFuture;
-use highwater_groups::stream::CommittedOffset;
-use highwater_groups::stream::command::{CommitOffsets, NewOffset, OffsetError, Refused};
+use highwater_groups::consumer::CommittedOffset;
+use highwater_groups::consumer::command::{CommitOffsets, NewOffset, OffsetError, Refused};
 use highwater_metadata::Access;
 use highwater_types::{ErrorCode, LeaderEpoch, Offset, Operation, TopicPartition};
 
@@ -19,7 +19,6 @@ const COMMIT: &str = "commit_group_offsets";
 /// The terms of [`Client::commit_group_offsets`].
 #[derive(Debug, Default)]
 pub struct GroupCommit {
-    /// The group.
     pub group: String,
     /// The member; `None` for a reader that is not a member, which may commit while the group has no members.
     pub by: Option<Membership>,
@@ -35,7 +34,6 @@ pub type OffsetTopics<T> = Vec<(FetchTopic, Vec<T>)>;
 /// The request of [`Client::fetch_group_offsets`].
 #[derive(Debug, Default)]
 pub struct GroupFetch {
-    /// The group.
     pub group: String,
     /// The member that asks, if it speaks the consumer protocol.
     pub by: Option<Membership>,

@@ -1,7 +1,7 @@
 //! The operations on the settings of groups. The settings are in the cluster's metadata, so every node answers.
 
 use futures_util::future::BoxFuture;
-use highwater_groups::stream::GroupId;
+use highwater_groups::consumer::GroupId;
 use highwater_metadata::group_config::GroupOverrides;
 use highwater_metadata::{Access, Command, GroupConfigChange};
 use highwater_types::Operation::{AlterConfigs, DescribeConfigs};

@@ -24,7 +24,6 @@ pub struct LedPartition<'a> {
 /// The offset of a record or of an end of the log.
 #[derive(Clone, Copy, Debug)]
 pub struct FoundOffset {
-    /// The offset.
     pub offset: Offset,
     /// The timestamp of the record, if it was looked up.
     pub timestamp: Option<Timestamp>,
@@ -35,9 +34,7 @@ pub struct FoundOffset {
 /// An idempotent producer that a partition remembers.
 #[derive(Clone, Copy, Debug)]
 pub struct KnownProducer {
-    /// Its id.
     pub id: ProducerId,
-    /// Its epoch.
     pub epoch: ProducerEpoch,
     /// The sequence of its newest record.
     pub last_sequence: Sequence,

@@ -1,7 +1,7 @@
 //! Finds what a request names, if the client may use it. The name is checked first, then the permission, and only then
 //! whether the thing exists. Partitions have the numbers that the client sent, which may be negative.
 
-use highwater_groups::stream::GroupId;
+use highwater_groups::consumer::GroupId;
 use highwater_metadata::Access;
 use highwater_types::{ErrorCode, LeaderEpoch, Operation, PartitionId, TopicName, TopicPartition};
 

@@ -13,13 +13,13 @@ use super::{Client, FetchTopic};
 use crate::local_replica::LocalReplica;
 use crate::share::acks;
 use crate::share::fetch::{ERROR_WAIT, Fetching};
-use crate::share::sessions::{Entered, Session};
+use crate::share::sessions::{Entered, ShareSession};
 use crate::{Rejection, ShareAnswer, ShareEpoch, ShareFetch, SharePartition, ShareRequest, ShareSessions, Subject};
 
 /// One request in its session.
 struct Exchange<'a> {
     client: &'a Client,
-    session: &'a Session,
+    session: &'a ShareSession,
     image: Arc<MetadataImage>,
     settings: GroupConfig,
     /// The topics that have been checked.

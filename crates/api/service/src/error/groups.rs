@@ -1,8 +1,8 @@
-//! The errors of stream groups in the table of failures.
+//! The errors of consumer groups in the table of failures.
 
 use highwater_broker::coordinator::CoordinatorError;
-use highwater_groups::stream::IdError;
-use highwater_groups::stream::command::{
+use highwater_groups::consumer::IdError;
+use highwater_groups::consumer::command::{
     CommitError, DeleteGroupError, DeleteOffsetsError, DescribeError, FenceError, FetchError, HeartbeatError,
     JoinError, LeaveError, MemberError, OffsetError, SeekError, SyncError,
 };

@@ -47,7 +47,6 @@ impl ReaderRack {
         (1..=RACK_BYTES_MAX).contains(&name.len()).then(|| Self { name: name.into(), detours: Arc::default() })
     }
 
-    /// Returns its name.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name

@@ -2,9 +2,9 @@
 //! conversion to the commands of the coordinator. Texts are as the client sent them; the conversion checks them.
 
 use bytes::Bytes;
-use highwater_groups::stream::command::{self, Identity, InvalidJoin, JoinError, Leaver};
-use highwater_groups::stream::consumer_protocol::{CONSUMERS, read_subscription, write_assignment};
-use highwater_groups::stream::{
+use highwater_groups::consumer::command::{self, Identity, InvalidJoin, JoinError, Leaver};
+use highwater_groups::consumer::consumer_protocol::{CONSUMERS, read_subscription, write_assignment};
+use highwater_groups::consumer::{
     Assignment, Client, ClientHost, ClientId, GenerationId, GroupId, IdError, InstanceId, MemberId, Protocol,
     ProtocolName, ProtocolType,
 };
@@ -35,7 +35,6 @@ pub struct Membership {
 /// A request to join the next generation of a group.
 #[derive(Debug, Default)]
 pub struct JoinGroup {
-    /// The group.
     pub group: String,
     /// The ids that the member has so far.
     pub ids: MemberIds,
@@ -69,7 +68,6 @@ pub enum JoinOutcome {
 /// A generation of a group, as one of its members sees it.
 #[derive(Debug)]
 pub struct Generation {
-    /// Its number.
     pub number: i32,
     /// The type of the group.
     pub protocol_type: Option<String>,
@@ -88,7 +86,6 @@ pub struct Generation {
 /// A request for the assignment of a member.
 #[derive(Debug, Default)]
 pub struct SyncGroup {
-    /// The group.
     pub group: String,
     /// The member.
     pub by: Membership,
@@ -135,18 +132,14 @@ pub struct GroupMembers {
     pub members: Vec<GroupMember>,
 }
 
-/// A member of a group.
 #[derive(Debug)]
 pub struct GroupMember {
-    /// Its ids.
     pub ids: MemberIds,
     /// The name that its client gives itself.
     pub client_id: String,
-    /// The host of its client.
     pub client_host: String,
     /// Its metadata for the selected protocol.
     pub metadata: Bytes,
-    /// Its assignment.
     pub assignment: Bytes,
 }
 

@@ -1,8 +1,8 @@
 //! The requests and answers of Kafka's consumer protocol (KIP-848), and their conversion to and from those of the
 //! coordinator. Texts are as the client sent them; the conversion checks them.
 
-use highwater_groups::stream::command::{self, ConsumerChanges, ConsumerError, MemberDescription};
-use highwater_groups::stream::{GenerationId, GroupId, MemberId, RackId, ServerAssignor};
+use highwater_groups::consumer::command::{self, ConsumerChanges, ConsumerError, MemberDescription};
+use highwater_groups::consumer::{GenerationId, GroupId, MemberId, RackId, ServerAssignor};
 use highwater_metadata::{GroupConfig, MetadataImage};
 use highwater_types::{ErrorCode, PartitionId, TopicId, TopicName, TopicPartition};
 
@@ -12,7 +12,6 @@ use crate::{ApiError, Rejection, Result, Subject};
 /// A heartbeat, with which a member also joins and leaves. `None` stands for a value that has not changed.
 #[derive(Debug, Default)]
 pub struct ConsumerHeartbeat {
-    /// The group.
     pub group: String,
     /// The member. It joins with the generation 0, leaves with -1, and keeps its place as a static member with -2.
     pub by: Membership,
@@ -41,7 +40,6 @@ pub struct ConsumerHeartbeat {
 pub struct ConsumerState {
     /// The id of the member.
     pub member: String,
-    /// Its epoch.
     pub epoch: i32,
     /// The time until its next heartbeat, in milliseconds.
     pub interval_ms: u32,
@@ -74,7 +72,6 @@ pub struct ConsumerMember {
     pub is_classic: bool,
     /// The name that its client gives itself.
     pub client_id: String,
-    /// The host of its client.
     pub client_host: String,
     /// The rack of its client.
     pub rack: Option<String>,

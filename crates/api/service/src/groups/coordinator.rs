@@ -6,9 +6,9 @@
 use std::collections::BTreeSet;
 
 use highwater_broker::coordinator::CoordinatorHandle;
-use highwater_groups::stream::command::{CommitError, CommitOffsets, Description, MemberDescription, Refused};
-use highwater_groups::stream::consumer_protocol::{CONSUMERS, write_subscription};
-use highwater_groups::stream::{Answer, Assignment, Command, CommittedOffset, GroupId, ProtocolType};
+use highwater_groups::consumer::command::{CommitError, CommitOffsets, Description, MemberDescription, Refused};
+use highwater_groups::consumer::consumer_protocol::{CONSUMERS, write_subscription};
+use highwater_groups::consumer::{Answer, Assignment, Command, CommittedOffset, GroupId, ProtocolType};
 use highwater_groups::transaction::Transaction;
 use highwater_metadata::{Access, MetadataImage};
 use highwater_types::{ErrorCode, Operation, PartitionId, TopicId, TopicPartition};

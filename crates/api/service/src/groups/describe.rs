@@ -1,12 +1,12 @@
-//! The description of a stream group: its members, its committed offsets and its lag.
+//! The description of a consumer group: its members, its committed offsets and its lag.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::stream::{self, StreamExt};
 use highwater_broker::coordinator::CoordinatorHandle;
-use highwater_groups::stream::command::{Description, MemberDescription};
-use highwater_groups::stream::consumer_protocol::{CONSUMERS, read_assignment};
-use highwater_groups::stream::{Answer, Assignment, Command, CommittedOffset, GroupId, ProtocolType};
+use highwater_groups::consumer::command::{Description, MemberDescription};
+use highwater_groups::consumer::consumer_protocol::{CONSUMERS, read_assignment};
+use highwater_groups::consumer::{Answer, Assignment, Command, CommittedOffset, GroupId, ProtocolType};
 use highwater_metadata::Access;
 use highwater_proto::{methods, v1};
 use highwater_types::{Operation, PartitionId, TopicName, TopicPartition};
@@ -20,7 +20,7 @@ use crate::error::Result;
 const LOOKUPS_MAX: usize = 16;
 
 impl Service {
-    /// Describes a stream group: its members, its committed offsets and its lag.
+    /// Describes a consumer group: its members, its committed offsets and its lag.
     pub(crate) async fn describe_group(&self, request: v1::DescribeGroupRequest) -> Result<v1::DescribeGroupResponse> {
         let group = &GroupId::new(&request.group)?;
         let id = self.coordinator_of_existing(group).await?;
@@ -53,7 +53,7 @@ impl Service {
         Ok(v1::DescribeGroupResponse { group: Some(self.group_description(group, described, offsets)) })
     }
 
-    /// Returns the committed offsets of a stream group.
+    /// Returns the committed offsets of a consumer group.
     pub(super) async fn committed_offsets(
         &self,
         handle: &CoordinatorHandle,

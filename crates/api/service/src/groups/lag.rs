@@ -1,9 +1,9 @@
-//! The lag of stream groups: in records, and in time by the timestamp of the first unread record.
+//! The lag of consumer groups: in records, and in time by the timestamp of the first unread record.
 
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
-use highwater_groups::stream::GroupId;
+use highwater_groups::consumer::GroupId;
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, Offset, OffsetRange, TopicName, TopicPartition};
 use tokio::time::timeout;
@@ -17,12 +17,11 @@ const LOOKUPS_MAX: usize = 16;
 /// The most further reads that search for the first unread record.
 const READS_MAX: usize = 4;
 
-/// The lag of a stream group in one partition.
+/// The lag of a consumer group in one partition.
 #[derive(Clone, Debug)]
 pub(crate) struct GroupLag {
-    /// The stream group.
+    /// The consumer group.
     pub(crate) group: GroupId,
-    /// The topic.
     pub(crate) topic: TopicName,
     /// The partition.
     pub(crate) at: TopicPartition,
@@ -107,7 +106,7 @@ impl Service {
         Some(Lag { range, records, ms })
     }
 
-    /// Returns the stream groups that this node coordinates, with the number of members of each.
+    /// Returns the consumer groups that this node coordinates, with the number of members of each.
     pub(crate) fn coordinated_groups(&self) -> Vec<(GroupId, usize)> {
         let images = self.router.led_group_images();
         images.iter().flat_map(|image| image.groups().map(|(id, group)| (id.clone(), group.members.len()))).collect()

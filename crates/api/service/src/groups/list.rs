@@ -1,9 +1,9 @@
-//! Lists the stream groups of all coordinators.
+//! Lists the consumer groups of all coordinators.
 
 use futures_util::future::try_join_all;
 use highwater_broker::coordinator::CoordinatorHandle;
-use highwater_groups::stream::command::{GroupState, Listing};
-use highwater_groups::stream::{Answer, Command, GroupId};
+use highwater_groups::consumer::command::{GroupState, Listing};
+use highwater_groups::consumer::{Answer, Command, GroupId};
 use highwater_metadata::Access;
 use highwater_proto::{methods, v1};
 use highwater_types::{NodeId, Operation, PartitionId, TopicPartition};
@@ -13,7 +13,7 @@ use crate::error::{ApiError, Result};
 use crate::{Service, coordinators};
 
 impl Service {
-    /// Lists the stream groups of all coordinators, or of the one that another node requests.
+    /// Lists the consumer groups of all coordinators, or of the one that another node requests.
     pub(crate) async fn list_groups(&self, request: v1::ListGroupsRequest) -> Result<v1::ListGroupsResponse> {
         let count = coordinators::count(&self.router).unwrap_or(0);
         let partitions: Vec<u32> = request.coordinator.map_or_else(|| (0..count).collect(), |one| vec![one]);
@@ -29,7 +29,7 @@ impl Service {
         self.may(&Access::cluster(Operation::Describe)) || self.may(&Access::group(Operation::Describe, group))
     }
 
-    /// Lists the stream groups of one coordinator.
+    /// Lists the consumer groups of one coordinator.
     async fn groups_of(&self, coordinator: u32, states: &[i32]) -> Result<Vec<v1::GroupListing>> {
         let topic = self.router.topic(&coordinators::topic_name()?)?.id;
         let id = TopicPartition { topic, partition: PartitionId::new(coordinator) };
@@ -43,7 +43,7 @@ impl Service {
     }
 }
 
-/// Lists the stream groups of a coordinator that are in these states; none selects all.
+/// Lists the consumer groups of a coordinator that are in these states; none selects all.
 pub(super) async fn list_at(handle: &CoordinatorHandle, states: Vec<GroupState>) -> Result<Vec<Listing>> {
     handle.confirm().await?;
     match handle.ask(Command::ListGroups { states }).await? {

@@ -1,12 +1,12 @@
-//! Committed offsets of stream groups without members: commits of readers that divide the partitions themselves, and
+//! Committed offsets of consumer groups without members: commits of readers that divide the partitions themselves, and
 //! deletion.
 
 use std::collections::BTreeMap;
 
 use highwater_broker::coordinator::CoordinatorHandle;
 use highwater_broker::router::RouteError;
-use highwater_groups::stream::command::{CommitOffsets, NewOffset, Refused};
-use highwater_groups::stream::{Answer, Command, GroupId};
+use highwater_groups::consumer::command::{CommitOffsets, NewOffset, Refused};
+use highwater_groups::consumer::{Answer, Command, GroupId};
 use highwater_proto::{methods, v1};
 use highwater_types::{ErrorCode, LeaderEpoch, Offset, OffsetRange, PartitionId, TopicName, TopicPartition};
 
@@ -16,7 +16,7 @@ use crate::convert::END;
 use crate::error::{ApiError, Result};
 
 impl Service {
-    /// Commits offsets for a stream group without members.
+    /// Commits offsets for a consumer group without members.
     pub(crate) async fn commit_offsets(&self, request: v1::CommitOffsetsRequest) -> Result<v1::CommitOffsetsResponse> {
         let group = &GroupId::new(&request.group)?;
         let id = self.coordinator_of(group).await?;
@@ -25,7 +25,7 @@ impl Service {
         self.at_coordinator(id, methods::COMMIT_OFFSETS, &request, commit).await
     }
 
-    /// Deletes committed offsets of a stream group.
+    /// Deletes committed offsets of a consumer group.
     pub(crate) async fn delete_offsets(&self, request: v1::DeleteOffsetsRequest) -> Result<v1::DeleteOffsetsResponse> {
         let group = &GroupId::new(&request.group)?;
         let id = self.coordinator_of_existing(group).await?;

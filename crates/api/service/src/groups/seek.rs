@@ -1,10 +1,10 @@
-//! Seeks by an operator: set a stream group's offsets to a position, or shift them by a number of records.
+//! Seeks by an operator: set a consumer group's offsets to a position, or shift them by a number of records.
 
 use std::collections::BTreeMap;
 
 use highwater_broker::coordinator::CoordinatorHandle;
-use highwater_groups::stream::command::SeekOffsets;
-use highwater_groups::stream::{Answer, Command, CommittedOffset, GroupId};
+use highwater_groups::consumer::command::SeekOffsets;
+use highwater_groups::consumer::{Answer, Command, CommittedOffset, GroupId};
 use highwater_proto::v1::position::At;
 use highwater_proto::v1::seek_target::To;
 use highwater_proto::{methods, v1};
@@ -22,7 +22,7 @@ struct Change {
 }
 
 impl Service {
-    /// Sets the committed offsets of a stream group to a position, or shifts them.
+    /// Sets the committed offsets of a consumer group to a position, or shifts them.
     pub(crate) async fn seek_group(&self, request: v1::SeekGroupRequest) -> Result<v1::SeekGroupResponse> {
         let group = &GroupId::new(&request.group)?;
         let id = self.coordinator_of(group).await?;

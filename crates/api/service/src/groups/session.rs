@@ -1,4 +1,4 @@
-//! The stream of a stream group's member: joins, assigns partitions, delivers records and takes commits, as long as it
+//! The stream of a consumer group's member: joins, assigns partitions, delivers records and takes commits, as long as it
 //! lasts.
 //!
 //! Owns: finding the coordinator, relaying the stream if another node coordinates, and what happens to a member whose
@@ -24,7 +24,7 @@ mod starts;
 mod subscription;
 
 use highwater_broker::coordinator::CoordinatorHandle;
-use highwater_groups::stream::GroupId;
+use highwater_groups::consumer::GroupId;
 use highwater_proto::v1::session_request::Kind;
 use highwater_proto::{methods, v1};
 use highwater_types::TopicPartition;
@@ -47,7 +47,7 @@ enum Coordinator {
 }
 
 impl Service {
-    /// Serves a member of a stream group until it leaves or disconnects.
+    /// Serves a member of a consumer group until it leaves or disconnects.
     pub(crate) async fn group_session(
         self,
         mut requests: Requests<Kind>,

@@ -16,11 +16,9 @@ const ITERATIONS: std::ops::RangeInclusive<u32> = 4_096..=16_384;
 /// A new password for one mechanism, hashed by the client.
 #[derive(Clone, Debug)]
 pub struct ScramCredential {
-    /// The mechanism.
     pub mechanism: Mechanism,
     /// The number of rounds of the hash.
     pub iterations: u32,
-    /// Its salt.
     pub salt: Bytes,
     /// The hash.
     pub salted_password: Bytes,

@@ -17,7 +17,7 @@ use crate::service::Shared;
 pub const SESSION_LIFETIME: Duration = Duration::from_secs(12 * 60 * 60);
 
 #[derive(Deserialize, Serialize)]
-struct Session {
+struct ConsoleSession {
     user: String,
     password_id: Option<u64>,
     token: Option<Digest>,
@@ -37,7 +37,7 @@ impl Shared {
         };
         let lifetime = self.lifetime(login).unwrap_or(SESSION_LIFETIME).min(SESSION_LIFETIME);
         let expires_at_ms = self.clock.now().plus_ms(u64::try_from(lifetime.as_millis()).ok()?).as_ms();
-        let session = Session { user: name.to_string(), password_id, token, expires_at_ms };
+        let session = ConsoleSession { user: name.to_string(), password_id, token, expires_at_ms };
         let content = BASE64_URL_SAFE_NO_PAD.encode(serde_json::to_vec(&session).ok()?);
         Some(format!("{content}.{}", self.session_signature(&content)))
     }
@@ -48,7 +48,7 @@ impl Shared {
         if !bool::from(self.session_signature(content).as_bytes().ct_eq(signature.as_bytes())) {
             return None;
         }
-        let session: Session = serde_json::from_slice(&BASE64_URL_SAFE_NO_PAD.decode(content).ok()?).ok()?;
+        let session: ConsoleSession = serde_json::from_slice(&BASE64_URL_SAFE_NO_PAD.decode(content).ok()?).ok()?;
         let expires_at = Timestamp::from_ms(session.expires_at_ms);
         let by = session.password_id.map(Proof::Password).or(session.token.map(Proof::Token));
         let login = Login::User { name: session.user.into(), by: by.unwrap_or(Proof::External(Some(expires_at))) };

@@ -11,7 +11,6 @@ use crate::Service;
 use crate::error::{ApiError, Result};
 
 impl Service {
-    /// Creates a user.
     pub(crate) async fn create_user(&self, request: v1::CreateUserRequest) -> Result<v1::CreateUserResponse> {
         self.set_user(request.name, request.password, request.admin, SetUserMode::Create).await?;
         Ok(v1::CreateUserResponse {})
@@ -29,13 +28,11 @@ impl Service {
         Ok(v1::SetRolesResponse {})
     }
 
-    /// Deletes a user.
     pub(crate) async fn delete_user(&self, request: v1::DeleteUserRequest) -> Result<v1::DeleteUserResponse> {
         self.controller.submit(Command::RemoveUser { name: request.name }).await?;
         Ok(v1::DeleteUserResponse {})
     }
 
-    /// Lists the users.
     pub(crate) async fn list_users(&self, _: v1::ListUsersRequest) -> Result<v1::ListUsersResponse> {
         let image = self.router.image();
         let users = image.users().map(|user| v1::User {

@@ -22,7 +22,6 @@ const CONSUMERS_MAX: usize = 20_000;
 /// What is known about the client of a connection.
 #[derive(Clone, Debug, Default)]
 pub struct Peer {
-    /// Its address.
     pub address: Option<SocketAddr>,
     /// The name that it gives the connection; may be empty.
     pub name: String,
@@ -35,7 +34,6 @@ pub struct Peer {
 /// An open connection.
 #[derive(Clone, Debug)]
 pub struct ConnectionInfo {
-    /// Its id.
     pub id: ConnectionId,
     /// Its client.
     pub peer: Peer,
@@ -47,7 +45,6 @@ pub struct ConnectionInfo {
     pub since: Timestamp,
     /// The number of its channels.
     pub channels: usize,
-    /// Its consumers.
     pub consumers: Vec<ConsumerInfo>,
 }
 
@@ -58,7 +55,6 @@ pub struct ConsumerInfo {
     pub channel: u16,
     /// Its name within the channel.
     pub tag: Arc<str>,
-    /// The queue.
     pub queue: String,
     /// The most unacked messages; 0 means no limit.
     pub prefetch: u16,

@@ -1,4 +1,4 @@
-//! Metrics of the stream groups that this node coordinates: their members and their lag.
+//! Metrics of the consumer groups that this node coordinates: their members and their lag.
 //!
 //! Never: shows more partitions than a scrape can handle. A metric of its own counts the omitted ones.
 
@@ -8,15 +8,14 @@ use crate::Service;
 use crate::groups::GroupLag;
 use crate::metrics::{Family, Labels, Source};
 
-/// The most partitions of stream groups on one page; for each of them the log is read once.
+/// The most partitions of consumer groups on one page; for each of them the log is read once.
 const PARTITIONS_MAX: usize = 5_000;
 
-/// The stream groups that this node coordinates.
+/// The consumer groups that this node coordinates.
 #[derive(Clone, Debug)]
 pub(crate) struct GroupSource(Service);
 
 impl GroupSource {
-    /// Creates the source.
     pub(crate) const fn new(service: Service) -> Self {
         Self(service)
     }

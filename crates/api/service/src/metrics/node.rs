@@ -34,7 +34,6 @@ struct Reading {
     identity: Identity,
     /// The free space of the disk.
     disk_free_bytes: u64,
-    /// The size of the disk.
     disk_size_bytes: u64,
     /// The free space below which records are refused.
     disk_floor_bytes: u64,

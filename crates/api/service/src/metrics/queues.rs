@@ -19,7 +19,6 @@ const GROUPS_MAX: usize = 5_000;
 pub(crate) struct QueueSource(Router);
 
 impl QueueSource {
-    /// Creates the source.
     pub(crate) const fn new(router: Router) -> Self {
         Self(router)
     }

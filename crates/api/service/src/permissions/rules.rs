@@ -11,7 +11,6 @@ use crate::error::{ApiError, Result};
 /// Selects rules. Without a value, a field selects all.
 #[derive(Clone, Debug, Default)]
 pub struct RuleFilter {
-    /// The user.
     pub user: Option<String>,
     /// The kind of the resource.
     pub resource: Option<ResourceKind>,
@@ -21,7 +20,6 @@ pub struct RuleFilter {
     pub has_matches: bool,
     /// Whether the rule is about a prefix.
     pub is_prefix: Option<bool>,
-    /// The operation.
     pub operation: Option<Operation>,
     /// The address.
     pub host: Option<String>,
@@ -60,7 +58,6 @@ impl Service {
         Ok(())
     }
 
-    /// Removes rules.
     pub(crate) async fn remove_access_rules(&self, rules: Vec<AccessRule>) -> Result<()> {
         if !rules.is_empty() {
             self.controller.submit(Command::RemoveRules { rules }).await?;

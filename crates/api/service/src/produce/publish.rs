@@ -23,7 +23,6 @@ const PARTITIONS_AT_ONCE: usize = 64;
 /// Messages for one topic.
 #[derive(Debug)]
 pub struct Publish {
-    /// The topic.
     pub topic: String,
     /// The records, each with its partition if the client chose one. Those without a key go to one partition together.
     pub messages: Vec<(Option<u32>, v1::Record)>,
@@ -36,9 +35,7 @@ pub struct Publish {
 /// The place of a stored message.
 #[derive(Clone, Copy, Debug)]
 pub struct Published {
-    /// Its partition.
     pub partition: u32,
-    /// Its offset.
     pub offset: u64,
     /// True if an earlier request with the same idempotency key stored it.
     pub is_duplicate: bool,

@@ -74,7 +74,6 @@ impl Service {
         self.run_command(methods::RESCHEDULE, &request, &request.group, command).await
     }
 
-    /// Cancels a message.
     pub(crate) async fn cancel_message(&self, request: v1::CancelRequest) -> Result<v1::CancelResponse> {
         let command = Command::Cancel { offset: offset_of(request.offset)? };
         self.run_command(methods::CANCEL, &request, &request.group, command).await

@@ -20,7 +20,7 @@ use highwater_proto::v1;
 use highwater_proto::v1::work_request::Kind;
 use highwater_types::PartitionId;
 
-use self::session::{Options, Session};
+use self::session::{Options, WorkStream};
 use super::delivery::Delivery;
 use crate::Service;
 use crate::answers::{Answers, Requests};
@@ -46,7 +46,7 @@ impl Service {
             credit_lapses: open.credit_lapses,
             lease_ms: config.lease_ms,
         };
-        Session::new(delivery, options, answers)?.run(requests).await
+        WorkStream::new(delivery, options, answers)?.run(requests).await
     }
 
     /// Returns the worker's id, or a generated one if it has no name.

@@ -47,7 +47,7 @@ impl Service {
                 return Err(ApiError::invalid("the first message of a read stream must be `open`"));
             }
         };
-        let session = Session {
+        let session = ReadStream {
             service: &self,
             requests: requests.fuse(),
             shutdown: Box::pin(self.shutdown.requested()),
@@ -81,7 +81,7 @@ impl Service {
 }
 
 /// One read stream.
-struct Session<'a> {
+struct ReadStream<'a> {
     service: &'a Service,
     requests: Fuse<Requests<Kind>>,
     shutdown: Pin<Box<WaitForCancellationFutureOwned>>,
@@ -115,7 +115,7 @@ struct Reading {
     may_follow: bool,
 }
 
-impl Session<'_> {
+impl ReadStream<'_> {
     /// Sends answers until the stream ends. Waits for a slow client; gives up after a while if its answers hold memory,
     /// as decoded records do.
     async fn run(mut self, answers: Answers<v1::ReadResponse>) -> Result<()> {

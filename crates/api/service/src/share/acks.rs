@@ -8,13 +8,13 @@ use highwater_metadata::GroupConfig;
 use highwater_types::{ErrorCode, Offset, OffsetRange};
 
 use super::request::{AckBatch, AckKind};
-use super::sessions::Session;
+use super::sessions::ShareSession;
 use crate::queues::mismatched;
 use crate::{ApiError, Result};
 
 /// Hands the acknowledgements to the queue, which decides them before later requests for records.
 pub(crate) async fn send(
-    session: &Session,
+    session: &ShareSession,
     settings: &GroupConfig,
     queues: &QueueHandle,
     batches: &[AckBatch],

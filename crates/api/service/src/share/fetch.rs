@@ -14,7 +14,7 @@ use tokio::time::sleep;
 
 use super::queue;
 use super::request::{LockedRecords, ShareAnswer, ShareFetch, SharePartition};
-use super::sessions::Session;
+use super::sessions::ShareSession;
 use crate::local_replica::LocalReplica;
 use crate::traces::Delivered;
 use crate::{ApiError, Rejection, Service};
@@ -27,7 +27,7 @@ const PREPARED_MAX: usize = 64;
 /// One request for records.
 pub(crate) struct Fetching<'a> {
     service: &'a Service,
-    session: &'a Session,
+    session: &'a ShareSession,
     sources: Vec<Source>,
 }
 
@@ -42,7 +42,7 @@ struct Source {
 impl<'a> Fetching<'a> {
     pub(crate) fn new(
         service: &'a Service,
-        session: &'a Session,
+        session: &'a ShareSession,
         replicas: Vec<(SharePartition, LocalReplica)>,
     ) -> Self {
         let source = |(partition, replica): (SharePartition, LocalReplica)| {
@@ -149,7 +149,7 @@ impl<'a> Fetching<'a> {
         answer: &mut ShareAnswer,
         mut check: impl FnMut(SharePartition) -> Result<(), Rejection>,
     ) {
-        let Session { group, worker, .. } = self.session;
+        let ShareSession { group, worker, .. } = self.session;
         for source in self.sources {
             if source.error.is_none() && !source.has_records() {
                 continue;
@@ -177,7 +177,7 @@ impl Source {
         !self.locked.leases.is_empty()
     }
 
-    async fn lock(&mut self, session: &Session, limits: LockLimits) {
+    async fn lock(&mut self, session: &ShareSession, limits: LockLimits) {
         self.error = match self.replica.handle.lock(&session.group, &session.worker, limits, &mut self.locked).await {
             Ok(()) => None,
             Err(LockError::Queue(error)) => Some(ApiError::from(error).into()),

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use highwater_broker::coordinator::CoordinatorHandle;
+use highwater_groups::consumer::{self, MemberId};
 use highwater_groups::share::{ASSIGNOR, Answer, Assignment, Command, Heartbeat, MemberDescription, Rack, Request};
-use highwater_groups::stream::{self, MemberId};
 use highwater_metadata::MetadataImage;
 use highwater_types::{PartitionId, TopicId, TopicName};
 
@@ -18,7 +18,6 @@ const SHARE: &str = "share";
 /// The heartbeat of a share consumer, as its client sent it.
 #[derive(Debug, Default)]
 pub struct ShareHeartbeat {
-    /// The group.
     pub group: String,
     /// The id that the member has chosen.
     pub member: String,
@@ -61,7 +60,6 @@ impl CoordinatedGroup<'_> {
         }
     }
 
-    /// Describes the share group.
     pub(crate) async fn describe_share(&self) -> Result<ConsumerGroup> {
         self.handle.confirm().await?;
         let found = match self.ask_share(Request::Describe).await? {
@@ -83,8 +81,8 @@ impl CoordinatedGroup<'_> {
     }
 
     pub(super) async fn ask_share(&self, request: Request) -> Result<Answer> {
-        match self.ask(stream::Command::Share(Command::Group(self.id.clone(), request))).await? {
-            stream::Answer::Share(Ok(answer)) => Ok(answer),
+        match self.ask(consumer::Command::Share(Command::Group(self.id.clone(), request))).await? {
+            consumer::Answer::Share(Ok(answer)) => Ok(answer),
             other => Err(mismatched(&other)),
         }
     }
@@ -92,8 +90,8 @@ impl CoordinatedGroup<'_> {
 
 /// Lists the share groups of a coordinator whose leader is confirmed.
 pub(crate) async fn list_at(handle: &CoordinatorHandle) -> Result<Vec<GroupOverview>> {
-    let groups = match handle.ask(stream::Command::Share(Command::List)).await? {
-        stream::Answer::Share(Ok(Answer::List(groups))) => groups.into_iter(),
+    let groups = match handle.ask(consumer::Command::Share(Command::List)).await? {
+        consumer::Answer::Share(Ok(Answer::List(groups))) => groups.into_iter(),
         other => return Err(mismatched(&other)),
     };
     let overviews = groups.map(|(group, state)| GroupOverview {
@@ -126,5 +124,5 @@ fn by_topic(assignment: Assignment) -> impl Iterator<Item = (TopicId, Vec<Partit
 }
 
 fn unexpected(answer: Answer) -> ApiError {
-    mismatched(&stream::Answer::Share(Ok(answer)))
+    mismatched(&consumer::Answer::Share(Ok(answer)))
 }

@@ -72,7 +72,7 @@ impl CoordinatedGroup<'_> {
         self.ask_share(Request::RemoveTopics(vec![topic.id])).await.map(drop)
     }
 
-    /// Deletes a group without members: a share group with its queues, or a stream group with its offsets.
+    /// Deletes a group without members: a share group with its queues, or a consumer group with its offsets.
     pub(crate) async fn delete_of_any_kind(&self) -> Result<()> {
         let Some(topics) = unless_missing(self.share_topics(true).await)? else { return self.delete().await };
         for topic in topics {

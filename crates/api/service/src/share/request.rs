@@ -14,7 +14,6 @@ pub type SharePartition = (TopicId, i32);
 /// A request in a share session.
 #[derive(Debug)]
 pub struct ShareRequest {
-    /// The share group.
     pub group: String,
     /// The id that the member has chosen.
     pub member: String,
@@ -107,7 +106,6 @@ pub struct ShareResult {
 /// Consecutive records that were locked for the client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LockedRecords {
-    /// Their offsets.
     pub offsets: OffsetRange,
     /// The number of this attempt, from 1.
     pub delivery_count: u32,

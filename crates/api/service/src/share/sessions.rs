@@ -39,7 +39,7 @@ struct Table {
 
 #[derive(Debug)]
 struct Entry {
-    session: Arc<Session>,
+    session: Arc<ShareSession>,
     /// The number of the request that opened the session last. Its connection owns the session.
     opening: u64,
     next_epoch: i32,
@@ -59,7 +59,7 @@ pub struct ShareSessions {
 
 /// A session as a worker of queues. It lives until the last request in it has ended.
 #[derive(Debug)]
-pub(crate) struct Session {
+pub(crate) struct ShareSession {
     pub(crate) group: GroupId,
     pub(crate) worker: WorkerId,
     /// The partitions in which it may have locks. It counts as a worker of those that it still reads.
@@ -70,7 +70,7 @@ pub(crate) struct Session {
 
 /// A request that was admitted to its session.
 pub(crate) struct Entered {
-    pub(crate) session: Arc<Session>,
+    pub(crate) session: Arc<ShareSession>,
     /// The partitions to read. Each request begins with another one.
     pub(crate) partitions: Vec<SharePartition>,
 }
@@ -123,7 +123,7 @@ impl ShareSessions {
         };
         table.openings += 1;
         let opening = table.openings;
-        let session = earlier.map_or_else(|| Session::new(service, key, opening), Ok)?;
+        let session = earlier.map_or_else(|| ShareSession::new(service, key, opening), Ok)?;
         table.entries.insert(
             key.clone(),
             Entry {
@@ -160,7 +160,7 @@ impl Table {
         self.entries.get(key).is_some_and(|entry| entry.opening == *opening)
     }
 
-    fn remove(&mut self, key: &Key) -> Option<Arc<Session>> {
+    fn remove(&mut self, key: &Key) -> Option<Arc<ShareSession>> {
         Some(self.entries.remove(key)?.session)
     }
 
@@ -192,7 +192,7 @@ impl Table {
     }
 }
 
-impl Session {
+impl ShareSession {
     fn new(service: &Service, (group, member, _): &Key, opening: u64) -> Result<Arc<Self>, ApiError> {
         // The number keeps the release of an earlier session from ending the locks of this one.
         let worker = WorkerId::new(&format!("{member}/share-{opening}"))?;
@@ -218,7 +218,7 @@ impl Session {
     }
 }
 
-impl Drop for Session {
+impl Drop for ShareSession {
     fn drop(&mut self) {
         // The stop of a node is no failure of its consumers, so it counts no attempt.
         if !self.shutdown.is_requested() {

@@ -88,7 +88,6 @@ pub enum ErrorKind {
 }
 
 impl SqsError {
-    /// Creates an error.
     pub fn new(kind: ErrorKind, text: impl Into<String>) -> Self {
         Self { kind, text: text.into() }
     }

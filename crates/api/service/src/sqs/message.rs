@@ -59,7 +59,6 @@ impl Message {
 /// A message to send.
 #[derive(Clone, Debug, Default)]
 pub struct NewMessage {
-    /// The message.
     pub message: Message,
     /// `DelaySeconds`, in place of the queue's.
     pub delay_s: Option<i64>,

@@ -33,7 +33,6 @@ impl Sqs {
         Box::pin(async move { self.edit_queue("untag_queue", queue, &keys.join(","), &remove).await })
     }
 
-    /// Returns the tags of a queue.
     pub fn queue_tags(&self, queue: &str) -> Result<BTreeMap<String, String>> {
         Ok(self.permitted_queue("list_queue_tags", Operation::Describe, queue)?.tags.clone())
     }

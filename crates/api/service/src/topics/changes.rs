@@ -48,7 +48,6 @@ pub struct NewTopic {
 pub struct CreatedTopic(pub(crate) Arc<Topic>);
 
 impl CreatedTopic {
-    /// Returns the id.
     #[must_use]
     pub fn id(&self) -> TopicId {
         self.0.id
@@ -73,7 +72,6 @@ impl CreatedTopic {
     }
 }
 
-/// A change of a topic.
 #[derive(Clone, Debug, Default)]
 pub struct TopicChange {
     /// The change.
@@ -93,7 +91,6 @@ pub struct TopicChange {
 /// The reason why a topic was not changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicChangeError {
-    /// The failure.
     pub failure: ApiError,
     /// Whether the change had to raise the number of partitions, and would not.
     pub is_not_growing: bool,
@@ -108,16 +105,13 @@ impl From<ApiError> for TopicChangeError {
 /// A topic by its name or by its id.
 #[derive(Clone, Copy, Debug)]
 pub enum TopicKey<'a> {
-    /// The name.
     Name(&'a str),
-    /// The id.
     Id(TopicId),
 }
 
 /// A topic that was deleted.
 #[derive(Clone, Debug)]
 pub struct DeletedTopic {
-    /// Its name.
     pub name: String,
     /// Its id, unless the topic was so new that this node did not know it yet.
     pub id: Option<TopicId>,

@@ -49,7 +49,6 @@ pub struct ClusterView {
 /// A node of the cluster.
 #[derive(Clone, Copy, Debug)]
 pub struct NodeView<'a> {
-    /// Its id.
     pub id: NodeId,
     /// Its address for Kafka's clients of the requested listener, HOST:PORT, if it has one.
     pub kafka_address: Option<&'a str>,
@@ -147,7 +146,6 @@ pub struct Quorum {
 /// A replica of the metadata.
 #[derive(Clone, Copy, Debug)]
 pub struct QuorumMember {
-    /// Its node.
     pub node: NodeId,
     /// Whether it votes.
     pub is_voter: bool,

@@ -39,7 +39,6 @@ pub struct Reassignment {
 pub struct ReassignmentError {
     /// The fault of the request, unless the controller failed for another reason.
     pub fault: Option<ReassignmentFault>,
-    /// The failure.
     pub failure: ApiError,
 }
 

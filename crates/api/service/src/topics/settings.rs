@@ -4,10 +4,8 @@ use highwater_metadata::{AlterTopic, Setting, Topic};
 
 use crate::Service;
 
-/// A setting of a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicSetting {
-    /// The setting.
     pub setting: Setting,
     /// The value that applies.
     pub value: String,
@@ -16,7 +14,6 @@ pub struct TopicSetting {
 }
 
 impl TopicSetting {
-    /// Returns all settings of a topic.
     pub(crate) fn all_of(topic: &Topic) -> Vec<Self> {
         let one = |&setting: &Setting| Self {
             setting,
@@ -56,7 +53,7 @@ impl SettingEdit {
     }
 }
 
-/// The settings of a node that apply to every stream group.
+/// The settings of a node that apply to every consumer group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupSettings {
     /// How long an empty group waits for more members before its first assignment.
@@ -74,7 +71,7 @@ pub struct GroupSettings {
 }
 
 impl Service {
-    /// Returns the settings that apply to every stream group.
+    /// Returns the settings that apply to every consumer group.
     pub(crate) fn group_settings(&self) -> GroupSettings {
         let config = &self.group_config;
         GroupSettings {

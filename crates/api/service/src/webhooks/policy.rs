@@ -18,7 +18,6 @@ const JITTER_DIVISOR: u64 = 5;
 /// A webhook with the settings of its queue group, at one moment.
 #[derive(Clone, Debug)]
 pub struct CallPolicy {
-    /// The webhook.
     pub webhook: Webhook,
     pub(super) config: QueueConfig,
 }

@@ -12,8 +12,8 @@ pub mod transactions;
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use highwater_groups::stream::command::{CommitOffsets, NewOffset};
-use highwater_groups::stream::{Answer, Command, GroupId};
+use highwater_groups::consumer::command::{CommitOffsets, NewOffset};
+use highwater_groups::consumer::{Answer, Command, GroupId};
 use highwater_metadata::GROUPS_TOPIC;
 use highwater_storage::disk::Disk;
 use highwater_storage::disk::sim::CrashMode;

@@ -12,8 +12,8 @@ use highwater_broker::node::Node;
 use highwater_broker::partition::{PartitionHandle, Position, ReadError, ReadFrom};
 use highwater_broker::queues;
 use highwater_broker::router::{RouteError, Router};
+use highwater_groups::consumer::{Answer, Command, GroupId};
 use highwater_groups::queue::{self, QueueConfig};
-use highwater_groups::stream::{Answer, Command, GroupId};
 use highwater_metadata::{AlterTopic, CreateTopic, GROUPS_TOPIC};
 use highwater_proto::v1::Acks;
 use highwater_runtime::admission::ByteBudget;
@@ -70,7 +70,7 @@ pub enum Request {
     Describe {
         topic: TopicName,
     },
-    /// A command for the coordinator of a stream group. With `confirms`, the node first confirms that it still leads.
+    /// A command for the coordinator of a consumer group. With `confirms`, the node first confirms that it still leads.
     Group {
         group: GroupId,
         command: Command,
@@ -122,7 +122,6 @@ pub struct Read {
     pub high_watermark: u64,
 }
 
-/// The state of a queue.
 #[derive(Clone, Copy, Debug)]
 pub struct QueueState {
     /// The first message that is neither done nor dead.

@@ -38,7 +38,7 @@ const TIMEOUT_MS: u64 = 60_000;
 pub struct Plan {
     pub nodes: usize,
     pub faults: &'static [faults::Kind],
-    /// True if stream groups and queues take part.
+    /// True if consumer groups and queues take part.
     pub has_groups: bool,
     /// The duration of the phase with faults, in virtual milliseconds.
     pub faults_ms: u64,

@@ -35,7 +35,7 @@ pub(super) async fn run(mut args: ConsumeArgs, group: String) -> Result<(), CliE
     let client = args.connect.client().await?;
     report_missing_quorum(&client, &args.topic);
     let (consumer, ends) = signals.interrupt(open(&client, &args, group)).await?;
-    let mut session = Session {
+    let mut session = GroupReader {
         topic: args.topic.clone(),
         is_by_record: args.count.is_some(),
         idle_max: args.exit_when_idle,
@@ -57,7 +57,7 @@ pub(super) async fn run(mut args: ConsumeArgs, group: String) -> Result<(), CliE
 
 async fn open(client: &Client, args: &ConsumeArgs, group: String) -> Result<(Consumer, Option<EndOffsets>), CliError> {
     let (admin, topic) = (client.admin(), &args.topic);
-    // A stream group may wait for a topic that does not exist yet, but a user with a typo in the name would wait
+    // A consumer group may wait for a topic that does not exist yet, but a user with a typo in the name would wait
     // forever.
     let found = admin.describe_topic(topic.as_str()).await.about(topic)?;
     let partitions = || found.topic.partitions.iter().map(|partition| partition.partition);
@@ -82,7 +82,7 @@ async fn open(client: &Client, args: &ConsumeArgs, group: String) -> Result<(Con
     Ok((consumer, ends))
 }
 
-struct Session {
+struct GroupReader {
     topic: TopicName,
     consumer: Consumer,
     printer: Printer,
@@ -101,7 +101,7 @@ enum Received {
     Batch(ReadBatch),
 }
 
-impl Session {
+impl GroupReader {
     async fn print_all(&mut self) -> Result<(), CliError> {
         let mut quiet_since = clock::now();
         while self.printer.left > 0 && !self.is_at_end() {

@@ -33,7 +33,7 @@ type SessionStream = OpenStream<v1::SessionRequest, v1::SessionResponse>;
 const HEARTBEATS_PER_SESSION_TIMEOUT: u32 = 3;
 
 /// See the module's documentation.
-pub(super) struct Session {
+pub(super) struct ConsumerSession {
     pub(super) settings: ConsumerBuilder,
     pub(super) shared: Arc<Shared>,
     pub(super) slot: StreamSlot,
@@ -56,7 +56,7 @@ struct Timers {
     leave: Option<Instant>,
 }
 
-impl Drop for Session {
+impl Drop for ConsumerSession {
     fn drop(&mut self) {
         // Also runs if the task panicked or was cancelled, so that no caller waits forever.
         self.shared.with(|state| {
@@ -68,7 +68,7 @@ impl Drop for Session {
     }
 }
 
-impl Session {
+impl ConsumerSession {
     /// Runs until the program closes or drops the consumer, or until the group refuses it permanently.
     pub(super) async fn run(mut self) -> Result<(), ConsumeError> {
         let result = self.keep_open().await;

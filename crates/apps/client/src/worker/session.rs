@@ -37,7 +37,7 @@ use crate::unknown_topic::explain_failure;
 type WorkStream = OpenStream<v1::WorkRequest, v1::WorkResponse>;
 
 /// See the module's documentation.
-pub(super) struct Session {
+pub(super) struct WorkerSession {
     client: Arc<client::Shared>,
     shared: Arc<Shared>,
     topic: TopicName,
@@ -74,7 +74,7 @@ impl From<Failure> for StreamEnd {
     }
 }
 
-impl Session {
+impl WorkerSession {
     pub(super) fn new(settings: WorkerBuilder, shared: Arc<Shared>, handler: Handler) -> Result<Self, WorkError> {
         let invalid = |reason| WorkError::Settings { group: settings.group.clone(), reason };
         if settings.group.is_empty() {

@@ -1,4 +1,4 @@
-//! Members of a stream group, with the server's end of their streams.
+//! Members of a consumer group, with the server's end of their streams.
 
 use std::ops::Range;
 use std::sync::{Arc, Mutex};

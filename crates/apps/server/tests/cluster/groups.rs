@@ -1,4 +1,4 @@
-//! Stream groups that read one topic of a cluster while its nodes are killed: fan-out, offsets, a rewind.
+//! Consumer groups that read one topic of a cluster while its nodes are killed: fan-out, offsets, a rewind.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -93,13 +93,13 @@ async fn produce(client: &Client, range: std::ops::Range<u32>, sent: &mut BTreeS
     }
 }
 
-/// Returns the committed offsets of a stream group, which must never go back.
+/// Returns the committed offsets of a consumer group, which must never go back.
 async fn committed(client: &Client, group: &str) -> Option<BTreeMap<u32, u64>> {
     let described = client.admin().describe_group(group).await.ok()?;
     Some(described.offsets.iter().filter_map(|at| Some((at.partition.get(), at.offset?.get()))).collect())
 }
 
-/// Watches a stream group's committed offsets until it is stopped, and panics when one goes back.
+/// Watches a consumer group's committed offsets until it is stopped, and panics when one goes back.
 fn watch(client: &Client, group: &str) -> (Arc<AtomicBool>, JoinHandle<u32>) {
     let stop = Arc::new(AtomicBool::new(false));
     let (client, group, stopping) = (client.clone(), group.to_owned(), Arc::clone(&stop));

@@ -1,4 +1,4 @@
-//! Tests of stream groups: sessions, offsets, and the calls of operators.
+//! Tests of consumer groups: sessions, offsets, and the calls of operators.
 
 mod client;
 mod faults;

@@ -133,7 +133,6 @@ impl NodeTime {
         self.others.retain(|node, _| keeps(*node));
     }
 
-    /// Returns the time of the node.
     pub(super) fn time(&mut self, now: Reading) -> Timestamp {
         self.follow(now);
         let mut offsets: Vec<i64> = self.others.values().copied().chain([self.own]).collect();

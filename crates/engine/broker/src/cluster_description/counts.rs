@@ -1,4 +1,4 @@
-//! The counts of all topics, queue groups and stream groups, with one request to each node instead of one to each
+//! The counts of all topics, queue groups and consumer groups, with one request to each node instead of one to each
 //! partition. Each node reports what it leads.
 //!
 //! Never: reads a record, asks a quorum, or wakes a queue group. While a leader changes, its part may be missing.
@@ -104,7 +104,7 @@ impl ClusterDescription {
         (nodes, reports.into_iter().flat_map(|it| it.led_partitions).filter_map(PartitionCounts::from_wire).collect())
     }
 
-    /// Returns the counts of all stream groups, with their lag in these partitions.
+    /// Returns the counts of all consumer groups, with their lag in these partitions.
     pub async fn count_groups(&self, partitions: HashMap<TopicPartition, PartitionCounts>) -> Vec<LedGroup> {
         let ends = |(id, counts)| PartitionCounts { queues: Vec::new(), ..counts }.into_wire(id);
         let partitions = partitions.into_iter().map(ends).collect();

@@ -66,7 +66,6 @@ pub enum Role {
 /// The state of one replica, compared with the others of its partition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReplicaHealth {
-    /// Its role.
     pub role: Option<Role>,
     /// `true` if it has a vote.
     pub is_voter: Option<bool>,

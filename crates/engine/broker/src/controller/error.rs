@@ -23,17 +23,11 @@ pub enum ControllerError {
     RefusedThere {
         /// The code that clients act on.
         code: ErrorCode,
-        /// Its message.
         message: String,
     },
     /// The leader of the metadata group cannot be reached. Nothing changed.
     #[error("the cluster's controller, node {node}, cannot be reached ({reason}); try again")]
-    Unreachable {
-        /// The node.
-        node: NodeId,
-        /// The reason.
-        reason: String,
-    },
+    Unreachable { node: NodeId, reason: String },
     /// The node is stopping. Nothing changed.
     #[error("the node is stopping; nothing was changed")]
     Stopped,
@@ -54,10 +48,7 @@ pub enum ControllerError {
     OutcomeUnknown,
     /// The disk failed while the change was in progress.
     #[error("the disk of this node failed ({reason}); the change may or may not have been made")]
-    StorageFailed {
-        /// The reason.
-        reason: String,
-    },
+    StorageFailed { reason: String },
     /// The answer belongs to another kind of command, which is a bug.
     #[error("the controller sent a response of the wrong type; this is a bug")]
     WrongReply,

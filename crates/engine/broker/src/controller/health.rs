@@ -64,7 +64,6 @@ pub enum Severity {
 /// A problem of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
-    /// Its severity.
     pub severity: Severity,
     /// A short, stable name of its kind, for programs.
     pub kind: &'static str,

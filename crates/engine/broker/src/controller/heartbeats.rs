@@ -21,7 +21,6 @@ use crate::peer::Contact;
 /// The interval of the heartbeats, and of the controller's checks.
 pub(super) const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The timeout of a heartbeat.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A function that returns the content of this node's heartbeats.

@@ -1,12 +1,12 @@
-//! Decides for the stream groups of a coordinator, with the engine of crate `groups`.
+//! Decides for the consumer groups of a coordinator, with the engine of crate `groups`.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_groups::stream::limits::TICK_BYTES_MAX;
-use highwater_groups::stream::outbox::Position;
-use highwater_groups::stream::{
+use highwater_groups::consumer::limits::TICK_BYTES_MAX;
+use highwater_groups::consumer::outbox::Position;
+use highwater_groups::consumer::{
     Answer, Command, Config, Context, Decision, GroupRecord, GroupsImage, Outbox, Reply, Sessions, record,
 };
 use highwater_metadata::MetadataImage;
@@ -64,7 +64,7 @@ impl Refusable for Request {
 }
 
 /// The decider of a coordinator.
-pub(super) struct StreamGroups {
+pub(super) struct ConsumerGroups {
     image: SharedImage<GroupsImage>,
     images: watch::Receiver<Arc<MetadataImage>>,
     topics: Topics,
@@ -93,7 +93,7 @@ impl State {
     }
 }
 
-impl Decider for StreamGroups {
+impl Decider for ConsumerGroups {
     type Request = Request;
     type Record = GroupRecord;
     type State = State;
@@ -150,7 +150,7 @@ impl Decider for StreamGroups {
     }
 }
 
-impl StreamGroups {
+impl ConsumerGroups {
     pub(super) fn new(
         image: SharedImage<GroupsImage>,
         images: watch::Receiver<Arc<MetadataImage>>,
@@ -202,7 +202,7 @@ fn own(commands: Vec<Command>) -> Vec<Request> {
     commands.into_iter().map(|command| Request { command, user: None, reply: None }).collect()
 }
 
-const _: () = assert!(StreamGroups::LIMITS.headroom_bytes > TICK_BYTES_MAX as u64);
+const _: () = assert!(ConsumerGroups::LIMITS.headroom_bytes > TICK_BYTES_MAX as u64);
 
 impl Record for GroupRecord {
     const KIND: EntryKind = EntryKind::Groups;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use highwater_groups::stream::{Answer, Command, GroupId, GroupsImage, MemberId};
+use highwater_groups::consumer::{Answer, Command, GroupId, GroupsImage, MemberId};
 use highwater_groups::transaction::{self, TransactionError, TransactionalId};
 use highwater_storage::Log;
 use highwater_types::{TopicPartition, UserName};
@@ -91,13 +91,13 @@ impl CoordinatorHandle {
         self.replica.read_barrier().await.map(drop).map_err(|error| Refusal::from(error).into())
     }
 
-    /// Returns a watch that changes when the members of a stream group have to rejoin.
+    /// Returns a watch that changes when the members of a consumer group have to rejoin.
     #[must_use]
     pub fn rebalances(&self, group: &GroupId) -> watch::Receiver<()> {
         self.notifier.subscribe(group)
     }
 
-    /// Returns all stream groups, as committed and applied on this node. Cheap, because the copy shares its data.
+    /// Returns all consumer groups, as committed and applied on this node. Cheap, because the copy shares its data.
     #[must_use]
     pub fn image(&self) -> GroupsImage {
         self.image.lock().clone()

@@ -1,22 +1,22 @@
-//! Notifies the fronts of this node at once when a stream group rebalances, before the next heartbeat of a member.
+//! Notifies the fronts of this node at once when a consumer group rebalances, before the next heartbeat of a member.
 //!
 //! Never: carries more than a hint. A member whose front misses it gets the same information with its next heartbeat.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use highwater_groups::stream::GroupId;
+use highwater_groups::consumer::GroupId;
 use tokio::sync::watch;
 
-/// The number of watched stream groups at which those without a watcher are removed.
+/// The number of watched consumer groups at which those without a watcher are removed.
 const SWEEP_AT: usize = 1_024;
 
-/// The watches of a coordinator's stream groups. Cheap to clone; clones share state.
+/// The watches of a coordinator's consumer groups. Cheap to clone; clones share state.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RebalanceNotifier(Arc<Mutex<HashMap<GroupId, watch::Sender<()>>>>);
 
 impl RebalanceNotifier {
-    /// Returns a watch that changes when the stream group rebalances.
+    /// Returns a watch that changes when the consumer group rebalances.
     pub(super) fn subscribe(&self, group: &GroupId) -> watch::Receiver<()> {
         let mut watches = self.lock();
         if watches.len() >= SWEEP_AT && !watches.contains_key(group) {

@@ -1,7 +1,7 @@
-//! The replicated state of a coordinator: the image of its stream groups.
+//! The replicated state of a coordinator: the image of its consumer groups.
 
 use bytes::Bytes;
-use highwater_groups::stream::{GroupsImage, record};
+use highwater_groups::consumer::{GroupsImage, record};
 use highwater_storage::{Entry, EntryKind};
 
 use crate::decisions::SharedImage;

@@ -1,10 +1,10 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::panic, clippy::expect_used)]
 //! Tests of a coordinator through its handle, on a simulated disk.
 
-use highwater_groups::stream::command::{
+use highwater_groups::consumer::command::{
     CommitOffsets, Identity, JoinError, JoinGroup, Joined, Leaver, NewOffset, SyncError, SyncGroup,
 };
-use highwater_groups::stream::{
+use highwater_groups::consumer::{
     Answer, Client, ClientHost, ClientId, Command, GroupId, MemberId, Protocol, ProtocolName, ProtocolType,
 };
 use highwater_storage::disk::sim::CrashMode;

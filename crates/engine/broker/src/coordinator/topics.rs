@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use highwater_groups::stream::{Command, GroupsImage};
+use highwater_groups::consumer::{Command, GroupsImage};
 use highwater_metadata::MetadataImage;
 use highwater_types::{LogIndex, TopicId};
 
@@ -35,7 +35,7 @@ impl Topics {
         deleted.chain(grown).collect()
     }
 
-    /// Returns the deleted topics in which stream groups still have offsets, and forgets all other deleted topics.
+    /// Returns the deleted topics in which consumer groups still have offsets, and forgets all other deleted topics.
     pub(super) fn deleted_of(&mut self, image: &MetadataImage, groups: &GroupsImage) -> Vec<Command> {
         drop(self.follow(image));
         let offsets = groups.groups().flat_map(|(_, group)| group.offsets.iter());
@@ -51,7 +51,7 @@ fn counts(image: &MetadataImage) -> BTreeMap<TopicId, u32> {
 
 #[cfg(test)]
 mod tests {
-    use highwater_groups::stream::{CommittedOffset, GroupId, GroupRecord};
+    use highwater_groups::consumer::{CommittedOffset, GroupId, GroupRecord};
     use highwater_metadata::{MetadataRecord, Topic, TopicSettings};
     use highwater_types::{LogIndex, Offset, PartitionId, Timestamp, TopicName, TopicPartition};
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
-use highwater_groups::stream::{GroupRecord, GroupsImage};
+use highwater_groups::consumer::{GroupRecord, GroupsImage};
 use highwater_groups::transaction::{
     Answer, Command, Decision, Phase, Status, StatusTable, TransactionError, TransactionalId,
 };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use highwater_groups::stream::Ticket;
+use highwater_groups::consumer::Ticket;
 use tokio::sync::oneshot;
 
 /// The recipient of an answer. When it is dropped without one, the outcome of the request is unknown.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use highwater_groups::stream::Moment;
+use highwater_groups::consumer::Moment;
 use tokio::time::Instant;
 
 use crate::clock::Clock;

@@ -123,7 +123,7 @@ impl DesiredPartition {
         self.assignment.holders().len() == 1
     }
 
-    /// Returns whether the partition coordinates stream groups, instead of holding records.
+    /// Returns whether the partition coordinates consumer groups, instead of holding records.
     pub(super) fn is_coordinator(&self) -> bool {
         self.topic.is_internal()
     }

@@ -106,7 +106,6 @@ pub enum StartError {
 pub enum GroupName {
     /// The cluster's metadata.
     Metadata,
-    /// A partition.
     Partition {
         /// The topic's name.
         topic: TopicName,

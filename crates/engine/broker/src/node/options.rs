@@ -15,7 +15,6 @@ use crate::clock::Clock;
 /// The options with which a node is started.
 #[derive(Clone, Debug)]
 pub struct NodeOptions {
-    /// The disk.
     pub disk: Arc<dyn Disk>,
     /// The data directory.
     pub data_dir: PathBuf,
@@ -39,15 +38,14 @@ pub struct NodeOptions {
     pub shutdown_grace: Duration,
     /// The pause between two rounds of maintenance of a partition, which close segments and purge old records.
     pub maintenance_pause: Duration,
-    /// The operator's settings about stream groups.
-    pub groups: highwater_groups::stream::Config,
+    /// The operator's settings about consumer groups.
+    pub groups: highwater_groups::consumer::Config,
     /// The bucket for tiered storage and restores.
     pub tier: Option<highwater_tier::Tier>,
     /// The id of a lost bucket, whose place the one of this node may take.
     pub replaced_bucket: Option<highwater_types::BucketId>,
     /// The pace of the background check.
     pub scrub: crate::scrub::ScrubOptions,
-    /// The clock.
     pub clock: Clock,
 }
 
@@ -68,11 +66,11 @@ impl NodeOptions {
             catch_up_bytes_per_second: 256 << 20,
             shutdown_grace: Duration::from_secs(30),
             maintenance_pause: Duration::from_secs(5),
-            groups: highwater_groups::stream::Config {
+            groups: highwater_groups::consumer::Config {
                 // Kafka waits for 3 s. Late members cost little here: a rebalance does not stop a member that keeps its
                 // partitions.
                 initial_rebalance_delay_ms: 500,
-                ..highwater_groups::stream::Config::default()
+                ..highwater_groups::consumer::Config::default()
             },
             tier: None,
             replaced_bucket: None,

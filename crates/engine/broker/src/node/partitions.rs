@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::{StreamExt, stream};
-use highwater_groups::stream::Config;
+use highwater_groups::consumer::Config;
 use highwater_metadata::{MetadataImage, Topic};
 use highwater_storage::{DataDir, Log, LogKey, LogOptions, give_back_free_memory};
 use highwater_types::{NodeId, TopicPartition};
@@ -78,7 +78,6 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 /// A partition that runs on this node.
 #[derive(Debug)]
 struct Running {
-    /// Its task.
     task: Shutdown,
     /// The layout options of its log.
     options: LogOptions,
@@ -96,7 +95,7 @@ pub(super) struct PartitionsSpec {
     pub(super) failures: Failures,
     pub(super) maintenance_pause: Duration,
     pub(super) network: PeerNetwork,
-    /// The operator's settings about stream groups.
+    /// The operator's settings about consumer groups.
     pub(super) groups: Config,
     pub(super) transactions: Transactions,
     pub(super) tier: Option<highwater_tier::Tier>,

@@ -29,10 +29,7 @@ pub enum NodeFailure {
     },
     /// The cluster did not accept the node.
     #[error("this node cannot join or form the cluster: {reason}")]
-    Refused {
-        /// The reason.
-        reason: String,
-    },
+    Refused { reason: String },
     /// Another node remembers a newer start than this data directory.
     #[error(
         "the data directory is an older copy of the one that node {node} had: it ends with {found}, and node \
@@ -40,7 +37,6 @@ pub enum NodeFailure {
          replace it with a new node that has an empty data directory (operations.md, \"A node lost its data\")"
     )]
     OlderCopy {
-        /// This node.
         node: NodeId,
         /// The last mark in its directory.
         found: StartMark,
@@ -53,10 +49,7 @@ pub enum NodeFailure {
     #[error(
         "node {node} was removed from the cluster; to rejoin under a new id, start it with an empty data directory"
     )]
-    Removed {
-        /// The node.
-        node: NodeId,
-    },
+    Removed { node: NodeId },
     /// A task ended that runs as long as the node. It panicked, which is a bug.
     #[error("the task '{task}' ended although the node is running; this is a bug")]
     TaskEnded {

@@ -32,7 +32,6 @@ pub struct LockLimits {
 /// The messages that one request has locked in a partition.
 #[derive(Debug, Default)]
 pub struct Locked {
-    /// Their leases.
     pub leases: Vec<Lease>,
     /// The total size of their batches.
     pub bytes: usize,

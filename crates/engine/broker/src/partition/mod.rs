@@ -101,7 +101,6 @@ pub struct PartitionSpec {
     pub log: Log,
     /// The file that keeps the Raft votes.
     pub votes: Arc<VoteFile>,
-    /// This node.
     pub node: NodeId,
     /// The first voters of a Raft group that has no members yet, this node among them. Empty when this replica is to
     /// wait for a leader.

@@ -45,7 +45,6 @@ pub struct ReadFrom {
     pub may_follow: bool,
 }
 
-/// The result of a read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReadResult {
     /// Whole batches in order, as slices of the log.
@@ -69,7 +68,6 @@ pub struct ReadResult {
 /// A position in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Position {
-    /// This offset.
     Offset(Offset),
     /// The first record with this timestamp or a later one.
     Timestamp(Timestamp),

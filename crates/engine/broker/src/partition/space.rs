@@ -20,7 +20,7 @@ pub(crate) enum Writes {
     Queues,
     /// Deletions of records, and changes of the catalog.
     Own,
-    /// In a coordinator: changes of stream groups.
+    /// In a coordinator: changes of consumer groups.
     Groups,
     /// In a coordinator: changes of transactions.
     Transactions,

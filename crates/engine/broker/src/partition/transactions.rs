@@ -48,7 +48,6 @@ pub(super) struct Newest {
 pub struct Aborted {
     /// Where it begins.
     pub first_offset: Offset,
-    /// Its producer.
     pub producer: ProducerId,
 }
 

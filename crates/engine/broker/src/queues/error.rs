@@ -31,10 +31,7 @@ pub enum QueueError {
     },
     /// The partition has no queue group of this name.
     #[error("this topic has no queue group '{group}'; create it with 'highwater queue set', or start a worker")]
-    UnknownGroup {
-        /// The queue group.
-        group: GroupId,
-    },
+    UnknownGroup { group: GroupId },
     /// A setting is out of range. The request was not carried out.
     #[error("{reason}")]
     Config {

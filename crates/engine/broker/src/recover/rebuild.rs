@@ -4,7 +4,7 @@
 //! hole, the new log begins after that hole, and nothing is lost.
 
 use bytes::Bytes;
-use highwater_groups::stream::{self, GroupsImage};
+use highwater_groups::consumer::{self, GroupsImage};
 use highwater_groups::transaction::Phase;
 use highwater_metadata::{MetadataImage, record};
 use highwater_storage::inspect::Piece;
@@ -98,8 +98,8 @@ fn forget_transactional_ids(image: &GroupsImage) -> Option<Bytes> {
     let ids = image.transactional_ids().iter();
     let ids = ids.filter(|(_, status)| !matches!(status.phase, Phase::Acking(_) | Phase::Ending { is_commit: true }));
     let records: Vec<_> =
-        ids.map(|(id, _)| stream::record::GroupRecord::TransactionChanged { id: id.clone(), status: None }).collect();
-    (!records.is_empty()).then(|| stream::record::encode(&records))
+        ids.map(|(id, _)| consumer::record::GroupRecord::TransactionChanged { id: id.clone(), status: None }).collect();
+    (!records.is_empty()).then(|| consumer::record::encode(&records))
 }
 
 impl<'a> Rebuild<'a> {

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
 use futures_util::FutureExt;
-use highwater_groups::stream::GroupsImage;
+use highwater_groups::consumer::GroupsImage;
 use highwater_metadata::{MetadataImage, MetadataRecord, Topic};
 use highwater_storage::disk::Disk;
 use highwater_storage::{DataDir, DataDirOptions, Identity, OpenError};
@@ -40,7 +40,6 @@ pub struct RestoreOptions {
     pub skip: u64,
     /// Set to use an older copy in place of a damaged one, or to do without it.
     pub skips_damaged: bool,
-    /// The clock.
     pub clock: Clock,
 }
 

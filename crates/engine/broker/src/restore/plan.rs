@@ -45,7 +45,6 @@ impl PartitionPlan {
 /// How far a topic comes back.
 #[derive(Clone, Debug)]
 pub struct TopicPlan {
-    /// The topic.
     pub topic: Arc<Topic>,
     /// Its partitions, from partition 0 on.
     pub partitions: Vec<PartitionPlan>,

@@ -1,6 +1,6 @@
 //! Answers the calls of transactions at a partition or a coordinator that this node leads.
 
-use highwater_groups::stream::Command;
+use highwater_groups::consumer::Command;
 use highwater_groups::transaction::Status;
 use highwater_types::TopicPartition;
 

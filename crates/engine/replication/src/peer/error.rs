@@ -11,44 +11,26 @@ use crate::planted::{Bug, is_planted};
 pub enum PeerError {
     /// This node does not know the address of the other one.
     #[error("node {node} has no known address")]
-    UnknownNode {
-        /// The node.
-        node: NodeId,
-    },
+    UnknownNode { node: NodeId },
     /// There is no connection, so the request was not sent.
     #[error("{address} cannot be reached: {reason}")]
-    Unreachable {
-        /// The address.
-        address: String,
-        /// The reason.
-        reason: String,
-    },
+    Unreachable { address: String, reason: String },
     /// One side refused the other in the greeting, so the request was not sent.
     #[error("{address}: {refusal}")]
     Refused {
-        /// The address.
         address: String,
         /// The reason.
         refusal: Refusal,
     },
     /// The connection broke after the request was sent. The request may have been carried out.
     #[error("the connection to {address} was lost: {reason}")]
-    Lost {
-        /// The address.
-        address: String,
-        /// The reason.
-        reason: String,
-    },
+    Lost { address: String, reason: String },
     /// There was no answer in time. The request may have been carried out.
     #[error("no answer from {address} in time")]
-    TimedOut {
-        /// The address.
-        address: String,
-    },
+    TimedOut { address: String },
     /// The other node answered with a failure.
     #[error("{address} answered: {reason}")]
     Answered {
-        /// The address.
         address: String,
         /// The message of the other node.
         reason: String,
@@ -56,7 +38,6 @@ pub enum PeerError {
     /// The answer cannot be decoded.
     #[error("{address} answered with a {malformed}")]
     Malformed {
-        /// The address.
         address: String,
         /// The kind of data that is malformed.
         malformed: Malformed,

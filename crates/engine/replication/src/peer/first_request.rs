@@ -9,7 +9,6 @@ use super::error::PeerError;
 
 /// A first request, and the check of its answer.
 pub trait FirstRequest: Send + Sync + 'static {
-    /// Returns the request.
     fn request(&self) -> ControlRequest;
 
     /// Checks whether other requests may go to the node that gave this answer.

@@ -96,17 +96,13 @@ pub enum Refusal {
     #[error(
         "node {node} was removed from the cluster; to rejoin under a new id, start it with an empty data directory"
     )]
-    Removed {
-        /// The node.
-        node: NodeId,
-    },
+    Removed { node: NodeId },
     /// The data directory of the node is an older copy.
     #[error(
         "the data directory of node {node} is an older copy: it ends with {found}, and the node was seen at {remembered}; \
          the votes and records from in between are missing, so another node has to replace it"
     )]
     OlderCopy {
-        /// The node.
         node: NodeId,
         /// The last mark in its directory.
         found: StartMark,
@@ -141,7 +137,6 @@ pub enum Refusal {
     /// The node does not support the cluster's feature level.
     #[error("the cluster is at feature level {level}, and node {node} supports levels up to {known}; upgrade it")]
     TooOld {
-        /// The node.
         node: NodeId,
         /// The cluster's level.
         level: FeatureLevel,

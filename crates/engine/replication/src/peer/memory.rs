@@ -41,7 +41,6 @@ struct Place {
 }
 
 impl MemoryNetwork {
-    /// Creates a network.
     #[must_use]
     pub fn new(clock: Clock) -> Self {
         let (cuts, _) = watch::channel(Cuts::new());

@@ -60,5 +60,4 @@ use std::time::Duration;
 const PING_INTERVAL: Duration = Duration::from_millis(400);
 /// The time without any received data after which a link is closed.
 pub const SILENCE_MAX: Duration = Duration::from_millis(1_600);
-/// The timeout of a dial.
 const DIAL_TIMEOUT: Duration = Duration::from_millis(1_500);

@@ -8,7 +8,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 pub struct Traffic {
     /// Frames, each of which holds one message or several.
     pub frames: u64,
-    /// Messages.
     pub messages: u64,
     /// Bytes, without the overhead of the transport.
     pub bytes: u64,

@@ -29,7 +29,6 @@ pub enum CheckpointError {
         file.display()
     )]
     Missing {
-        /// The file.
         file: PathBuf,
         /// The last entry that the log has dropped.
         purged: EntryId,
@@ -42,7 +41,6 @@ pub enum CheckpointError {
         last.map_or_else(|| "nothing".to_owned(), |id| id.to_string())
     )]
     DoesNotFitLog {
-        /// The file.
         file: PathBuf,
         /// The last entry that the checkpoint covers.
         applied: EntryId,
@@ -53,7 +51,6 @@ pub enum CheckpointError {
     #[error("{} expects the log to begin after {}, but the log begins after {purged}", file.display(),
         boundary.map_or_else(|| "nothing".to_owned(), |id| id.to_string()))]
     PurgedTooFar {
-        /// The file.
         file: PathBuf,
         /// The boundary that the checkpoint records.
         boundary: Option<EntryId>,
@@ -63,20 +60,13 @@ pub enum CheckpointError {
     /// The checkpoint cannot be decoded.
     #[error("{} cannot be read", file.display())]
     Unreadable {
-        /// The file.
         file: PathBuf,
-        /// The reason.
         #[source]
         reason: DecodeError,
     },
     /// The state inside the checkpoint cannot be restored.
     #[error("{} holds a state that cannot be read: {reason}", file.display())]
-    BadState {
-        /// The file.
-        file: PathBuf,
-        /// The reason.
-        reason: String,
-    },
+    BadState { file: PathBuf, reason: String },
     /// The file could not be read or written.
     #[error(transparent)]
     File(#[from] FileError),

@@ -52,7 +52,6 @@ pub enum DecodeError {
     UnknownVersion {
         /// The kind of data.
         what: &'static str,
-        /// Its version.
         version: u8,
     },
     /// The data ends early, or holds a value that is never written.

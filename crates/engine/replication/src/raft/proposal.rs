@@ -33,7 +33,6 @@ pub struct Proposal {
 /// An entry that is durable on a majority and applied here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Committed {
-    /// Its ID.
     pub id: EntryId,
     /// The offset of its first record; for an entry without records, the offset of the next record after it.
     pub base_offset: Offset,

@@ -12,7 +12,6 @@ use super::view::{SharedView, View};
 use crate::clock::Clock;
 use crate::sync::lock;
 
-/// The timer of a replica.
 pub(super) struct ReplicaTimer {
     view: SharedView,
     clock: Clock,

@@ -81,7 +81,6 @@ pub trait GroupState: Send + Sync + 'static {
 pub struct ApplyError {
     /// The entry.
     pub id: EntryId,
-    /// The reason.
     pub reason: String,
 }
 
@@ -89,7 +88,6 @@ pub struct ApplyError {
 #[derive(Debug, thiserror::Error)]
 #[error("the state of this group cannot be read: {reason}")]
 pub struct RestoreError {
-    /// The reason.
     pub reason: String,
 }
 

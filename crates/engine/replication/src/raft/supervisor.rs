@@ -40,7 +40,6 @@ impl Leadership {
 pub struct ReplicaFailure {
     /// The name of the Raft group.
     pub group: String,
-    /// The reason.
     pub reason: String,
 }
 

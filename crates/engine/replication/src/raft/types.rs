@@ -82,7 +82,6 @@ impl Proposed {
 /// The position of an entry in the leader's log. The entry may still be lost with the leadership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Appended {
-    /// Its ID.
     pub id: EntryId,
     /// The offset of its first record.
     pub base_offset: Offset,

@@ -44,7 +44,6 @@ const FILES_PER_SYNC: usize = 8;
 /// A file is removed after this many maintenances, because its unused part may hold records that were deleted since.
 const FILE_AGE_MAX: u64 = 12;
 
-/// Options of the journal.
 #[derive(Clone, Copy, Debug)]
 pub struct JournalOptions {
     /// A number that clients cannot guess, so that no record can pass for a block of the journal.

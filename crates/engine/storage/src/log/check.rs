@@ -55,7 +55,6 @@ pub enum RepairState {
 pub struct DamagedSegment {
     /// The number of its file.
     pub number: SegmentNumber,
-    /// Its offsets.
     pub offsets: OffsetRange,
     /// Its last entry.
     pub last_index: LogIndex,

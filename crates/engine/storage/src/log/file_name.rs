@@ -39,7 +39,6 @@ impl SegmentNumber {
         self.0
     }
 
-    /// Returns the next number.
     #[must_use]
     pub const fn next(self) -> Self {
         Self(self.0.saturating_add(1))
@@ -67,11 +66,9 @@ impl fmt::Display for SegmentNumber {
 /// A name in the folder of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FileName {
-    /// The manifest.
     Manifest,
     /// The checkpoint of the state machine.
     Checkpoint,
-    /// A segment.
     Segment(SegmentNumber),
     /// The index of a segment.
     Index(SegmentNumber),

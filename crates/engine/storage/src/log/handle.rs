@@ -34,7 +34,6 @@ pub struct Log {
     pub(super) inner: Arc<Inner>,
 }
 
-/// State of a log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LogState {
     /// Last entry that was purged.
@@ -136,7 +135,6 @@ impl Log {
         self.inner.marks.get().map_or(Ok(()), |marks| marks.set(Mark::Damaged, self.inner.key, reason))
     }
 
-    /// Returns the generation of the log.
     #[must_use]
     pub fn generation(&self) -> Generation {
         self.inner.marks.get().map(|marks| marks.generations.get(self.inner.key)).unwrap_or_default()
@@ -159,7 +157,6 @@ impl Log {
         LogWatch(Arc::downgrade(&self.inner))
     }
 
-    /// Returns the key of the log.
     #[must_use]
     pub fn key(&self) -> LogKey {
         self.inner.key

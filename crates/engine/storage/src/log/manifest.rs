@@ -66,7 +66,6 @@ pub struct SegmentEnd {
 /// A segment as listed in the manifest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SegmentFacts {
-    /// Number of the segment.
     pub number: SegmentNumber,
     /// Index of its first entry.
     pub base_index: LogIndex,

@@ -101,7 +101,6 @@ pub struct EncodedHeader {
 /// A header that was read from a segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FoundHeader {
-    /// The header.
     pub header: SegmentHeader,
     /// Position of the first frame, which is the length of the header.
     pub first_position: u64,
@@ -110,7 +109,6 @@ pub struct FoundHeader {
 }
 
 impl SegmentHeader {
-    /// Encodes the header.
     #[must_use]
     pub fn encode(&self) -> EncodedHeader {
         let (membership_id, membership) = self.membership.clone().unwrap_or_default();

@@ -57,7 +57,6 @@ struct Writer {
 /// Contents of the file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SavedStarts {
-    /// The starts.
     pub starts: Starts,
     /// Number of writes to the file.
     pub writes: u64,

@@ -64,7 +64,7 @@ pub(crate) fn encode_read(answer: Answer<v1::ReadResponse>) -> Encoded {
     encode_with(answer, pieces_of_read)
 }
 
-/// Encodes an answer to the member of a stream group.
+/// Encodes an answer to the member of a consumer group.
 pub(crate) fn encode_session(answer: Answer<v1::SessionResponse>) -> Encoded {
     encode_with(answer, pieces_of_session)
 }

@@ -1,4 +1,4 @@
-//! Stream groups: their lag, and their offsets for readers that choose partitions themselves.
+//! Consumer groups: their lag, and their offsets for readers that choose partitions themselves.
 
 use std::collections::BTreeMap;
 

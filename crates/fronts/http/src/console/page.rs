@@ -20,7 +20,7 @@ use crate::problem::{Outcome, Problem, Result};
 pub(super) trait Page: DeserializeOwned + Send + 'static {
     const PATH: &'static str;
     const SECTION: Section;
-    /// True if the page needs the stream groups in [`Visit::summary`].
+    /// True if the page needs the consumer groups in [`Visit::summary`].
     const HAS_GROUPS: bool = false;
     /// True if the page needs the delayed messages of all queues in [`Visit::summary`].
     const HAS_DELAYS: bool = false;

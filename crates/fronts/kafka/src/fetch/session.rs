@@ -43,7 +43,7 @@ impl SessionLimits {
 }
 
 /// An open session.
-pub(super) struct Session {
+pub(super) struct CachedFetchSession {
     pub(super) id: i32,
     pub(super) partitions: FetchSession,
     next_epoch: i32,
@@ -55,7 +55,7 @@ pub(super) struct Session {
     _reserved: BytePermit,
 }
 
-impl Session {
+impl CachedFetchSession {
     /// Returns `None` if the request has no partitions, or the node has no room for them.
     fn open(request: &Request, user: Option<&Holder>, limits: &SessionLimits, now: Instant) -> Option<Box<Self>> {
         let count = request.fetch.topics.iter().map(|(_, partitions)| partitions.len()).sum();
@@ -97,7 +97,7 @@ impl Session {
 /// What a connection keeps between fetches: its session and its rack, if it has them.
 #[derive(Default)]
 pub(crate) struct SessionSlot {
-    session: Option<Box<Session>>,
+    session: Option<Box<CachedFetchSession>>,
     pub(super) rack: Option<ReaderRack>,
 }
 
@@ -109,7 +109,7 @@ impl SessionSlot {
         user: Option<&Holder>,
         limits: &SessionLimits,
         now: Instant,
-    ) -> Result<Option<&mut Session>, KafkaCode> {
+    ) -> Result<Option<&mut CachedFetchSession>, KafkaCode> {
         self.session.take_if(|session| session.user.as_ref() != user);
         match request.session_epoch {
             CLOSING_EPOCH => {
@@ -119,7 +119,7 @@ impl SessionSlot {
             OPENING_EPOCH => {
                 // The new session may need the room of the old one.
                 self.session = None;
-                self.session = Session::open(request, user, limits, now);
+                self.session = CachedFetchSession::open(request, user, limits, now);
             }
             _ => {
                 self.check(request)?;

@@ -10,7 +10,7 @@ use super::entry::DeathCause;
 use super::ids::{AckToken, Reason, WorkerId};
 use super::record::{PausedBy, QueueRecord};
 use super::results::MessageResult;
-use crate::stream::ids::{Moment, Ticket};
+use crate::consumer::ids::{Moment, Ticket};
 use crate::transaction::Transaction;
 
 pub use error::{MoveError, SettleError, TooLarge};
@@ -181,7 +181,6 @@ pub enum Outcome {
     Vanished,
     /// The attempt failed and counts.
     Fail {
-        /// The reason.
         reason: Reason,
         /// The back-off in milliseconds; `None` applies the back-off of the settings.
         retry_after_ms: Option<u64>,
@@ -193,10 +192,7 @@ pub enum Outcome {
         reason: Reason,
     },
     /// No worker can process the message: it is dead at once.
-    Reject {
-        /// The reason.
-        reason: Reason,
-    },
+    Reject { reason: Reason },
     /// The lease is extended.
     Extend {
         /// The length of the lease from now on, in milliseconds.
@@ -241,7 +237,6 @@ pub enum Stall {
 /// The messages that a worker acquired.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Acquired {
-    /// Their leases.
     pub leases: Vec<Lease>,
     /// The reason that it did not get more; `None` if it got all that it requested.
     pub stall: Option<Stall>,
@@ -264,10 +259,7 @@ pub enum Settled {
         after_ms: u64,
     },
     /// The message is dead.
-    Dead {
-        /// The cause.
-        cause: DeathCause,
-    },
+    Dead { cause: DeathCause },
     /// The lease is extended.
     Extended {
         /// The new time at which it expires.
@@ -314,7 +306,6 @@ pub enum Answer {
 pub struct Reply {
     /// The ticket of the request.
     pub to: Ticket,
-    /// The answer.
     pub answer: Answer,
 }
 

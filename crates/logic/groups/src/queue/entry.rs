@@ -79,7 +79,6 @@ pub enum EntryState {
     Scheduled(Timestamp),
     /// It is dead.
     Dead {
-        /// The cause.
         cause: DeathCause,
         /// The time of its death.
         at: Timestamp,
@@ -120,7 +119,6 @@ impl Value for EntryState {
 pub struct Entry {
     /// The failed attempts of the current budget; a redrive starts a new budget.
     pub attempts: u32,
-    /// The state.
     pub state: EntryState,
     /// `true` if it was redriven. Its time to live no longer applies: a redrive means that late processing is wanted.
     pub is_redriven: bool,

@@ -10,7 +10,7 @@ use highwater_types::wire::{DecodeError, Raw, Value, malformed};
 use highwater_types::{Offset, number, text};
 
 use super::limits;
-use crate::stream::ids::checked_text;
+use crate::consumer::ids::checked_text;
 
 checked_text! {
     /// A worker, as it calls itself. In-flight caps count by it, and the journal of a message names it.

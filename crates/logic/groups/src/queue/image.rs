@@ -30,7 +30,7 @@ use super::priorities::PriorityIndex;
 use super::ranges::RangeSet;
 use super::record::{Change, Pause, QueueRecord};
 use super::results::{MessageResult, Results};
-use crate::stream::ids::GroupId;
+use crate::consumer::ids::GroupId;
 use crate::transaction::{Transaction, TransactionalId};
 use endings::Endings;
 use entries::Entries;

@@ -49,7 +49,7 @@ use super::ids::{Nonce, Serial};
 use super::image::Queue;
 use super::ranges::RangeSet;
 use super::record::Change;
-use crate::stream::ids::{GroupId, Moment, Ticket};
+use crate::consumer::ids::{GroupId, Moment, Ticket};
 use acquire::Batching;
 use attempts::FailedAttempts;
 use backlog::Backlog;

@@ -72,7 +72,7 @@ pub const TENANT_LANES: u16 = 1_024;
 // attempt holds a worker id, a reason and a few numbers.
 const ENTRY_BYTES_MAX: usize = highwater_types::limits::BATCH_BYTES_COMPATIBLE;
 const ATTEMPT_BYTES_MAX: usize =
-    WORKER_ID_BYTES_MAX + REASON_BYTES_MAX + 64 + crate::stream::limits::GROUP_ID_BYTES_MAX;
+    WORKER_ID_BYTES_MAX + REASON_BYTES_MAX + 64 + crate::consumer::limits::GROUP_ID_BYTES_MAX;
 // Every decision also handles the events that are due.
 const _: () = assert!((REQUEST_OUTCOMES_MAX + TICK_EVENTS_MAX) * ATTEMPT_BYTES_MAX < ENTRY_BYTES_MAX);
 const _: () = assert!(HANDOVER_BYTES_MAX + PURGE_RANGES_MAX * 20 < ENTRY_BYTES_MAX);

@@ -13,11 +13,9 @@ use super::ids::{KeyHash, Priority, Reason, Tenant};
 /// record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Message {
-    /// The offset.
     pub offset: Offset,
     /// The hash of its key.
     pub key: Option<KeyHash>,
-    /// The priority.
     pub priority: Priority,
     /// The tenant that it belongs to.
     pub tenant: Tenant,
@@ -56,7 +54,6 @@ pub struct Scan {
 /// A message whose record is permanently unreadable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unreadable {
-    /// The offset.
     pub offset: Offset,
     /// The reason, for people.
     pub reason: Reason,

@@ -3,7 +3,7 @@
 use super::command::{Decision, Reply};
 use super::lease_table::LeaseTable;
 use super::record::QueueRecord;
-use crate::stream::ids::Ticket;
+use crate::consumer::ids::Ticket;
 
 pub use crate::outbox::Position;
 

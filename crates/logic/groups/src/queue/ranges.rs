@@ -34,13 +34,11 @@ impl RangeSet {
         self.ranges.iter().map(|(start, end)| OffsetRange { start: *start, end: *end })
     }
 
-    /// Returns the first range.
     #[must_use]
     pub fn first(&self) -> Option<OffsetRange> {
         self.ranges.first_key_value().map(|(start, end)| OffsetRange { start: *start, end: *end })
     }
 
-    /// Returns the last range.
     #[must_use]
     pub fn last(&self) -> Option<OffsetRange> {
         self.ranges.last_key_value().map(|(start, end)| OffsetRange { start: *start, end: *end })
@@ -96,7 +94,6 @@ impl RangeSet {
         fresh
     }
 
-    /// Removes a range.
     pub fn remove(&mut self, range: OffsetRange) {
         if range.is_empty() {
             return;

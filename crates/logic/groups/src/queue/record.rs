@@ -19,8 +19,8 @@ use super::ids::Reason;
 use super::priorities::PriorityIndex;
 use super::ranges::columns;
 use super::results::MessageResult;
-use crate::stream::ids::GroupId;
-use crate::stream::record::Words;
+use crate::consumer::ids::GroupId;
+use crate::consumer::record::Words;
 use crate::transaction::Transaction;
 
 pub use highwater_types::wire::DecodeError;
@@ -28,9 +28,7 @@ pub use highwater_types::wire::DecodeError;
 /// A change to one queue group of one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QueueRecord {
-    /// The queue group.
     pub group: GroupId,
-    /// The change.
     pub change: Change,
 }
 
@@ -53,7 +51,6 @@ pub enum Change {
     },
     /// Messages are done without an ack.
     Dropped {
-        /// The cause.
         cause: DropCause,
         /// Their offsets.
         ranges: Vec<OffsetRange>,
@@ -66,7 +63,6 @@ pub enum Change {
         attempts: u32,
         /// The earliest time of the next attempt.
         retry_at: Timestamp,
-        /// The attempt.
         attempt: Attempt,
     },
     /// A message is dead.
@@ -75,7 +71,6 @@ pub enum Change {
         offset: Offset,
         /// The number of failed attempts in the current budget.
         attempts: u32,
-        /// The cause.
         cause: DeathCause,
         /// The time of its death.
         at: Timestamp,
@@ -118,7 +113,6 @@ pub enum Change {
     ResultKept {
         /// The message.
         offset: Offset,
-        /// The result.
         result: MessageResult,
         /// The time of the ack.
         at: Timestamp,
@@ -178,7 +172,6 @@ message! { Pause { by = 1, at = 2, reason = 3 } }
 /// The origin of a pause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PausedBy {
-    /// An operator.
     Operator,
     /// The breaker, because most attempts failed. From time to time it lets one message through as a probe.
     Breaker,

@@ -11,7 +11,7 @@ use highwater_types::wire::{DecodeError, Field as _, Fields};
 use highwater_types::{Offset, Timestamp, message};
 
 use super::limits::RESULTS_BYTES_MAX;
-use crate::stream::ids::GroupId;
+use crate::consumer::ids::GroupId;
 
 /// The memory that a result takes beside its texts.
 const OVERHEAD_BYTES: usize = 256;

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use highwater_types::{ErrorCode, TopicId, TopicName};
 
 use super::{Assignment, MEMBER_ID_BYTES_MAX, MEMBERS_MAX, Member, Rack, TOPICS_MAX};
-use crate::stream::command::GroupState;
-use crate::stream::limits::COORDINATOR_GROUPS_MAX;
-use crate::stream::{Client, GroupId, MemberId};
+use crate::consumer::command::GroupState;
+use crate::consumer::limits::COORDINATOR_GROUPS_MAX;
+use crate::consumer::{Client, GroupId, MemberId};
 
 /// A command to a coordinator about its share groups.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,7 +41,6 @@ pub enum Request {
 /// The heartbeat of a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Heartbeat {
-    /// The member.
     pub member: MemberId,
     /// The epoch of the last answer, or [`Heartbeat::JOIN`], or [`Heartbeat::LEAVE`].
     pub epoch: i32,
@@ -49,7 +48,6 @@ pub struct Heartbeat {
     pub rack: Option<Rack>,
     /// The subscription; `None` if it has not changed.
     pub topics: Option<BTreeSet<TopicName>>,
-    /// The client.
     pub client: Client,
     /// The session timeout of the group, in milliseconds.
     pub session_timeout_ms: u32,
@@ -109,7 +107,6 @@ pub enum Answer {
     },
     /// The group.
     Describe(Description),
-    /// The topics.
     Topics(BTreeSet<TopicId>),
     /// The group is changed.
     Done,
@@ -118,9 +115,7 @@ pub enum Answer {
 /// A share group with its members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Description {
-    /// Its state.
     pub state: GroupState,
-    /// Its epoch.
     pub epoch: i32,
     /// Its members, sorted by id.
     pub members: Vec<MemberDescription>,
@@ -129,7 +124,6 @@ pub struct Description {
 /// A member with its partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberDescription {
-    /// The member.
     pub member: Member,
     /// The epoch that it was last told.
     pub epoch: i32,
@@ -143,13 +137,13 @@ pub enum ShareError {
     /// The group does not exist.
     #[error("there is no share group '{0}'")]
     NotFound(GroupId),
-    /// A stream group has the name.
+    /// A consumer group has the name.
     #[error("'{0}' is a consumer group, not a share group; use another name")]
-    IsStreamGroup(GroupId),
-    /// A command for a stream group names a share group.
+    IsConsumerGroup(GroupId),
+    /// A command for a consumer group names a share group.
     #[error("'{0}' is a share group, not a consumer group; manage it with `highwater queue` or kafka-share-groups.sh")]
     IsShareGroup(GroupId),
-    /// A member of a stream group tries to join a share group.
+    /// A member of a consumer group tries to join a share group.
     #[error("'{0}' is a share group, which only share consumers can join; use another name")]
     NotForConsumers(GroupId),
     /// The group has members.
@@ -186,7 +180,7 @@ impl ShareError {
     #[must_use]
     pub const fn code(&self) -> ErrorCode {
         match self {
-            Self::NotFound(_) | Self::IsStreamGroup(_) | Self::IsShareGroup(_) => ErrorCode::UnknownGroup,
+            Self::NotFound(_) | Self::IsConsumerGroup(_) | Self::IsShareGroup(_) => ErrorCode::UnknownGroup,
             Self::NotForConsumers(_) => ErrorCode::InconsistentProtocol,
             Self::NotEmpty(_) => ErrorCode::GroupNotEmpty,
             Self::UnknownMember(..) => ErrorCode::UnknownMember,

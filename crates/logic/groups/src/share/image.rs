@@ -7,8 +7,8 @@ use highwater_types::wire::{DecodeError, Field, Fields, put};
 use highwater_types::{TopicId, TopicName};
 
 use super::record::{Change, Member, Record};
-use crate::stream::command::GroupState;
-use crate::stream::{GroupId, MemberId};
+use crate::consumer::command::GroupState;
+use crate::consumer::{GroupId, MemberId};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Group {

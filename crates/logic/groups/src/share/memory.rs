@@ -4,8 +4,8 @@ use highwater_types::TopicName;
 
 use super::image::Group;
 use super::{Command, Heartbeat, Request, ShareImage};
+use crate::consumer::{Context, GroupId};
 use crate::memory::{ITEM_BYTES, MEMBER_BYTES, TABLES_BYTES, items_bytes};
-use crate::stream::{Context, GroupId};
 
 /// A partition that a member was told to fetch from.
 const PARTITION_BYTES: usize = 16;

@@ -4,9 +4,9 @@ use std::fmt;
 
 use highwater_types::{TopicId, TopicName, message, oneof};
 
-use crate::stream::ids::checked_text;
-use crate::stream::record::Words;
-use crate::stream::{Client, GroupId, MemberId, limits};
+use crate::consumer::ids::checked_text;
+use crate::consumer::record::Words;
+use crate::consumer::{Client, GroupId, MemberId, limits};
 
 checked_text! {
     /// The rack that a member reports, for display.
@@ -18,9 +18,7 @@ checked_text! {
 pub struct Member {
     /// The id that its client has chosen.
     pub id: MemberId,
-    /// Its rack.
     pub rack: Option<Rack>,
-    /// Its client.
     pub client: Client,
     /// The time without a heartbeat after which it is removed, in milliseconds.
     pub session_timeout_ms: u32,

@@ -16,12 +16,12 @@ use super::{
     Answer, Assignment, Command, Description, Heartbeat, MEMBERS_MAX, Member, MemberDescription, Record, Request,
     ShareError, ShareImage,
 };
-use crate::stream::{Context, GroupId, MemberId, Moment, limits};
+use crate::consumer::{Context, GroupId, MemberId, Moment, limits};
 
 type Key = (GroupId, MemberId);
 
 #[derive(Debug)]
-struct Session {
+struct ShareMemberSession {
     deadline: Moment,
     /// The epoch and the partitions that this leader last told the member.
     told: Option<(i32, Assignment)>,
@@ -30,7 +30,7 @@ struct Session {
 #[derive(Debug, Default)]
 pub(crate) struct ShareSessions {
     image: ShareImage,
-    sessions: BTreeMap<Key, Session>,
+    sessions: BTreeMap<Key, ShareMemberSession>,
     timers: BTreeSet<(Moment, Key)>,
     records: Vec<Record>,
 }
@@ -201,7 +201,7 @@ impl ShareSessions {
         let (key, deadline) = ((id.clone(), member.id.clone()), now.plus_ms(member.session_timeout_ms.into()));
         self.end_session(&key);
         self.timers.insert((deadline, key.clone()));
-        self.sessions.insert(key, Session { deadline, told });
+        self.sessions.insert(key, ShareMemberSession { deadline, told });
     }
 
     fn remove(&mut self, key: Key) {

@@ -6,8 +6,8 @@ use highwater_types::{Offset, PartitionId, Timestamp, TopicId, TopicName, TopicP
 use proptest::prelude::*;
 
 use super::*;
-use crate::stream::command::SeekOffsets;
-use crate::stream::{
+use crate::consumer::command::SeekOffsets;
+use crate::consumer::{
     self, Client, ClientHost, ClientId, Context, Decision, GroupId, GroupsImage, MemberId, Moment, Sessions, Ticket,
 };
 
@@ -51,12 +51,12 @@ impl Coordinator {
             topic_id: &|name| (name == "t" && count > 0).then_some(TOPIC),
         };
         let decision = step(&mut self.sessions, &self.image, &context);
-        let records = stream::record::decode(&stream::record::encode(&decision.records)).unwrap();
+        let records = consumer::record::decode(&consumer::record::encode(&decision.records)).unwrap();
         records.iter().for_each(|record| self.image.replay(record));
         decision
     }
 
-    fn decide(&mut self, command: stream::Command) -> stream::Answer {
+    fn decide(&mut self, command: consumer::Command) -> consumer::Answer {
         self.step(|sessions, image, context| sessions.decide(image, Ticket::new(1), command, context))
             .then
             .remove(0)
@@ -64,8 +64,8 @@ impl Coordinator {
     }
 
     fn ask(&mut self, request: Request) -> Result<Answer, ShareError> {
-        match self.decide(stream::Command::Share(Command::Group(group(), request))) {
-            stream::Answer::Share(answer) => answer,
+        match self.decide(consumer::Command::Share(Command::Group(group(), request))) {
+            consumer::Answer::Share(answer) => answer,
             other => panic!("{other:?}"),
         }
     }
@@ -90,7 +90,7 @@ impl Coordinator {
     fn fail_over(&mut self) {
         assert_eq!(GroupsImage::from_bytes(&self.image.to_bytes()).unwrap(), self.image);
         drop(self.step(|sessions, image, context| {
-            *sessions = Sessions::new(stream::Config::default(), image, context);
+            *sessions = Sessions::new(consumer::Config::default(), image, context);
             Decision::default()
         }));
     }
@@ -130,7 +130,7 @@ fn a_member_follows_its_topic_even_if_answers_are_lost() {
         assert!(it.beat(1).unwrap() && it.covers_all_partitions(), "{partitions} partitions");
     }
     assert_eq!(it.ask(Request::Topics { must_be_empty: false }), Ok(Answer::Topics([TOPIC].into())));
-    it.decide(stream::Command::TopicDeleted { topic: TOPIC });
+    it.decide(consumer::Command::TopicDeleted { topic: TOPIC });
     for _ in 0..2 {
         assert_eq!(it.ask(Request::Topics { must_be_empty: false }), Ok(Answer::Topics([].into())));
         it.fail_over();
@@ -175,12 +175,12 @@ fn members_and_subscriptions_have_limits() {
 fn a_name_belongs_to_one_kind_of_group() {
     let mut it = Coordinator::default();
     let offsets = vec![(TopicPartition { topic: TOPIC, partition: PartitionId::new(0) }, Offset::ZERO)];
-    let seek = stream::Command::SeekOffsets(SeekOffsets { group: group(), offsets, is_forced: false });
-    assert_eq!(it.decide(seek.clone()), stream::Answer::Seek(Ok(())));
-    assert_eq!(it.beat(1), Err(ShareError::IsStreamGroup(group())));
-    it.decide(stream::Command::DeleteGroup { group: group() });
+    let seek = consumer::Command::SeekOffsets(SeekOffsets { group: group(), offsets, is_forced: false });
+    assert_eq!(it.decide(seek.clone()), consumer::Answer::Seek(Ok(())));
+    assert_eq!(it.beat(1), Err(ShareError::IsConsumerGroup(group())));
+    it.decide(consumer::Command::DeleteGroup { group: group() });
     it.beat(1).unwrap();
-    assert_eq!(it.decide(seek), stream::Answer::Share(Err(ShareError::IsShareGroup(group()))));
+    assert_eq!(it.decide(seek), consumer::Answer::Share(Err(ShareError::IsShareGroup(group()))));
 }
 
 #[test]
@@ -189,10 +189,11 @@ fn the_encoding_of_records_is_fixed() {
     let join = Request::Heartbeat(Heartbeat { rack: Rack::new("r").ok(), ..heartbeat(1, 0) });
     let mut lines = Vec::new();
     for request in [join, Request::Heartbeat(heartbeat(1, -1)), Request::RemoveTopics(vec![TOPIC]), Request::Delete] {
-        let command = stream::Command::Share(Command::Group(group(), request));
+        let command = consumer::Command::Share(Command::Group(group(), request));
         let decision = it.step(|sessions, image, context| sessions.decide(image, Ticket::new(1), command, context));
-        lines
-            .extend([stream::record::encode(&decision.records), it.image.to_bytes()].map(|bytes| format!("{bytes:x}")));
+        lines.extend(
+            [consumer::record::encode(&decision.records), it.image.to_bytes()].map(|bytes| format!("{bytes:x}")),
+        );
     }
     assert_eq!(lines, include_str!("../../tests/fixtures/share.hex").lines().collect::<Vec<_>>());
 }

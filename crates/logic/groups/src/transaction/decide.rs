@@ -29,7 +29,7 @@ pub enum Command {
     Join {
         /// The sender.
         producer: Producer,
-        /// Partitions of topics, and coordinators of stream groups.
+        /// Partitions of topics, and coordinators of consumer groups.
         participants: Vec<TopicPartition>,
         /// False if the producer must have added them before, as in version 1 of Kafka's protocol.
         may_add: bool,
@@ -128,7 +128,6 @@ impl TransactionError {
 pub struct Decision {
     /// The status after it, which has to be committed before the answer is sent.
     pub status: Option<Arc<Status>>,
-    /// The answer.
     pub answer: Result<Answer, TransactionError>,
 }
 

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use highwater_groups::stream::outbox::Position;
-use highwater_groups::stream::{
+use highwater_groups::consumer::outbox::Position;
+use highwater_groups::consumer::{
     Command, Config, Context, Decision, GroupRecord, GroupsImage, Moment, Outbox, Reply, Sessions, Ticket, record,
 };
 use highwater_types::{LogIndex, Timestamp, TopicId};

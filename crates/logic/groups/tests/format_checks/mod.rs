@@ -1,9 +1,9 @@
-//! Checks that the formats of stream groups and queues share.
+//! Checks that the formats of consumer groups and queues share.
 
 use std::fmt::Debug;
 
 use highwater_golden::hex;
-use highwater_groups::stream::DecodeError;
+use highwater_groups::consumer::DecodeError;
 
 /// Checks that a value has the bytes of the fixture `tests/fixtures/v1/{name}.hex`, whose text is `fixture`, and that
 /// these bytes give the value.

@@ -5,7 +5,7 @@ pub(crate) mod print;
 
 use std::fmt::Write as _;
 
-use highwater_groups::stream::{Answer, Command, Decision, GroupsImage};
+use highwater_groups::consumer::{Answer, Command, Decision, GroupsImage};
 use parse::Words;
 
 use crate::coordinator::Coordinator;

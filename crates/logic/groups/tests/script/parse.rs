@@ -1,11 +1,11 @@
 //! Parses the lines of a script into commands.
 
 use bytes::Bytes;
-use highwater_groups::stream::command::{
+use highwater_groups::consumer::command::{
     CommitOffsets, ConsumerChanges, ConsumerHeartbeat, GroupState, Identity, JoinGroup, Leaver, NewOffset, SeekOffsets,
     SyncGroup,
 };
-use highwater_groups::stream::{
+use highwater_groups::consumer::{
     Client, ClientHost, ClientId, Command, GenerationId, GroupId, InstanceId, MemberId, Protocol, ProtocolName,
     ProtocolType, ServerAssignor, consumer_protocol,
 };

@@ -2,8 +2,8 @@
 
 use std::fmt::{self, Write as _};
 
-use highwater_groups::stream::command::{Description, Joined, JoinedMember};
-use highwater_groups::stream::{Answer, Assignment, GroupsImage, Reply};
+use highwater_groups::consumer::command::{Description, Joined, JoinedMember};
+use highwater_groups::consumer::{Answer, Assignment, GroupsImage, Reply};
 
 /// Formats ids for people: `a#1` for a member, the name for a topic.
 pub(crate) fn shorten(text: &str) -> String {

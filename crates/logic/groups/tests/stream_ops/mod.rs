@@ -1,4 +1,4 @@
-//! The random operations of the model test of stream groups.
+//! The random operations of the model test of consumer groups.
 
 use proptest::prelude::*;
 

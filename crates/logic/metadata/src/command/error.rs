@@ -30,10 +30,7 @@ pub enum CommandError {
         "node {node} is registered with a different data directory; a node that lost its data must rejoin under a \
          new id"
     )]
-    NodeIdTaken {
-        /// The node.
-        node: NodeId,
-    },
+    NodeIdTaken { node: NodeId },
     /// No node has this number.
     #[error("the cluster has no node {node}")]
     UnknownNode {
@@ -44,32 +41,22 @@ pub enum CommandError {
     #[error(
         "node {node} was removed from the cluster; to rejoin under a new id, start it with an empty data directory"
     )]
-    NodeRemoved {
-        /// The node.
-        node: NodeId,
-    },
+    NodeRemoved { node: NodeId },
     /// The registration of the node is invalid.
     #[error("the node cannot be registered: {reason}")]
-    InvalidNode {
-        /// The reason.
-        reason: &'static str,
-    },
+    InvalidNode { reason: &'static str },
     /// The cluster has its maximum number of nodes.
     #[error("the cluster already has its maximum of {} nodes", limits::CLUSTER_NODES_MAX)]
     TooManyNodes,
     /// The node is the last one of the cluster.
     #[error("node {node} is the last node; a cluster must have at least one node")]
-    LastNode {
-        /// The node.
-        node: NodeId,
-    },
+    LastNode { node: NodeId },
     /// Without the node a topic cannot have all its replicas.
     #[error(
         "topic '{topic}' has {replicas} replicas, and without node {node} only {others} nodes could hold them; add a \
          node first, or lower the topic's number of replicas"
     )]
     NodeNeeded {
-        /// The node.
         node: NodeId,
         /// A topic that needs it.
         topic: TopicName,
@@ -81,37 +68,22 @@ pub enum CommandError {
     /// The node still holds replicas.
     #[error("node {node} still holds {replicas} replicas; decommission it, and it is removed when they are moved")]
     NodeHoldsReplicas {
-        /// The node.
         node: NodeId,
         /// The number of replicas.
         replicas: usize,
     },
     /// The node is not being decommissioned.
     #[error("node {node} is {state}; decommission it, and it is removed when its replicas are moved")]
-    NodeNotDecommissioned {
-        /// The node.
-        node: NodeId,
-        /// Its state.
-        state: NodeState,
-    },
+    NodeNotDecommissioned { node: NodeId, state: NodeState },
     /// The node is a voter of the metadata group.
     #[error("node {node} is still a metadata voter; decommission it, and another node takes its place")]
-    NodeVotes {
-        /// The node.
-        node: NodeId,
-    },
+    NodeVotes { node: NodeId },
     /// The node cannot take replicas now.
     #[error("node {node} cannot take replicas: it {reason}")]
-    NodeNotReady {
-        /// The node.
-        node: NodeId,
-        /// The reason.
-        reason: &'static str,
-    },
+    NodeNotReady { node: NodeId, reason: &'static str },
     /// The node holds its maximum number of replicas.
     #[error("node {node} already holds its maximum of {per_node_max} replicas")]
     NodeFull {
-        /// The node.
         node: NodeId,
         /// The maximum.
         per_node_max: usize,
@@ -125,7 +97,6 @@ pub enum CommandError {
     /// The named nodes do not match the number of replicas of the topic.
     #[error("topic '{topic}' has {replicas} replicas, so a move must name that many different nodes, not [{named}]")]
     InvalidTarget {
-        /// The topic.
         topic: TopicName,
         /// The number of replicas of the topic.
         replicas: u32,
@@ -139,7 +110,6 @@ pub enum CommandError {
         partition: u32,
         /// The named nodes.
         named: String,
-        /// The reason.
         reason: String,
     },
     /// Nodes were chosen for more or fewer partitions than are added.
@@ -171,7 +141,6 @@ pub enum CommandError {
     /// The node does not hold the partition.
     #[error("node {node} holds no replica of the partition; its replicas are on [{replicas}]")]
     NoReplica {
-        /// The node.
         node: NodeId,
         /// The nodes that hold it.
         replicas: String,
@@ -184,22 +153,13 @@ pub enum CommandError {
     },
     /// A topic with this name exists already.
     #[error("topic '{name}' already exists")]
-    TopicExists {
-        /// The name.
-        name: TopicName,
-    },
+    TopicExists { name: TopicName },
     /// The bucket has no such deleted topic.
     #[error("topic '{name}' cannot be restored: only a deleted topic with tiered storage can, within bucket.grace")]
-    NotRestorable {
-        /// The name.
-        name: TopicName,
-    },
+    NotRestorable { name: TopicName },
     /// No topic has this name.
     #[error("there is no topic '{name}'")]
-    UnknownTopic {
-        /// The name.
-        name: TopicName,
-    },
+    UnknownTopic { name: TopicName },
     /// The topic would have too many partitions.
     #[error("{asked} partitions exceed the limit of {} per topic", limits::TOPIC_PARTITIONS_MAX)]
     TooManyPartitions {
@@ -248,41 +208,22 @@ pub enum CommandError {
     },
     /// The user exists already.
     #[error("there is already a user '{name}'")]
-    UserExists {
-        /// The name.
-        name: String,
-    },
+    UserExists { name: String },
     /// No user has this name.
     #[error("there is no user '{name}'")]
-    UnknownUser {
-        /// The name.
-        name: String,
-    },
+    UnknownUser { name: String },
     /// The name of a user is invalid.
     #[error("{name:?} is not a valid user or role name: {reason}")]
-    InvalidUser {
-        /// The name.
-        name: String,
-        /// The reason.
-        reason: &'static str,
-    },
+    InvalidUser { name: String, reason: &'static str },
     /// Without its last administrator, nobody could manage the cluster.
     #[error("'{name}' is the last administrator; without one, nobody could manage the cluster and its users")]
-    LastAdmin {
-        /// The name.
-        name: String,
-    },
+    LastAdmin { name: String },
     /// The user would have too many roles.
     #[error("a user can have at most {ROLES_MAX} roles")]
     TooManyRoles,
     /// A rule about permissions is invalid.
     #[error("the rule '{rule}' is invalid: {reason}")]
-    InvalidRule {
-        /// The rule.
-        rule: String,
-        /// The reason.
-        reason: &'static str,
-    },
+    InvalidRule { rule: String, reason: &'static str },
     /// The cluster has its maximum number of rules.
     #[error("the cluster has reached the limit of {RULES_MAX} ACL rules; use prefixes")]
     TooManyRules,
@@ -291,47 +232,25 @@ pub enum CommandError {
     TooManyUsers,
     /// There is an access key with this name already.
     #[error("there is already an access key '{name}'")]
-    AccessKeyExists {
-        /// The name.
-        name: String,
-    },
+    AccessKeyExists { name: String },
     /// No access key has this name.
     #[error("there is no access key '{name}'")]
-    UnknownAccessKey {
-        /// The name.
-        name: String,
-    },
+    UnknownAccessKey { name: String },
     /// The name of an access key is invalid.
     #[error("{name:?} is not a valid name for an access key: {reason}")]
-    InvalidAccessKey {
-        /// The name.
-        name: String,
-        /// The reason.
-        reason: &'static str,
-    },
+    InvalidAccessKey { name: String, reason: &'static str },
     /// The cluster has its maximum number of access keys.
     #[error("the cluster has reached the limit of {ACCESS_KEYS_MAX} access keys; delete unused ones")]
     TooManyAccessKeys,
     /// There is a token with this name already.
     #[error("there is already a token '{name}'")]
-    TokenExists {
-        /// The name.
-        name: String,
-    },
+    TokenExists { name: String },
     /// No token has this name.
     #[error("there is no token '{name}'")]
-    UnknownToken {
-        /// The name.
-        name: String,
-    },
+    UnknownToken { name: String },
     /// The name of a token is invalid.
     #[error("{name:?} is not a valid token name: {reason}")]
-    InvalidToken {
-        /// The name.
-        name: String,
-        /// The reason.
-        reason: &'static str,
-    },
+    InvalidToken { name: String, reason: &'static str },
     /// The cluster has its maximum number of tokens.
     #[error("the cluster has reached the limit of {TOKENS_MAX} tokens; delete unused ones")]
     TooManyTokens,
@@ -351,26 +270,13 @@ pub enum CommandError {
     },
     /// The topic with the name of a new SQS queue cannot hold it.
     #[error("cannot create the SQS queue '{name}': the topic of that name {reason}; choose another name")]
-    TopicUnfitForSqs {
-        /// The name.
-        name: TopicName,
-        /// The reason.
-        reason: &'static str,
-    },
+    TopicUnfitForSqs { name: TopicName, reason: &'static str },
     /// A webhook is invalid.
     #[error("the webhook {name:?} is invalid: {reason}")]
-    InvalidWebhook {
-        /// Its name.
-        name: String,
-        /// The reason.
-        reason: &'static str,
-    },
+    InvalidWebhook { name: String, reason: &'static str },
     /// There is no such webhook.
     #[error("there is no webhook '{name}'")]
-    UnknownWebhook {
-        /// The name.
-        name: String,
-    },
+    UnknownWebhook { name: String },
     /// The cluster has its maximum number of webhooks.
     #[error("the cluster has reached the limit of {WEBHOOKS_MAX} webhooks; delete unused ones")]
     TooManyWebhooks,
@@ -382,10 +288,7 @@ pub enum CommandError {
     TooManyConfiguredGroups,
     /// A user has its share of these.
     #[error("user '{user}' has its share of the {CONFIGURED_GROUPS_MAX} groups with settings; reset unused ones")]
-    GroupSettingsShare {
-        /// The user.
-        user: String,
-    },
+    GroupSettingsShare { user: String },
     /// A user or a topic would exceed its share of the replicas.
     #[error(
         "{holder} would exceed its share of the replicas, which is 19/20 of what others leave of {per_node_max} on each \
@@ -402,7 +305,6 @@ pub enum CommandError {
     InvalidQuota {
         /// The clients that would have it.
         entity: String,
-        /// The reason.
         reason: &'static str,
     },
     /// The cluster has its maximum number of quotas.

@@ -6,7 +6,6 @@ use highwater_types::{NodeId, TopicName, message};
 /// The topic to create.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CreateTopic {
-    /// Its name.
     pub name: TopicName,
     /// The number of partitions; 0 selects the default.
     pub partitions: u32,
@@ -23,7 +22,6 @@ message! { CreateTopic { name = 1, partitions = 2, replicas = 3, settings = 4, i
 /// The changes of a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AlterTopic {
-    /// Its name.
     pub name: TopicName,
     /// The names and values of the settings to set, unparsed.
     pub set: Vec<(String, String)>,
@@ -38,7 +36,6 @@ message! { AlterTopic { name = 1, set = 2, unset = 3, partitions = 4 } }
 /// A command, with the nodes of each partition that it adds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OnNodes<C> {
-    /// The command.
     pub command: C,
     /// The nodes of each new partition in order, the preferred leader first.
     pub nodes: Vec<Vec<NodeId>>,

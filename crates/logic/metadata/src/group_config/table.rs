@@ -19,10 +19,8 @@ const UNSUPPORTED: [(&str, &str); 4] = [
     ("streams.", "run Kafka Streams with group.protocol=classic"),
 ];
 
-/// A setting of groups.
 #[derive(Debug)]
 pub struct GroupSetting {
-    /// Its name.
     pub name: &'static str,
     /// What it does, in one sentence.
     pub description: &'static str,
@@ -56,7 +54,6 @@ pub enum GroupSettingError {
     /// No setting has this name.
     #[error("there is no group setting {name:?}{}", meant.map(|name| format!("; did you mean '{name}'?")).unwrap_or_default())]
     Unknown {
-        /// The name.
         name: String,
         /// A similar name.
         meant: Option<&'static str>,
@@ -64,7 +61,6 @@ pub enum GroupSettingError {
     /// Only Kafka has this setting.
     #[error("the group setting {name:?} is not supported: {reason}")]
     Unsupported {
-        /// The name.
         name: String,
         /// The reason, or what to use instead.
         reason: &'static str,

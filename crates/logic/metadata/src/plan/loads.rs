@@ -19,7 +19,6 @@ pub(super) struct Load {
     pub(super) leads: usize,
     /// The partitions that are being copied to it.
     pub(super) receiving: usize,
-    /// Its rack.
     rack: String,
     /// `true` if it may get more replicas.
     pub(super) is_ready: bool,

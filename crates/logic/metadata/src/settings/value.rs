@@ -4,7 +4,6 @@ use std::fmt;
 
 use super::timestamps::TimestampType;
 
-/// The value of a setting.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SettingValue {
     /// A number of milliseconds, bytes or replicas.

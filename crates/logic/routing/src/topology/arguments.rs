@@ -96,7 +96,6 @@ codes! { Overflow { DropHead = 0, RejectPublish = 1, RejectPublishDlx = 2 } }
 /// The behaviour that the arguments of a queue ask for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QueueOptions {
-    /// The kind of the queue.
     pub kind: QueueKind,
     /// The time after which a waiting message expires.
     pub message_ttl_ms: Option<u64>,

@@ -19,7 +19,6 @@ pub enum Destination {
     Queue(String),
     /// An exchange of the same virtual host, which routes the message again.
     Exchange(String),
-    /// A topic.
     Topic(String),
 }
 

@@ -23,14 +23,12 @@ pub enum Change {
     ExchangeDeclared {
         /// Its virtual host.
         vhost: String,
-        /// The exchange.
         exchange: Exchange,
     },
     /// An exchange has other arguments, and keeps its bindings.
     ExchangeAltered {
         /// Its virtual host.
         vhost: String,
-        /// Its name.
         name: String,
         /// All of its arguments.
         arguments: Table,
@@ -39,7 +37,6 @@ pub enum Change {
     ExchangeDeleted {
         /// Its virtual host.
         vhost: String,
-        /// Its name.
         name: String,
     },
     /// A queue exists.
@@ -50,14 +47,12 @@ pub enum Change {
     Bound {
         /// Its virtual host.
         vhost: String,
-        /// The binding.
         binding: Binding,
     },
     /// A binding is deleted.
     Unbound {
         /// Its virtual host.
         vhost: String,
-        /// The binding.
         binding: Binding,
     },
 }

@@ -55,7 +55,6 @@ impl ExchangeKind {
     }
 }
 
-/// An exchange.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Exchange {
     /// Its name; empty for the default exchange.
@@ -135,7 +134,6 @@ impl Exchange {
 /// The declaration of an exchange.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DeclareExchange {
-    /// The name.
     pub name: String,
     /// The name of an [`ExchangeKind`], or `x-delayed-message`.
     pub kind: String,
@@ -147,7 +145,6 @@ pub struct DeclareExchange {
     pub is_auto_delete: bool,
     /// See [`Exchange::is_internal`].
     pub is_internal: bool,
-    /// The arguments.
     pub arguments: Table,
 }
 

@@ -66,11 +66,9 @@ message! { ConnectionId { node = 1, incarnation = 2, number = 3 } }
 /// The place of a queue's messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Home {
-    /// A topic.
     Topic(TopicId),
     /// The memory of one node, until that node stops.
     Memory {
-        /// The node.
         node: NodeId,
         /// The random number of the node's start.
         incarnation: u64,
@@ -86,7 +84,6 @@ pub struct Queue {
     pub id: QueueId,
     /// Its virtual host.
     pub vhost: String,
-    /// Its name.
     pub name: String,
     /// Whether it survives its node. An exclusive queue never does.
     pub is_durable: bool,
@@ -183,7 +180,6 @@ pub struct DeclareQueue {
     pub is_exclusive: bool,
     /// Whether the queue is deleted when its last consumer has left.
     pub is_auto_delete: bool,
-    /// The arguments.
     pub arguments: Table,
 }
 

@@ -25,14 +25,11 @@ pub enum Request {
     DeclareExchange {
         /// Its virtual host.
         vhost: String,
-        /// The exchange.
         exchange: Exchange,
     },
-    /// Deletes an exchange.
     DeleteExchange {
         /// Its virtual host.
         vhost: String,
-        /// Its name.
         name: String,
         /// `true` refuses an exchange that is the source of a binding.
         if_unused: bool,
@@ -44,7 +41,6 @@ pub enum Request {
         /// Whether the client may make an existing topic the home of the queue.
         may_adopt: bool,
     },
-    /// Deletes queues.
     DeleteQueues {
         /// The queues.
         ids: Vec<QueueId>,
@@ -53,7 +49,6 @@ pub enum Request {
     SetBinding {
         /// Its virtual host.
         vhost: String,
-        /// The binding.
         binding: Binding,
         /// `true` creates it.
         is_bound: bool,

@@ -19,7 +19,6 @@ use crate::table::{Table, Value};
 /// Something that gets a copy of a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Target {
-    /// A queue.
     Queue(Arc<Queue>),
     /// A topic that is bound to an exchange.
     Topic(TopicName),

@@ -30,7 +30,6 @@ pub(super) enum Feeding {
     Failed,
 }
 
-/// An assigned partition.
 #[derive(Debug)]
 pub(super) struct AssignedPartition {
     pub(super) topic: TopicName,

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use highwater_groups::stream::{GroupId, MemberId};
+use highwater_groups::consumer::{GroupId, MemberId};
 use tokio_util::sync::CancellationToken;
 
 type Table = HashMap<(GroupId, MemberId), (u64, CancellationToken)>;

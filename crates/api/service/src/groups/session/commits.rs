@@ -8,8 +8,8 @@ use std::collections::VecDeque;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesOrdered, StreamExt};
 use highwater_broker::coordinator::{CoordinatorError, CoordinatorHandle, received};
-use highwater_groups::stream::command::{CommitError, CommitOffsets, Committed, Identity, MemberError, NewOffset};
-use highwater_groups::stream::{Answer, Command, GroupId};
+use highwater_groups::consumer::command::{CommitError, CommitOffsets, Committed, Identity, MemberError, NewOffset};
+use highwater_groups::consumer::{Answer, Command, GroupId};
 use highwater_proto::v1;
 use highwater_types::TopicPartition;
 

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-use highwater_groups::stream::GroupId;
+use highwater_groups::consumer::GroupId;
 use highwater_proto::v1;
 use highwater_proto::v1::session_response::Kind;
 use highwater_types::{ErrorCode, Offset, TopicName, TopicPartition};

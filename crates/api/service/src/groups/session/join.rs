@@ -1,10 +1,10 @@
-//! Joins the next generation of a stream group and gets the partitions that it assigns.
+//! Joins the next generation of a consumer group and gets the partitions that it assigns.
 
 use std::sync::{Arc, OnceLock};
 
 use highwater_broker::coordinator::CoordinatorHandle;
-use highwater_groups::stream::command::{Identity, JoinError, JoinGroup, SyncError, SyncGroup};
-use highwater_groups::stream::{Answer, Command, GenerationId, GroupId, MemberId};
+use highwater_groups::consumer::command::{Identity, JoinError, JoinGroup, SyncError, SyncGroup};
+use highwater_groups::consumer::{Answer, Command, GenerationId, GroupId, MemberId};
 use highwater_types::{ErrorCode, TopicPartition};
 
 use crate::error::{ApiError, Result};

@@ -21,7 +21,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use highwater_broker::coordinator::{CoordinatorError, CoordinatorHandle};
 use highwater_broker::raft::Leadership;
-use highwater_groups::stream::{Answer, GenerationId, GroupId, MemberId};
+use highwater_groups::consumer::{Answer, GenerationId, GroupId, MemberId};
 use highwater_metadata::MetadataImage;
 use highwater_proto::v1;
 use highwater_proto::v1::session_request::Kind as Request;

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use highwater_groups::stream::{
+use highwater_groups::consumer::{
     Assignor, Client, ClientHost, ClientId, GenerationId, InstanceId, MemberId, Protocol, ProtocolName,
 };
 use highwater_proto::v1;

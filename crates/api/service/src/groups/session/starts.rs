@@ -8,8 +8,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_broker::coordinator::CoordinatorHandle;
-use highwater_groups::stream::command::{CommitOffsets, Identity, NewOffset};
-use highwater_groups::stream::{Answer, Command, CommittedOffset, GroupId};
+use highwater_groups::consumer::command::{CommitOffsets, Identity, NewOffset};
+use highwater_groups::consumer::{Answer, Command, CommittedOffset, GroupId};
 use highwater_metadata::Topic;
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, Offset, Timestamp, TopicId, TopicName, TopicPartition};

@@ -19,7 +19,6 @@ use crate::messaging::{ConsumerInfo, Result};
 /// The request of [`Channel::consume`].
 #[derive(Clone, Debug, Default)]
 pub struct Consume {
-    /// The queue.
     pub queue: String,
     /// The name of the consumer; empty to have one generated.
     pub tag: String,

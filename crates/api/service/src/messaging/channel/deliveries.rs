@@ -25,7 +25,6 @@ pub struct Delivery {
     pub tag: u64,
     /// True if it may have been delivered before.
     pub is_redelivered: bool,
-    /// The message.
     pub message: Arc<Message>,
     /// The front keeps this until the message is written.
     pub permit: Option<BytePermit>,

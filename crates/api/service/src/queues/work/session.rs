@@ -48,7 +48,7 @@ struct Settling {
 }
 
 /// A worker's stream.
-pub(super) struct Session {
+pub(super) struct WorkStream {
     delivery: Delivery,
     options: Options,
     /// The running deliveries.
@@ -76,7 +76,7 @@ pub(super) struct Session {
     images: watch::Receiver<Arc<MetadataImage>>,
 }
 
-impl Session {
+impl WorkStream {
     pub(super) fn new(delivery: Delivery, options: Options, answers: Answers<v1::WorkResponse>) -> Result<Self> {
         let (event_sender, events) = mpsc::channel(EVENTS_MAX);
         let mut images = delivery.service.controller.image();

@@ -22,7 +22,6 @@ const ARRAY: &str = "String.Array";
 /// A message to publish.
 #[derive(Clone, Debug, Default)]
 pub struct Publication {
-    /// The message.
     pub message: Message,
     /// `Subject`
     pub subject: Option<String>,

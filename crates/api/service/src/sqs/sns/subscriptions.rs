@@ -84,7 +84,6 @@ impl Sqs {
         })
     }
 
-    /// Returns the attributes of a subscription.
     pub fn subscription_attributes(&self, arn: &str) -> Result<Texts> {
         let action = "get_subscription_attributes";
         let binding = self.permitted_subscription(action, Describe, arn)?;

@@ -59,7 +59,6 @@ impl Sqs {
         })
     }
 
-    /// Returns the attributes of a topic.
     pub fn topic_attributes(&self, arn: &str) -> Result<Texts> {
         let (topic, image) =
             (self.permitted_topic("get_topic_attributes", Describe, arn)?, self.service.router.image());
@@ -105,7 +104,6 @@ impl Sqs {
         })
     }
 
-    /// Returns the tags of a topic.
     pub fn topic_tags(&self, arn: &str) -> Result<Texts> {
         self.tagged_topic("list_tags_for_resource", Describe, arn).map(|topic| tags_of(&topic))
     }

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use highwater_broker::partition::ReadFrom;
-use highwater_groups::stream::GroupId;
+use highwater_groups::consumer::GroupId;
 use highwater_types::Offset;
 use highwater_types::batch::records;
 

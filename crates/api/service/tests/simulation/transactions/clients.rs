@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
 
+use highwater_groups::consumer::GroupId;
 use highwater_groups::queue::{QueueConfig, WorkerId};
-use highwater_groups::stream::GroupId;
 use highwater_groups::transaction::{Answer, Command, Ending, Producer, QueueAck, TransactionalId};
 use highwater_metadata::CreateTopic;
 use highwater_proto::v1::Acks;

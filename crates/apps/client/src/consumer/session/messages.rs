@@ -5,13 +5,13 @@ use highwater_proto::v1::session_response::Kind;
 use highwater_types::Offset;
 
 use super::super::rebalance::AssignedPartition;
-use super::{Failure, Phase, Session};
+use super::{ConsumerSession, Failure, Phase};
 use crate::clock;
 use crate::error::ServerError;
 use crate::reader::{CheckedBatches, batch_bytes};
 use crate::topic_partition::TopicPartitionName;
 
-impl Session {
+impl ConsumerSession {
     /// Processes a message, or the end of the stream. Returns whether the member has left.
     pub(super) fn on_message(&mut self, message: Result<v1::SessionResponse, Failure>) -> Result<bool, Failure> {
         match message {

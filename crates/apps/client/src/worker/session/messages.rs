@@ -8,12 +8,12 @@ use highwater_types::{Offset, PartitionId};
 
 use super::super::error::WorkError;
 use super::super::in_flight::MessagePosition;
-use super::{Failure, Session, StreamEnd};
+use super::{Failure, StreamEnd, WorkerSession};
 use crate::clock;
 use crate::queue::{MessageOutcome, MessageToken, QueueMessage};
 use crate::request::RequestError;
 
-impl Session {
+impl WorkerSession {
     /// Processes a message, or the end of the stream.
     pub(super) fn on_message(&mut self, message: Result<v1::WorkResponse, Failure>) -> Result<(), StreamEnd> {
         match message {

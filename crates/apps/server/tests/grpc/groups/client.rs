@@ -1,4 +1,4 @@
-//! A minimal member of a stream group: sends the requests that a test gives it, and waits for the expected answers.
+//! A minimal member of a consumer group: sends the requests that a test gives it, and waits for the expected answers.
 
 use std::time::Duration;
 
@@ -36,7 +36,7 @@ pub(super) async fn filled() -> Fixture {
     fixture
 }
 
-/// Returns the request to open a session of a stream group on the topic, with plenty of credit.
+/// Returns the request to open a session of a consumer group on the topic, with plenty of credit.
 pub(super) fn open(group: &str) -> v1::SessionOpen {
     v1::SessionOpen {
         group: group.to_owned(),

@@ -1,4 +1,4 @@
-//! Calls of operators about stream groups: list, describe with lag, seek, delete, fence, and offsets without members.
+//! Calls of operators about consumer groups: list, describe with lag, seek, delete, fence, and offsets without members.
 
 use highwater_proto::v1::seek_target::To;
 use highwater_proto::v1::{self, ErrorCode};

@@ -25,7 +25,6 @@ pub enum FormationError {
          it or cluster.advertised, or unset it if the cluster has finished its move"
     )]
     NotListed {
-        /// This node.
         node: NodeId,
         /// Its address.
         own: String,
@@ -55,12 +54,7 @@ pub enum FormationError {
         "node {place} of cluster {cluster} is registered with a different data directory; a node that lost its data \
          must join under a new id: set cluster.join instead of cluster.first_voters, and see operations.md"
     )]
-    PlaceTaken {
-        /// The cluster.
-        cluster: ClusterId,
-        /// The place.
-        place: NodeId,
-    },
+    PlaceTaken { cluster: ClusterId, place: NodeId },
     /// The cluster exists, and this node was never part of it.
     #[error(
         "the node at {address} belongs to cluster {cluster}, which was formed without this node; to join it, set \
@@ -69,7 +63,6 @@ pub enum FormationError {
     FormedWithout {
         /// The address of a node of that cluster.
         address: String,
-        /// Its cluster.
         cluster: ClusterId,
     },
     /// Another first voter belongs to a cluster that was never finished, and whose founder had another data directory.
@@ -82,7 +75,6 @@ pub enum FormationError {
         address: String,
         /// Its place.
         node: NodeId,
-        /// Its cluster.
         cluster: ClusterId,
     },
     /// A place was offered to a node that already has one.
@@ -104,7 +96,6 @@ pub enum FormationError {
     /// Another node refused.
     #[error("the node at {address} refused: {reason}")]
     Refused {
-        /// Its address.
         address: String,
         /// Its message.
         reason: String,
@@ -112,7 +103,6 @@ pub enum FormationError {
     /// Another node sent an invalid answer.
     #[error("the node at {address} sent a response without {what}; check that it runs the same version")]
     BadAnswer {
-        /// Its address.
         address: String,
         /// The missing part.
         what: &'static str,

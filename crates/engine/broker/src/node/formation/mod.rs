@@ -67,10 +67,7 @@ pub(super) enum Role {
         others: Vec<(NodeId, String)>,
     },
     /// It waits for the offer of its place.
-    Member {
-        /// Its place.
-        place: NodeId,
-    },
+    Member { place: NodeId },
     /// It requests a place.
     Joiner,
 }

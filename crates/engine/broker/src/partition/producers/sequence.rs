@@ -26,7 +26,6 @@ pub enum SequenceError {
     /// A newer epoch of the same producer has written to the partition.
     #[error("producer {producer} has epoch {current}; epoch {epoch} is fenced: request a new epoch")]
     Fenced {
-        /// The producer.
         producer: ProducerId,
         /// The epoch in the batch.
         epoch: ProducerEpoch,
@@ -39,7 +38,6 @@ pub enum SequenceError {
          restart at 0 with a new epoch"
     )]
     Unknown {
-        /// The producer.
         producer: ProducerId,
         /// The first sequence of the batch.
         first: Sequence,
@@ -47,7 +45,6 @@ pub enum SequenceError {
     /// Batches between the producer's last one and this one are missing.
     #[error("producer {producer} sent sequence {first}, but {expected} comes next: send the missing records first")]
     OutOfOrder {
-        /// The producer.
         producer: ProducerId,
         /// The first sequence of the batch.
         first: Sequence,
@@ -57,7 +54,6 @@ pub enum SequenceError {
     /// The batch was stored, but too long ago for the table to know its offset.
     #[error("producer {producer} sent sequence {first} again; it is stored, but its offset is no longer remembered")]
     Forgotten {
-        /// The producer.
         producer: ProducerId,
         /// The first sequence of the batch.
         first: Sequence,
@@ -68,7 +64,6 @@ pub enum SequenceError {
          transaction, and restart at 0 with a new epoch"
     )]
     Ended {
-        /// The producer.
         producer: ProducerId,
         /// The first sequence of the batch.
         first: Sequence,

@@ -17,7 +17,6 @@ pub enum ReplicaError {
     Checkpoint {
         /// The name of the Raft group.
         group: String,
-        /// The reason.
         #[source]
         reason: CheckpointError,
     },
@@ -26,7 +25,6 @@ pub enum ReplicaError {
     Log {
         /// The name of the Raft group.
         group: String,
-        /// The reason.
         #[source]
         reason: LogError,
     },
@@ -43,7 +41,6 @@ pub enum ReplicaError {
     Initialize {
         /// The name of the Raft group.
         group: String,
-        /// The reason.
         reason: String,
     },
     /// The log was not purged up to the boundary in time.
@@ -51,7 +48,6 @@ pub enum ReplicaError {
     NotTrimmed {
         /// The name of the Raft group.
         group: String,
-        /// The boundary.
         boundary: EntryId,
     },
 }

@@ -37,7 +37,6 @@ pub struct ReplicaSpec {
     pub log: Log,
     /// The file with the votes.
     pub votes: Arc<VoteFile>,
-    /// This node.
     pub node: NodeId,
     /// The network to the other replicas.
     pub network: PeerNetwork,

@@ -43,7 +43,6 @@ pub(crate) enum Reply {
     AppendedForReaders,
 }
 
-/// Encodes a reply.
 pub(crate) fn encode_reply(reply: &Reply) -> Frame {
     let head = match reply {
         Reply::Append(response) => put_append_response(begin(1), response),
@@ -79,7 +78,6 @@ pub(crate) fn encode_reply(reply: &Reply) -> Frame {
     seal(head, Vec::new())
 }
 
-/// Decodes a reply.
 pub(crate) fn decode_reply(frame: Frame) -> Result<Reply, WireError> {
     let (mut head, rest) = open("reply", frame)?;
     let reply = match head.u8()? {

@@ -1,4 +1,4 @@
-//! Moves a stream group to other offsets, or deletes it.
+//! Moves a consumer group to other offsets, or deletes it.
 
 use highwater_proto::v1;
 use maud::html;

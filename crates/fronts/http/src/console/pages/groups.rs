@@ -1,4 +1,4 @@
-//! The list of stream groups, and the page of one.
+//! The list of consumer groups, and the page of one.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;

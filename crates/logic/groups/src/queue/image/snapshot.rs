@@ -42,7 +42,7 @@ mod queues {
     use highwater_types::wire::{Field, Fields, Value, put_bytes};
 
     use super::{DecodeError, Queue};
-    use crate::stream::ids::GroupId;
+    use crate::consumer::ids::GroupId;
 
     type Queues = BTreeMap<GroupId, Arc<Queue>>;
 

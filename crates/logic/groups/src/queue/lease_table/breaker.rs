@@ -5,10 +5,10 @@
 //!
 //! Never: pauses the queue group directly. It returns a verdict, which becomes a record.
 
+use crate::consumer::ids::Moment;
 use crate::queue::config::BreakerConfig;
 use crate::queue::image::Queue;
 use crate::queue::record::{Pause, PausedBy};
-use crate::stream::ids::Moment;
 use highwater_types::Offset;
 
 /// The consequence of an outcome.

@@ -6,6 +6,7 @@ use super::LeaseTable;
 use super::settle::{ActiveLease, Failure};
 use super::slots::State;
 use super::step::{Step, View};
+use crate::consumer::ids::Moment;
 use crate::queue::command::Context;
 use crate::queue::config::OnExpiry;
 use crate::queue::entry::{DeathCause, DropCause};
@@ -13,7 +14,6 @@ use crate::queue::ids::Reason;
 use crate::queue::image::Queue;
 use crate::queue::limits;
 use crate::queue::record::Change;
-use crate::stream::ids::Moment;
 
 impl LeaseTable {
     /// Returns when [`LeaseTable::tick`] is due, or when a paused queue group may deliver a probe; `None` when nothing

@@ -11,13 +11,13 @@ use highwater_types::{Offset, OffsetRange};
 use super::LeaseTable;
 use super::slots::{Slot, State};
 use super::step::{Step, View};
+use crate::consumer::ids::{Moment, Ticket};
 use crate::queue::command::Answer;
 use crate::queue::handover::{HandedLease, Handover};
 use crate::queue::ids::{AckToken, KeyHash, Nonce, Priority, Tenant, WorkerId};
 use crate::queue::limits;
 use crate::queue::message::Message;
 use crate::queue::record::Change;
-use crate::stream::ids::{Moment, Ticket};
 
 /// What a lease table knows about recorded leases.
 #[derive(Debug, Default)]

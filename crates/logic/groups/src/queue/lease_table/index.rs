@@ -5,10 +5,10 @@ use highwater_types::{Offset, Timestamp};
 use super::LeaseTable;
 use super::slots::{Slot, State};
 use super::step::View;
+use crate::consumer::ids::Moment;
 use crate::queue::config::Order;
 use crate::queue::entry::{Entry, EntryState};
 use crate::queue::ids::KeyHash;
-use crate::stream::ids::Moment;
 
 impl LeaseTable {
     /// Returns the key that a message holds while it is in flight, according to the order of the queue.

@@ -18,7 +18,6 @@ pub enum MessageState {
     Done(Ending),
     /// It is dead.
     Dead {
-        /// The cause.
         cause: DeathCause,
         /// The time of its death.
         at: Timestamp,
@@ -41,7 +40,6 @@ pub enum MessageState {
     },
     /// A worker has it.
     Leased {
-        /// The worker.
         worker: WorkerId,
         /// The time since the worker got it, in milliseconds.
         held_ms: u64,

@@ -8,6 +8,7 @@ use highwater_types::{Offset, OffsetRange, Timestamp};
 use super::LeaseTable;
 use super::slots::State;
 use super::step::Step;
+use crate::consumer::ids::Ticket;
 use crate::queue::command::{Answer, MoveError, Moved, TooLarge};
 use crate::queue::config::QueueConfig;
 use crate::queue::entry::{DropCause, Entry};
@@ -15,7 +16,6 @@ use crate::queue::ids::Reason;
 use crate::queue::limits;
 use crate::queue::ranges::from_sorted;
 use crate::queue::record::{Change, Pause, PausedBy};
-use crate::stream::ids::Ticket;
 
 impl LeaseTable {
     pub(super) fn reschedule(&mut self, step: &mut Step<'_>, ticket: Ticket, offset: Offset, deliver_at: Timestamp) {

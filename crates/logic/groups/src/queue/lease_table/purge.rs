@@ -5,13 +5,13 @@ use highwater_types::{Holes, Offset, OffsetRange};
 use super::LeaseTable;
 use super::slots::State;
 use super::step::Step;
+use crate::consumer::ids::Ticket;
 use crate::queue::command::{Answer, Moved};
 use crate::queue::entry::DropCause;
 use crate::queue::image::Queue;
 use crate::queue::limits;
 use crate::queue::ranges::RangeSet;
 use crate::queue::record::Change;
-use crate::stream::ids::Ticket;
 
 impl LeaseTable {
     /// Returns how many messages before `end` a purge would cancel.

@@ -6,13 +6,13 @@ use super::LeaseTable;
 use super::breaker::Verdict;
 use super::slots::{Slot, State};
 use super::step::Step;
+use crate::consumer::ids::{Moment, Ticket};
 use crate::planted::{Bug, is_planted};
 use crate::queue::command::{Answer, Outcome, SettleError, Settled, TooLarge};
 use crate::queue::entry::{Attempt, DeathCause, DropCause, Entry};
 use crate::queue::ids::{AckToken, Reason, Serial, WorkerId};
 use crate::queue::limits;
 use crate::queue::record::{Change, Pause, PausedBy};
-use crate::stream::ids::{Moment, Ticket};
 
 /// A valid lease.
 #[derive(Clone, Copy)]

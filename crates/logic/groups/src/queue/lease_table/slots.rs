@@ -7,8 +7,8 @@
 use highwater_types::{Offset, OffsetRange, Timestamp};
 
 use super::pages::OffsetMap;
+use crate::consumer::ids::Moment;
 use crate::queue::ids::{KeyHash, Priority, Serial};
-use crate::stream::ids::Moment;
 
 /// The index of a worker in [`Workers`](super::workers::Workers).
 pub(super) type WorkerIndex = u32;

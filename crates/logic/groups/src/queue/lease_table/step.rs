@@ -2,13 +2,13 @@
 
 use highwater_types::{Offset, Timestamp};
 
+use crate::consumer::ids::{GroupId, Moment, Ticket};
 use crate::queue::command::{Answer, Context, Decision, Reply};
 use crate::queue::config::QueueConfig;
 use crate::queue::entry::DropCause;
 use crate::queue::image::Queue;
 use crate::queue::ranges::from_sorted;
 use crate::queue::record::{Change, QueueRecord};
-use crate::stream::ids::{GroupId, Moment, Ticket};
 
 /// The committed queue and the current time.
 #[derive(Clone, Copy)]

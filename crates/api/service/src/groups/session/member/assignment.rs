@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_groups::stream::command::Identity;
+use highwater_groups::consumer::command::Identity;
 use highwater_metadata::MetadataImage;
 use highwater_proto::v1;
 use highwater_proto::v1::session_response::Kind;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_broker::coordinator::CoordinatorError;
-use highwater_groups::stream::command::{HeartbeatError, Identity, JoinGroup, Leaver};
-use highwater_groups::stream::{Answer, Command, ProtocolType};
+use highwater_groups::consumer::command::{HeartbeatError, Identity, JoinGroup, Leaver};
+use highwater_groups::consumer::{Answer, Command, ProtocolType};
 use highwater_proto::v1;
 use highwater_types::{Offset, TopicPartition};
 

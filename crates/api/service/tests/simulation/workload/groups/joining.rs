@@ -1,7 +1,7 @@
 //! Joining a group, and getting and releasing partitions.
 
-use highwater_groups::stream::command::{JoinError, JoinGroup, SyncError, SyncGroup};
-use highwater_groups::stream::{
+use highwater_groups::consumer::command::{JoinError, JoinGroup, SyncError, SyncGroup};
+use highwater_groups::consumer::{
     Answer, Assignor, Client, ClientHost, ClientId, Command, GenerationId, Protocol, ProtocolName, ProtocolType,
 };
 use highwater_types::TopicPartition;
@@ -47,7 +47,7 @@ impl Member {
     async fn sync(&mut self, generation: GenerationId, held: &[TopicPartition]) -> Result<(), End> {
         let Some(mut by) = self.identity().or_else(|| {
             let (member, instance) = (self.id.clone()?, self.instance.clone());
-            Some(highwater_groups::stream::command::Identity { member, instance, generation })
+            Some(highwater_groups::consumer::command::Identity { member, instance, generation })
         }) else {
             return Ok(());
         };

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use highwater_groups::stream::command::{HeartbeatError, Identity, Leaver};
-use highwater_groups::stream::{Answer, Command, GenerationId, InstanceId, MemberId};
+use highwater_groups::consumer::command::{HeartbeatError, Identity, Leaver};
+use highwater_groups::consumer::{Answer, Command, GenerationId, InstanceId, MemberId};
 use highwater_tests::Dice;
 use highwater_types::{TopicId, TopicPartition};
 

@@ -1,7 +1,7 @@
 //! Misbehaviour of members: they leave, die, stay silent for too long, and commit with an old identity.
 
-use highwater_groups::stream::GenerationId;
-use highwater_groups::stream::command::Identity;
+use highwater_groups::consumer::GenerationId;
+use highwater_groups::consumer::command::Identity;
 use highwater_types::TopicPartition;
 
 use super::member::{End, Member};

@@ -1,4 +1,4 @@
-//! Stream groups: members that share the partitions of all topics, as sessions of the gRPC front do, and for each group
+//! Consumer groups: members that share the partitions of all topics, as sessions of the gRPC front do, and for each group
 //! an operator that checks its offsets and sometimes moves them back.
 //!
 //! Invariant: seeks only go back, so every group has to read every record.
@@ -12,7 +12,7 @@ mod reading;
 use std::cell::Cell;
 use std::rc::Rc;
 
-use highwater_groups::stream::{Answer, Command, GroupId, InstanceId};
+use highwater_groups::consumer::{Answer, Command, GroupId, InstanceId};
 use highwater_types::ErrorCode;
 use member::{End, Member};
 use tokio::task::spawn_local;

@@ -1,8 +1,8 @@
 //! The operator of a group: creates the coordinators, checks the group's offsets, sometimes moves them back, and checks
 //! in the end that everything is read.
 
-use highwater_groups::stream::command::SeekOffsets;
-use highwater_groups::stream::{Answer, Command};
+use highwater_groups::consumer::command::SeekOffsets;
+use highwater_groups::consumer::{Answer, Command};
 use highwater_metadata::GROUPS_TOPIC;
 use highwater_tests::Dice;
 use highwater_types::{ErrorCode, Offset, TopicName, TopicPartition};

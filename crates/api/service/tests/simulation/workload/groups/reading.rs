@@ -1,7 +1,7 @@
 //! The start offsets, reads and commits of a member.
 
-use highwater_groups::stream::command::{CommitError, CommitOffsets, Identity, NewOffset};
-use highwater_groups::stream::{Answer, Command};
+use highwater_groups::consumer::command::{CommitError, CommitOffsets, Identity, NewOffset};
+use highwater_groups::consumer::{Answer, Command};
 use highwater_types::{ErrorCode, Offset, TopicId, TopicPartition};
 
 use super::KnownGroup;
