@@ -41,7 +41,8 @@ const ASYNC_CRATES: &[&str] = &["tokio", "tokio-util", "tokio-stream", "futures-
 const SYNC: &[&str] = &["types", "storage", "routing", "amqp-wire", "metadata", "groups"];
 
 /// What a front may depend on. A crate that `ARROWS` does not list is a front, and only `server` may use it.
-const OF_FRONTS: &[&str] = &["types", "notation", "runtime", "net", "routing", "amqp-wire", "proto", "service"];
+const OF_FRONTS: &[&str] =
+    &["types", "notation", "runtime", "net", "routing", "amqp-wire", "definitions", "proto", "service"];
 
 /// The only file that may contain `unsafe`.
 const UNSAFE_FILE: &str = "crates/engine/storage/src/disk/map.rs";
@@ -129,6 +130,35 @@ fn only_the_replication_names_openraft() {
     let users: Vec<_> =
         manifests().into_iter().filter(|(_, manifest)| uses_it(manifest)).map(|(name, _)| name).collect();
     assert_eq!(users, ["replication"], "openraft may change with each release, so one crate adapts to it");
+}
+
+/// Returns the files of the service that have one of these texts, without comments, spaces and tests.
+fn in_service(texts: &[&str]) -> Vec<String> {
+    let has_one = |source: &str| {
+        let lines =
+            source.lines().take_while(|line| *line != "mod tests {").filter(|line| !line.trim().starts_with("//"));
+        let code = lines.flat_map(str::split_whitespace).collect::<String>().replace("topology().queues()", "");
+        texts.iter().any(|text| code.contains(text))
+    };
+    let found = sources().into_iter().filter(|(name, text)| !name.contains("tests") && has_one(text));
+    found.filter_map(|(name, _)| Some(name.strip_prefix("crates/api/service/src/")?.to_owned())).collect()
+}
+
+#[test]
+fn only_the_queue_interface_has_the_handle_of_the_engine() {
+    let users = in_service(&["handle.queues()", "partition.queues()", ").queues()", "QueueHandle", "LeaseTable"]);
+    assert!(
+        !users.is_empty() && users.iter().all(|name| name.starts_with("queues/")),
+        "use LocalQueue or Worker: {users:?}"
+    );
+    assert_eq!(in_service(&["Command::Acquire"]), ["queues/local/take.rs"], "there is one way to lease");
+}
+
+#[test]
+fn the_service_has_no_names_of_amazon_or_rabbitmq() {
+    let users =
+        in_service(&["arn:aws", "AWS.", "InvalidParameter", "VisibilityTimeout", "rabbit", "\"basic.", "\"x-stream"]);
+    assert!(users.is_empty(), "these belong into a front: {users:?}");
 }
 
 #[test]

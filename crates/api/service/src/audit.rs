@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use highwater_metadata::Access;
 use highwater_proto::v1;
+use highwater_runtime::Backoff;
 use highwater_runtime::admission::{BytePermit, Holder};
 use highwater_types::{ErrorCode, ResourceKind, TopicName};
 use serde::Serialize;
@@ -23,9 +24,7 @@ use crate::Budget;
 
 /// The pause after a record, which bounds their rate to 200 a second and node.
 const PAUSE: Duration = Duration::from_millis(5);
-/// The first pause after the topic could not be written; it doubles with each further failure.
-const RETRY: Duration = Duration::from_millis(100);
-const RETRY_MAX: Duration = Duration::from_secs(5);
+const BACKOFF: Backoff = Backoff::from_millis(100, 5_000);
 /// The longest text in a field. Clients choose the texts, also those without any permission.
 const FIELD_BYTES_MAX: usize = 4_096;
 
@@ -221,7 +220,7 @@ impl Service {
         'events: while let Some((mut event, _place)) = events.recv().await {
             event.skipped = Some(sender.skipped.swap(0, Ordering::Relaxed)).filter(|skipped| *skipped > 0);
             let Ok(value) = serde_json::to_string(&event) else { continue };
-            let mut retry = RETRY;
+            let mut backoff = BACKOFF;
             while let Err(error) = self.store(&topic, &event, &value).await {
                 self.note_audit_failure(&topic, &error);
                 if error.code == ErrorCode::BatchTooLarge {
@@ -229,8 +228,7 @@ impl Service {
                     tokio::time::sleep(PAUSE).await;
                     continue 'events;
                 }
-                tokio::time::sleep(retry).await;
-                retry = (retry * 2).min(RETRY_MAX);
+                backoff.wait().await;
             }
             self.cluster_description.set_audit_failure(None);
             tokio::time::sleep(PAUSE).await;

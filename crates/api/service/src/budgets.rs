@@ -16,8 +16,6 @@ const MIB: usize = 1 << 20;
 const CHANNEL_BYTES: usize = 4 << 10;
 /// The share of channels and consumers on a node with little memory.
 const CHANNELS_MIN: usize = 50_000;
-/// The memory of a stream between nodes whose window is full.
-const WORKER_STREAM_BYTES: usize = 128 << 10;
 /// Twice the largest message of AMQP, so that one of these does not have to wait for all of a user's consumers.
 const DELIVERY_BYTES_MIN: usize = 2 * BODY_BYTES_MAX;
 
@@ -141,10 +139,8 @@ budgets! {
     Searches "searches" = |_| in_turns(2);
     /// Calls and streams that are forwarded to other nodes.
     ForwardedCalls "forwarded_calls" = |_| a_quarter_beyond(1_024);
-    /// The streams of workers to partitions that other nodes lead. They last, and must not crowd out those calls.
-    WorkerStreams "worker_streams" = |sizes| a_quarter_beyond((sizes.memory_bytes() / WORKER_STREAM_BYTES).clamp(1_024, 16_384));
-    /// The SQS queues for which long polls wait at other nodes, which leaves room for other forwarded calls.
-    RemotePolls "remote_polls" = |_| a_quarter_beyond(512);
+    /// The partitions of the queues for which workers wait, however many workers there are.
+    WatchedPartitions "watched_partitions" = |_| a_quarter_beyond(32_768);
     /// Kafka's fetch sessions.
     FetchSessions "fetch_sessions" = |_| a_quarter_beyond(10_000);
     /// The partitions in them.

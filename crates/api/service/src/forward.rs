@@ -26,7 +26,7 @@ pub(crate) use connections::Traffic;
 pub(crate) use effect::{Effect, done_in_part};
 use highwater_proto::Method;
 use highwater_types::{ErrorCode, NodeId, TopicPartition};
-pub(crate) use nodes::{Leader, Nodes, RemoteStream, forwarded_user, stream_key};
+pub(crate) use nodes::{Leader, Nodes, RemoteStream, forwarded_user, repeatable, stream_key};
 use prost::Message;
 
 use super::Service;
@@ -225,6 +225,11 @@ impl Search<'_> {
         }
         self.error = Some(error);
         Ok(())
+    }
+
+    /// Makes the search fail where it would pause.
+    pub(crate) const fn forbid_pauses(&mut self) {
+        self.pauses.left = 0;
     }
 
     /// Gives the search its full time again, because the node that was found has answered.

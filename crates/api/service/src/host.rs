@@ -11,7 +11,8 @@ use highwater_runtime::clock::Clock;
 
 use crate::front::{Protocol, Resources, Throttling};
 use crate::login::{Expulsion, Login, LoginOptions};
-use crate::metrics::{GroupSource, LinkSource, NodeSource, QueueSource, ScrubSource, Source, Sources};
+use crate::metrics::{GroupSource, LinkSource, NodeSource, ScrubSource, Source, Sources};
+use crate::queues::QueueSource;
 use crate::service::{Service, Shared};
 use crate::session::Identity;
 use crate::{Budget, Client, Guest, Result, TrustedProxies, audit, traces};
@@ -74,10 +75,10 @@ impl Host {
         if let Some(trail) = trail {
             shared.shutdown.spawn(service.clone().keep_audit(trail));
         }
-        shared.shutdown.spawn(service.clone().sweep_queues());
-        shared.shutdown.spawn(service.clone().supervise_hosts());
-        shared.shutdown.spawn(service.clone().sweep_sqs_dead_letters());
-        shared.shutdown.spawn(service.clone().run_sqs_move_tasks());
+        shared.shutdown.spawn_background(service.clone().sweep_queues());
+        shared.shutdown.spawn_background(service.clone().supervise_hosts());
+        shared.shutdown.spawn_background(service.clone().supervise_movers());
+        shared.shutdown.spawn_background(service.clone().run_sqs_move_tasks());
         let (router, metadata) = (node.router().clone(), node.controller_leadership());
         let [produce, readers] = [Budget::ProduceRequests, Budget::Answers].map(|budget| service.budget(budget));
         self.add_metrics(Arc::new(shared.budgets.clone()));

@@ -44,12 +44,13 @@ pub mod metrics;
 mod permissions;
 mod produce;
 mod proxies;
-mod queues;
+pub mod queues;
 pub mod quotas;
 mod read;
 mod reader_memory;
 pub mod reasons;
 mod rejection;
+mod relay;
 mod service;
 mod session;
 mod share;
@@ -98,3 +99,8 @@ pub use share::request::{
 pub use share::sessions::ShareSessions;
 pub use traces::TRACEPARENT;
 pub use transactions::Producer;
+
+/// Takes a lock, even if a thread has panicked with it.
+fn locked<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+}

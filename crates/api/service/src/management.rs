@@ -1,30 +1,22 @@
 //! What operators and their tools ask about AMQP's virtual hosts: lists, changes without a connection, and definitions.
 //!
-//! Owns: RabbitMQ's JSON for exchanges, queues and bindings, and what an import does with each part of a file.
-//!
 //! Never: decides whether a declaration is valid or allowed; `topology` does, as for a client of AMQP.
 
 mod changes;
 mod connections;
 mod counts;
-mod export;
-mod fields;
-mod import;
+mod definitions;
 mod json;
 mod lists;
-mod skipped;
 
 use highwater_routing::refusal::{Refusal, RefusalKind};
 use highwater_routing::topology::named;
 use highwater_types::ErrorCode;
 
-pub use self::fields::Fields;
-pub use self::json::{binding_json, exchange_json, queue_json};
-pub use self::skipped::{SkippedDefinitions, Unsupported};
+pub(crate) use self::definitions::ReadFile;
+pub use self::definitions::{Definitions, Rehearsal};
+pub use self::json::{table_of, text_of};
 use crate::ApiError;
-
-/// The version of RabbitMQ whose formats are served. Its tools choose their requests by it.
-pub const RABBITMQ_VERSION: &str = "4.2.0";
 
 /// Returns the error about a virtual host, exchange, queue, binding or connection that does not exist.
 pub fn unknown(text: impl AsRef<str>) -> ApiError {
@@ -56,6 +48,6 @@ impl From<Refusal> for ApiError {
 }
 
 /// Escapes control characters, because names may contain any, and errors end up on terminals.
-fn printable(text: &str) -> String {
+pub fn printable(text: &str) -> String {
     text.chars().map(|c| if c.is_control() { c.escape_default().to_string() } else { c.to_string() }).collect()
 }

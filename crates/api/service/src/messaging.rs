@@ -14,15 +14,13 @@
 mod channel;
 mod connection;
 mod hosts;
-mod links;
-mod mailbox;
+pub(crate) mod links;
+pub(crate) mod mailbox;
 mod operate;
-mod protocol;
-mod relay;
+pub(crate) mod protocol;
 mod reservation;
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use highwater_routing::refusal::Refusal;
 use highwater_routing::topology::QUEUE_GROUP;
@@ -30,6 +28,7 @@ use highwater_routing::topology::QUEUE_GROUP;
 pub use self::channel::{Channel, Consume, Delivery, Event, Publish, Settlement};
 pub use self::connection::{Connection, ConnectionInfo, ConsumerInfo, Peer};
 pub use self::protocol::QueueStatus;
+use crate::locked;
 
 /// The most bytes of messages that one queue or one transaction keeps only in memory.
 const MEMORY_SHARE_BYTES: usize = 64 << 20;
@@ -40,22 +39,17 @@ type Result<T> = std::result::Result<T, Refusal>;
 #[derive(Debug, Default)]
 pub(crate) struct Messaging {
     hosts: hosts::Hosts,
-    relays: relay::Relays,
     connections: connection::Connections,
     links: AtomicU64,
 }
 
 impl Messaging {
-    fn new_link_id(&self) -> protocol::LinkId {
+    pub(crate) fn new_link_id(&self) -> protocol::LinkId {
         self.links.fetch_add(1, Ordering::Relaxed)
     }
 }
 
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// Returns 64 random bits of a UUID, each of whose halves has some fixed ones.
-fn folded(uuid: [u8; 16]) -> u64 {
+pub(crate) fn folded(uuid: [u8; 16]) -> u64 {
     uuid.as_chunks().0.iter().fold(0, |bits, half| bits ^ u64::from_be_bytes(*half))
 }

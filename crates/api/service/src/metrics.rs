@@ -11,7 +11,6 @@
 mod groups;
 mod links;
 mod node;
-mod queues;
 mod scrape;
 mod scrub;
 
@@ -21,7 +20,6 @@ use futures_util::future::BoxFuture;
 pub(crate) use groups::GroupSource;
 pub(crate) use links::LinkSource;
 pub(crate) use node::NodeSource;
-pub(crate) use queues::QueueSource;
 pub use scrape::Scrape;
 pub(crate) use scrape::Sources;
 pub(crate) use scrub::ScrubSource;

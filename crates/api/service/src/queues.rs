@@ -1,31 +1,53 @@
-//! Queue groups: the streams of workers, and the requests of operators.
+//! The one queue under every protocol.
 //!
-//! Owns: the mapping between names and ids, and finding the leaders of partitions. A worker's stream is in `work`; the
-//! delivery of one partition's messages to it is in `delivery`.
+//! ```text
+//!   Worker ──call, here or over the relay──► LocalQueue ──► the engine of a partition, or one in memory
+//!     └── waits in the line of a watch           ▲
+//!                       share sessions, hosts and movers, which run beside the leader
+//! ```
 //!
-//! Never: decides about a message; the partition's queue does.
+//! Owns: the handle of the engine; how messages are leased, read, routed and dead-lettered; the requests of operators.
+//!
+//! Never: decides about a message; the engine does.
 
 mod added_partitions;
+mod calls;
 mod dead;
 mod declared;
-mod delivery;
 mod inspect;
 mod jobs;
 mod limits;
+mod local;
 mod locate;
+mod metrics;
+mod mover;
 mod operate;
 mod outcomes;
 mod partitions;
 mod receive;
-pub(crate) mod records;
+mod records;
 mod redrive;
 mod restart;
+mod router;
 mod settings;
 mod status;
 mod token;
+mod watch;
 mod work;
+mod worker;
 
-pub(crate) use self::outcomes::mismatched;
+pub use highwater_groups::queue::{AckToken, Batching, Terms};
+
+pub(crate) use self::calls::{Call, answer_to_wire};
+pub use self::calls::{Counts, Delivery, Proto, Verdict};
+pub(crate) use self::declared::Declared;
+pub(crate) use self::local::{
+    Batches, Body, Download, LocalQueue, MemoryQueue, Pending, Presence, Records, Taken, Taking,
+};
+pub(crate) use self::metrics::QueueSource;
+pub(crate) use self::mover::{Mover, Movers, OVER_LENGTH, Rule};
 pub(crate) use self::partitions::CALLS_MAX;
-pub(crate) use self::receive::Pollers;
+pub(crate) use self::router::{route, route_message};
 pub use self::settings::default_queue_settings;
+pub(crate) use self::watch::Watches;
+pub use self::worker::{Deliveries, Worker};

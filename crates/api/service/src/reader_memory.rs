@@ -65,18 +65,6 @@ impl ReaderMemory {
         self.budget.try_acquire(bytes.min(self.budget.total()))
     }
 
-    /// Exchanges a permit for one of `bytes`.
-    pub(crate) async fn resized(&self, mut permit: BytePermit, bytes: usize) -> Result<BytePermit, AdmissionError> {
-        if bytes <= permit.bytes() {
-            permit.shrink_to(bytes);
-            return Ok(permit);
-        }
-        // The old permit is released first, because two readers that each hold a part could wait for each other for
-        // ever.
-        drop(permit);
-        self.acquire(bytes).await
-    }
-
     /// Resolves when a request for memory has waited for a moment.
     pub async fn wanted(&self) {
         self.wanted.notified().await;
@@ -101,9 +89,6 @@ mod tests {
             drop(held);
         };
         let (waited, ()) = tokio::join!(memory.acquire(10), holder);
-        let grown = memory.resized(waited.unwrap(), 60).await.unwrap();
-        assert_eq!((grown.bytes(), memory.budget().available()), (60, 40));
-        let shrunk = memory.resized(grown, 5).await.unwrap();
-        assert_eq!((shrunk.bytes(), memory.budget().available()), (5, 95));
+        assert_eq!(waited.unwrap().bytes(), 10);
     }
 }

@@ -30,7 +30,7 @@ use tokio::sync::{OnceCell, watch};
 use crate::answers::{Answers, Requests};
 use crate::front::Resources;
 use crate::login::Login;
-use crate::queues::Pollers;
+use crate::queues::{Movers, Watches};
 use crate::session::{Identity, Origin, RequestHead, SessionState};
 use crate::traces::{RemoteSpan, Tracer, Traces};
 use crate::webhooks::WebhookCaller;
@@ -91,7 +91,9 @@ pub(crate) struct Shared {
     /// The members of consumer groups that streams of this node serve.
     pub(crate) member_claims: groups::MemberClaims,
     pub(crate) patterns: groups::Patterns,
-    pub(crate) pollers: Pollers,
+    pub(crate) watches: Watches,
+    pub(crate) movers: Movers,
+    pub(crate) relays: crate::relay::Relays,
     pub(crate) partition_chooser: produce::PartitionChooser,
     traces: Traces,
     pub(crate) logins: login::Logins,
@@ -106,8 +108,6 @@ pub(crate) struct Shared {
     pub(crate) transaction_timeout_max: Duration,
     pub(crate) own_producers: transactions::OwnProducers,
     pub(crate) share_sessions: Arc<crate::share::sessions::Registry>,
-    pub(crate) sqs_polls: crate::sqs::Polls,
-    pub(crate) sns_sequence: crate::sqs::sns::Sequence,
     pub(crate) singles: produce::Singles,
     pub(crate) forwarded_streams: produce::ForwardedStreams,
     pub(crate) queue_owners: crate::topology::Owners,
@@ -136,7 +136,9 @@ impl Shared {
             leaders: forward::KnownLeaders::default(),
             member_claims: groups::MemberClaims::default(),
             patterns: groups::Patterns::default(),
-            pollers: Pollers::default(),
+            watches: Watches::default(),
+            movers: Movers::default(),
+            relays: crate::relay::Relays::default(),
             partition_chooser: produce::PartitionChooser::default(),
             logins: login::Logins::new(options.login),
             usage: quotas::Usage::default(),
@@ -147,8 +149,6 @@ impl Shared {
             transaction_timeout_max: options.transaction_timeout_max,
             own_producers: transactions::OwnProducers::new(budgets.whole(Budget::AckTransactions).total()),
             share_sessions: Arc::default(),
-            sqs_polls: crate::sqs::Polls::default(),
-            sns_sequence: crate::sqs::sns::Sequence::default(),
             singles: produce::Singles::default(),
             forwarded_streams: produce::ForwardedStreams::default(),
             budgets,

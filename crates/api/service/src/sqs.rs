@@ -1,91 +1,110 @@
-//! The queues of Amazon SQS and the topics of SNS. A queue is a topic with one partition and the queue group `sqs`.
+//! The definitions that the front `sqs` keeps in the metadata, and the permissions for them. A queue is a topic with one
+//! partition and the queue group `sqs`, and an SNS topic is an exchange.
 //!
-//! Owns: Amazon's limits and the texts of their errors; the form of a message as a record; the move of dead letters.
-//!
-//! Never: knows JSON requests, the Query protocol or the URL of a queue.
+//! Never: knows Amazon's limits, names or texts; the front does.
 
-mod attributes;
-mod calls;
 mod changes;
-mod checks;
-mod error;
-mod leader;
-mod message;
-mod messages;
 mod move_tasks;
-mod moves;
-mod policy;
-mod polls;
-mod queues;
-mod receipt;
-mod record;
-mod redrive;
-pub mod sns;
+pub mod record;
 mod store;
-mod tags;
+mod topics;
 
+use std::pin::pin;
 use std::sync::Arc;
 
-use highwater_metadata::{Access, SqsQueue};
-pub use highwater_metadata::{MoveStatus, MoveTask};
-use highwater_types::Operation;
+use futures_util::future::BoxFuture;
+use highwater_metadata::{Access, SQS_GROUP};
+pub use highwater_metadata::{MoveStatus, MoveTask, Redrive, SqsQueue};
+use highwater_types::{ErrorCode, Operation, PartitionId, TopicId, TopicPartition};
 
-pub use self::checks::check_batch;
-pub use self::error::{ErrorKind, Result, SqsError};
-pub use self::message::{Attribute, Attributes, Message, NewMessage, Receive, ReceivedMessage, Sent};
-pub(crate) use self::polls::Polls;
-pub use self::queues::{Paging, QueuePage};
-use crate::Service;
+pub use self::move_tasks::{NO_SOURCE, NO_TARGET};
+pub use self::store::NewRecord;
+pub use self::topics::SnsTopic;
+use crate::queues::{Call, Counts, Worker};
+use crate::{ApiError, Result, Service};
 
-/// The operations of SQS and SNS for one request.
+/// The operations of one request. `action` is their name in the audit.
 #[derive(Clone, Debug)]
-pub struct Sqs {
-    pub(crate) service: Service,
-    pub(crate) account: Account,
-}
+pub struct SqsService(pub(crate) Service);
 
-/// The account and the region in the ARNs of an answer. All regions have the same queues and topics.
-#[derive(Clone, Debug)]
-pub struct Account {
-    /// Twelve digits.
-    pub id: Arc<str>,
-    /// Such as `us-east-1`.
-    pub region: Arc<str>,
-}
-
-impl Account {
-    /// Returns the ARN of something that belongs to the service `sqs` or `sns`.
-    #[must_use]
-    pub fn arn(&self, service: &str, name: &str) -> String {
-        format!("arn:aws:{service}:{}:{}:{name}", self.region, self.id)
-    }
-
-    /// Returns the name in an ARN of this account and of a service.
-    #[must_use]
-    pub fn name_in<'a>(&self, service: &str, arn: &'a str) -> Option<&'a str> {
-        match arn.splitn(6, ':').collect::<Vec<_>>()[..] {
-            ["arn", _, its_service, _, id, name] if its_service == service && id == &*self.id => Some(name),
-            _ => None,
-        }
-    }
-}
-
-impl Sqs {
-    /// Returns the account of the request.
-    #[must_use]
-    pub const fn account(&self) -> &Account {
-        &self.account
-    }
-
+impl SqsService {
     /// Returns a queue with whose topic the client may do something for as long as the request lasts.
-    fn permitted_queue(&self, action: &'static str, operation: Operation, name: &str) -> Result<Arc<SqsQueue>> {
-        self.service.hold_access(action, &Access::topic(operation, name))?;
-        self.service.sqs_queue(name)
+    pub fn queue(&self, action: &'static str, operation: Operation, name: &str) -> Result<Arc<SqsQueue>> {
+        self.0.hold_access(action, &Access::topic(operation, name))?;
+        self.0.sqs_queue(name)
+    }
+
+    /// Returns the sorted names of the selected queues that the client may see.
+    pub fn queue_names(&self, is_listed: &dyn Fn(&SqsQueue) -> bool, max: usize) -> Result<Vec<String>> {
+        self.0.check_contact("list_sqs_queues")?;
+        let image = self.0.router.image();
+        let listed = image.sqs_queues().filter(|queue| is_listed(queue)).map(|queue| queue.name.as_str());
+        Ok(listed
+            .filter(|name| self.0.may(&Access::topic(Operation::Describe, name)))
+            .take(max)
+            .map(str::to_owned)
+            .collect())
+    }
+
+    /// Returns all queues with this dead-letter queue, to a client that may move its messages.
+    pub fn sources(&self, action: &'static str, name: &str) -> Result<Vec<String>> {
+        [Operation::AlterConfigs, Operation::Read]
+            .into_iter()
+            .try_for_each(|it| self.queue(action, it, name).map(drop))?;
+        let is_source = |queue: &&Arc<SqsQueue>| queue.redrive.as_ref().is_some_and(|redrive| redrive.target == name);
+        Ok(self.0.router.image().sqs_queues().filter(is_source).map(|queue| queue.name.to_string()).collect())
+    }
+
+    /// Returns a queue with its worker, which all its clients are together.
+    pub fn worker(&self, action: &'static str, name: &str) -> Result<(Arc<SqsQueue>, Worker)> {
+        let queue = self.queue(action, Operation::Read, name)?;
+        let mut worker = self.0.sqs_worker(&queue)?;
+        worker.is_polling = true;
+        Ok((queue, worker))
+    }
+
+    pub fn counts<'a>(&'a self, action: &'static str, name: &'a str) -> BoxFuture<'a, Result<Counts>> {
+        Box::pin(async move {
+            self.0.while_allowed(self.0.sqs_counts(&*self.queue(action, Operation::Describe, name)?)).await
+        })
+    }
+
+    /// Deletes all messages, including those in flight.
+    pub fn purge<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let grant = self.0.authorize("purge_queue", &[Access::topic(Operation::Delete, name)], &String::new)?;
+            let purge = async { self.0.sqs_worker(&*self.0.sqs_queue(name)?)?.call(0, Call::Purge).await.map(drop) };
+            grant.end(self.0.unless_isolated("purge_queue", pin!(purge)).await)
+        })
     }
 }
 
 impl Service {
     fn sqs_queue(&self, name: &str) -> Result<Arc<SqsQueue>> {
-        self.router.image().sqs_queue(name).cloned().ok_or_else(SqsError::no_queue)
+        self.router.image().sqs_queue(name).cloned().ok_or_else(|| no_queue(name))
     }
+
+    /// Returns a queue if this node leads it.
+    pub(crate) fn led_sqs_queue(&self, topic: TopicId) -> Option<Arc<SqsQueue>> {
+        let queue = self.router.image().sqs_queue_of_topic(topic).cloned()?;
+        self.router.open_partition(partition_of(&queue))?.leadership().serves_writes.then_some(queue)
+    }
+
+    fn sqs_worker(&self, queue: &SqsQueue) -> Result<Worker> {
+        let worker = Worker::new(self, queue.name.as_str(), SQS_GROUP, SQS_GROUP, None)?;
+        if worker.topic.id == queue.topic { Ok(worker) } else { Err(no_queue(queue.name.as_str())) }
+    }
+
+    /// Like every call to the leader, this first brings the queue group up to date.
+    async fn sqs_counts(&self, queue: &SqsQueue) -> Result<Counts> {
+        Ok(self.sqs_worker(queue)?.call(0, Call::Count).await?.counts.unwrap_or_default())
+    }
+}
+
+fn no_queue(name: &str) -> ApiError {
+    ApiError::new(ErrorCode::UnknownTopic, format!("there is no SQS queue '{name}'"))
+}
+
+pub(crate) fn partition_of(queue: &SqsQueue) -> TopicPartition {
+    TopicPartition { topic: queue.topic, partition: PartitionId::new(0) }
 }

@@ -26,7 +26,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use highwater_proto::v1;
 use highwater_runtime::admission::ByteBudget;
 use highwater_runtime::blocking;
 use highwater_runtime::clock::Clock;
@@ -136,15 +135,8 @@ impl Tracer<'_> {
         }
     }
 
-    /// Notes that messages of a queue go to a worker. Each has a span of its own, because each is work of its own.
-    pub(crate) fn deliver_messages(&self, topic: &str, group: &str, messages: &[v1::QueueMessage]) {
-        if self.notes.is_none() {
-            return;
-        }
-        for message in messages {
-            let record = Delivered::Record(message.record.as_ref());
-            self.deliver((topic, message.partition), Some(group), record);
-        }
+    pub(crate) const fn is_on(&self) -> bool {
+        self.notes.is_some()
     }
 }
 

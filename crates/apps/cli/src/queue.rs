@@ -52,7 +52,7 @@ pub(crate) enum QueueVerb {
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// Delete a queue group; its messages stay in the topic
+    /// Delete a queue group; its messages stay, unless the topic was created for its AMQP or SQS queue
     #[command(visible_alias = "rm", alias = "remove")]
     Delete {
         #[command(flatten)]
@@ -63,7 +63,7 @@ pub(crate) enum QueueVerb {
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// Cancel all messages that wait; dead and leased ones stay
+    /// Cancel all messages that wait; dead and leased ones stay, except in an SQS queue
     Purge {
         #[command(flatten)]
         queue: QueueName,

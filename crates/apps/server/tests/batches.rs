@@ -32,7 +32,11 @@ pub(crate) fn sequenced(producer: i64, epoch: i16, sequence: i32) -> Bytes {
 
 /// Returns a valid batch with some bytes replaced and the checksum corrected.
 pub(crate) fn forged(at: usize, bytes: &[u8]) -> Bytes {
-    let mut batch = batch(&[b"one", b"two", b"three"]).to_vec();
+    forged_from(&batch(&[b"one", b"two", b"three"]), at, bytes)
+}
+
+pub(crate) fn forged_from(batch: &[u8], at: usize, bytes: &[u8]) -> Bytes {
+    let mut batch = batch.to_vec();
     batch[at..at + bytes.len()].copy_from_slice(bytes);
     let sum = crc32c(&batch[21..]);
     batch[17..21].copy_from_slice(&sum.to_be_bytes());

@@ -6,12 +6,14 @@
 //! Never: knows logs, topics or protocols.
 
 pub mod admission;
+mod backoff;
 pub mod clock;
 mod gather;
 mod seldom;
 pub mod shutdown;
 mod simulation;
 
+pub use backoff::Backoff;
 pub use gather::gather;
 pub use seldom::Seldom;
 pub use simulation::{Simulation, blocking, disk_delay, is_simulated, pseudo_random, seeded, simulate};

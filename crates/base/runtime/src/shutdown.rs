@@ -2,11 +2,12 @@
 //!
 //! Owns: the cancellation token of a part of the node, and the tracker of the tasks that belong to that part.
 //!
-//! Never: aborts a task. A task checks the signal where it can end safely. A caller that waits may give up after a
-//! timeout, and receives the number of tasks that are left.
+//! Never: aborts a task that is not a background task. Such a task checks the signal where it can end safely. A caller
+//! that waits may give up after a timeout, and receives the number of tasks that are left.
 
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use tokio::task::JoinHandle;
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
@@ -47,6 +48,12 @@ impl Shutdown {
         // Boxed, because tokio's code for a task is compiled again for each type of future.
         let task: BoxFuture<'static, T> = Box::pin(task);
         self.tasks.spawn(task)
+    }
+
+    /// Spawns a background task that can end at any await, and is dropped at the request to stop.
+    pub fn spawn_background(&self, task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
+        let task: BoxFuture<'static, ()> = Box::pin(task);
+        self.spawn(self.token.clone().run_until_cancelled_owned(task).map(drop))
     }
 
     /// Signals this part, and every part inside it, to stop.

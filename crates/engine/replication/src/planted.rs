@@ -74,6 +74,12 @@ pub enum Bug {
     OnlyCopyDeleted,
     /// A restored node opens its logs by the placement of the lost cluster.
     OpenedBeforeFormed,
+    /// A publication that a channel repeats to a new leader is stored again.
+    RepeatedPublicationStored,
+    /// A deletion by receipt counts as done although its leader has not answered.
+    UnansweredRemovalConfirmed,
+    /// The acknowledgement of a lock that has ended is confirmed.
+    LostLockConfirmed,
 }
 
 #[cfg(debug_assertions)]

@@ -1,10 +1,10 @@
 //! The attributes of messages: their form in requests and answers, their selection, and their checksum.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use highwater_service::sqs::{Attribute, Attributes, Result, SqsError};
 
 use crate::answer::Answer;
 use crate::names::Names;
+use crate::operations::{Attribute, Attributes, Result, SqsError};
 use crate::params::Params;
 
 const LISTS: [Names; 2] =

@@ -1,10 +1,9 @@
 //! The entries of a batch, and the two lists of their outcomes.
 
-use highwater_service::sqs::{Result, check_batch};
-
 use crate::answer::Answer;
 use crate::error;
 use crate::names::Names;
+use crate::operations::{Result, check_batch};
 use crate::params::Params;
 
 /// A batch with valid ids.

@@ -1,12 +1,12 @@
 //! The codes and statuses of errors, which differ between the services, and the answers that carry them.
 
 use highwater_service::front::Reply;
-use highwater_service::sqs::{ErrorKind as Kind, SqsError};
 use http::{HeaderName, HeaderValue, StatusCode};
 use uuid::Uuid;
 
 use crate::answer::Answer;
 use crate::dialect::Dialect;
+use crate::operations::{ErrorKind as Kind, SqsError};
 
 pub(crate) fn reply(dialect: Dialect, request: Uuid, SqsError { kind, text }: &SqsError) -> Reply {
     let (code, status, id) = (code_of(dialect, *kind), status_of(dialect, *kind), request.to_string());

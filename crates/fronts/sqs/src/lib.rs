@@ -7,7 +7,7 @@
 //!                                    └──► sts ───────┘
 //! ```
 //!
-//! Owns: the two protocols, the URLs of queues, and the checksums of messages.
+//! Owns: the two protocols, Amazon's limits and texts (`operations`), the URLs of queues, and the checksums of messages.
 //!
 //! Never: decides about a message or a permission, or keeps the state of a client. So any node answers any request.
 
@@ -19,6 +19,7 @@ mod error;
 mod escape;
 mod messages;
 mod names;
+mod operations;
 mod params;
 mod queues;
 mod request;
@@ -33,7 +34,6 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use highwater_runtime::clock::Clock;
 use highwater_service::front::{Reply, SignedFront};
-use highwater_service::sqs::{Account, ErrorKind, SqsError};
 use highwater_service::{Client, Guest, Session};
 use http::StatusCode;
 use http::request::Parts;
@@ -41,6 +41,8 @@ use uuid::Uuid;
 
 use self::answer::Answer;
 use self::dialect::Dialect;
+pub use self::operations::Account;
+use self::operations::{ErrorKind, SqsError};
 use self::request::Request;
 
 #[derive(Debug)]

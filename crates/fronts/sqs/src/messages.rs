@@ -1,15 +1,13 @@
 //! The actions on the messages of a queue, and their batches.
 
 use futures_util::future::BoxFuture;
-use highwater_service::sqs::{
-    Account, Attributes, Message, NewMessage, Receive, ReceivedMessage, Result, Sent, SqsError,
-};
 use uuid::Uuid;
 
 use crate::answer::Answer;
 use crate::attributes;
 use crate::batch::Batch;
 use crate::names::Names;
+use crate::operations::{Account, Attributes, Message, NewMessage, Receive, ReceivedMessage, Result, Sent, SqsError};
 use crate::params::Params;
 use crate::request::Request;
 
@@ -125,9 +123,7 @@ async fn receive(request: &Request, out: &mut Answer) -> Result<()> {
     system.extend(params.texts(Names::flat("AttributeNames", "AttributeName"))?);
     let (messages, permit) = request.sqs.receive(request.queue()?, asked).await?;
     // Programs test for the member, which Amazon leaves out when there are no messages.
-    if messages.is_empty() {
-        return Ok(());
-    }
+    let Some(permit) = permit.filter(|_| !messages.is_empty()) else { return Ok(()) };
     out.reserve(messages.len(), permit);
     out.list(Names::flat("Messages", "Message"), messages, |out, mut received| {
         let message = &mut received.message;

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use highwater_service::sqs::{Result, SqsError};
-
 use crate::names::Names;
+use crate::operations::{Result, SqsError};
 use crate::tree::Node;
 
 /// The parameters of a request, or a part of them.

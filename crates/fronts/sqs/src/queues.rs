@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::BoxFuture;
-use highwater_service::sqs::{MoveStatus, Paging, QueuePage, Result};
+use highwater_service::sqs::{NO_SOURCE, NO_TARGET};
 
 use crate::answer::Answer;
 use crate::names::Names;
+use crate::operations::{MoveStatus, Paging, QueuePage, Result};
 use crate::params::Params;
 use crate::request::Request;
 
@@ -21,7 +22,7 @@ pub(crate) fn run<'a>(request: &'a Request, out: &'a mut Answer) -> Option<BoxFu
         "GetQueueUrl" => Box::pin(async { find(request, out) }),
         "ListQueues" => Box::pin(async { list(request, out) }),
         "ListDeadLetterSourceQueues" => Box::pin(async { list_sources(request, out) }),
-        "DeleteQueue" => Box::pin(async { sqs.delete_queue(request.queue()?).await }),
+        "DeleteQueue" => Box::pin(async { Ok(sqs.service.delete(request.queue()?).await?) }),
         "GetQueueAttributes" => Box::pin(attributes(request, out)),
         "SetQueueAttributes" => {
             Box::pin(async move { sqs.set_queue_attributes(request.queue()?, &params.map(ATTRIBUTES)?).await })
@@ -121,10 +122,18 @@ fn list_tasks(request: &Request, out: &mut Answer) -> Result<()> {
         }
         out.literal("ApproximateNumberOfMessagesMoved", &task.moved);
         out.literal("ApproximateNumberOfMessagesToMove", &task.to_move);
-        out.optional("FailureReason", task.failure.as_deref());
+        out.optional("FailureReason", task.failure.as_deref().map(name_of_failure));
         out.literal("StartedTimestamp", &task.started_at.as_ms());
     });
     Ok(())
+}
+
+fn name_of_failure(failure: &str) -> &str {
+    match failure {
+        NO_TARGET => "AWS.SimpleQueueService.NonExistentQueue",
+        NO_SOURCE => "CouldNotDetermineMessageSource",
+        other => other,
+    }
 }
 
 const fn name_of(status: MoveStatus) -> &'static str {

@@ -1,12 +1,12 @@
 //! A request after its login: the action, the parameters, and the URLs of queues.
 
 use highwater_service::Client;
-use highwater_service::sqs::{Account, ErrorKind, Result, Sqs, SqsError};
 use http::request::Parts;
 use http::{Method, header};
 
 use crate::dialect::{Dialect, TARGET};
 use crate::is_account;
+use crate::operations::{Account, ErrorKind, Result, Sqs, SqsError};
 use crate::params::Params;
 use crate::tree::{self, Node};
 
@@ -52,7 +52,7 @@ impl Request {
         };
         let queue_path = Some(head.uri.path()).filter(|path| split(path).0.is_some()).map(str::to_owned);
         Ok(Self {
-            sqs: client.sqs(account),
+            sqs: Sqs { service: client.sqs(), clock: client.clock().clone(), account },
             dialect,
             action,
             user: client.user().map(str::to_owned),

@@ -10,7 +10,6 @@ mod tests;
 use std::time::Duration;
 
 use highwater_service::login::{CLOCK_SKEW_MAX, Signature, SignatureError};
-use highwater_service::sqs::{ErrorKind, SqsError};
 use highwater_service::{Guest, Session};
 use highwater_types::{ErrorCode, Timestamp};
 use http::header::AUTHORIZATION;
@@ -18,6 +17,7 @@ use http::request::Parts;
 
 use self::claim::Claim;
 pub(crate) use self::claim::region_of;
+use crate::operations::{ErrorKind, SqsError};
 
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 const TIME_FORMAT: &str = "%Y%m%dT%H%M%SZ";

@@ -1,14 +1,14 @@
 //! The actions of SNS.
 
 use futures_util::future::BoxFuture;
-use highwater_service::sqs::sns::{Publication, invalid};
-use highwater_service::sqs::{Message, Result, Sqs};
 
 use crate::answer::Answer;
 use crate::attributes;
 use crate::batch::Batch;
 use crate::messages::write_sent;
 use crate::names::Names;
+use crate::operations::sns::{Publication, invalid};
+use crate::operations::{Message, Result, Sqs};
 use crate::params::Params;
 use crate::request::Request;
 

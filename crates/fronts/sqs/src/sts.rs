@@ -1,9 +1,9 @@
 //! The one action of Amazon STS with which programs find the account for their ARNs.
 
 use futures_util::future::BoxFuture;
-use highwater_service::sqs::Result;
 
 use crate::answer::Answer;
+use crate::operations::Result;
 use crate::request::Request;
 
 /// Starts the request's action; `None` if there is no such action.

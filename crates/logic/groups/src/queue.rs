@@ -40,6 +40,7 @@ pub mod priorities;
 pub mod ranges;
 pub mod record;
 mod results;
+mod terms;
 
 pub use crate::consumer::ids::{GroupId, Moment, Ticket};
 pub use command::{Acquired, Answer, Command, Context, Decision, Lease, Outcome, Reply, Settled, Stall};
@@ -54,3 +55,4 @@ pub use priorities::PriorityIndex;
 pub use ranges::RangeSet;
 pub use record::{Change, DecodeError, Pause, PausedBy, QueueRecord};
 pub use results::MessageResult;
+pub use terms::{Batching, Terms};

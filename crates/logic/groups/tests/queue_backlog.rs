@@ -39,7 +39,8 @@ impl<F: Fn(u64) -> Message> Backlog<F> {
             let _ = self.leader.propose(decision);
         }
         let worker = WorkerId::new("w").unwrap();
-        let (_, decision) = self.leader.decide(Command::Acquire { worker: worker.clone(), max: 1 });
+        let (_, decision) =
+            self.leader.decide(Command::Acquire { worker: worker.clone(), max: 1, terms: Default::default() });
         let Answer::Acquire(acquired) = &decision.now[0].answer else { panic!("no answer") };
         let lease = *acquired.leases.first()?;
         let (_, decision) = self.leader.decide(Command::Settle { worker, outcomes: vec![(lease.token, Outcome::Ack)] });

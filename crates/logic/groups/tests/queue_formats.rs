@@ -171,7 +171,11 @@ fn leases_and_the_priority_index_have_the_bytes_of_feature_level_7() {
         Message { key: Some(KeyHash::new(77)), expires_at: Some(Timestamp::from_ms(1 << 41)), ..Message::plain(at(0)) };
     leader.log_end = 1;
     let _ = leader.scan(|range| Scan { range, messages: vec![message], ..Scan::default() });
-    let _ = leader.decide(Command::Acquire { worker: WorkerId::new("worker-7").unwrap(), max: 1 });
+    let _ = leader.decide(Command::Acquire {
+        worker: WorkerId::new("worker-7").unwrap(),
+        max: 1,
+        terms: Default::default(),
+    });
     leader.now_ms += 1_500;
     let mut index = PriorityIndex::default();
     index.add(Priority::new(0), range(0, 900));

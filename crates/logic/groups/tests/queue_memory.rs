@@ -64,7 +64,7 @@ impl Consumer {
         while let Some(decision) = self.leader.scan(read) {
             self.take(decision);
         }
-        match self.decide(Command::Acquire { worker: worker(), max }) {
+        match self.decide(Command::Acquire { worker: worker(), max, terms: Default::default() }) {
             Answer::Acquire(acquired) => acquired.leases.iter().map(|lease| lease.token).collect(),
             _ => panic!("another answer"),
         }

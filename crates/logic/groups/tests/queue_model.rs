@@ -171,7 +171,8 @@ impl World {
     fn acquire(&mut self, worker: usize, max: usize) {
         self.scan();
         self.end_leases();
-        let (_, decision) = self.leader.decide(Command::Acquire { worker: worker_id(worker), max });
+        let (_, decision) =
+            self.leader.decide(Command::Acquire { worker: worker_id(worker), max, terms: Default::default() });
         let reply = decision.now.iter().chain(&decision.then).next().unwrap();
         let Answer::Acquire(acquired) = &reply.answer else { panic!("no answer") };
         assert!(acquired.leases.len() <= max);

@@ -2,8 +2,10 @@
 //!
 //! Never: reads a clock, touches a disk, or awaits.
 
+pub mod extensions;
 pub mod filter;
 pub mod message;
+pub mod misuse;
 pub mod refusal;
 pub mod table;
 pub mod topology;

@@ -36,7 +36,7 @@ pub use self::change::Change;
 pub use self::exchange::{DeclareExchange, Exchange, ExchangeKind};
 pub use self::queue::{ConnectionId, DeclareQueue, Home, Queue, QueueId};
 pub use self::request::Request;
-pub use self::route::{Routed, Target, routing_keys};
+pub use self::route::{Envelope, Routed, Target, routing_keys};
 pub use self::subscription::{FIFO_SUFFIX, SNS_VHOST, no_subscription};
 pub use self::usage::Creator;
 use self::vhost::Vhost;

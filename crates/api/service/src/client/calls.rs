@@ -210,8 +210,4 @@ calls! {
     list_named_queues(ListNamedQueuesRequest) -> ListNamedQueuesResponse;
     /// Lists the AMQP connections of all nodes, or those of this one for another node.
     list_connections(ListConnectionsRequest) -> ListConnectionsResponse;
-    /// Returns definitions in RabbitMQ's format.
-    export_definitions(ExportDefinitionsRequest) -> ExportDefinitionsResponse;
-    /// Checks a file of definitions as a whole, and creates what is missing.
-    import_definitions(ImportDefinitionsRequest) -> ImportDefinitionsResponse;
 }

@@ -5,9 +5,10 @@ use std::pin::pin;
 use futures_util::future::BoxFuture;
 use highwater_metadata::Access;
 use highwater_proto::v1;
-use highwater_types::{Operation, TopicId};
+use highwater_types::{FeatureLevel, Operation, TopicId};
 
 use super::Client;
+use crate::queues::{Terms, Worker};
 use crate::summary::Summary;
 use crate::topics::check_name;
 use crate::{ProduceCall, Publish, Published, Result};
@@ -52,6 +53,28 @@ impl Client {
             let needs = [Access::topic(Operation::Write, topic), Access::group(Operation::Read, group)];
             let grant = self.0.authorize("prepare_job", &needs, &String::new)?;
             grant.end(self.0.prepare_job(topic, group).await)
+        })
+    }
+
+    /// Returns a worker that takes the messages of a queue group on its own terms. Creates the group if that is missing.
+    pub fn queue_worker<'a>(
+        &'a self,
+        topic: &'a str,
+        group: &'a str,
+        name: &'a str,
+        terms: Terms,
+    ) -> BoxFuture<'a, Result<Worker>> {
+        Box::pin(async move {
+            self.0.hold(
+                "receive_messages",
+                &v1::ReceiveRequest { topic: topic.into(), group: group.into(), ..Default::default() },
+            )?;
+            if terms != Terms::default() {
+                self.0.require(FeatureLevel::FOURTEEN, "a lease on other terms")?;
+            }
+            let mut worker = self.0.poller(topic, group, name, None).await?;
+            worker.terms = terms;
+            Ok(worker)
         })
     }
 

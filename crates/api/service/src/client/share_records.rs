@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use highwater_broker::queues::Reply;
 use highwater_metadata::{GroupConfig, MetadataImage};
 use highwater_types::{FeatureLevel, Operation, QuotaKind, TopicId, TopicName};
 
 use super::{Client, FetchTopic};
 use crate::local_replica::LocalReplica;
+use crate::queues::Pending;
 use crate::share::acks;
 use crate::share::fetch::{ERROR_WAIT, Fetching};
 use crate::share::sessions::{Entered, ShareSession};
@@ -52,8 +52,7 @@ impl Client {
             };
             let mut answer = exchange.answer;
             for (partition, reply) in replies {
-                answer.partitions.entry(partition).or_default().ack_error =
-                    acks::committed(reply).await.err().map(Rejection::from);
+                answer.partitions.entry(partition).or_default().ack_error = reply.await.err().map(Rejection::from);
             }
             if let Some(fetching) = fetching {
                 // A permission may have been withdrawn meanwhile, and the records may be newer than that.
@@ -94,14 +93,13 @@ impl<'a> Exchange<'a> {
         Ok(self.client.local_leader(name.as_ref().map_err(Clone::clone)?, partition)?)
     }
 
-    async fn send_acks(&mut self, request: &ShareRequest) -> Vec<(SharePartition, Reply)> {
+    async fn send_acks(&mut self, request: &ShareRequest) -> Vec<(SharePartition, Pending)> {
         let (mut replies, mut locks_ms) = (Vec::new(), Vec::new());
         for (partition, batches) in &request.acks {
             let send = async {
-                let replica = self.leader(*partition)?;
-                let queues = replica.handle.queues();
-                locks_ms.extend(queues.config(&self.session.group).map(|config| config.lease_ms));
-                Ok(acks::send(self.session, &self.settings, queues, batches.as_ref().map_err(Clone::clone)?).await?)
+                let queue = self.session.queue_in(self.leader(*partition)?.handle);
+                locks_ms.extend(queue.config().map(|config| config.lease_ms));
+                Ok(acks::send(&self.settings, &queue, batches.as_ref().map_err(Clone::clone)?).await?)
             };
             match send.await {
                 Ok(reply) => replies.push((*partition, reply)),

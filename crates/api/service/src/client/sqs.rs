@@ -5,20 +5,20 @@ use futures_util::future::BoxFuture;
 
 use super::Client;
 use crate::Result;
-use crate::sqs::{Account, Sqs};
+use crate::sqs::SqsService;
 
 impl Client {
     /// Returns the operations of SQS and SNS, each of which checks its permissions.
     #[must_use]
-    pub fn sqs(&self, account: Account) -> Sqs {
-        Sqs { service: self.0.clone(), account }
+    pub fn sqs(&self) -> SqsService {
+        SqsService(self.0.clone())
     }
 
-    /// Answers the call of another node to the leader of an SQS queue.
+    /// Answers the call of a node below feature level 14 to the leader of an SQS queue.
     pub fn call_sqs_leader(&self, call: Bytes) -> BoxFuture<'_, Result<Bytes>> {
         Box::pin(async move {
             self.check_node()?;
-            self.0.while_allowed(self.0.answer_sqs_call(call)).await
+            self.0.while_allowed(crate::queues::answer_to_wire(&self.0, call)).await
         })
     }
 }

@@ -76,7 +76,7 @@ macro_rules! rows {
     (@ $call:expr) => { $call.await };
 }
 
-const RECORDS: [Row; 17] = rows! { id;
+const RECORDS: [Row; 20] = rows! { id;
     produce(produce_call());
     check_publish(TOPIC) sync;
     publish(publish());
@@ -105,6 +105,9 @@ const RECORDS: [Row; 17] = rows! { id;
     delete_records(TOPIC, 0, None, Clock::system().instant());
     describe_producers(TOPIC, 0) sync;
     prepare_job(TOPIC, GROUP);
+    queue_worker(TOPIC, GROUP, "", Default::default());
+    export_definitions(Default::default());
+    import_definitions(Default::default(), |_, _| Ok(Default::default()));
     summary(true);
     summary_with_delays(true);
 };

@@ -41,19 +41,13 @@ const CALLS_PER_CONNECTION: usize = 256;
 pub(crate) enum Traffic {
     /// Batches to store.
     Batches,
-    /// The streams of workers, of which each has one for every partition.
-    Workers,
     /// All other calls.
     Other,
 }
 
 impl Traffic {
     pub(super) fn of_stream(path: &str) -> Self {
-        match path {
-            _ if path == methods::PRODUCE_STREAM.path() => Self::Batches,
-            _ if path == methods::WORK.path() => Self::Workers,
-            _ => Self::Other,
-        }
+        if path == methods::PRODUCE_STREAM.path() { Self::Batches } else { Self::Other }
     }
 }
 

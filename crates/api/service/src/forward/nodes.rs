@@ -63,7 +63,6 @@ pub(crate) struct Nodes {
     /// Has the secret by which other nodes recognize this one.
     router: Router,
     calls: ByteBudget,
-    worker_streams: ByteBudget,
     /// For the answers with records that users get.
     memory: ReaderMemory,
     holder: Option<Holder>,
@@ -92,7 +91,6 @@ impl Nodes {
             connections: Arc::new(Connections::new(node.tls().connector(Port::GRPC), node.peers().clone())),
             router: node.router().clone(),
             calls: budgets.whole(Budget::ForwardedCalls).clone(),
-            worker_streams: budgets.whole(Budget::WorkerStreams).clone(),
             memory: reader_memory.beside(budgets.whole(Budget::ForwardedAnswers).clone()),
             holder: None,
             is_relaying: false,
@@ -101,13 +99,7 @@ impl Nodes {
 
     /// Returns the connections as a holder uses them.
     pub(crate) fn share_of(&self, holder: Option<&Holder>, is_relaying: bool) -> Self {
-        Self {
-            calls: self.calls.share_of(holder),
-            worker_streams: self.worker_streams.share_of(holder),
-            holder: holder.cloned(),
-            is_relaying,
-            ..self.clone()
-        }
+        Self { calls: self.calls.share_of(holder), holder: holder.cloned(), is_relaying, ..self.clone() }
     }
 
     /// Counts a stream of batches among the calls of its user. It is not refused, because memory bounds these streams.
@@ -163,7 +155,7 @@ impl Nodes {
         memory: Option<ReaderMemory>,
     ) -> BoxFuture<'a, Result<Answer<Bytes>>> {
         Box::pin(async move {
-            let _slot = self.slot(traffic)?;
+            let _slot = self.slot()?;
             let channel = self.channel(leader, traffic)?;
             let body = EncodeBody::new_client(
                 UntypedCodec,
@@ -189,7 +181,7 @@ impl Nodes {
         Q: Message + 'static,
         A: Message + Default + 'static,
     {
-        let slot = self.slot(Traffic::of_stream(method.path()))?;
+        let slot = self.slot()?;
         let (requests, outgoing) = mpsc::channel(waiting_max);
         // Queued before the call, because the server may wait for it before it answers.
         requests.try_send(first).map_err(|_| leader.unavailable("accepts no request"))?;
@@ -244,27 +236,17 @@ impl Nodes {
         http::Request::from_parts(head, body)
     }
 
-    const fn budget(&self, traffic: Traffic) -> &ByteBudget {
-        if matches!(traffic, Traffic::Workers) { &self.worker_streams } else { &self.calls }
-    }
-
     /// Reserves a slot for one call.
-    fn slot(&self, traffic: Traffic) -> Result<BytePermit> {
-        self.budget(traffic).try_acquire(1).ok_or_else(|| {
-            let max = self.budget(traffic).total();
-            let message = match traffic {
-                Traffic::Workers => format!(
-                    "the workers of this node have reached the limit of {max} partitions on other nodes; use fewer workers \
-                     that take more messages each, or spread them over the nodes"
-                ),
-                _ => format!("too many forwarded calls are in flight (at most {max}); call the leader directly"),
-            };
+    fn slot(&self) -> Result<BytePermit> {
+        self.calls.try_acquire(1).ok_or_else(|| {
+            let max = self.calls.total();
+            let message = format!("too many forwarded calls are in flight (at most {max}); call the leader directly");
             ApiError::new(ErrorCode::Overloaded, message)
         })
     }
 
     fn channel(&self, leader: &Leader, traffic: Traffic) -> Result<Arc<Channel>> {
-        let owner = self.holder.clone().filter(|_| self.budget(traffic).held() > COMMON_CALLS_MAX);
+        let owner = self.holder.clone().filter(|_| self.calls.held() > COMMON_CALLS_MAX);
         self.connections.for_call(leader, traffic, owner)
     }
 }
@@ -292,7 +274,7 @@ impl Leader {
         Err(if effect == Effect::None { repeatable(error) } else { error })
     }
 
-    pub(super) fn unavailable(&self, what: &str) -> ApiError {
+    pub(crate) fn unavailable(&self, what: &str) -> ApiError {
         ApiError::new(ErrorCode::LeaderUnavailable, format!("node {} ({}) {what}", self.node, self.address))
     }
 
@@ -333,7 +315,7 @@ async fn send(
 }
 
 /// Turns the error of a broken call that changes nothing into a refusal, so that the search for a leader goes on.
-fn repeatable(error: ApiError) -> ApiError {
+pub(crate) fn repeatable(error: ApiError) -> ApiError {
     match error.code {
         ErrorCode::OutcomeUnknown => ApiError { code: ErrorCode::LeaderUnavailable, ..error },
         _ => error,

@@ -1,44 +1,12 @@
-//! Tables as JSON and back, and the objects that stand for exchanges, queues and bindings in RabbitMQ's JSON.
+//! Tables as JSON and back, as `highwater.v1` has them.
 
-use highwater_proto::v1;
 use highwater_routing::table::{DEPTH_MAX, NAME_BYTES_MAX, Table, Value};
-use serde_json::{Map, Value as Json, json};
+use serde_json::{Map, Value as Json};
 
 use crate::{ApiError, Result};
 
-/// Returns the definition of an exchange.
-#[must_use]
-pub fn exchange_json(it: &v1::Exchange) -> Json {
-    json!({
-        "name": it.name, "vhost": it.vhost, "type": it.kind, "durable": it.durable, "auto_delete": it.auto_delete,
-        "internal": it.internal, "arguments": parsed(&it.arguments),
-    })
-}
-
-/// Returns the definition of a queue.
-#[must_use]
-pub fn queue_json(it: &v1::NamedQueue) -> Json {
-    json!({
-        "name": it.name, "vhost": it.vhost, "type": it.kind, "durable": it.durable, "auto_delete": it.auto_delete,
-        "arguments": parsed(&it.arguments),
-    })
-}
-
-/// Returns the definition of a binding.
-#[must_use]
-pub fn binding_json(it: &v1::Binding) -> Json {
-    json!({
-        "source": it.source, "vhost": it.vhost, "destination": it.destination, "destination_type": it.destination_kind,
-        "routing_key": it.routing_key, "arguments": parsed(&it.arguments),
-    })
-}
-
-fn parsed(arguments: &str) -> Map<String, Json> {
-    serde_json::from_str(arguments).unwrap_or_default()
-}
-
 /// Returns a table as a JSON object. Tables that differ only in their order or in the width of numbers have one text.
-pub(super) fn text_of(table: &Table) -> String {
+pub fn text_of(table: &Table) -> String {
     object_of(table).to_string()
 }
 
@@ -60,7 +28,7 @@ fn json_of(value: &Value) -> Json {
 }
 
 /// Reads the arguments or the headers of a request, which `what` names.
-pub(super) fn table_of(what: &str, text: &str) -> Result<Table> {
+pub fn table_of(what: &str, text: &str) -> Result<Table> {
     let object = serde_json::from_str(if text.is_empty() { "{}" } else { text });
     let object = object.map_err(|error| ApiError::invalid(format!("the {what} are not a JSON object: {error}")))?;
     entries_of(object).filter(Table::is_encodable).ok_or_else(|| {

@@ -18,7 +18,7 @@ use std::task::{Context, Poll, Waker, ready};
 
 use futures_util::future::BoxFuture;
 use highwater_routing::message::Message;
-use highwater_routing::refusal::{Refusal, RefusalKind};
+use highwater_routing::refusal::Refusal;
 use highwater_routing::topology::{DeclareQueue, Queue};
 use highwater_runtime::admission::BytePermit;
 
@@ -28,8 +28,6 @@ use self::consume::Consumer;
 use self::deliveries::Deliveries;
 pub use self::deliveries::{Delivery, Settlement};
 pub use self::publish::Publish;
-pub(super) use self::publish::{delay_ms, expiration_ms};
-pub(super) use self::replies::REPLY_TO;
 use self::streams::StreamConsumer;
 use self::transaction::Transaction;
 use super::links::{Links, Report};
@@ -212,8 +210,4 @@ impl Drop for Channel {
             info.consumers.retain(|consumer| consumer.channel != self.number);
         });
     }
-}
-
-fn precondition(text: impl Into<String>) -> Refusal {
-    Refusal::new(RefusalKind::PreconditionFailed, text)
 }

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
 use futures_util::future::BoxFuture;
+use highwater_routing::extensions::REPLY_TO;
 use highwater_routing::refusal::{Refusal, RefusalKind};
 use highwater_routing::topology::ConnectionId;
 use highwater_runtime::admission::BytePermit;
@@ -171,7 +172,7 @@ async fn until_refused(vhost: &VirtualHost, id: ConnectionId) -> Refusal {
             .get(&id)
             .filter(|info| info.user.is_some())
             .map(|info| info.consumers.clone());
-        for consumer in consumers.iter().flatten().filter(|consumer| consumer.queue != super::channel::REPLY_TO) {
+        for consumer in consumers.iter().flatten().filter(|consumer| consumer.queue != REPLY_TO) {
             let exists = service.router.image().topology().queue(&vhost.name, &consumer.queue).is_some();
             if exists
                 && let Err(refusal) = vhost.queue_for("consume", Operation::Read, &consumer.queue)
@@ -207,7 +208,7 @@ impl Service {
     }
 
     /// Resolves when the node stops and its last connection is closed. Until then, closing channels need hosts and relays.
-    pub(super) async fn until_drained(&self) {
+    pub(crate) async fn until_drained(&self) {
         self.shutdown.requested().await;
         let closed = self.messaging.connections.last_closed.notified();
         if !locked(&self.messaging.connections.open).is_empty() {

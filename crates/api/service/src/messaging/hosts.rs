@@ -4,7 +4,6 @@
 mod appender;
 mod attached;
 mod consumers;
-mod dead_letters;
 mod duplicates;
 mod length;
 mod partition;
@@ -16,7 +15,6 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use highwater_groups::queue::GroupId;
 use highwater_metadata::MetadataImage;
 use highwater_routing::topology::{Home, Queue, QueueKind};
 use highwater_runtime::admission::{ByteBudget, Holder};
@@ -28,6 +26,7 @@ use self::queue::QueueHost;
 use super::mailbox::Mailbox;
 use super::protocol::{Address, Inbound, turn_away};
 use super::{QUEUE_GROUP, locked};
+use crate::queues::LocalQueue;
 use crate::service::Service;
 use crate::{ApiError, Budget, Result};
 
@@ -50,7 +49,7 @@ impl Service {
     }
 
     /// Passes the attachment of a link to its host on this node. Returns the mailbox for its further requests.
-    pub(super) fn attach_here(&self, address: Address, attachment: Inbound) -> Mailbox<Inbound> {
+    pub(crate) fn attach_here(&self, address: Address, attachment: Inbound) -> Mailbox<Inbound> {
         self.start_host(address, None, Some(attachment))
     }
 
@@ -94,27 +93,21 @@ impl Service {
         Box::pin(QueueHost::open(self, queue.ok_or_else(not_here)?, links)).await?.run().await
     }
 
-    /// Starts the hosts that have work without a client, and stops those of deleted queues, until the node stops.
+    /// Starts the hosts that have work without a client, and stops those of deleted queues.
     pub(crate) async fn supervise_hosts(self) {
-        let Ok(group) = GroupId::new(QUEUE_GROUP) else { return };
-        let supervise = async {
-            let (mut check_at, mut images) = (self.clock.instant(), self.controller.every_image());
-            loop {
-                let image = self.stop_deleted_hosts();
-                if self.clock.instant() >= check_at {
-                    let mut count = 0;
-                    for queue in
-                        image.topology().queues().inspect(|_| count += 1).filter(|queue| self.needs_host(queue, &group))
-                    {
-                        self.start_host(Address::Queue { id: queue.id }, None, None);
-                    }
-                    check_at = self.clock.instant() + CHECK_INTERVAL * (1 + count / QUEUES_PER_INTERVAL);
+        let (mut check_at, mut images) = (self.clock.instant(), self.controller.every_image());
+        loop {
+            let image = self.stop_deleted_hosts();
+            if self.clock.instant() >= check_at {
+                let mut count = 0;
+                for queue in image.topology().queues().inspect(|_| count += 1).filter(|queue| self.needs_host(queue)) {
+                    self.start_host(Address::Queue { id: queue.id }, None, None);
                 }
-                let _unchanged = timeout(CHECK_INTERVAL, images.changed()).await;
-                sleep(CHANGE_PAUSE).await;
+                check_at = self.clock.instant() + CHECK_INTERVAL * (1 + count / QUEUES_PER_INTERVAL);
             }
-        };
-        let _stopped: Option<()> = self.shutdown.token().run_until_cancelled(supervise).await;
+            let _unchanged = timeout(CHECK_INTERVAL, images.changed()).await;
+            sleep(CHANGE_PAUSE).await;
+        }
     }
 
     /// Returns the metadata that it has used.
@@ -130,7 +123,7 @@ impl Service {
     }
 
     /// Returns whether a queue of this node has to be looked after even if no channel uses it.
-    fn needs_host(&self, queue: &Queue, group: &GroupId) -> bool {
+    fn needs_host(&self, queue: &Queue) -> bool {
         let options = &queue.options;
         let topic = match queue.home {
             Home::Memory { node, .. } => return node == self.router.node() && options.expires_ms.is_some(),
@@ -140,8 +133,9 @@ impl Service {
         let handle = self.router.open_partition(TopicPartition { topic, partition: PartitionId::new(0) });
         let Some(handle) = handle.filter(|handle| handle.leadership().serves_writes) else { return false };
         let has_rules = options.dead_letter_exchange.is_some() || length::is_limited(options);
-        let has_work = |start| has_rules && start < handle.last_stable();
-        options.expires_ms.is_some() || handle.queues().start(group).is_none_or(has_work)
+        let end = handle.last_stable();
+        let start = LocalQueue::of_node(handle, QUEUE_GROUP).ok().and_then(|local| local.start());
+        options.expires_ms.is_some() || start.is_none_or(|start| has_rules && start < end)
     }
 }
 

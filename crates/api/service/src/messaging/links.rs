@@ -34,7 +34,7 @@ const SWEEP_FROM: usize = 1_024;
 
 /// News for the owner of the links.
 #[derive(Debug)]
-pub(super) enum Report {
+pub(crate) enum Report {
     Stored(Vec<u64>, Stored),
     Delivered(Address, Item),
     Cancelled(ConsumerId),
@@ -43,8 +43,8 @@ pub(super) enum Report {
 }
 
 #[derive(Debug)]
-pub(super) struct Links {
-    service: Service,
+pub(crate) struct Links {
+    pub(crate) service: Service,
     /// Tells these links, and their publications, from those of all other channels.
     pub(super) owner: u64,
     client: String,
@@ -63,7 +63,7 @@ pub(super) struct Links {
 }
 
 impl Links {
-    pub(super) fn new(service: Service, client: String) -> Self {
+    pub(crate) fn new(service: Service, client: String) -> Self {
         let (links, addresses, notices, reports, answer, retry, unsettled) = Default::default();
         Self {
             owner: folded(service.clock.unique_id().into_bytes()),
@@ -81,7 +81,7 @@ impl Links {
         }
     }
 
-    pub(super) fn publish(&mut self, address: Address, publication: Publication) {
+    pub(crate) fn publish(&mut self, address: Address, publication: Publication) {
         self.with_link(address, |link| link.publish(publication));
     }
 
@@ -118,14 +118,14 @@ impl Links {
     }
 
     /// Makes one attempt to attach to a host, unless there is a link to it. Returns whether that link is attached.
-    pub(super) async fn open(&mut self, address: Address) -> bool {
+    pub(crate) async fn open(&mut self, address: Address) -> bool {
         self.with_link(address, |_| ());
         self.until(|links| links.links.get(&address).is_none_or(Link::is_attached)).await;
         self.links.contains_key(&address)
     }
 
     /// Waits until every publication has its outcome.
-    pub(super) async fn until_stored(&mut self) {
+    pub(crate) async fn until_stored(&mut self) {
         self.until(|links| !links.links.values().any(Link::is_publishing)).await;
     }
 
@@ -145,7 +145,7 @@ impl Links {
             .collect()
     }
 
-    pub(super) fn next_report(&mut self) -> Option<Report> {
+    pub(crate) fn next_report(&mut self) -> Option<Report> {
         if self.reports.is_empty() {
             self.take_notices();
         }
@@ -215,7 +215,7 @@ impl Links {
                 Notice::Detached { .. } if matches!(address, Address::Replies { .. }) => self.gone(address),
                 Notice::Detached { reason } => self.lost(address, &reason),
                 Notice::Settled { lost: Some(lost), .. } => self.lose(address, &lost),
-                Notice::Attached {} | Notice::Settled { .. } => {}
+                Notice::Attached {} | Notice::Replied { .. } | Notice::Settled { .. } => {}
             }
         }
     }

@@ -11,7 +11,7 @@ use super::locked;
 
 /// A queue with one receiver, which takes all items at once. Clones share state.
 #[derive(Debug)]
-pub(super) struct Mailbox<T>(Arc<Mutex<(Vec<T>, Option<Waker>)>>);
+pub(crate) struct Mailbox<T>(Arc<Mutex<(Vec<T>, Option<Waker>)>>);
 
 impl<T> Default for Mailbox<T> {
     fn default() -> Self {
@@ -26,7 +26,7 @@ impl<T> Clone for Mailbox<T> {
 }
 
 impl<T> Mailbox<T> {
-    pub(super) fn push(&self, item: T) {
+    pub(crate) fn push(&self, item: T) {
         let waker = {
             let (items, waker) = &mut *locked(&self.0);
             items.push(item);
@@ -35,12 +35,12 @@ impl<T> Mailbox<T> {
         waker.into_iter().for_each(Waker::wake);
     }
 
-    pub(super) fn take(&self) -> Vec<T> {
+    pub(crate) fn take(&self) -> Vec<T> {
         std::mem::take(&mut locked(&self.0).0)
     }
 
     /// Is ready when there is something to take.
-    pub(super) fn poll_filled(&self, context: &Context<'_>) -> Poll<()> {
+    pub(crate) fn poll_filled(&self, context: &Context<'_>) -> Poll<()> {
         let (items, waker) = &mut *locked(&self.0);
         if !items.is_empty() {
             return Poll::Ready(());
@@ -49,7 +49,7 @@ impl<T> Mailbox<T> {
         Poll::Pending
     }
 
-    pub(super) async fn filled(&self) {
+    pub(crate) async fn filled(&self) {
         poll_fn(|context| self.poll_filled(context)).await;
     }
 }

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use highwater_routing::refusal::{Refusal, RefusalKind};
+use highwater_routing::misuse::Misuse;
+use highwater_routing::refusal::RefusalKind;
 use highwater_routing::topology::{DeclareQueue, Queue, QueueKind, no_queue};
 use highwater_types::{ErrorCode, Operation, TopicPartition};
 
@@ -68,7 +69,7 @@ impl VirtualHost {
 
     pub(super) async fn purge(&self, links: &mut Links, name: &str) -> Result<u64> {
         let queue = self.queue_for("purge_queue", Operation::Read, name)?;
-        check_not_stream(&queue, "queue.purge")?;
+        check_not_stream(&queue, Misuse::PurgeOnStream)?;
         // As in RabbitMQ, who may consume may purge. The audit records it as the deletion that it is.
         let grant =
             self.service.grant("purge_queue", self.queue_access(Operation::Delete, name).as_slice(), &String::new);
@@ -82,10 +83,12 @@ impl VirtualHost {
         let deleted = async {
             let queue = self.queue_for("delete_queue", Operation::Delete, name)?;
             let status = self.status(links, &queue, false).await?;
-            let obstacles =
-                [(if_unused && status.consumers > 0, "in use"), (if_empty && status.ready > 0, "not empty")];
+            let obstacles = [
+                (if_unused && status.consumers > 0, Misuse::InUse(&queue)),
+                (if_empty && status.ready > 0, Misuse::NotEmpty(&queue)),
+            ];
             if let Some((_, obstacle)) = obstacles.into_iter().find(|(applies, _)| *applies) {
-                return Err(Refusal::new(RefusalKind::PreconditionFailed, format!("{queue} {obstacle}")));
+                return Err(obstacle.into());
             }
             self.remove_queue(&queue).await.map(|()| status.ready)
         };
@@ -98,12 +101,6 @@ pub(super) async fn call(links: &mut Links, queue: &Queue, call: Call) -> Result
     links.call(Address::Queue { id: queue.id }, call).await?.ok_or_else(|| no_queue(&queue.vhost, &queue.name))
 }
 
-pub(super) fn check_not_stream(queue: &Queue, operation: &str) -> Result<()> {
-    match queue.options.kind {
-        QueueKind::Stream => Err(Refusal::new(
-            RefusalKind::NotImplemented,
-            format!("{operation} not supported by stream queues {queue}"),
-        )),
-        QueueKind::Classic | QueueKind::Quorum => Ok(()),
-    }
+pub(super) fn check_not_stream<'a>(queue: &'a Queue, misuse: fn(&'a Queue) -> Misuse<'a>) -> Result<()> {
+    if queue.options.kind == QueueKind::Stream { Err(misuse(queue).into()) } else { Ok(()) }
 }

@@ -2,27 +2,31 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
+use highwater_proto::v1;
 use highwater_routing::message::Message;
 use highwater_routing::topology::QueueId;
-use highwater_types::{NodeId, Offset, Timestamp, TopicPartition, UserName, codes, message, oneof};
+use highwater_types::{ErrorCode, NodeId, Offset, Timestamp, TopicPartition, UserName, codes, message, oneof};
 
 use super::mailbox::Mailbox;
+use crate::ApiError;
+use crate::queues::Proto;
 
 /// Names one attachment of a link on its node. A link gets another id with each attempt.
-pub(super) type LinkId = u64;
+pub(crate) type LinkId = u64;
 /// Names a consumer within its channel.
-pub(super) type ConsumerId = u64;
+pub(crate) type ConsumerId = u64;
 
 /// The consumer of messages that were fetched one by one.
-pub(super) const NO_CONSUMER: ConsumerId = 0;
+pub(crate) const NO_CONSUMER: ConsumerId = 0;
 /// A host stops delivering to a link when so many bytes have not been passed on to the client.
-pub(super) const WINDOW_BYTES: usize = 512 << 10;
+pub(crate) const WINDOW_BYTES: usize = 512 << 10;
 /// The part of a window that does not count against the share of its user, and that an idle link need not report as taken.
-pub(super) const WINDOW_BYTES_FREE: usize = 4 << 10;
+pub(crate) const WINDOW_BYTES_FREE: usize = 4 << 10;
 
 /// What a host serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Address {
+pub(crate) enum Address {
     Queue {
         id: QueueId,
     },
@@ -41,7 +45,7 @@ oneof! { Address { Queue { id = 1 } = 1, Partition { id } = 2, Replies { node = 
 
 /// From a link to a host.
 #[derive(Clone, Debug)]
-pub(super) enum Request {
+pub(crate) enum Request {
     Attach(Attach),
     Publish(Publication),
     Settle {
@@ -59,60 +63,65 @@ pub(super) enum Request {
     },
     Call(Call),
     Detach {},
+    /// A call to a queue, on a link of its own (feature level 14). One that only waits ends when the link is detached.
+    Ask {
+        call: Bytes,
+        is_wait: bool,
+    },
 }
 
 oneof! {
     Request {
         Attach(attach) = 1, Publish(publication) = 2, Settle { verdict = 1, offsets = 2 } = 3, Flush {} = 4,
-        Prefetch { count = 1 } = 5, Taken { bytes = 1 } = 6, Call(call) = 7, Detach {} = 8,
+        Prefetch { count = 1 } = 5, Taken { bytes = 1 } = 6, Call(call) = 7, Detach {} = 8, Ask { call = 1, is_wait = 2 } = 9,
     }
 }
 
 /// The first request of a link, with what it had at an earlier host.
 #[derive(Clone, Debug)]
-pub(super) struct Attach {
-    pub(super) address: Address,
+pub(crate) struct Attach {
+    pub(crate) address: Address,
     /// Random bits of the channel. The attachment replaces an earlier one with the same.
-    pub(super) owner: u64,
+    pub(crate) owner: u64,
     /// Names the client in the history of dead letters.
-    pub(super) client: String,
+    pub(crate) client: String,
     /// The most unsettled messages of each consumer; 0 means no limit.
-    pub(super) prefetch: usize,
-    pub(super) subscriptions: Vec<Subscription>,
-    pub(super) held: Vec<(Offset, ConsumerId)>,
+    pub(crate) prefetch: usize,
+    pub(crate) subscriptions: Vec<Subscription>,
+    pub(crate) held: Vec<(Offset, ConsumerId)>,
     /// The user against whose share the window counts.
-    pub(super) user: Option<UserName>,
+    pub(crate) user: Option<UserName>,
 }
 
 message! { Attach { address = 1, client = 2, prefetch = 3, subscriptions = 4, held = 5, owner = 6, user = 7 } }
 
 #[derive(Clone, Debug)]
-pub(super) struct Publication {
-    pub(super) sequence: u64,
-    pub(super) message: Arc<Message>,
-    pub(super) delay_ms: u64,
-    pub(super) is_dead_letter: bool,
-    pub(super) stamp: Stamp,
+pub(crate) struct Publication {
+    pub(crate) sequence: u64,
+    pub(crate) message: Arc<Message>,
+    pub(crate) delay_ms: u64,
+    pub(crate) is_dead_letter: bool,
+    pub(crate) stamp: Stamp,
 }
 
 message! { Publication { sequence = 1, message = 2, delay_ms = 3, is_dead_letter = 4, stamp = 5 } }
 
 /// What lets a host recognize a publication that is stored already.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Stamp {
+pub(crate) struct Stamp {
     /// Random bits of the sender, and a number that it uses once.
-    pub(super) id: (u64, u64),
+    pub(crate) id: (u64, u64),
     /// No attempt was made before this time.
-    pub(super) since: Timestamp,
+    pub(crate) since: Timestamp,
     /// True if an earlier attempt may have reached a host.
-    pub(super) is_repeated: bool,
+    pub(crate) is_repeated: bool,
 }
 
 message! { Stamp { id = 1, since = 2, is_repeated = 3 } }
 
 impl Publication {
     /// Returns the request for an attempt. All later ones are marked as repeated.
-    pub(super) fn attempt(&mut self) -> Self {
+    pub(crate) fn attempt(&mut self) -> Self {
         let attempt = self.clone();
         self.stamp.is_repeated = true;
         attempt
@@ -120,20 +129,20 @@ impl Publication {
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Subscription {
-    pub(super) consumer: ConsumerId,
-    pub(super) needs_ack: bool,
-    pub(super) is_exclusive: bool,
-    pub(super) priority: i64,
+pub(crate) struct Subscription {
+    pub(crate) consumer: ConsumerId,
+    pub(crate) needs_ack: bool,
+    pub(crate) is_exclusive: bool,
+    pub(crate) priority: i64,
     /// The time of the subscription in milliseconds, by which every host finds the same single active consumer.
-    pub(super) since: i64,
+    pub(crate) since: i64,
 }
 
 message! { Subscription { consumer = 1, needs_ack = 2, is_exclusive = 3, priority = 4, since = 5 } }
 
 /// What becomes of a delivered message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(crate) enum Verdict {
     Ack,
     Reject,
     Requeue,
@@ -145,14 +154,14 @@ codes! { Verdict { Ack = 0, Reject = 1, Requeue = 2, Unsent = 3 } }
 
 impl Verdict {
     /// Returns whether the message leaves the queue, which the host confirms with [`Notice::Settled`].
-    pub(super) const fn is_final(self) -> bool {
+    pub(crate) const fn is_final(self) -> bool {
         matches!(self, Self::Ack | Self::Reject)
     }
 }
 
 /// A request with an [`Answer`].
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Call {
+pub(crate) enum Call {
     Subscribe(Subscription),
     Cancel {
         consumer: ConsumerId,
@@ -176,12 +185,12 @@ oneof! {
 
 /// The answer to any call.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Answer {
+pub(crate) struct Answer {
     /// For a purge, `ready` is the number of purged messages.
-    pub(super) status: QueueStatus,
-    pub(super) item: Option<Item>,
+    pub(crate) status: QueueStatus,
+    pub(crate) item: Option<Item>,
     /// True if a subscription conflicts with an exclusive one, or if a message found no memory in time.
-    pub(super) is_refused: bool,
+    pub(crate) is_refused: bool,
 }
 
 message! { Answer { status = 1, item = 2, is_refused = 3 } }
@@ -218,7 +227,7 @@ message! {
 
 /// From a host to a link.
 #[derive(Clone, Debug)]
-pub(super) enum Notice {
+pub(crate) enum Notice {
     Attached {},
     Stored {
         sequences: Vec<u64>,
@@ -239,30 +248,44 @@ pub(super) enum Notice {
     Detached {
         reason: String,
     },
+    /// The answer to [`Request::Ask`]. Nothing follows.
+    Replied {
+        reply: Bytes,
+        error: Option<Proto<v1::Error>>,
+    },
 }
 
 oneof! {
     Notice {
         Attached {} = 1, Stored { sequences = 1, outcome = 2 } = 2, Delivered(item) = 3,
         Settled { offsets = 1, lost = 2 } = 4, Answer(answer) = 5,
-        Cancelled { consumer = 1 } = 6, Detached { reason = 1 } = 7,
+        Cancelled { consumer = 1 } = 6, Detached { reason = 1 } = 7, Replied { reply = 1, error = 2 } = 8,
+    }
+}
+
+impl Notice {
+    pub(crate) fn reply(result: Result<Bytes, ApiError>) -> Self {
+        Self::Replied {
+            error: result.as_ref().err().map(|error| Proto(error.to_message())),
+            reply: result.unwrap_or_default(),
+        }
     }
 }
 
 /// Messages that a link had at an earlier host, and does not have any more.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Lost {
+pub(crate) struct Lost {
     /// Those that other consumers have or will get.
-    pub(super) open: Vec<Offset>,
+    pub(crate) open: Vec<Offset>,
     /// Those that are done or dead.
-    pub(super) finished: Vec<Offset>,
+    pub(crate) finished: Vec<Offset>,
 }
 
 message! { Lost { open = 1, finished = 2 } }
 
 /// The outcome of a publication.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Stored {
+pub(crate) enum Stored {
     Yes {},
     /// The queue was deleted.
     Gone {},
@@ -277,48 +300,52 @@ oneof! { Stored { Yes {} = 1, Gone {} = 2, Full {} = 3, Failed { reason = 1 } = 
 
 /// A message on its way to a consumer.
 #[derive(Clone, Debug)]
-pub(super) struct Item {
-    pub(super) consumer: ConsumerId,
-    pub(super) offset: Offset,
-    pub(super) is_redelivered: bool,
-    pub(super) message: Arc<Message>,
+pub(crate) struct Item {
+    pub(crate) consumer: ConsumerId,
+    pub(crate) offset: Offset,
+    pub(crate) is_redelivered: bool,
+    pub(crate) message: Arc<Message>,
     /// Its part of the window.
-    pub(super) bytes: usize,
+    pub(crate) bytes: usize,
 }
 
 message! { Item { consumer = 1, offset = 2, is_redelivered = 3, message = 4, bytes = 5 } }
 
 /// The way back to a link.
 #[derive(Clone, Debug)]
-pub(super) struct Sink {
-    pub(super) link: LinkId,
-    pub(super) mailbox: Mailbox<(LinkId, Notice)>,
+pub(crate) struct Sink {
+    pub(crate) link: LinkId,
+    pub(crate) mailbox: Mailbox<(LinkId, Notice)>,
 }
 
 impl Sink {
-    pub(super) fn send(&self, notice: Notice) {
+    pub(crate) fn send(&self, notice: Notice) {
         self.mailbox.push((self.link, notice));
     }
 
-    pub(super) fn detach(&self, reason: &str) {
+    pub(crate) fn detach(&self, reason: &str) {
         self.send(Notice::Detached { reason: reason.to_owned() });
     }
 }
 
 /// An item in the mailbox of a host or a relay.
 #[derive(Debug)]
-pub(super) enum Inbound {
+pub(crate) enum Inbound {
     Attach(LinkId, Box<Attach>, Sink),
     Request(LinkId, Request),
+    /// The only request of a link, for a relay.
+    Ask(Request, Sink),
     /// The queue was deleted.
     Stop,
 }
 
 /// Turns away the links that tried to attach while a host or a relay was ending.
-pub(super) fn turn_away(mailbox: &Mailbox<Inbound>, reason: &str) {
+pub(crate) fn turn_away(mailbox: &Mailbox<Inbound>, reason: &str) {
     for inbound in mailbox.take() {
-        if let Inbound::Attach(_, _, sink) = inbound {
-            sink.detach(reason);
+        match inbound {
+            Inbound::Attach(_, _, sink) => sink.detach(reason),
+            Inbound::Ask(_, sink) => sink.send(Notice::reply(Err(ApiError::new(ErrorCode::LeaderUnavailable, reason)))),
+            Inbound::Request(..) | Inbound::Stop => {}
         }
     }
 }

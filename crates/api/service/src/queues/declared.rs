@@ -1,26 +1,54 @@
-//! The queue groups that belong to a queue of AMQP or SQS, and what an operator may not do to them behind its back.
+//! A queue with a declaration in the metadata is one thing: its topic, its group, its settings and its dead-letter target.
+//! Deleting, purging and configuring it come here, from whichever side they are asked.
 
 use std::sync::Arc;
 
-use highwater_groups::queue::QueueConfig;
-use highwater_metadata::SQS_GROUP;
+use highwater_groups::queue::{Backoff, OnExpiry, Order, QueueConfig};
+use highwater_metadata::{MetadataImage, SQS_GROUP, SqsQueue};
 use highwater_proto::v1;
-use highwater_routing::topology::{QUEUE_GROUP, Queue, QueueKind};
-use highwater_types::{FeatureLevel, TopicName};
+use highwater_routing::topology::{QUEUE_GROUP, Queue, QueueKind, QueueOptions};
+use highwater_types::{FeatureLevel, TopicId, TopicName};
 
+use crate::sqs::SqsService;
+use crate::topology::VirtualHost;
 use crate::{ApiError, Result, Service};
 
 /// The queue that a queue group belongs to.
 pub(crate) enum Declared {
     Amqp(Arc<Queue>),
-    Sqs,
+    Sqs(Arc<SqsQueue>),
 }
 
 impl Declared {
+    pub(super) fn of(image: &MetadataImage, topic: TopicId, group: &str) -> Option<Self> {
+        match group {
+            QUEUE_GROUP => image
+                .topology()
+                .queue_of_topic(topic)
+                .filter(|it| it.options.kind != QueueKind::Stream)
+                .cloned()
+                .map(Self::Amqp),
+            SQS_GROUP => image.sqs_queue_of_topic(topic).cloned().map(Self::Sqs),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn config(&self, existing: Option<QueueConfig>) -> QueueConfig {
+        match self {
+            Self::Amqp(queue) => of_named(existing, &queue.options),
+            Self::Sqs(queue) => of_sqs(existing, queue),
+        }
+    }
+
+    /// Returns whether a purge also takes the messages that workers have, and the dead ones.
+    pub(super) const fn purges_all(&self) -> bool {
+        matches!(self, Self::Sqs(_))
+    }
+
     const fn protocol(&self) -> &'static str {
         match self {
             Self::Amqp(_) => "AMQP",
-            Self::Sqs => "SQS",
+            Self::Sqs(_) => "SQS",
         }
     }
 
@@ -34,11 +62,15 @@ impl Declared {
                     "max-attempts",
                     "it follows from x-delivery-limit",
                 ),
-                (on_expiry, "on-expiry", "it follows from x-dead-letter-exchange"),
+                (on_expiry, "on-expiry", "it follows from its dead-letter exchange"),
             ],
-            Self::Sqs => &[
-                (now.lease_ms != next.lease_ms, "lease", "set its attribute VisibilityTimeout instead"),
-                (attempts, "max-attempts", "set its attribute RedrivePolicy instead"),
+            Self::Sqs(queue) => &[
+                (
+                    now.lease_ms != next.lease_ms && !next.lease_ms.is_multiple_of(1_000),
+                    "lease",
+                    "it has to be whole seconds",
+                ),
+                (attempts && queue.redrive.is_none(), "max-attempts", "give it a dead-letter queue first"),
                 (now.order != next.order, "order", "create a queue of the other type instead"),
                 (on_expiry, "on-expiry", "it always drops expired messages"),
             ],
@@ -50,28 +82,40 @@ impl Declared {
 impl Service {
     pub(crate) fn declared(&self, topic: &str, group: &str) -> Option<Declared> {
         let image = self.router.image();
-        let topic = image.topic(&TopicName::new(topic).ok()?)?.id;
-        match group {
-            QUEUE_GROUP => image
-                .topology()
-                .queue_of_topic(topic)
-                .filter(|it| it.options.kind != QueueKind::Stream)
-                .cloned()
-                .map(Declared::Amqp),
-            SQS_GROUP => image.sqs_queue_of_topic(topic).map(|_| Declared::Sqs),
-            _ => None,
+        Declared::of(&image, image.topic(&TopicName::new(topic).ok()?)?.id, group)
+    }
+
+    /// Deletes a queue as its own protocol does, with the same permission. Its group alone would be created again.
+    pub(super) async fn delete_declared(&self, declared: &Declared, request: &v1::DeleteQueueRequest) -> Result<()> {
+        let v1::DeleteQueueRequest { topic, group, .. } = request;
+        let keeps_topic = match declared {
+            Declared::Amqp(queue) => queue.is_adopted(),
+            Declared::Sqs(queue) => queue.is_adopted,
+        };
+        let all = self.as_node().list_queues(v1::ListQueuesRequest { topic: topic.clone(), partition: None }).await?;
+        // Whoever names one group does not expect the others to go.
+        if !keeps_topic && all.queues.iter().any(|other| other.group != *group) {
+            return Err(ApiError::invalid(format!(
+                "the topic of this queue has other queue groups; delete those first, or all with 'highwater topic delete {topic}'"
+            )));
+        }
+        match declared {
+            Declared::Amqp(queue) => Ok(VirtualHost::new(self.clone(), &queue.vhost).remove_queue(queue).await?),
+            Declared::Sqs(queue) => SqsService(self.clone()).delete(queue.name.as_str()).await,
         }
     }
 
-    /// Refuses to delete the group of a queue, which would create it again and deliver its acked messages once more.
-    pub(super) fn check_undeclared(&self, topic: &str, group: &str) -> Result<()> {
-        // The node that has forwarded the request may know already that the queue is deleted.
-        let Some(declared) = self.declared(topic, group).filter(|_| self.may_ask_others()) else { return Ok(()) };
-        Err(ApiError::invalid(format!(
-            "the queue group '{group}' holds the state of an {0} queue; delete that queue over {0}, or together with all \
-             records with 'highwater topic delete {topic}'",
-            declared.protocol()
-        )))
+    /// Changes those settings in the declaration that it determines, as far as it can express them.
+    pub(super) async fn redeclare(&self, declared: &Declared, settings: &v1::QueueSettings) -> Result<()> {
+        let Declared::Sqs(queue) = declared else { return Ok(()) };
+        if with_settings(queue, settings) == **queue {
+            return Ok(());
+        }
+        let edit = |queue: &mut SqsQueue| {
+            *queue = SqsQueue { modified_at: self.clock.now(), ..with_settings(queue, settings) };
+            Ok(())
+        };
+        SqsService(self.clone()).edit("set_queue_attributes", queue.name.as_str(), "", &edit).await
     }
 
     /// Returns the settings that carry out a request, or refuses what a declaration would undo.
@@ -95,4 +139,57 @@ impl Service {
             && settings.is_some_and(|given| given.attempts_max.is_some() || given.backoff.is_some());
         Ok(next)
     }
+}
+
+/// Returns the settings of a queue group with those that follow from the declaration.
+fn of_named(existing: Option<QueueConfig>, options: &QueueOptions) -> QueueConfig {
+    let defaults = QueueConfig::default();
+    let base = existing.unwrap_or(QueueConfig {
+        backoff: Backoff::None,
+        breaker: None,
+        oldest_every: 0,
+        worker_in_flight_max: defaults.in_flight_max,
+        ..defaults
+    });
+    QueueConfig {
+        attempts_max: options.delivery_limit.map_or(base.attempts_max, |limit| limit + 1),
+        on_expiry: if options.dead_letter_exchange.is_some() { OnExpiry::Dead } else { OnExpiry::Drop },
+        ttl_ms: options.message_ttl_ms,
+        ..base
+    }
+}
+
+/// The limit of messages in flight with which an SQS queue begins.
+const IN_FLIGHT_MAX: usize = 120_000;
+
+/// Returns the settings of the queue group. Those for which SQS has no attribute stay as an operator has set them.
+fn of_sqs(existing: Option<QueueConfig>, queue: &SqsQueue) -> QueueConfig {
+    let config = existing.unwrap_or_else(|| QueueConfig {
+        backoff: Backoff::None,
+        breaker: None,
+        in_flight_max: IN_FLIGHT_MAX,
+        worker_in_flight_max: IN_FLIGHT_MAX,
+        ..QueueConfig::default()
+    });
+    let lease_ms = u64::from(queue.visibility_s.max(1)) * 1_000;
+    QueueConfig {
+        lease_ms,
+        lease_total_ms_max: config.lease_total_ms_max.max(lease_ms),
+        attempts_max: queue.redrive.as_ref().map_or(1_000, |redrive| redrive.receives_max),
+        retries_without_limit: queue.redrive.is_none(),
+        order: if queue.is_fifo { Order::Key } else { Order::None },
+        delays_keep_order: queue.is_fifo,
+        on_expiry: OnExpiry::Drop,
+        ttl_ms: Some(u64::from(queue.retention_s) * 1_000),
+        ..config
+    }
+}
+
+fn with_settings(queue: &SqsQueue, settings: &v1::QueueSettings) -> SqsQueue {
+    let mut next = queue.clone();
+    next.visibility_s = settings.lease_ms.and_then(|ms| u32::try_from(ms / 1_000).ok()).unwrap_or(next.visibility_s);
+    next.redrive
+        .iter_mut()
+        .for_each(|redrive| redrive.receives_max = settings.attempts_max.unwrap_or(redrive.receives_max));
+    next
 }

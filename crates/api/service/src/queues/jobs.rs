@@ -5,9 +5,10 @@ use std::time::Duration;
 use highwater_broker::partition::Position;
 use highwater_groups::queue::GroupId;
 use highwater_proto::{methods, v1};
+use highwater_runtime::Backoff;
 use highwater_types::queue::RECEIVE_WAIT_MS_MAX;
 use highwater_types::{ErrorCode, FeatureLevel, Offset};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::partitions::{LedPartition, offset_of};
 use super::status::status_of;
@@ -16,9 +17,8 @@ use crate::error::{ApiError, Result};
 
 /// The longest wait in one call to a leader, well within the time limit of calls between nodes.
 const CALL_WAIT_MAX: Duration = Duration::from_secs(10);
-/// The pauses between two looks at a message. Looking costs the acks of other messages nothing, unlike a signal.
-const PAUSE_MIN: Duration = Duration::from_millis(2);
-const PAUSE_MAX: Duration = Duration::from_millis(100);
+/// Between two looks at a message. Looking costs the acks of other messages nothing, unlike a signal.
+const BACKOFF: Backoff = Backoff::from_millis(2, 32);
 
 impl Service {
     /// Makes sure that the queue group for a job exists, so that operators see the job waiting.
@@ -65,10 +65,9 @@ impl Service {
         }
         let queues = led.handle.queues();
         let ended = async {
-            let mut pause = PAUSE_MIN;
+            let mut backoff = BACKOFF;
             while !wait.is_zero() && queues.is_open(group, offset) {
-                sleep(pause).await;
-                pause = (pause + pause / 4).min(PAUSE_MAX);
+                backoff.wait().await;
             }
         };
         let _still_open = timeout(wait, ended).await;

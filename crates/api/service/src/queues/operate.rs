@@ -9,10 +9,9 @@ use ring::digest::{SHA256, digest};
 
 use super::outcomes::mismatched;
 use super::partitions::{LedPartition, PartitionRequest, offset_of};
-use super::settings;
+use super::{LocalQueue, settings};
 use crate::Service;
 use crate::error::Result;
-use crate::forward::done_in_part;
 
 impl Service {
     /// Creates a queue group or changes its settings. All partitions get the settings of the first partition, with the
@@ -22,7 +21,10 @@ impl Service {
         if let Some(start) = request.share_start_offset {
             return self.restart_for_coordinator(&request, start).await;
         }
-        if request.partition.is_some() {
+        let declared = self
+            .declared(&request.topic, &request.group)
+            .filter(|_| self.may_ask_others() && request.partition.unwrap_or(0) == 0);
+        if request.partition.is_some() && declared.is_none() {
             return self.set_in_partitions(&request).await;
         }
         let now = self.queue_config(&request.topic, &group).await?;
@@ -30,7 +32,11 @@ impl Service {
         if !request.if_missing && now.is_some_and(|now| config.lease_total_ms_max < now.lease_total_ms_max) {
             self.check_webhook_timeouts(&request.topic, &group, &config)?;
         }
-        if self.declared(&request.topic, &request.group).is_some() {
+        if let Some(declared) = declared {
+            if !request.if_missing {
+                self.within_declaration(&request, &now.unwrap_or_default(), config)?;
+                self.redeclare(&declared, &request.settings.unwrap_or_default()).await?;
+            }
             // It has one partition, whose leader has to know which settings were named.
             return self.set_in_partitions(&request).await;
         }
@@ -39,16 +45,35 @@ impl Service {
         Ok(v1::SetQueueResponse { is_new: now.is_none(), ..answer })
     }
 
-    /// Deletes a queue group.
+    /// Deletes a queue group, or the whole queue if it is declared.
     pub(crate) async fn delete_queue(&self, request: v1::DeleteQueueRequest) -> Result<v1::DeleteQueueResponse> {
-        self.check_undeclared(&request.topic, &request.group)?;
+        // The node that has forwarded the request may know already that the declaration is deleted.
+        if let Some(declared) = self
+            .declared(&request.topic, &request.group)
+            .filter(|_| self.may_ask_others() && request.partition.unwrap_or(0) == 0)
+        {
+            return self.delete_declared(&declared, &request).await.map(|()| v1::DeleteQueueResponse::default());
+        }
+        self.delete_group_only(request).await
+    }
+
+    pub(crate) async fn delete_group_only(&self, request: v1::DeleteQueueRequest) -> Result<v1::DeleteQueueResponse> {
         self.run_command(methods::DELETE_QUEUE, &request, &request.group, Command::Delete).await
     }
 
     /// Cancels all messages that wait.
     pub(crate) async fn purge_queue(&self, request: v1::PurgeQueueRequest) -> Result<v1::PurgeQueueResponse> {
         let (group, validate_only) = (&GroupId::new(&request.group)?, request.validate_only);
-        let purge = |led: LedPartition| async move { purge_in(&led, group, validate_only).await };
+        let takes_all = self.declared(&request.topic, &request.group).is_some_and(|declared| declared.purges_all());
+        let purge = |led: LedPartition| async move {
+            let queue = LocalQueue::of_node(led.handle, group.as_str())?;
+            let purged = match (validate_only, takes_all) {
+                (true, _) => count_purged(&queue, takes_all).await,
+                (false, true) => queue.purge_all().await,
+                (false, false) => queue.purge().await,
+            };
+            purged.map(|purged| v1::PurgeQueueResponse { purged })
+        };
         let sum = |answers: Vec<v1::PurgeQueueResponse>| v1::PurgeQueueResponse {
             purged: answers.iter().map(|answer| answer.purged).sum(),
         };
@@ -164,27 +189,15 @@ impl Service {
     }
 }
 
-/// Purges a queue group in one partition, up to the messages that it has at the call.
-async fn purge_in(led: &LedPartition, group: &GroupId, validate_only: bool) -> Result<v1::PurgeQueueResponse> {
-    let (queues, handle) = (led.handle.queues(), led.handle.clone());
-    let look = queues.inspect(group, move |leases, queue, context| {
-        let holes = handle.holes();
-        (validate_only.then(|| leases.waiting_count(queue, context.log_end, &holes)), context.log_end, holes)
-    });
-    let (counted, end, holes) = look.await?;
-    let (mut purged, mut has_more) = (counted.unwrap_or(0), !validate_only);
-    while has_more {
-        let step = match queues.ask(group, Command::Purge { end, holes: holes.clone() }).await {
-            Ok(Answer::Purge(step)) => step,
-            Ok(other) => return Err(mismatched(&other)),
-            Err(error) if purged > 0 => {
-                return Err(done_in_part(&format!("{purged} messages are purged"), &error.into()));
-            }
-            Err(error) => return Err(error.into()),
-        };
-        (purged, has_more) = (purged + u64::try_from(step.messages).unwrap_or(0), step.has_more);
-    }
-    Ok(v1::PurgeQueueResponse { purged })
+async fn count_purged(queue: &LocalQueue, takes_all: bool) -> Result<u64> {
+    let holes = queue.holes();
+    queue
+        .inspect(move |leases, queue, context| {
+            let others =
+                takes_all.then(|| leases.stats(queue, context, &holes)).map_or(0, |stats| stats.leased + stats.dead);
+            leases.waiting_count(queue, context.log_end, &holes) + others as u64
+        })
+        .await
 }
 
 /// Creates a queue group in one partition, or changes its settings there.

@@ -2,26 +2,30 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use highwater_groups::queue::AckToken;
+use highwater_proto::v1;
 use highwater_types::PartitionId;
 
 use crate::error::{ApiError, Result};
 
 const PARTITION_BYTES: usize = 4;
 
+pub(super) const UNSENT: v1::outcome::Kind = v1::outcome::Kind::Release(v1::Release { unsent: true });
+
+pub(super) fn outcome(partition: PartitionId, token: AckToken, kind: v1::outcome::Kind) -> v1::Outcome {
+    v1::Outcome { token: to_wire([(partition, token)].into_iter()).next().unwrap_or_default(), kind: Some(kind) }
+}
+
 /// Encodes tokens, in order, with their partition, which tells where to settle them. The results are slices of one
 /// buffer.
-pub(super) fn to_wire(
-    partition: PartitionId,
-    tokens: impl ExactSizeIterator<Item = AckToken>,
-) -> impl Iterator<Item = Bytes> {
+pub(super) fn to_wire(tokens: impl ExactSizeIterator<Item = (PartitionId, AckToken)>) -> std::vec::IntoIter<Bytes> {
     const TOKEN_BYTES: usize = PARTITION_BYTES + AckToken::BYTES;
     let mut bytes = BytesMut::with_capacity(TOKEN_BYTES * tokens.len());
-    for token in tokens {
+    for (partition, token) in tokens {
         bytes.put_u32_le(partition.get());
         bytes.put_slice(&token.to_bytes());
     }
-    let mut left = bytes.freeze();
-    std::iter::from_fn(move || (!left.is_empty()).then(|| left.split_to(TOKEN_BYTES.min(left.len()))))
+    let all = bytes.freeze();
+    all.chunks(TOKEN_BYTES).map(|one| all.slice_ref(one)).collect::<Vec<_>>().into_iter()
 }
 
 /// Decodes a token that a worker sent.

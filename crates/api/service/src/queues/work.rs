@@ -3,25 +3,19 @@
 //!
 //! Owns: the worker's credit, which it grants in turns to the partitions that have messages.
 //!
-//! ```text
-//!   requests ─► session ─grant, settle─► deliveries, one per partition
-//!   answers  ◄─────────  ◄─messages, settled, available─
-//! ```
-//!
 //! Invariants:
 //! - The worker never has more messages than it gave credit for.
 //! - The answers that wait for a slow client are bounded: at the limit, no requests are taken and no credit is granted.
 
-mod oversized;
+mod leased;
 mod session;
+mod unsettled;
 
-use highwater_groups::queue::{GroupId, WorkerId};
 use highwater_proto::v1;
 use highwater_proto::v1::work_request::Kind;
-use highwater_types::PartitionId;
 
-use self::session::{Options, WorkStream};
-use super::delivery::Delivery;
+use self::session::WorkStream;
+use super::Worker;
 use crate::Service;
 use crate::answers::{Answers, Requests};
 use crate::error::{ApiError, Result};
@@ -34,26 +28,10 @@ impl Service {
             Some(Kind::Open(open)) => open,
             Some(_) => return Err(ApiError::invalid("the first message of a worker's stream must be `open`")),
         };
-        let group = GroupId::new(&open.group)?;
-        let worker = self.worker_id(&open.worker)?;
-        let config = self.prepare_queue(&open.topic, &group, open.partition).await?;
-        let mut delivery = Delivery::new(self, open.topic, group, worker, open.keeps_messages)?;
-        delivery.is_pinned = if open.credit_lapses { open.is_pinned } else { open.partition.is_some() };
-        delivery.is_polling = open.is_polling;
-        let options = Options {
-            credit: open.credit,
-            partition: open.partition.map(PartitionId::new),
-            credit_lapses: open.credit_lapses,
-            lease_ms: config.lease_ms,
-        };
-        WorkStream::new(delivery, options, answers)?.run(requests).await
-    }
-
-    /// Returns the worker's id, or a generated one if it has no name.
-    pub(super) fn worker_id(&self, name: &str) -> Result<WorkerId> {
-        match name {
-            "" => Ok(WorkerId::new(&format!("worker-{}", self.clock.unique_id().simple()))?),
-            name => Ok(WorkerId::new(name)?),
-        }
+        let mut worker = Worker::new(&self, &open.topic, &open.group, &open.worker, open.partition)?;
+        let config = self.prepare_queue(&open.topic, &worker.group, open.partition).await?;
+        worker.is_pinned &= open.is_pinned || !open.credit_lapses;
+        worker.is_polling = open.is_polling;
+        WorkStream::new(worker, &open, config.lease_ms, answers)?.run(requests).await
     }
 }

@@ -1,31 +1,23 @@
 //! Checks the acknowledgements of a share consumer for one partition, and turns them into the outcomes of its queue.
 
-use highwater_broker::queues::{QueueHandle, Reply, received};
+use highwater_broker::planted::{Bug, is_planted};
 use highwater_groups::queue::command::SettleError;
 use highwater_groups::queue::limits::REQUEST_RANGES_MAX;
-use highwater_groups::queue::{Answer, Command, Outcome, Reason};
+use highwater_groups::queue::{Outcome, Reason};
 use highwater_metadata::GroupConfig;
 use highwater_types::{ErrorCode, Offset, OffsetRange};
 
 use super::request::{AckBatch, AckKind};
-use super::sessions::ShareSession;
-use crate::queues::mismatched;
+use crate::queues::{LocalQueue, Pending};
 use crate::{ApiError, Result};
 
 /// Hands the acknowledgements to the queue, which decides them before later requests for records.
-pub(crate) async fn send(
-    session: &ShareSession,
-    settings: &GroupConfig,
-    queues: &QueueHandle,
-    batches: &[AckBatch],
-) -> Result<Reply> {
+pub(crate) async fn send(settings: &GroupConfig, queue: &LocalQueue, batches: &[AckBatch]) -> Result<Pending> {
     let ranges = ranges_of(batches)?;
     if !settings.share_renew() && ranges.iter().any(|(_, kind)| *kind == AckKind::Renew) {
         return Err(not_locked("the group does not allow renewing a lock; set share.renew.acknowledge.enable"));
     }
-    let config = queues
-        .config(&session.group)
-        .ok_or_else(|| not_locked("the group has no records of this partition; fetch first"))?;
+    let config = queue.config().ok_or_else(|| not_locked("the group has no records of this partition; fetch first"))?;
     let outcome = |kind| match kind {
         AckKind::Gap => Outcome::Vanished,
         AckKind::Accept => Outcome::Ack,
@@ -34,19 +26,16 @@ pub(crate) async fn send(
         AckKind::Renew => Outcome::Extend { lease_ms: config.lease_ms },
     };
     let outcomes = ranges.into_iter().map(|(range, kind)| (range, outcome(kind))).collect();
-    Ok(queues.send(&session.group, Command::SettleRanges { worker: session.worker.clone(), outcomes }).await?)
-}
-
-/// Waits until the acknowledgements are committed.
-pub(crate) async fn committed(reply: Reply) -> Result<()> {
-    match received(reply).await? {
-        Answer::SettleRanges(Ok(())) => Ok(()),
-        Answer::SettleRanges(Err((offset, SettleError::Stale))) => Err(not_locked(&format!(
-            "this member has no lock on offset {offset}; acknowledge or renew a record before its lock expires"
-        ))),
-        Answer::SettleRanges(Err((offset, error))) => Err(not_locked(&format!("offset {offset}: {error}"))),
-        other => Err(mismatched(&other)),
-    }
+    let refused = queue.settle_ranges(outcomes).await?;
+    Ok(Box::pin(async {
+        match refused.await?.filter(|_| !is_planted(Bug::LostLockConfirmed)) {
+            None => Ok(()),
+            Some((offset, SettleError::Stale)) => Err(not_locked(&format!(
+                "this member has no lock on offset {offset}; acknowledge or renew a record before its lock expires"
+            ))),
+            Some((offset, error)) => Err(not_locked(&format!("offset {offset}: {error}"))),
+        }
+    }))
 }
 
 fn not_locked(message: &str) -> ApiError {

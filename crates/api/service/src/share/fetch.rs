@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use highwater_broker::partition::{LockError, LockLimits, Locked};
-use highwater_groups::queue::{Lease, Outcome};
+use highwater_groups::queue::{Batching, Lease, Stall, Terms};
 use highwater_metadata::GroupConfig;
 use highwater_types::{OffsetRange, limits};
 use tokio::sync::watch;
@@ -16,8 +15,9 @@ use super::queue;
 use super::request::{LockedRecords, ShareAnswer, ShareFetch, SharePartition};
 use super::sessions::ShareSession;
 use crate::local_replica::LocalReplica;
+use crate::queues::{Batches, LocalQueue, Taking};
 use crate::traces::Delivered;
-use crate::{ApiError, Rejection, Service};
+use crate::{Rejection, Service};
 
 /// The longest wait of a request with an error. Clients repeat such a request at once, so it must not be zero.
 pub(crate) const ERROR_WAIT: Duration = Duration::from_millis(100);
@@ -35,7 +35,13 @@ struct Source {
     partition: SharePartition,
     replica: LocalReplica,
     is_drained: watch::Receiver<bool>,
-    locked: Locked,
+    queue: LocalQueue,
+    taking: Taking,
+    batches: Batches,
+    /// The locks, once the leader is confirmed.
+    leases: Vec<Lease>,
+    /// True if the request gains nothing by asking this partition again.
+    is_complete: bool,
     error: Option<Rejection>,
 }
 
@@ -46,25 +52,28 @@ impl<'a> Fetching<'a> {
         replicas: Vec<(SharePartition, LocalReplica)>,
     ) -> Self {
         let source = |(partition, replica): (SharePartition, LocalReplica)| {
-            let (id, stream) = (replica.id(), replica.handle.queues().activity().open_stream(&session.group, false));
-            (
-                Source { partition, replica, is_drained: stream.drained(), locked: Locked::default(), error: None },
-                (id, stream),
-            )
+            let (id, queue) = (replica.id(), session.queue_in(replica.handle.clone()));
+            let (presence, (taking, batches, leases, is_complete, error)) = (queue.attend(1, 0)?, Default::default());
+            let is_drained = presence.drained();
+            Some((
+                Source { partition, replica, is_drained, queue, taking, batches, leases, is_complete, error },
+                (id, Some(presence)),
+            ))
         };
-        let (sources, streams) = replicas.into_iter().map(source).unzip();
+        let (sources, streams) = replicas.into_iter().filter_map(source).unzip();
         session.visit(streams);
         Self { service, session, sources }
     }
 
     /// Creates the missing queues, and applies changed settings.
     pub(crate) async fn prepare(&mut self, settings: &GroupConfig) {
-        let (service, group) = (self.service, &self.session.group);
+        let service = self.service;
         let mut due: Vec<_> =
-            self.sources.iter_mut().filter(|source| !queue::is_prepared(&source.replica, group, settings)).collect();
+            self.sources.iter_mut().filter(|source| !queue::is_prepared(&source.queue, settings)).collect();
         for some in due.chunks_mut(PREPARED_MAX) {
             let results =
-                join_all(some.iter().map(|source| queue::prepare(service, &source.replica, group, settings))).await;
+                join_all(some.iter().map(|source| queue::prepare(service, &source.replica, &source.queue, settings)))
+                    .await;
             for (source, result) in some.iter_mut().zip(results) {
                 source.error = result.err().map(Rejection::from);
             }
@@ -73,11 +82,7 @@ impl<'a> Fetching<'a> {
 
     /// Returns the shortest duration of a lock in the partitions, in milliseconds.
     pub(crate) fn lock_ms(&self) -> Option<u64> {
-        self.sources
-            .iter()
-            .filter_map(|source| source.replica.handle.queues().config(&self.session.group))
-            .map(|config| config.lease_ms)
-            .min()
+        self.sources.iter().filter_map(|source| source.queue.config()).map(|config| config.lease_ms).min()
     }
 
     /// Locks records until they are enough, the wait is over, or `interrupted` resolves.
@@ -104,23 +109,23 @@ impl<'a> Fetching<'a> {
 
     /// Passes once over the partitions. Returns whether the answer is due.
     async fn lock_available(&mut self, request: &ShareFetch, bytes_max: usize) -> bool {
-        let (mut records, mut bytes) = self.sources.iter().fold((0, 0), |(records, bytes), source| {
-            (records + source.locked.leases.len(), bytes + source.locked.bytes)
-        });
+        let (mut records, mut bytes) = self
+            .sources
+            .iter()
+            .fold((0, 0), |(records, bytes), source| (records + source.taking.len(), bytes + source.batches.bytes));
         for source in &mut self.sources {
-            if !source.is_open() || source.locked.awaited.is_some() || *source.is_drained.borrow() {
+            if !source.is_open() || source.taking.awaited.is_some() || *source.is_drained.borrow() {
                 continue;
             }
-            let limits = LockLimits {
-                messages: request.records_max.saturating_sub(records),
-                completes_batch: request.completes_batch,
-                bytes: bytes_max.saturating_sub(bytes),
-                needs_one: bytes == 0,
-            };
-            let (other_records, other_bytes) = (records - source.locked.leases.len(), bytes - source.locked.bytes);
-            source.lock(self.session, limits).await;
-            (records, bytes) = (other_records + source.locked.leases.len(), other_bytes + source.locked.bytes);
-            if source.locked.is_complete && records > 0 {
+            (source.batches.room, source.batches.needs_one) = (bytes_max.saturating_sub(bytes), bytes == 0);
+            let (other_records, other_bytes) = (records - source.taking.len(), bytes - source.batches.bytes);
+            source.error = source
+                .lock(request.records_max.saturating_sub(records), request.completes_batch)
+                .await
+                .err()
+                .map(Rejection::from);
+            (records, bytes) = (other_records + source.taking.len(), other_bytes + source.batches.bytes);
+            if source.is_complete && records > 0 {
                 return true;
             }
         }
@@ -149,56 +154,69 @@ impl<'a> Fetching<'a> {
         answer: &mut ShareAnswer,
         mut check: impl FnMut(SharePartition) -> Result<(), Rejection>,
     ) {
-        let ShareSession { group, worker, .. } = self.session;
         for source in self.sources {
-            if source.error.is_none() && !source.has_records() {
+            if source.error.is_none() && source.leases.is_empty() {
                 continue;
             }
-            let Source { partition, replica, mut locked, error, .. } = source;
+            let Source { partition, replica, queue, mut batches, leases, error, .. } = source;
             let result = answer.partitions.entry(partition).or_default();
             result.fetch_error = error.or_else(|| check(partition).err());
             if result.fetch_error.is_some() {
-                replica.handle.queues().settle_unsent(group, worker.clone(), &locked.leases, &Outcome::Unsent).await;
+                queue.give_back(&leases).await;
                 continue;
             }
-            (result.batches, result.locked) = (locked.take_batches(), ranges_of(locked.leases));
+            (result.batches, result.locked) = (batches.take(), ranges_of(leases));
             let place = (replica.topic.name.as_str(), replica.partition.get());
-            self.service.tracer().deliver(place, Some(group.as_str()), Delivered::Batches(&result.batches));
+            self.service.tracer().deliver(
+                place,
+                Some(self.session.group.as_str()),
+                Delivered::Batches(&result.batches),
+            );
         }
     }
 }
 
 impl Source {
     const fn is_open(&self) -> bool {
-        self.error.is_none() && !self.locked.is_complete
+        self.error.is_none() && !self.is_complete
     }
 
     const fn has_records(&self) -> bool {
-        !self.locked.leases.is_empty()
+        self.taking.len() > 0
     }
 
-    async fn lock(&mut self, session: &ShareSession, limits: LockLimits) {
-        self.error = match self.replica.handle.lock(&session.group, &session.worker, limits, &mut self.locked).await {
-            Ok(()) => None,
-            Err(LockError::Queue(error)) => Some(ApiError::from(error).into()),
-            Err(LockError::Read(error)) => Some(ApiError::from(error).into()),
-        };
+    /// With `completes_batch`, the rest of the last batch may exceed `max`, so that it is not sent twice.
+    async fn lock(&mut self, max: usize, completes_batch: bool) -> crate::Result<()> {
+        let (Self { queue, taking, batches, .. }, batching) = (&mut *self, Batching::FewAfterFailures);
+        let (before, terms) = (taking.len(), Terms { batching, settles_by_offset: true, ..Terms::default() });
+        queue.take_more(taking, max, &terms, batches).await?;
+        let is_complete =
+            matches!(taking.stall, None | Some(Stall::WorkerCap)) && (taking.awaited.is_none() || taking.len() > 0);
+        if completes_batch
+            && taking.len() - before == max
+            && let Some(rest) = batches.rest_of_batch(taking)
+        {
+            queue.take_more(taking, rest, &terms, batches).await?;
+        }
+        self.is_complete = is_complete;
+        Ok(())
     }
 
     async fn confirm(&mut self) {
-        if let Err(error) = self.replica.handle.queues().confirm_leader().await {
-            self.error = Some(ApiError::from(error).into());
+        match self.queue.confirm(std::mem::take(&mut self.taking)).await {
+            Ok(taken) => self.leases = taken.leases,
+            Err(error) => self.error = Some(error.into()),
         }
     }
 
     /// Resolves when the partition may have records, or this request can get no more of it.
     async fn changed(&mut self) {
-        if let Some(offset) = self.locked.awaited {
-            self.replica.handle.download(offset).await;
-            self.locked.awaited = None;
+        if let Some(offset) = self.taking.awaited {
+            self.queue.download(offset).await;
+            self.taking.awaited = None;
         }
         let mut leadership = self.replica.handle.leaderships();
-        self.locked.is_complete = tokio::select! {
+        self.is_complete = tokio::select! {
             biased;
             // The watch ends when the queue is deleted.
             refilled = self.is_drained.wait_for(|is_drained| !is_drained) => refilled.is_err(),

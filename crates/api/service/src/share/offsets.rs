@@ -66,9 +66,15 @@ impl CoordinatedGroup<'_> {
             let message = format!("share group '{}' has no offsets in topic '{}'", self.id, topic.name);
             return Err(ApiError::new(ErrorCode::UnknownTopic, message));
         }
+        if self.service.declared(topic.name.as_str(), self.id.as_str()).is_some() {
+            return Err(ApiError::invalid(format!(
+                "the group '{}' holds the state of the queue '{}'; use 'highwater queue delete'",
+                self.id, topic.name
+            )));
+        }
         let request =
             v1::DeleteQueueRequest { topic: topic.name.to_string(), group: self.id.to_string(), partition: None };
-        unless_missing(self.service.delete_queue(request).await)?;
+        unless_missing(self.service.delete_group_only(request).await)?;
         self.ask_share(Request::RemoveTopics(vec![topic.id])).await.map(drop)
     }
 

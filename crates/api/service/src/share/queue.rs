@@ -1,12 +1,12 @@
 //! The queue of a share group in a partition: its creation at the first fetch, and the group settings that it takes.
 
 use highwater_broker::partition::Position;
-use highwater_groups::queue::{Answer, Backoff, Command, GroupId, QueueConfig, ShareConfig};
+use highwater_groups::queue::{Backoff, GroupId, QueueConfig, ShareConfig};
 use highwater_metadata::{GroupConfig, ShareReset, Topic};
 use highwater_types::Timestamp;
 
 use crate::local_replica::LocalReplica;
-use crate::queues::mismatched;
+use crate::queues::LocalQueue;
 use crate::{Result, Service};
 
 /// Returns the settings of a queue that one of Kafka's clients creates in a topic with this many partitions.
@@ -48,23 +48,19 @@ fn with_settings(mut config: QueueConfig, settings: &GroupConfig) -> QueueConfig
 }
 
 /// Returns whether a partition has the queue of a group, with these settings.
-pub(super) fn is_prepared(replica: &LocalReplica, group: &GroupId, settings: &GroupConfig) -> bool {
-    replica.handle.queues().config(group).is_some_and(|config| with_settings(config, settings) == config)
+pub(super) fn is_prepared(queue: &LocalQueue, settings: &GroupConfig) -> bool {
+    queue.config().is_some_and(|config| with_settings(config, settings) == config)
 }
 
 /// Creates the queue of a group, or brings its settings up to date.
 pub(super) async fn prepare(
     service: &Service,
     replica: &LocalReplica,
-    group: &GroupId,
+    queue: &LocalQueue,
     settings: &GroupConfig,
 ) -> Result<()> {
-    let queues = replica.handle.queues();
-    let Some(config) = queues.config(group) else { return create(service, replica, group, settings).await };
-    match queues.ask(group, Command::Configure { config: Box::new(with_settings(config, settings)) }).await? {
-        Answer::Configure(result) => Ok(result?),
-        other => Err(mismatched(&other)),
-    }
+    let Some(config) = queue.config() else { return create(service, replica, queue, settings).await };
+    queue.declare(|_| with_settings(config, settings)).await
 }
 
 /// Returns the settings for a new queue of a group in a partition of this topic.
@@ -80,8 +76,8 @@ pub(crate) async fn first_config(
     }))
 }
 
-async fn create(service: &Service, replica: &LocalReplica, group: &GroupId, settings: &GroupConfig) -> Result<()> {
-    let config = first_config(service, &replica.topic, group, settings).await?;
+async fn create(service: &Service, replica: &LocalReplica, queue: &LocalQueue, settings: &GroupConfig) -> Result<()> {
+    let config = first_config(service, &replica.topic, &queue.group, settings).await?;
     // Producers may find an added partition before the group does, and those records must not be skipped.
     let is_added =
         config.share.and_then(|share| share.first_partitions).is_none_or(|count| replica.partition.get() >= count);
@@ -94,8 +90,7 @@ async fn create(service: &Service, replica: &LocalReplica, group: &GroupId, sett
     };
     let start = replica.handle.start_of(position).await?;
     let start = if config.reads_uncommitted() { start.position.offset } else { start.offset };
-    replica.handle.queues().create_at(group, config, start).await?;
-    Ok(())
+    queue.create(config, start).await
 }
 
 #[cfg(test)]

@@ -5,19 +5,20 @@
 //! Invariant: when a session ends, by a request or with the connection that opened it, its records are released.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use futures_util::future::join_all;
-use highwater_broker::queues::OpenStream;
+use highwater_broker::partition::PartitionHandle;
 use highwater_broker::router::Router;
-use highwater_groups::queue::{Command, GroupId, WorkerId};
+use highwater_groups::queue::{GroupId, WorkerId};
 use highwater_groups::share::MEMBER_ID_BYTES_MAX;
 use highwater_runtime::admission::{ByteBudget, BytePermit};
 use highwater_runtime::shutdown::Shutdown;
 use highwater_types::{ErrorCode, TopicPartition};
 
 use super::request::{ShareEpoch, ShareFetch, SharePartition, ShareRequest};
-use crate::{ApiError, Budget, Rejection, Service, Subject};
+use crate::queues::{LocalQueue, Presence};
+use crate::{ApiError, Budget, Rejection, Service, Subject, locked};
 
 /// The most sessions of a connection.
 const CONNECTION_SESSIONS_MAX: usize = 8;
@@ -63,7 +64,7 @@ pub(crate) struct ShareSession {
     pub(crate) group: GroupId,
     pub(crate) worker: WorkerId,
     /// The partitions in which it may have locks. It counts as a worker of those that it still reads.
-    visited: Mutex<BTreeMap<TopicPartition, Option<OpenStream>>>,
+    visited: Mutex<BTreeMap<TopicPartition, Option<Presence>>>,
     router: Router,
     shutdown: Shutdown,
 }
@@ -89,7 +90,7 @@ impl ShareSessions {
             );
         }
         let key = (group, request.member.clone(), service.login().name().map(str::to_owned));
-        let mut table = lock(&service.share_sessions.0);
+        let mut table = locked(&service.share_sessions.0);
         let epoch = match request.epoch {
             ShareEpoch::Close => {
                 return Ok(Entered { session: table.remove(&key).ok_or_else(unknown)?, partitions: Vec::new() });
@@ -146,7 +147,7 @@ impl ShareSessions {
 impl Drop for ShareSessions {
     fn drop(&mut self) {
         let Some(registry) = &self.registry else { return };
-        let mut table = lock(&registry.0);
+        let mut table = locked(&registry.0);
         for opening in &self.openings {
             if table.is_current(opening) {
                 table.remove(&opening.0);
@@ -200,20 +201,24 @@ impl ShareSession {
         Ok(Arc::new(Self { group: group.clone(), worker, visited: Mutex::default(), router, shutdown }))
     }
 
+    pub(crate) fn queue_in(&self, partition: PartitionHandle) -> LocalQueue {
+        LocalQueue::new(partition, self.group.clone(), self.worker.clone())
+    }
+
     /// Notes which partitions the session reads from now on.
-    pub(super) fn visit(&self, streams: Vec<(TopicPartition, OpenStream)>) {
-        let mut visited = lock(&self.visited);
+    pub(super) fn visit(&self, streams: Vec<(TopicPartition, Option<Presence>)>) {
+        let mut visited = locked(&self.visited);
         visited.retain(|id, stream| stream.take().is_some() || self.router.is_open(*id));
-        visited.extend(streams.into_iter().map(|(id, stream)| (id, Some(stream))));
+        visited.extend(streams);
     }
 
     /// Releases all records. Where that fails, the locks have ended with their leader, or they expire.
     pub(crate) fn release(&self) -> impl Future<Output = ()> + use<> {
-        let visited = std::mem::take(&mut *lock(&self.visited));
-        let handles: Vec<_> = visited.into_keys().filter_map(|id| self.router.open_partition(id)).collect();
-        let (group, command) = (self.group.clone(), Command::EndLocks { worker: self.worker.clone() });
+        let visited = std::mem::take(&mut *locked(&self.visited));
+        let queues: Vec<_> =
+            visited.into_keys().filter_map(|id| Some(self.queue_in(self.router.open_partition(id)?))).collect();
         async move {
-            join_all(handles.iter().map(|handle| handle.queues().ask(&group, command.clone()))).await;
+            join_all(queues.iter().map(LocalQueue::end_locks)).await;
         }
     }
 }
@@ -222,13 +227,9 @@ impl Drop for ShareSession {
     fn drop(&mut self) {
         // The stop of a node is no failure of its consumers, so it counts no attempt.
         if !self.shutdown.is_requested() {
-            self.shutdown.spawn(self.shutdown.token().clone().run_until_cancelled_owned(self.release()));
+            self.shutdown.spawn_background(self.release());
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn unknown() -> Rejection {

@@ -2,54 +2,141 @@
 //!
 //! Invariant: no change overwrites another one. A change that has lost a race is made again from the newer metadata.
 
-use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::pin::pin;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use highwater_metadata::{Access, Command, MetadataImage, Reply, SqsCommand, SqsQueue};
-use highwater_types::{ErrorCode, FeatureLevel, Operation};
+use highwater_metadata::{Access, Command, MetadataImage, Reply, SQS_GROUP, SqsCommand, SqsQueue};
+use highwater_proto::v1;
+use highwater_types::Operation::{Alter, AlterConfigs, Create, Delete, Describe, Read, Write};
+use highwater_types::{ErrorCode, FeatureLevel};
 
-use super::{Result, Sqs, SqsError};
-use crate::{ApiError, Service};
+use super::{SqsService, no_queue, partition_of};
+use crate::queues::Declared;
+use crate::{ApiError, Result, Service};
 
 /// The most races that a change may lose.
 const ROUNDS_MAX: usize = 100;
 
 /// Returns the command for a change, or `None` if nothing is left to change.
-type Plan<'a> = &'a (dyn Fn(&MetadataImage) -> Result<Option<SqsCommand>> + Sync);
-type Edit<'a> = &'a (dyn Fn(&mut SqsQueue) -> Result<()> + Sync);
+type Plan<'a, E> = &'a (dyn Fn(&MetadataImage) -> Result<Option<SqsCommand>, E> + Sync);
+type Define<'a, E> = &'a (dyn Fn(Option<&SqsQueue>) -> Result<Option<SqsQueue>, E> + Sync);
+type Edit<'a, E> = &'a (dyn Fn(&mut SqsQueue) -> Result<(), E> + Sync);
 
-impl Sqs {
-    /// Checks, makes and audits a change. `about` names what changes, if that is less than the whole queue.
-    pub(super) async fn change_queue(
+/// `E` is the error with which the caller refuses a definition.
+impl SqsService {
+    /// Creates the queue that `define` returns. That gets the queue with this name, if there is one.
+    pub async fn create<E: From<ApiError> + Display + Send>(&self, name: &str, define: Define<'_, E>) -> Result<(), E> {
+        const ACTION: &str = "create_sqs_queue";
+        let (service, describe) = (&self.0, Access::topic(Describe, name));
+        // Many programs create their queues at every start. That changes nothing, so seeing the queue is enough.
+        if let Ok(queue) = service.sqs_queue(name)
+            && service.may(&describe)
+        {
+            service.check(ACTION, &describe)?;
+            service.controller.until_applied_everywhere().await;
+            return define(Some(&queue)).map(drop);
+        }
+        let plan = |image: &MetadataImage| {
+            let Some(queue) = define(image.sqs_queue(name).map(Arc::as_ref))? else { return Ok(None) };
+            let queue = SqsQueue { is_adopted: image.topic(&queue.name).is_some(), ..queue };
+            // The queue keeps the topic from growing, and its deletes may release records.
+            for operation in [Read, Alter].into_iter().filter(|_| queue.is_adopted) {
+                service.check(ACTION, &Access::topic(operation, name))?;
+            }
+            self.check_moves(ACTION, None, &queue)?;
+            Ok::<_, E>(Some(SqsCommand::Create(Arc::new(queue))))
+        };
+        self.change(ACTION, Access::topic(Create, name), "", &plan).await?;
+        service.until_led(service.sqs_queue(name).iter().map(|queue| partition_of(queue)).collect()).await;
+        self.update_group(name).await;
+        Ok(())
+    }
+
+    /// Changes the definition of a queue. `about` names what changes.
+    pub async fn edit<E: From<ApiError> + Display + Send>(
+        &self,
+        action: &'static str,
+        name: &str,
+        about: &str,
+        edit: Edit<'_, E>,
+    ) -> Result<(), E> {
+        let checked = |queue: &mut SqsQueue| {
+            let before = queue.clone();
+            edit(queue)?;
+            Ok::<_, E>(self.check_moves(action, Some(&before), queue)?)
+        };
+        let settings = || self.0.sqs_queue(name).ok().map(|queue| Declared::Sqs(queue).config(None));
+        let before = settings();
+        self.change(action, Access::topic(AlterConfigs, name), about, &|image| edited(image, name, &checked)).await?;
+        if settings() != before {
+            self.update_group(name).await;
+        }
+        Ok(())
+    }
+
+    /// Deletes a queue with its messages. A topic that existed before the queue stays, with its records.
+    pub fn delete<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let queue = self.0.sqs_queue(name);
+            let plan = |_: &MetadataImage| queue.clone().map(|queue| Some(SqsCommand::Delete(queue.topic)));
+            self.change("delete_sqs_queue", Access::topic(Delete, name), "", &plan).await?;
+            let group = v1::DeleteQueueRequest { topic: name.to_owned(), group: SQS_GROUP.to_owned(), partition: None };
+            if queue?.is_adopted
+                && let Err(error) = self.0.delete_group_only(group).await
+                && error.code != ErrorCode::UnknownGroup
+            {
+                tracing::warn!(topic = name, %error, "the queue group of a deleted SQS queue remains; delete it by hand");
+            }
+            Ok(())
+        })
+    }
+
+    /// Whoever has messages moved must be allowed to read their queue and to write to their targets.
+    fn check_moves(&self, action: &'static str, before: Option<&SqsQueue>, next: &SqsQueue) -> Result<()> {
+        let redrive = next.redrive.iter().filter(|_| before.is_none_or(|it| it.redrive != next.redrive));
+        let tasks = next
+            .move_tasks
+            .iter()
+            .filter(|task| before.is_none_or(|it| it.move_tasks.iter().all(|old| old.id != task.id)));
+        redrive.map(|redrive| &redrive.target).chain(tasks.flat_map(|task| &task.targets)).try_for_each(|target| {
+            self.0.check(action, &Access::topic(Read, next.name.as_str()))?;
+            self.0.check(action, &Access::topic(Write, target))
+        })
+    }
+
+    /// Checks, makes and audits a change.
+    async fn change<E: From<ApiError> + Display + Send>(
         &self,
         action: &'static str,
         need: Access<'_>,
         about: &str,
-        plan: Plan<'_>,
-    ) -> Result<()> {
-        let service = &self.service;
-        let grant = service.authorize(action, &[need], &|| about.to_owned())?;
-        match service.unless_isolated(action, pin!(service.commit_sqs(plan))).await {
+        plan: Plan<'_, E>,
+    ) -> Result<(), E> {
+        let grant = self.0.authorize(action, &[need], &|| about.to_owned())?;
+        match self.0.unless_isolated(action, pin!(self.0.commit_sqs(plan))).await {
             Ok(Err(refusal)) => {
-                let _recorded = grant.end::<()>(Err(ApiError::invalid(&refusal.text)));
+                let _recorded = grant.end::<()>(Err(ApiError::invalid(refusal.to_string())));
                 Err(refusal)
             }
             other => grant.end(other)?,
         }
     }
 
-    /// Does the same for a change to the definition of a queue.
-    pub(super) async fn edit_queue(&self, action: &'static str, name: &str, about: &str, edit: Edit<'_>) -> Result<()> {
-        let need = Access::topic(Operation::AlterConfigs, name);
-        self.change_queue(action, need, about, &|image| edited(image, name, edit)).await
+    /// Creates or reconfigures the queue group at once, so that the other protocols see it. If that fails, the next call does it.
+    async fn update_group(&self, name: &str) {
+        if let Ok(queue) = self.0.sqs_queue(name)
+            && let Err(error) = self.0.sqs_counts(&queue).await
+        {
+            tracing::debug!(queue = name, %error, "the queue group of an SQS queue is not up to date yet");
+        }
     }
 }
 
 impl Service {
     /// Commits a change, and waits until all nodes have it. The inner error is that of the plan.
-    pub(super) fn commit_sqs<'a>(&'a self, plan: Plan<'a>) -> BoxFuture<'a, crate::Result<Result<()>>> {
+    pub(super) fn commit_sqs<'a, E: Send + 'a>(&'a self, plan: Plan<'a, E>) -> BoxFuture<'a, Result<Result<(), E>>> {
         Box::pin(async move {
             self.require(FeatureLevel::ELEVEN, "an SQS queue")?;
             for _ in 0..ROUNDS_MAX {
@@ -69,14 +156,13 @@ impl Service {
 }
 
 /// Returns the command that replaces a queue with an edited copy, unless the two are equal.
-pub(super) fn edited(image: &MetadataImage, name: &str, edit: Edit<'_>) -> Result<Option<SqsCommand>> {
-    let now = image.sqs_queue(name).ok_or_else(SqsError::no_queue)?;
+pub(super) fn edited<E: From<ApiError>>(
+    image: &MetadataImage,
+    name: &str,
+    edit: Edit<'_, E>,
+) -> Result<Option<SqsCommand>, E> {
+    let now = image.sqs_queue(name).ok_or_else(|| no_queue(name))?;
     let mut next = SqsQueue::clone(now);
     edit(&mut next)?;
     Ok((next != **now).then(|| SqsCommand::Replace(Arc::new(SqsQueue { version: now.version + 1, ..next }))))
-}
-
-/// Returns the names of attributes or tags for the audit, which records no values.
-pub(super) fn names_in(map: &BTreeMap<String, String>) -> String {
-    map.keys().map(String::as_str).collect::<Vec<_>>().join(",")
 }

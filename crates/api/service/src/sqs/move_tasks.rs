@@ -1,138 +1,151 @@
-//! Starts, lists and cancels the tasks that move messages out of a dead-letter queue. `run` carries them out.
+//! Runs the move tasks of the queues that this node leads.
+//!
+//! The count of a task is recorded once a second and at its end. The next leader continues from the recorded count, so
+//! after a failure it can be too low.
 
-mod run;
+use std::collections::BTreeSet;
+use std::time::Duration;
 
-use std::sync::Arc;
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use highwater_metadata::{Command, MoveProgress, MoveStatus, MoveTask, SqsCommand, SqsQueue};
+use highwater_types::protocol_headers::SQS_SOURCE;
+use highwater_types::{ErrorCode, TopicId};
+use tokio::time::{sleep, sleep_until};
 
-use futures_util::future::BoxFuture;
-use highwater_metadata::{Access, MoveStatus, MoveTask, SqsQueue};
-use highwater_types::Operation::{self, AlterConfigs, Describe, Read, Write};
+use super::changes::edited;
+use super::record;
+use crate::queues::{Batching, Delivery, Terms};
+use crate::{ApiError, Result, Service};
 
-use super::queues::positive;
-use super::redrive::is_source_of;
-use super::{ErrorKind, Result, Sqs, SqsError};
+/// The pause between two searches for tasks, and after a step that could move nothing.
+const PAUSE: Duration = Duration::from_millis(200);
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+/// A task with a rate spreads its messages over this many steps a second.
+const STEPS_PER_SECOND: u32 = 5;
+const STEP_MAX: usize = 200;
+/// Longer than the call that stores the copies may take.
+const LEASE_MS: u64 = 60_000;
 
-const START: &str = "start_message_move_task";
-/// The number of tasks that a queue remembers.
-const KEPT_MAX: u32 = 10;
-const RATE_MAX: u32 = 500;
+/// The failures of a task that a front has names for.
+pub const NO_TARGET: &str = "the destination does not exist";
+pub const NO_SOURCE: &str = "a message does not name a queue to which it may return";
 
-impl Sqs {
-    /// Starts to move the messages that are visible now, and returns the handle of the task. Without a destination, each
-    /// message returns to the queue that it came from. `rate` is in messages a second.
-    pub fn start_move_task<'a>(
-        &'a self,
-        source_arn: &'a str,
-        destination_arn: Option<&'a str>,
-        rate: Option<i64>,
-    ) -> BoxFuture<'a, Result<String>> {
-        Box::pin(async move {
-            let (service, source) = (&self.service, self.queue_at(START, AlterConfigs, "SourceArn", source_arn)?);
-            service.check(START, &Access::topic(Read, source.name.as_str()))?;
-            let destination =
-                destination_arn.map(|arn| self.queue_at(START, Write, "DestinationArn", arn)).transpose()?;
-            let task = MoveTask {
-                // The handle alone has to lead to the queue.
-                id: format!("{}:{}", source.name, service.clock.unique_id()),
-                targets: self.move_targets(&source, destination.as_deref())?,
-                destination: destination.map(|queue| queue.name.to_string()),
-                rate: positive("MaxNumberOfMessagesPerSecond", rate, RATE_MAX)?,
-                started_at: service.clock.now(),
-                to_move: service.while_allowed(service.sqs_counts(&source)).await?.visible,
-                moved: 0,
-                status: MoveStatus::Running,
-                failure: None,
-            };
-            let about = format!("to:{}", task.targets.join(","));
-            self.edit_queue(START, source.name.as_str(), &about, &|queue| add(queue, &task)).await?;
-            Ok(task.id)
-        })
-    }
-
-    /// Returns the queues to which a new task may move messages. A message names its source in a header, which any
-    /// producer of the topic can write, so that header alone must not decide.
-    fn move_targets(&self, source: &SqsQueue, destination: Option<&SqsQueue>) -> Result<Vec<String>> {
-        let image = self.service.router.image();
-        let origins: Vec<_> = image.sqs_queues().filter(|queue| is_source_of(queue, source.name.as_str())).collect();
-        let fault = match destination {
-            _ if origins.is_empty() => "Source queue must be configured as a Dead Letter Queue.",
-            Some(queue) if queue.name == source.name => "The source and the destination must be different queues.",
-            Some(queue) if queue.is_fifo != source.is_fifo => {
-                "The source and the destination must be queues of the same type."
+impl Service {
+    pub(crate) async fn run_sqs_move_tasks(self) {
+        let (mut runs, mut running) = (FuturesUnordered::new(), BTreeSet::new());
+        loop {
+            if runs.is_empty() {
+                self.router.until(|image| image.sqs_queues().any(|queue| queue.active_move_task().is_some())).await;
             }
-            Some(queue) => return Ok(vec![queue.name.to_string()]),
-            None => {
-                let permitted =
-                    |name: &str| self.service.check(START, &Access::topic(Write, name)).map(|()| name.to_owned());
-                return origins.iter().map(|queue| Ok(permitted(queue.name.as_str())?)).collect();
-            }
-        };
-        Err(SqsError::invalid(fault))
-    }
-
-    /// Returns the last tasks of a queue, the newest first. The id of a task is its handle.
-    pub fn list_move_tasks(&self, source_arn: &str, max: Option<i64>) -> Result<Vec<MoveTask>> {
-        let source = self.queue_at("list_message_move_tasks", Describe, "SourceArn", source_arn)?;
-        let max = positive("MaxResults", max, KEPT_MAX)?.unwrap_or(1);
-        Ok(source.move_tasks.iter().take(max as usize).cloned().collect())
-    }
-
-    /// Has a task stop, and returns the number of messages that it is known to have moved.
-    pub fn cancel_move_task<'a>(&'a self, handle: &'a str) -> BoxFuture<'a, Result<u64>> {
-        Box::pin(async move {
-            let (name, _) = handle
-                .split_once(':')
-                .ok_or_else(|| SqsError::invalid("Value for parameter TaskHandle is invalid."))?;
-            let cancel = |queue: &mut SqsQueue| {
-                let unknown = || SqsError::new(ErrorKind::ResourceNotFoundException, "Task does not exist.");
-                let task = queue.move_task_mut(handle).ok_or_else(unknown)?;
-                match std::mem::replace(&mut task.status, MoveStatus::Cancelling) {
-                    MoveStatus::Running => Ok(()),
-                    _ => Err(SqsError::invalid("Only active tasks can be cancelled.")),
+            for queue in self.router.image().sqs_queues() {
+                if let Some(task) = queue.active_move_task()
+                    && self.led_sqs_queue(queue.topic).is_some()
+                    && running.insert(queue.topic)
+                {
+                    runs.push(self.run_move_task(queue.topic, task.clone()));
                 }
+            }
+            tokio::select! {
+                biased;
+                Some(topic) = runs.next() => drop(running.remove(&topic)),
+                () = sleep(PAUSE) => {}
+            }
+        }
+    }
+
+    /// Runs a task until its end is recorded, or this node no longer leads its queue. Returns the topic.
+    async fn run_move_task(&self, topic: TopicId, mut task: MoveTask) -> TopicId {
+        let mut report_at = self.clock.instant();
+        while let Some(queue) = self.led_sqs_queue(topic)
+            && let Some(recorded) = queue.active_move_task().filter(|recorded| recorded.id == task.id)
+        {
+            if task.moved > recorded.moved && self.clock.instant() >= report_at {
+                let progress = MoveProgress { queue: queue.name.clone(), task: task.id.clone(), moved: task.moved };
+                let _or_the_next_one = self.controller.submit(Command::Sqs(SqsCommand::Advance(progress))).await;
+                report_at = self.clock.instant() + REPORT_INTERVAL;
+            }
+            if recorded.status == MoveStatus::Cancelling {
+                task.status = MoveStatus::Cancelled;
+            }
+            let result = match task.status {
+                MoveStatus::Running => self.advance_move_task(&queue, &mut task).await,
+                _ => self.record_move_end(queue.name.as_str(), &task).await,
             };
-            let cancelled = self.edit_queue("cancel_message_move_task", name, "", &cancel).await;
-            let queue = cancelled
-                .and_then(|()| self.service.sqs_queue(name))
-                .map_err(|error| of_resource("SourceArn", error))?;
-            Ok(queue.move_tasks.iter().find(|task| task.id == handle).map_or(0, |task| task.moved))
-        })
+            if let Err(error) = result {
+                tracing::debug!(queue = %queue.name, %error, "a step of a move task has failed");
+                if task.status == MoveStatus::Running
+                    && let Some(failure) = lasting_failure(error)
+                {
+                    (task.status, task.failure) = (MoveStatus::Failed, Some(failure));
+                }
+                sleep(PAUSE).await;
+            }
+        }
+        topic
     }
 
-    /// Returns the queue whose ARN is in a parameter.
-    fn queue_at(
-        &self,
-        action: &'static str,
-        operation: Operation,
-        parameter: &str,
-        arn: &str,
-    ) -> Result<Arc<SqsQueue>> {
-        let invalid = || SqsError::invalid_value(parameter, arn, "Must be the ARN of a queue of this account");
-        let name = self.account.name_in("sqs", arn).ok_or_else(invalid)?;
-        self.permitted_queue(action, operation, name).map_err(|error| of_resource(parameter, error))
+    /// Moves some messages, and waits for as long as the rate demands.
+    async fn advance_move_task(&self, queue: &SqsQueue, task: &mut MoveTask) -> Result<()> {
+        let (start, left) = (self.clock.instant(), task.to_move.saturating_sub(task.moved));
+        let max = task.rate.map_or(left, |rate| left.min(rate.div_ceil(STEPS_PER_SECOND).into()));
+        let moved = match usize::try_from(max).unwrap_or(usize::MAX) {
+            0 => 0,
+            max => self.move_some(queue, task, max.min(STEP_MAX)).await? as u64,
+        };
+        task.moved += moved;
+        // A visible message of a FIFO queue cannot be taken while an earlier one of its group is in flight.
+        if moved >= left || (moved == 0 && self.sqs_counts(queue).await?.visible == 0) {
+            task.status = MoveStatus::Completed;
+        } else if moved == 0 {
+            sleep(PAUSE).await;
+        } else if let Some(rate) = task.rate {
+            sleep_until(start + Duration::from_secs(moved) / rate).await;
+        }
+        Ok(())
+    }
+
+    /// Returns the number of moved messages. Each leaves its queue only after its copy is committed.
+    async fn move_some(&self, source: &SqsQueue, task: &MoveTask, max: usize) -> Result<usize> {
+        let mut worker = self.sqs_worker(source)?;
+        worker.terms = Terms { lease_ms: Some(LEASE_MS), batching: Batching::WithFollowers, ..Terms::default() };
+        let (taken, mut moved) = (worker.gather(max, Duration::ZERO).await?, 0);
+        let target_of = |delivery: &Delivery| {
+            let named = task.destination.as_deref().or_else(|| record::text_of(&delivery.record.0, SQS_SOURCE))?;
+            task.targets.iter().find(|target| *target == named)
+        };
+        let runs: Vec<&[Delivery]> = taken.messages.chunk_by(|one, next| target_of(one) == target_of(next)).collect();
+        for run in runs {
+            let result = async {
+                let target =
+                    self.sqs_queue(run.first().and_then(target_of).ok_or_else(|| ApiError::invalid(NO_SOURCE))?)?;
+                self.store_copies(source, &target, run.iter().map(|it| record::renewed(it.record.0.clone())).collect())
+                    .await?;
+                worker.remove(0, run.iter().map(|it| it.token).collect()).await
+            };
+            if let Err(error) = result.await {
+                worker.give_back(taken.messages.split_at(moved).1).await;
+                // The next step meets the error again, after these have been counted.
+                return if moved > 0 { Ok(moved) } else { Err(error) };
+            }
+            moved += run.len();
+        }
+        Ok(moved)
+    }
+
+    async fn record_move_end(&self, name: &str, task: &MoveTask) -> Result<()> {
+        let end = |queue: &mut SqsQueue| {
+            queue.move_task_mut(&task.id).into_iter().for_each(|recorded| recorded.clone_from(task));
+            Ok(())
+        };
+        self.commit_sqs(&|image| edited(image, name, &end)).await?
     }
 }
 
-fn add(queue: &mut SqsQueue, task: &MoveTask) -> Result<()> {
-    // The command may have been repeated because its answer was lost.
-    if queue.move_task_mut(&task.id).is_some() {
-        return Ok(());
+/// Returns the reason for an error that another attempt would meet again.
+fn lasting_failure(error: ApiError) -> Option<String> {
+    match error.code {
+        ErrorCode::UnknownTopic => Some(NO_TARGET.to_owned()),
+        ErrorCode::OutcomeUnknown | ErrorCode::DiskFull | ErrorCode::UnknownGroup | ErrorCode::Overloaded => None,
+        code => (!code.is_retryable()).then_some(error.message),
     }
-    if queue.active_move_task().is_some() {
-        return Err(SqsError::invalid(
-            "There is already a task running. Only one active task is allowed for a source queue arn at a given time.",
-        ));
-    }
-    queue.move_tasks.insert(0, task.clone());
-    queue.move_tasks.truncate(KEPT_MAX as usize);
-    Ok(())
-}
-
-/// The actions about move tasks have their own error for an unknown queue.
-fn of_resource(parameter: &str, error: SqsError) -> SqsError {
-    if error.kind != ErrorKind::QueueDoesNotExist {
-        return error;
-    }
-    let text = format!("The resource that you specified for the {parameter} parameter doesn't exist.");
-    SqsError::new(ErrorKind::ResourceNotFoundException, text)
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use highwater_metadata::{AlterTopic, Command, Context, CreateTopic, OnNodes, Topic, decide};
 use highwater_proto::v1;
+use highwater_runtime::Backoff;
 use highwater_types::{ErrorCode, FeatureLevel, NodeId, Timestamp, TopicId, TopicName, TopicPartition};
 
 use super::{SettingEdit, TopicSetting, check_name, partitions_of};
@@ -23,9 +24,7 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The longest wait for the leader of a partition whose majority this node cannot reach. It is not zero, because nodes
 /// that have just started may still be connecting.
 const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(1);
-/// The pause between two checks for leaders doubles from the first of these to the second.
-const PAUSE_MIN: Duration = Duration::from_millis(5);
-const PAUSE_MAX: Duration = Duration::from_millis(100);
+const BACKOFF: Backoff = Backoff::from_millis(5, 100);
 
 /// A topic to create.
 #[derive(Clone, Debug, Default)]
@@ -254,16 +253,14 @@ impl Service {
         };
         let _timed_out = tokio::time::timeout(OPEN_TIMEOUT, opened).await;
         let led = async {
-            let (mut pause, mut waited) = (PAUSE_MIN, Duration::ZERO);
+            let (mut backoff, mut waited) = (BACKOFF, Duration::ZERO);
             loop {
                 let replicas = self.cluster_description.replicas(Some(waiting.clone())).await;
                 waiting.retain(|at| !replicas.is_served(*at) && (waited < UNREACHABLE_TIMEOUT || self.can_elect(*at)));
                 if waiting.is_empty() {
                     return;
                 }
-                tokio::time::sleep(pause).await;
-                waited += pause;
-                pause = PAUSE_MAX.min(pause * 2);
+                waited += backoff.wait().await;
             }
         };
         let _timed_out = tokio::time::timeout(LEADER_TIMEOUT, led).await;

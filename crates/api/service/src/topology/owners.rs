@@ -67,15 +67,11 @@ impl Service {
         }
     }
 
-    /// Sweeps until the node stops.
     pub(crate) async fn sweep_queues(self) {
-        let sweeps = async {
-            loop {
-                self.try_to_drop(self.orphans()).await;
-                tokio::time::sleep(SWEEP_PAUSE).await;
-            }
-        };
-        self.shutdown.token().run_until_cancelled(sweeps).await;
+        loop {
+            self.try_to_drop(self.orphans()).await;
+            tokio::time::sleep(SWEEP_PAUSE).await;
+        }
     }
 
     /// Frees the name of a queue for a client that has reconnected sooner than the sweep or the controller deletes it.

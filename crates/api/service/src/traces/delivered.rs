@@ -14,7 +14,7 @@ pub(crate) enum Delivered<'a> {
     /// The answer to a read.
     Answer(&'a v1::ReadResponse),
     /// The record of a queue message.
-    Record(Option<&'a v1::Record>),
+    Record(&'a v1::Record),
 }
 
 /// What a note needs of a delivery.
@@ -33,7 +33,7 @@ impl Delivered<'_> {
         let (batches, records) = match self {
             Self::Batches(batches) => (batches, [].as_slice()),
             Self::Answer(answer) => (answer.batches.as_slice(), answer.records.as_slice()),
-            Self::Record(record) => ([].as_slice(), record.map_or(&[][..], std::slice::from_ref)),
+            Self::Record(record) => ([].as_slice(), std::slice::from_ref(record)),
         };
         let mut spans = Origins::default();
         for header in records.iter().flat_map(|record| &record.headers) {

@@ -8,6 +8,7 @@ use highwater_types::ErrorCode;
 use super::policy::{self, CallPolicy};
 use crate::Service;
 use crate::error::{ApiError, Result};
+use crate::queues::LocalQueue;
 
 impl Service {
     /// Creates the queue group of a webhook again if it was deleted. A worker's stream would create it with the few
@@ -31,7 +32,7 @@ impl Service {
     /// Returns a webhook that this node runs, with the settings of its queue group in the first partition.
     pub(crate) fn webhook_policy(&self, name: &str) -> Result<CallPolicy> {
         let webhook = self.webhook(name)?;
-        let config = self.partition(webhook.topic.as_str(), 0)?.queues().config(&GroupId::new(&webhook.group)?);
+        let config = LocalQueue::of_node(self.partition(webhook.topic.as_str(), 0)?, &webhook.group)?.config();
         Ok(CallPolicy { config: config.ok_or_else(|| no_group(&webhook))?, webhook })
     }
 

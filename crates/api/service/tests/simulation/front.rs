@@ -269,8 +269,16 @@ impl Front {
                 };
                 Response::QueueState(self.partition(&topic, partition)?.queues().inspect(&group, look).await?)
             }
-            Request::Queue { topic, partition, group, command: queue::Command::Acquire { worker, max } } => {
-                let acquired = self.partition(&topic, partition)?.queues().acquire(&group, worker, max).await?;
+            Request::Queue { topic, partition, group, command: queue::Command::Acquire { worker, max, terms } } => {
+                let (handle, unsent) = (self.partition(&topic, partition)?, queue::Outcome::Unsent);
+                let acquired = handle.queues().acquire(&group, worker.clone(), max, terms).await?;
+                if !acquired.leases.is_empty()
+                    && let Err(error) = handle.queues().confirm_leader().await
+                {
+                    let outcomes = acquired.leases.iter().map(|lease| (lease.token, unsent.clone())).collect();
+                    let _nobody_waits = handle.queues().send(&group, queue::Command::Settle { worker, outcomes }).await;
+                    return Err(error.into());
+                }
                 Response::Queue(queue::Answer::Acquire(acquired))
             }
             Request::Produce { .. } | Request::Queue { .. } => unreachable!("these requests are handled in `take`"),

@@ -37,7 +37,7 @@ pub use fronts::ClientPort;
 use highwater_net::TlsFiles;
 use highwater_service::TrustedProxies;
 use highwater_service::login::{CertificateRule, ProviderOptions};
-use highwater_service::sqs::Account;
+use highwater_sqs::Account;
 use highwater_storage::SyncFilesystem;
 use highwater_types::NodeId;
 pub use layer::{Flag, Sources};

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use figment::Figment;
 use highwater_broker::usage;
-use highwater_service::sqs::Account;
+use highwater_sqs::Account;
 use highwater_storage::SyncFilesystem;
 use highwater_types::{NodeId, limits};
 

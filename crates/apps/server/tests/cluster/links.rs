@@ -127,12 +127,20 @@ async fn breaking_listener() -> String {
     tokio::spawn(async move {
         while let Ok((mut connection, _)) = listener.accept().await {
             tokio::spawn(async move {
-                // The preface of HTTP/2, then frames up to one of the type DATA.
+                // The preface of HTTP/2, and empty settings.
                 connection.read_exact(&mut [0; 24]).await.ok()?;
+                connection.write_all(&[0, 0, 0, 4, 0, 0, 0, 0, 0]).await.ok()?;
                 let mut head = [0; 9];
-                while connection.read_exact(&mut head).await.is_ok() && head[3] != 0 {
+                while connection.read_exact(&mut head).await.is_ok() {
                     let length = u32::from_be_bytes([0, head[0], head[1], head[2]]);
                     connection.read_exact(&mut vec![0; length as usize]).await.ok()?;
+                    match head[3] {
+                        // DATA with more than an empty message.
+                        0 if length > 5 => break,
+                        // HEADERS get the status 200, because a relay sends nothing before that.
+                        1 => connection.write_all(&[&[0, 0, 1, 1, 4], &head[5..], &[0x88]].concat()).await.ok()?,
+                        _ => {}
+                    }
                 }
                 Some(())
             });

@@ -83,10 +83,8 @@ fn case_of(budget: Budget, keys: &[String]) -> Case {
         Budget::PasswordChecks => (&[WrongPassword], 0, address),
         Budget::Decompressions => (&[CompressedBatch], 0, user),
         Budget::Searches => (&[Search], 0, user),
-        // More than a connection between nodes has streams.
-        Budget::WorkerStreams => (&[WaitingWorker], 270, user),
+        Budget::WatchedPartitions => (&[WaitingWorker, LongPoll], 0, user),
         Budget::ForwardedCalls => (&[RemoteReadStream], 3, user),
-        Budget::RemotePolls => (&[LongPoll], 0, user),
         Budget::FetchSessions | Budget::FetchPartitions => (&[FetchSession], 0, user),
         Budget::ShareSessions | Budget::SharePartitions => (&[ShareSession], 0, user),
         Budget::AckTransactions => (&[AckAndPublish], 0, user),
@@ -98,8 +96,7 @@ fn case_of(budget: Budget, keys: &[String]) -> Case {
         | Budget::ForwardedAnswers
         | Budget::StreamBatches
         | Budget::ForwardedCalls
-        | Budget::WorkerStreams
-        | Budget::RemotePolls => Place::ThreeNodes,
+        | Budget::WatchedPartitions => Place::ThreeNodes,
         _ => Place::OneNode,
     };
     Case { fills, left, holder, place }

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::FutureExt;
 use highwater_proto::internal::v1::NodeHeartbeat;
 use highwater_storage::JournalOptions;
 use highwater_types::FeatureLevel;
@@ -33,8 +32,7 @@ impl Node {
         let gate = self.router.disk_gate();
         failures.spawn_vital(tasks, "partitions", Arc::clone(&self.partitions).follow(tasks.requested()));
         failures.spawn_vital(tasks, "place in the cluster", self.join_cluster(clock.clone()));
-        let idle = tasks.token().clone().run_until_cancelled_owned(self.partitions.wake_idle(gate.clone()));
-        failures.spawn_vital(tasks, "idle partitions", idle.map(drop));
+        failures.spawn_background(tasks, "idle partitions", self.partitions.wake_idle(gate.clone()));
         let (options, peers, stop) = (self.local.options().clone(), self.peers.clone(), tasks.requested());
         let addresses = address_book::keep(node, options, images.clone(), peers, failures.clone(), stop);
         failures.spawn_vital(tasks, "address book", addresses);
@@ -44,7 +42,7 @@ impl Node {
         let (replicas, is_ready) = (self.replicas.clone(), self.is_ready.subscribe());
         let contact =
             contact::watch(self.router.clone(), replicas, Arc::clone(&self.metadata), self.peers.clone(), is_ready);
-        failures.spawn_vital(tasks, "contact", tasks.token().clone().run_until_cancelled_owned(contact).map(drop));
+        failures.spawn_background(tasks, "contact", contact);
         failures.spawn_vital(tasks, "moves", self.cluster_description.follow_moves(images.clone(), tasks.requested()));
         let shares = DiskShares { router: self.router.clone(), description: self.cluster_description.clone() };
         let disk_watch = disk_watch::run(Arc::clone(&self.data), shares, failures.upkeep.clone(), tasks.requested());
@@ -54,20 +52,16 @@ impl Node {
         let Metadata { replica, log, .. } = &*self.metadata;
         let options = JournalOptions::new(clock.unique_id().as_u64_pair().1);
         let journal = journal::run(Arc::clone(&self.data), images.clone(), options, maintenance_pause);
-        failures.spawn_vital(tasks, "journal", tasks.token().clone().run_until_cancelled_owned(journal).map(drop));
+        failures.spawn_background(tasks, "journal", journal);
         let flusher = Arc::clone(self.data.flusher());
         let shared = share_checkpoints(self.router.clone(), self.network.clone(), flusher, maintenance_pause);
-        failures.spawn_vital(tasks, "checkpoints", tasks.token().clone().run_until_cancelled_owned(shared).map(drop));
+        failures.spawn_background(tasks, "checkpoints", shared);
         let (replica, log, stop) = (replica.clone(), log.clone(), tasks.requested());
         let metadata = maintain_metadata(replica, log, clock.clone(), failures.clone(), maintenance_pause, stop);
         failures.spawn_vital(tasks, "metadata", metadata);
         let compaction =
             compaction::run(self.router.clone(), self.cluster_description.clone(), failures.clone(), maintenance_pause);
-        failures.spawn_vital(
-            tasks,
-            "compaction",
-            tasks.token().clone().run_until_cancelled_owned(compaction).map(drop),
-        );
+        failures.spawn_background(tasks, "compaction", compaction);
         let offload = super::offload::run(
             self.router.clone(),
             self.partitions.tier().cloned(),
@@ -75,15 +69,11 @@ impl Node {
             maintenance_pause,
             self.last_uploads.records.clone(),
         );
-        failures.spawn_vital(
-            tasks,
-            "tiered storage",
-            tasks.token().clone().run_until_cancelled_owned(offload).map(drop),
-        );
+        failures.spawn_background(tasks, "tiered storage", offload);
 
         self.start_archive(clock, maintenance_pause);
         let orphans = self.transactions.clone().abort_orphans(maintenance_pause);
-        failures.spawn_vital(tasks, "transactions", tasks.token().clone().run_until_cancelled_owned(orphans).map(drop));
+        failures.spawn_background(tasks, "transactions", orphans);
         let heartbeats = controller.clone().send_heartbeats(self.heartbeat(clock.clone()), tasks.requested());
         failures.spawn_vital(tasks, "heartbeats", heartbeats);
         failures.spawn_vital(tasks, "controller", controller.clone().reconcile(tasks.requested()));

@@ -70,11 +70,7 @@ impl Node {
                 futures_util::future::join(agreement.keep(), report(bucket, description)).map(drop).boxed()
             }
         };
-        self.failures.spawn_vital(
-            &self.tasks,
-            "bucket",
-            self.tasks.token().clone().run_until_cancelled_owned(task).map(drop),
-        );
+        self.failures.spawn_background(&self.tasks, "bucket", task);
     }
 }
 

@@ -32,10 +32,6 @@ impl Node {
             bucket.note_failure(work, error.as_ref().map(|error| format!("{work} fails: {error}")));
             upkeep.note(work, error.map_or(Ok(()), Err));
         });
-        self.failures.spawn_vital(
-            &self.tasks,
-            "archive",
-            self.tasks.token().clone().run_until_cancelled_owned(task).map(drop),
-        );
+        self.failures.spawn_background(&self.tasks, "archive", task);
     }
 }

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use futures_util::FutureExt;
 use tokio::sync::watch;
 
 use super::{Node, NodeOptions};
@@ -20,8 +19,7 @@ impl Node {
             counts: self.scrub_counts.clone(),
             progress: watch::Sender::default(),
         };
-        let task = self.tasks.token().clone().run_until_cancelled_owned(scrub.run().boxed());
-        self.failures.spawn_vital(&self.tasks, "background check", task.map(drop));
+        self.failures.spawn_background(&self.tasks, "background check", scrub.run());
     }
 
     /// Returns a watch of what the background check and the repairs have done.

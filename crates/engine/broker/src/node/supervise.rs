@@ -7,6 +7,7 @@
 use highwater_storage::{Flusher, Poisoned, StartMark};
 use highwater_types::NodeId;
 use tokio::sync::watch;
+use tokio::task::JoinHandle;
 
 use super::conditions::Upkeep;
 use super::error::GroupName;
@@ -124,8 +125,21 @@ impl Failures {
     where
         F: Future<Output = ()> + Send + 'static,
     {
+        self.supervise(part, task, part.spawn(future));
+    }
+
+    /// Does the same for a task that is dropped at the stop.
+    pub(super) fn spawn_background(
+        &self,
+        part: &Shutdown,
+        task: &'static str,
+        future: impl Future<Output = ()> + Send + 'static,
+    ) {
+        self.supervise(part, task, part.spawn_background(future));
+    }
+
+    fn supervise(&self, part: &Shutdown, task: &'static str, running: JoinHandle<()>) {
         let (failures, stopping) = (self.clone(), part.clone());
-        let running = part.spawn(future);
         part.spawn(async move {
             let ended = running.await;
             if ended.is_err() || !stopping.is_requested() {

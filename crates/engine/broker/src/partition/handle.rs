@@ -171,6 +171,14 @@ impl PartitionHandle {
         self.reader.records_within(requested, bytes_max, self.queues.may_have_uncommitted(), bucket_wait).await
     }
 
+    /// Returns the stored batches from a leased message on, whatever its transaction is. Does not wait for the bucket.
+    pub async fn leased_batches(&self, from: Offset, bytes_max: usize) -> Result<Vec<bytes::Bytes>, ReadError> {
+        match self.reader.read_messages(from, bytes_max, true, Duration::ZERO).await {
+            Err(ReadError::OffsetOutOfRange { valid, .. }) if valid.start > from => Ok(Vec::new()),
+            read => Ok(read?.batches),
+        }
+    }
+
     /// Returns the record at an offset, unless its transaction is open or aborted.
     pub async fn committed_record(&self, offset: Offset) -> Result<Option<Record>, RecordsError> {
         Ok(self.reader.records_within(&[offset], usize::MAX, false, Duration::MAX).await?.0.pop())

@@ -77,14 +77,6 @@ impl PartitionHandle {
         })
     }
 
-    /// Waits within a limit until the batch at an offset has arrived, if only the bucket has it. The next read reports errors.
-    pub async fn fetch_ahead(&self, offset: Offset, limit: Duration) {
-        if !limit.is_zero() && self.is_remote(offset) {
-            let _cached =
-                self.reader.read_remote(OffsetRange::new(offset, offset), 0, self.reader.patience(limit)).await;
-        }
-    }
-
     /// Returns whether a read at this offset may wait for the bucket.
     #[must_use]
     pub fn is_remote(&self, offset: Offset) -> bool {

@@ -23,6 +23,8 @@ const SCAN_PAUSE: Duration = Duration::from_millis(500);
 
 /// The pause after the priority index has reached the end of the log, so that it is not extended for every batch.
 const INDEX_PAUSE: Duration = Duration::from_millis(100);
+/// The time after which a message wakes the next worker, because the woken one may be busy or frozen.
+const WAKE_PAUSE: Duration = Duration::from_millis(2);
 
 /// A read-only function on a queue group's lease table, its queue and the time, or on the reason why it cannot run.
 pub(crate) type Inspection = Box<dyn FnOnce(Inspected<'_>) + Send>;
@@ -34,6 +36,7 @@ pub(super) struct ActiveGroup {
     outbox: Outbox,
     replies: PendingReplies<Answer, QueueError>,
     workers: VecDeque<WaitingWorker>,
+    wakes_again: Option<Instant>,
     pub(super) death_observer: Option<oneshot::Sender<()>>,
     inspections: Vec<PendingInspection>,
     /// True from the timeout of an inspection until the next read ends. A stalled bucket delays no further inspections.
@@ -53,7 +56,7 @@ pub(super) struct ActiveGroup {
 
 struct WaitingWorker {
     worker: WorkerId,
-    wake: oneshot::Sender<()>,
+    wake: oneshot::Sender<usize>,
 }
 
 /// An [`Inspection`] that waits until the log is read up to the end that it had at the request. A queue group without
@@ -72,6 +75,7 @@ impl ActiveGroup {
             outbox: Outbox::default(),
             replies: PendingReplies::new(),
             workers: VecDeque::new(),
+            wakes_again: None,
             death_observer: None,
             inspections: Vec::new(),
             is_read_overdue: false,
@@ -160,10 +164,10 @@ impl ActiveGroup {
         wanted.map(|range| (Purpose::Index, range))
     }
 
-    /// Returns when a pause in reading ends, or an inspection has waited long enough.
+    /// Returns when a pause ends, or an inspection has waited long enough.
     pub(super) fn next_wake(&self) -> Option<Instant> {
         let inspection = self.inspections.first().map(|pending| pending.until);
-        [self.scans_after, self.indexes_after, inspection].into_iter().flatten().min()
+        [self.scans_after, self.indexes_after, self.wakes_again, inspection].into_iter().flatten().min()
     }
 
     /// Takes the result of a scan.
@@ -217,7 +221,7 @@ impl ActiveGroup {
         }
     }
 
-    pub(super) fn wait(&mut self, worker: WorkerId, wake: oneshot::Sender<()>) {
+    pub(super) fn wait(&mut self, worker: WorkerId, wake: oneshot::Sender<usize>) {
         if self.workers.len() == self.workers.capacity() {
             self.workers.retain(|waiting| !waiting.wake.is_closed());
         }
@@ -225,7 +229,8 @@ impl ActiveGroup {
     }
 
     /// Wakes as many workers as messages are ready, the longest waiting first.
-    pub(super) fn wake(&mut self, queue: &Queue, context: &Context) {
+    pub(super) fn wake(&mut self, queue: &Queue, context: &Context, now: Instant) {
+        self.wakes_again = None;
         let mut ready = self.leases.ready_count();
         if ready == 0 || self.workers.is_empty() {
             return;
@@ -237,7 +242,8 @@ impl ActiveGroup {
             }
             if ready > 0 && self.leases.has_message_for(queue, &waiting.worker, context) {
                 ready -= 1;
-                let _gone = waiting.wake.send(());
+                let _gone = waiting.wake.send(self.leases.ready_count());
+                self.wakes_again = (ready == 0 && !self.workers.is_empty()).then(|| now + WAKE_PAUSE);
             } else {
                 passed_over.push_back(waiting);
                 if ready == 0 {

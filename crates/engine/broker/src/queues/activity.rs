@@ -66,13 +66,13 @@ impl WorkerCount {
     }
 }
 
-/// Counts the stream of a worker until it is dropped.
+/// Counts the streams of workers until it is dropped.
 #[derive(Debug)]
 #[must_use = "the stream counts only while this is kept"]
 pub struct OpenStream {
     activity: Activity,
     group: GroupId,
-    is_pinned: bool,
+    count: WorkerCount,
 }
 
 impl OpenStream {
@@ -89,8 +89,8 @@ impl Drop for OpenStream {
     fn drop(&mut self) {
         let mut groups = self.activity.groups.lock();
         let Some(group) = groups.get_mut(&self.group) else { return };
-        group.streams.all -= 1;
-        group.streams.pinned -= u32::from(self.is_pinned);
+        group.streams.all -= self.count.all;
+        group.streams.pinned -= self.count.pinned;
         if group.is_unused() {
             groups.remove(&self.group);
         }
@@ -119,12 +119,12 @@ impl Activity {
         Self { groups: SharedImage::default(), term_start: SharedImage::default(), clock }
     }
 
-    /// Notes that a worker has opened a stream.
-    pub fn open_stream(&self, group: &GroupId, is_pinned: bool) -> OpenStream {
+    /// Notes that workers have opened streams.
+    pub fn open_streams(&self, group: &GroupId, count: WorkerCount) -> OpenStream {
         let mut groups = self.groups.lock();
         let streams = &mut groups.entry(group.clone()).or_default().streams;
-        *streams = streams.with(is_pinned);
-        OpenStream { activity: self.clone(), group: group.clone(), is_pinned }
+        *streams = WorkerCount { all: streams.all + count.all, pinned: streams.pinned + count.pinned };
+        OpenStream { activity: self.clone(), group: group.clone(), count }
     }
 
     /// Notes that a worker without a stream has requested messages.
@@ -198,7 +198,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_stream_counts_while_it_is_open_and_a_poller_while_it_polls_or_has_a_message() {
         let (activity, group) = (Activity::new(Clock::system()), GroupId::new("mail").unwrap());
-        let stream = activity.open_stream(&group, true);
+        let stream = activity.open_streams(&group, WorkerCount { all: 1, pinned: 1 });
         for name in ["a", "b", "a"] {
             activity.polled(&group, &WorkerId::new(name).unwrap(), false);
         }

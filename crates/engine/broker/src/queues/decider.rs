@@ -86,7 +86,7 @@ pub(crate) enum GroupRequest {
     /// Runs a read-only function on the queue group.
     Inspect(Inspection),
     /// Registers a worker that waits for messages.
-    Wait(WorkerId, oneshot::Sender<()>),
+    Wait(WorkerId, oneshot::Sender<usize>),
     /// Registers the one observer of the next death of a message.
     WatchDeaths(oneshot::Sender<()>),
     /// Reports a part of the log that was read for the queue group.
@@ -299,7 +299,7 @@ impl Decider for QueueGroups {
             let Some(queue) = image.queue(name) else { continue };
             let context = self.seen_by(queue, context);
             self.activity.set_load(name, group.leases.load(), group.leases.has_message(queue, &context));
-            group.wake(queue, &context);
+            group.wake(queue, &context, now);
             let reads = [group.next_scan(queue, &context, now), group.next_to_index(queue, &context, now)];
             for (purpose, wanted) in reads.into_iter().flatten() {
                 let (ttl_ms, log_start) = (queue.config().ttl_ms, self.reader.log_start());

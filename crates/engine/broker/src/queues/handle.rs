@@ -1,8 +1,8 @@
-//! The handle through which fronts use the queues of a partition.
+//! The handle through which the service uses the queues of a partition.
 
 use highwater_groups::queue::{
-    Acquired, Answer, Command, Context, Entry, GroupId, Lease, LeaseTable, MessageResult, Outcome, Queue, QueueConfig,
-    QueuesImage, WorkerId,
+    Acquired, Answer, Command, Context, Entry, GroupId, LeaseTable, MessageResult, Outcome, Queue, QueueConfig,
+    QueuesImage, Terms, WorkerId,
 };
 use highwater_groups::transaction::{QueueAck, Transaction};
 use highwater_metadata::QueueRetention;
@@ -45,40 +45,17 @@ impl QueueHandle {
         &self.activity
     }
 
-    /// Acquires messages for a worker, and confirms afterwards that this node still leads. If another node leads by
-    /// now, these messages may already be acknowledged there, and an acknowledged message must not be delivered again.
-    ///
-    /// # Errors
-    /// [`QueueError`].
-    pub async fn acquire(&self, group: &GroupId, worker: WorkerId, max: usize) -> Result<Acquired, QueueError> {
-        self.lease(group, worker.clone(), Command::Acquire { worker, max }).await
-    }
-
-    /// Does the same with leases that do not expire.
-    ///
-    /// # Errors
-    /// [`QueueError`].
-    pub async fn hold(&self, group: &GroupId, worker: WorkerId, max: usize) -> Result<Acquired, QueueError> {
-        self.lease(group, worker.clone(), Command::Hold { worker, max }).await
-    }
-
-    async fn lease(&self, group: &GroupId, worker: WorkerId, command: Command) -> Result<Acquired, QueueError> {
-        let acquired = self.lease_unconfirmed(group, command).await?;
-        if !acquired.leases.is_empty()
-            && let Err(error) = self.confirm_leader().await
-        {
-            // If this node does lead after all, the messages must not stay leased, and no attempt may be counted.
-            self.settle_unsent(group, worker, &acquired.leases, &Outcome::Unsent).await;
-            return Err(error);
-        }
-        Ok(acquired)
-    }
-
     /// Leases messages, which may be delivered only after [`QueueHandle::confirm_leader`].
-    pub(crate) async fn lease_unconfirmed(&self, group: &GroupId, command: Command) -> Result<Acquired, QueueError> {
-        match self.ask(group, command).await? {
+    pub async fn acquire(
+        &self,
+        group: &GroupId,
+        worker: WorkerId,
+        max: usize,
+        terms: Terms,
+    ) -> Result<Acquired, QueueError> {
+        match self.ask(group, Command::Acquire { worker, max, terms }).await? {
             Answer::Acquire(acquired) => Ok(acquired),
-            // The engine gives no other answer to these commands.
+            // The engine gives no other answer to this command.
             _ => Err(QueueError::OutcomeUnknown),
         }
     }
@@ -94,14 +71,6 @@ impl QueueHandle {
         let Err(error) = self.replica.read_barrier().await else { return Ok(()) };
         let leader = if let Refusal::NotLeader { leader } = error.into() { leader } else { None };
         Err(QueueError::NotLeader { leader })
-    }
-
-    /// Ends leases that never reached their worker, without waiting for the result.
-    pub async fn settle_unsent(&self, group: &GroupId, worker: WorkerId, leases: &[Lease], outcome: &Outcome) {
-        if !leases.is_empty() {
-            let outcomes = leases.iter().map(|lease| (lease.token, outcome.clone())).collect();
-            let _nobody_waits = self.send(group, Command::Settle { worker, outcomes }).await;
-        }
     }
 
     /// Tries the ack on which a transaction depends, and returns whether this call or an earlier one succeeded. A `false`
@@ -149,9 +118,6 @@ impl QueueHandle {
     }
 
     /// Does the same for a queue group that begins at an offset.
-    ///
-    /// # Errors
-    /// [`QueueError`].
     pub async fn create_at(&self, group: &GroupId, config: QueueConfig, start: Offset) -> Result<bool, QueueError> {
         self.create_from(group, config, QueueStart::At(start)).await
     }
@@ -181,12 +147,12 @@ impl QueueHandle {
         seen.await.unwrap_or(Err(QueueError::NotLeader { leader: None }))
     }
 
-    /// Resolves when messages may be available for the worker, or when this node no longer leads. This is a hint:
-    /// another worker may get them first.
+    /// Resolves with the number of deliverable messages when there are some for the worker, and with an error when this
+    /// node no longer leads. This is a hint: another worker may get them first.
     ///
     /// # Errors
     /// When the partition is stopping.
-    pub async fn available(&self, group: &GroupId, worker: &WorkerId) -> Result<oneshot::Receiver<()>, QueueError> {
+    pub async fn available(&self, group: &GroupId, worker: &WorkerId) -> Result<oneshot::Receiver<usize>, QueueError> {
         let (wake, woken) = oneshot::channel();
         self.request(group, GroupRequest::Wait(worker.clone(), wake)).await?;
         Ok(woken)

@@ -1,13 +1,13 @@
 //! Carries out what a coordinator has decided: asks the queue, or writes the markers. Tries until it succeeds.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 use highwater_groups::transaction::{Command, Phase, Status};
 use highwater_proto::internal::v1::control_request::Kind as Ask;
 use highwater_proto::internal::v1::control_response::Kind as Answer;
 use highwater_proto::internal::v1::{ConfirmRevision, ControlRequest};
+use highwater_runtime::Backoff;
 use highwater_types::TopicPartition;
 
 use super::{Call, Reply, Transactions};
@@ -15,8 +15,7 @@ use crate::planted::{Bug, is_planted};
 
 /// The most markers of one transaction that are under way at once.
 const MARKERS_MAX: usize = 64;
-const PAUSE_MIN: Duration = Duration::from_millis(10);
-const PAUSE_MAX: Duration = Duration::from_millis(250);
+const BACKOFF: Backoff = Backoff::from_millis(10, 250);
 
 impl Transactions {
     /// Takes a transaction in the phase `Acking` or `Ending` one step further, and returns the report of that.
@@ -36,7 +35,7 @@ impl Transactions {
 
     /// Repeats a call until it is answered. Returns `None` if the topic was deleted.
     async fn insist(&self, at: TopicPartition, call: Call) -> Option<Reply> {
-        let mut pause = PAUSE_MIN;
+        let mut backoff = BACKOFF;
         loop {
             match self.call(at, call.clone()).await {
                 Ok(reply) => return Some(reply),
@@ -47,8 +46,7 @@ impl Transactions {
             if is_unknown() && self.is_metadata_current().await && is_unknown() {
                 return None;
             }
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(PAUSE_MAX);
+            backoff.wait().await;
         }
     }
 

@@ -12,6 +12,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_runtime::Backoff;
 use highwater_types::NodeId;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
@@ -24,8 +25,7 @@ use super::peers::Shared;
 use super::relay::{self, Path};
 use super::transport::Link;
 
-const RETRY_MIN: Duration = Duration::from_millis(25);
-const RETRY_MAX: Duration = Duration::from_millis(500);
+const BACKOFF: Backoff = Backoff::from_millis(25, 500);
 /// The lifetime after which a lost link does not count as a failed attempt.
 const GOOD_LINK: Duration = Duration::from_secs(1);
 /// The time that a node may be out of reach before that needs a person: a restart takes less.
@@ -137,7 +137,7 @@ async fn keep(
     mut addresses: watch::Receiver<String>,
     states: &watch::Sender<State>,
 ) {
-    let mut retry = RETRY_MIN;
+    let mut retry = BACKOFF;
     let mut outage = Outage::begin(shared.clock.instant());
     let mut search = Search::default();
     loop {
@@ -157,7 +157,7 @@ async fn keep(
                 (outage, search) = (Outage::begin(shared.clock.instant()), Search::default());
                 tracing::info!(%node, address, reason, "the connection to a node was lost");
                 if since.elapsed() >= GOOD_LINK {
-                    retry = RETRY_MIN;
+                    retry = BACKOFF;
                     states.send_replace(State::Dialing);
                     continue;
                 }
@@ -172,12 +172,11 @@ async fn keep(
         }
         states.send_replace(State::Down(error));
         // A new address is tried at once.
-        match timeout(retry, addresses.changed()).await {
+        match timeout(retry.next_pause(), addresses.changed()).await {
             Ok(Err(_)) => return,
             Ok(Ok(())) => search = Search::default(),
             Err(_) => {}
         }
-        retry = (retry * 2).min(RETRY_MAX);
     }
 }
 

@@ -172,7 +172,7 @@ pub(super) async fn set_queue(
     Ok(if client.set_queue(request).await?.is_new { StatusCode::CREATED } else { StatusCode::NO_CONTENT })
 }
 
-/// Deletes a queue group. Its messages stay in the topic.
+/// Deletes a queue group. Its messages stay, unless the topic was created for its AMQP or SQS queue.
 #[utoipa::path(
     delete, path = "/v1/queues/{topic}/{group}", tag = "queues", params(QueuePath),
     responses((status = 204, description = "Deleted.")),

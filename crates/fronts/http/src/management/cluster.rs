@@ -2,8 +2,8 @@
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use highwater_definitions::RABBITMQ_VERSION;
 use highwater_proto::v1;
-use highwater_service::management::RABBITMQ_VERSION;
 use highwater_types::access::CLUSTER_NAME;
 use highwater_types::{Operation, ResourceKind};
 use serde_json::json;

@@ -1,8 +1,9 @@
 //! Exchanges.
 
 use axum::response::Response;
+use highwater_definitions::exchange_json;
 use highwater_proto::v1;
-use highwater_service::management::{exchange_json, missing};
+use highwater_service::management::missing;
 
 use super::{Request, done};
 use crate::problem::Result;

@@ -1,9 +1,10 @@
 //! Named queues, with the counts by which autoscalers and monitors decide.
 
 use axum::response::Response;
+use highwater_definitions::queue_json;
 use highwater_proto::v1;
 use highwater_service::ApiError;
-use highwater_service::management::{missing, queue_json};
+use highwater_service::management::missing;
 use highwater_types::ErrorCode;
 use serde_json::{Value, json};
 

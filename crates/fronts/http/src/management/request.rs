@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use axum::body::Body;
 use axum::http::request::Parts;
 use bytes::Bytes;
+use highwater_definitions::Fields;
 use highwater_service::front::Stage;
-use highwater_service::management::Fields;
 
 use crate::api::parse_form;
 use crate::body;

@@ -1,8 +1,8 @@
 //! Virtual hosts, and their definitions.
 
 use axum::response::Response;
+use highwater_definitions::SkippedDefinitions;
 use highwater_proto::v1;
-use highwater_service::management::SkippedDefinitions;
 use serde_json::{Value, json};
 
 use super::{Request, done, reply};
@@ -38,7 +38,7 @@ pub(super) async fn delete(request: &Request, name: &str) -> Result<Response> {
 }
 
 pub(super) async fn export(request: &Request, vhost: Option<String>) -> Result<Response> {
-    Ok(reply(request.client.export_definitions(v1::ExportDefinitionsRequest { vhost }).await?.json))
+    Ok(reply(highwater_definitions::export(&request.client, v1::ExportDefinitionsRequest { vhost }).await?.json))
 }
 
 pub(super) async fn import(request: &Request, vhost: Option<String>) -> Result<Response> {
@@ -47,7 +47,7 @@ pub(super) async fn import(request: &Request, vhost: Option<String>) -> Result<R
     }
     let import =
         v1::ImportDefinitionsRequest { json: request.body.clone(), vhost, validate_only: request.flag("dry_run")? };
-    Ok(done_except(false, &request.client.import_definitions(import).await?.skipped))
+    Ok(done_except(false, &highwater_definitions::import(&request.client, import).await?.skipped))
 }
 
 /// Answers a change. RabbitMQ's 204 has no room for what was left out, so that takes a 200.

@@ -4,7 +4,6 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use highwater_service::login::CLOCK_SKEW_MAX;
-use highwater_service::sqs::{ErrorKind, Result, SqsError};
 use http::request::Parts;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
@@ -12,6 +11,7 @@ use jiff::tz::Offset;
 use percent_encoding::percent_decode_str;
 
 use super::{ALGORITHM, TIME_FORMAT, mismatch, query_of};
+use crate::operations::{ErrorKind, Result, SqsError};
 
 /// The longest life of a presigned URL, which is a week.
 const EXPIRES_S_MAX: u64 = 604_800;

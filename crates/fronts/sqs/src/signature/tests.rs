@@ -3,9 +3,9 @@
 use std::net::Ipv4Addr;
 
 use highwater_service::Proxied;
-use highwater_service::sqs::ErrorKind::{IncompleteSignature, SignatureDoesNotMatch};
 
 use super::*;
+use crate::operations::ErrorKind::{IncompleteSignature, SignatureDoesNotMatch};
 
 const HEADER: &str = "AWS4-HMAC-SHA256 Credential=ID/20260102/eu-west-1/sqs/aws4_request, \
                       SignedHeaders=host;x-amz-target,Signature=0aff";

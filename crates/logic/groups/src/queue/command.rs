@@ -10,6 +10,7 @@ use super::entry::DeathCause;
 use super::ids::{AckToken, Reason, WorkerId};
 use super::record::{PausedBy, QueueRecord};
 use super::results::MessageResult;
+use super::terms::Terms;
 use crate::consumer::ids::{Moment, Ticket};
 use crate::transaction::Transaction;
 
@@ -36,31 +37,10 @@ pub enum Command {
         worker: WorkerId,
         /// The most messages to lease.
         max: usize,
-    },
-    /// Asks for messages with leases that do not expire. These are not handed over to the next leader.
-    Hold {
-        /// The worker, which runs on this node.
-        worker: WorkerId,
-        /// The most messages to lease.
-        max: usize,
-    },
-    /// Asks for messages that were held under an earlier leader, as far as they are deliverable.
-    HoldAgain {
-        /// The worker, which runs on this node.
-        worker: WorkerId,
-        /// The messages.
-        offsets: Vec<Offset>,
+        terms: Terms,
     },
     /// Requeues all messages whose leases do not expire.
     EndHolds,
-    /// Asks for messages for a share consumer. Their leases are not handed over to the next leader, and messages that have
-    /// failed often come with few others.
-    Lock {
-        /// The worker, which runs on this node.
-        worker: WorkerId,
-        /// The most messages to lease.
-        max: usize,
-    },
     /// Reports outcomes by offset. None is taken unless the worker has every message among them that is not done.
     SettleRanges {
         /// The worker that reports.
@@ -68,19 +48,10 @@ pub enum Command {
         /// Ranges that do not overlap, each with the outcome of its messages.
         outcomes: Vec<(OffsetRange, Outcome)>,
     },
-    /// Ends the leases that a worker got by [`Command::Lock`], as failed attempts.
+    /// Ends the leases of a worker that settles by offset, as failed attempts.
     EndLocks {
         /// The worker, which is gone.
         worker: WorkerId,
-    },
-    /// Asks for messages as SQS delivers them: with a lease of its own length, and each with those that wait for its key.
-    Receive {
-        /// The worker that acquires.
-        worker: WorkerId,
-        /// The most messages to lease.
-        max: usize,
-        /// The length of the leases, in milliseconds.
-        lease_ms: u64,
     },
     /// Acks messages even if their leases have ended. In an ordered queue, a message that is leased again is refused.
     Remove {
@@ -213,6 +184,8 @@ pub struct Lease {
     pub was_released: bool,
     /// The time at which the lease expires.
     pub deadline: Moment,
+    /// The start of the first attempt on the message, if the terms ask for it.
+    pub first_attempt_at: Option<Timestamp>,
 }
 
 /// The reason that a queue delivers fewer messages than requested.
@@ -279,14 +252,12 @@ pub struct Moved {
 /// An answer to a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// To [`Command::Acquire`], [`Command::Hold`], [`Command::HoldAgain`] and [`Command::Lock`].
+    /// To [`Command::Acquire`].
     Acquire(Acquired),
     /// To [`Command::Settle`], in the order of the outcomes.
     Settle(Result<Vec<Result<Settled, SettleError>>, TooLarge>),
     /// To [`Command::SettleRanges`]; an error names the first message that was refused.
     SettleRanges(Result<(), (Offset, SettleError)>),
-    /// To [`Command::Receive`]: each lease, with the start of the first attempt on its message.
-    Receive(Vec<(Lease, Timestamp)>, Option<Stall>),
     /// To [`Command::Remove`], in the order of the tokens.
     Remove(Vec<Result<(), MoveError>>),
     /// To [`Command::Reschedule`] and [`Command::Cancel`].

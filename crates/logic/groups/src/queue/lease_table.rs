@@ -43,14 +43,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_types::{Offset, Timestamp};
 
-use super::command::{Answer, Command, Context, Decision};
+use super::command::{Command, Context, Decision};
 use super::config::Order;
 use super::ids::{Nonce, Serial};
 use super::image::Queue;
 use super::ranges::RangeSet;
 use super::record::Change;
 use crate::consumer::ids::{GroupId, Moment, Ticket};
-use acquire::Batching;
 use attempts::FailedAttempts;
 use backlog::Backlog;
 use breaker::Breaker;
@@ -99,7 +98,7 @@ pub struct LeaseTable {
     locked: BTreeSet<Offset>,
     /// The number of messages leased since the last one that went first because of its age.
     leased_since_oldest: u32,
-    /// The start of the first attempt on each message that [`Command::Receive`] has leased.
+    /// The start of the first attempt on each message whose terms have asked for it.
     first_attempts: BTreeMap<Offset, Timestamp>,
     backlog: Backlog,
     handed: Handed,
@@ -145,18 +144,10 @@ impl LeaseTable {
         self.withdraw_handover(&mut step);
         self.advance(&mut step);
         match command {
-            Command::Acquire { worker, max } => {
-                let deadline = context.now.plus_ms(queue.config().lease_ms);
-                let acquired = self.acquire(&mut step, &worker, max, deadline, Batching::Any);
-                step.answer_now(ticket, Answer::Acquire(acquired));
-            }
-            Command::Hold { worker, max } => self.hold(&mut step, ticket, &worker, max),
-            Command::HoldAgain { worker, offsets } => self.hold_again(&mut step, ticket, &worker, offsets),
+            Command::Acquire { worker, max, terms } => self.acquire(&mut step, ticket, &worker, max, &terms),
             Command::EndHolds => self.end_holds(&mut step, ticket),
-            Command::Lock { worker, max } => self.acquire_locks(&mut step, ticket, &worker, max),
             Command::SettleRanges { worker, outcomes } => self.settle_ranges(&mut step, ticket, &worker, &outcomes),
             Command::EndLocks { worker } => self.end_locks(&mut step, ticket, &worker),
-            Command::Receive { worker, max, lease_ms } => self.receive(&mut step, ticket, &worker, max, lease_ms),
             Command::Remove { tokens } => self.remove_received(&mut step, ticket, tokens),
             Command::PurgeLeased => self.purge_leased(&mut step, ticket),
             Command::Settle { worker, outcomes } => self.settle(&mut step, ticket, &worker, outcomes),

@@ -7,8 +7,8 @@ use std::fmt::Write as _;
 
 use bytes::Bytes;
 use highwater_groups::queue::{
-    AckToken, Answer, Backoff, BreakerConfig, Command, Decision, KeyHash, Message, Nonce, OnExpiry, Order, Outcome,
-    Priority, QueueConfig, QueueRecord, Reason, Reply, Serial, ShareConfig, Tenant, WorkerId,
+    AckToken, Answer, Backoff, Batching, BreakerConfig, Command, Decision, KeyHash, Message, Nonce, OnExpiry, Order,
+    Outcome, Priority, QueueConfig, QueueRecord, Reason, Reply, Serial, ShareConfig, Tenant, Terms, WorkerId,
 };
 use highwater_types::{Holes, Offset, OffsetRange, Timestamp};
 
@@ -188,20 +188,24 @@ impl Script {
             return Command::Settle { worker: words.worker(), outcomes };
         }
         let ranges = || words.plain.iter().map(|text| range(text)).collect();
+        let acquire = |terms| Command::Acquire { worker: words.worker(), max: words.plain[1].parse().unwrap(), terms };
         match verb {
-            "acquire" => Command::Acquire { worker: words.worker(), max: words.plain[1].parse().unwrap() },
-            "acquire-held" => Command::Hold { worker: words.worker(), max: words.plain[1].parse().unwrap() },
-            "hold-again" => Command::HoldAgain {
-                worker: words.worker(),
-                offsets: words.plain[1..].iter().map(|text| range(text).start).collect(),
-            },
-            "lock" => Command::Lock { worker: words.worker(), max: words.plain[1].parse().unwrap() },
+            "acquire" => acquire(Terms::default()),
+            "acquire-held" => acquire(Terms::held()),
+            "hold-again" => {
+                let claimed = Some(words.plain[1..].iter().map(|text| range(text).start).collect());
+                Command::Acquire { worker: words.worker(), max: 0, terms: Terms { claimed, ..Terms::held() } }
+            }
+            "lock" => {
+                acquire(Terms { batching: Batching::FewAfterFailures, settles_by_offset: true, ..Terms::default() })
+            }
             "end-locks" => Command::EndLocks { worker: words.worker() },
-            "receive" => Command::Receive {
-                worker: words.worker(),
-                max: words.plain[1].parse().unwrap(),
-                lease_ms: words.number("ms").unwrap_or(1_000),
-            },
+            "receive" => acquire(Terms {
+                lease_ms: words.number("ms").or(Some(1_000)),
+                batching: Batching::WithFollowers,
+                tells_first_attempt: true,
+                ..Terms::default()
+            }),
             "remove" => Command::Remove { tokens: self.tokens(words) },
             "purge-leased" => Command::PurgeLeased,
             "end-holds" => Command::EndHolds,
@@ -229,12 +233,7 @@ impl Script {
 
     fn decide(&mut self, command: Command) -> String {
         let mut text = String::new();
-        if let Command::Acquire { .. }
-        | Command::Hold { .. }
-        | Command::HoldAgain { .. }
-        | Command::Lock { .. }
-        | Command::Receive { .. } = command
-        {
+        if let Command::Acquire { .. } = command {
             // The caller reads the parts of the log that the queue wants before an acquisition.
             loop {
                 let is_unreadable = |message: &Message| self.unreadable.contains(&message.offset);
@@ -260,9 +259,6 @@ impl Script {
 
     fn tell(&mut self, replies: &[Reply]) -> String {
         for reply in replies {
-            if let Answer::Receive(leases, _) = &reply.answer {
-                self.leases.extend(leases.iter().map(|(lease, _)| (lease.offset.get(), lease.token)));
-            }
             if let Answer::Acquire(acquired) = &reply.answer {
                 self.leases.extend(acquired.leases.iter().map(|lease| (lease.offset.get(), lease.token)));
             }

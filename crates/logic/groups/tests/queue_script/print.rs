@@ -23,9 +23,6 @@ fn answer(answer: &Answer) -> String {
             texts.join("; ")
         }),
         Answer::SettleRanges(answer) => result(&answer.map_err(|(offset, error)| format!("{offset}: {error}")), done),
-        Answer::Receive(received, stall) => {
-            leases(&Acquired { leases: received.iter().map(|(lease, _)| *lease).collect(), stall: *stall })
-        }
         Answer::Remove(results) => results.iter().map(|one| result(one, done)).collect::<Vec<_>>().join("; "),
         Answer::Move(answer) => result(answer, done),
         Answer::Dead(answer) => result(answer, moved),

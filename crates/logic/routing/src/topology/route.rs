@@ -33,6 +33,17 @@ impl Target {
     }
 }
 
+/// What routing knows of a message.
+#[derive(Clone, Copy)]
+pub struct Envelope<'a> {
+    pub vhost: &'a str,
+    pub exchange: &'a str,
+    pub key: &'a str,
+    pub headers: Option<&'a Table>,
+    /// What filter policies see in place of the headers.
+    pub content: Option<&'a Content<'a>>,
+}
+
 /// The result of routing a message.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Routed {
@@ -69,6 +80,12 @@ impl Topology {
     /// # Errors
     /// When the exchange does not exist, or as [`routing_keys`].
     pub fn route(&self, vhost: &str, exchange: &str, key: &str, headers: Option<&Table>) -> Result<Routed, Refusal> {
+        self.route_by(&Envelope { vhost, exchange, key, headers, content: None })
+    }
+
+    /// Does the same for a message whose body may count too.
+    pub fn route_by(&self, envelope: &Envelope<'_>) -> Result<Routed, Refusal> {
+        let Envelope { vhost, exchange, key, headers, .. } = *envelope;
         let contents = self.vhost(vhost)?;
         let first = contents.source(exchange).ok_or_else(|| no_exchange(vhost, exchange))?;
         let keys = routing_keys(key, headers)?;
@@ -79,9 +96,9 @@ impl Topology {
             waiting: Vec::new(),
             routed: Routed::default(),
         };
-        walk.pass(first, keys.clone(), headers);
+        walk.pass(first, keys.clone(), envelope);
         while let Some(source) = walk.waiting.pop() {
-            walk.pass(source, keys.clone(), headers);
+            walk.pass(source, keys.clone(), envelope);
         }
         let mut routed = walk.routed;
         routed.targets.sort_unstable_by(|one, other| one.order().cmp(&other.order()));
@@ -101,7 +118,8 @@ struct Walk<'a> {
 }
 
 impl<'a> Walk<'a> {
-    fn pass(&mut self, source: &'a Source, keys: impl Iterator<Item = &'a str>, headers: Option<&Table>) {
+    fn pass(&mut self, source: &'a Source, keys: impl Iterator<Item = &'a str>, envelope: &Envelope<'_>) {
+        let Envelope { headers, content, .. } = *envelope;
         let Source { exchange, trie, .. } = source;
         if exchange.name.is_empty() {
             return keys.for_each(|name| self.reach_queue(name));
@@ -112,10 +130,9 @@ impl<'a> Walk<'a> {
             ExchangeKind::Topic => keys.flat_map(|key| trie.matching(key)).collect(),
             ExchangeKind::Fanout | ExchangeKind::Headers => vec![trie],
             ExchangeKind::Sns => {
-                return source
-                    .selected(&Content::of_headers(headers))
-                    .into_iter()
-                    .for_each(|binding| self.reach(&binding.destination));
+                let selected =
+                    content.map_or_else(|| source.selected(&Content::of_headers(headers)), |it| source.selected(it));
+                return selected.into_iter().for_each(|binding| self.reach(&binding.destination));
             }
         };
         Trie::dedup(&mut nodes);

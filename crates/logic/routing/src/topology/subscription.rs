@@ -75,12 +75,6 @@ impl Topology {
         self.sns_source(topic)?.subscription(&Destination::Topic(queue.to_owned()))
     }
 
-    /// Returns the subscriptions of an SNS topic that get a message.
-    #[must_use]
-    pub fn route_notification(&self, topic: &str, content: &Content<'_>) -> Vec<&Arc<Binding>> {
-        self.sns_source(topic).map(|source| source.selected(content)).unwrap_or_default()
-    }
-
     fn sns_source(&self, name: &str) -> Option<&Source> {
         self.vhosts.get(SNS_VHOST)?.source(name).filter(|source| source.exchange.kind == ExchangeKind::Sns)
     }

@@ -5,14 +5,15 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use futures_util::future::BoxFuture;
-use highwater_routing::refusal::{Refusal, RefusalKind};
-use highwater_routing::table::{Table, Value};
-use highwater_routing::topology::{Queue, QueueKind, no_queue};
+use highwater_routing::extensions::{REPLY_TO, TAG_PREFIX, priority_of};
+use highwater_routing::misuse::Misuse;
+use highwater_routing::table::Table;
+use highwater_routing::topology::{QueueKind, no_queue};
 use highwater_runtime::admission::BytePermit;
 use highwater_types::Operation;
 
-use super::streams::{STREAM_OFFSET, StreamConsumer};
-use super::{Channel, REPLY_TO, precondition};
+use super::Channel;
+use super::streams::StreamConsumer;
 use crate::messaging::protocol::{Address, Call, ConsumerId, Subscription};
 use crate::messaging::{ConsumerInfo, Result};
 
@@ -77,9 +78,9 @@ impl Channel {
 
     fn new_tag(&self, given: &str) -> Result<Arc<str>> {
         match given {
-            "" => Ok(format!("amq.ctag-{}", BASE64_URL_SAFE_NO_PAD.encode(self.service.clock.unique_id())).into()),
+            "" => Ok(format!("{TAG_PREFIX}{}", BASE64_URL_SAFE_NO_PAD.encode(self.service.clock.unique_id())).into()),
             _ if self.find(given).is_none() => Ok(given.into()),
-            _ => Err(Refusal::new(RefusalKind::NotAllowed, format!("attempt to reuse consumer tag '{given}'"))),
+            _ => Err(Misuse::ReusedTag(given).into()),
         }
     }
 
@@ -101,7 +102,7 @@ impl Channel {
         let (priority, since) = (priority_of(&queue, &request.arguments)?, self.service.clock.now().as_ms());
         let call = Call::Subscribe(Subscription { consumer, needs_ack, is_exclusive, priority, since });
         match self.links.call(address, call).await?.ok_or_else(|| no_queue(&queue.vhost, &queue.name))?.is_refused {
-            true => Err(Refusal::new(RefusalKind::AccessRefused, format!("{queue} in exclusive use"))),
+            true => Err(Misuse::InExclusiveUse(&queue).into()),
             false => Ok(Some(address)),
         }
     }
@@ -123,17 +124,4 @@ impl Channel {
         self.connection.with_info(|info| info.consumers.retain(|one| one.channel != self.number || one.tag != tag));
         Some(tag)
     }
-}
-
-/// Checks the arguments of a consumer on a queue that is not a stream, and returns its priority.
-fn priority_of(queue: &Queue, arguments: &Table) -> Result<i64> {
-    if arguments.get(STREAM_OFFSET).is_some() {
-        return Err(invalid_argument(queue, STREAM_OFFSET, "it needs a queue with x-queue-type=stream"));
-    }
-    let priority = arguments.get("x-priority").map_or(Some(0), Value::as_i64);
-    priority.ok_or_else(|| invalid_argument(queue, "x-priority", "it must be an integer"))
-}
-
-pub(super) fn invalid_argument(queue: &Queue, name: &str, rule: &str) -> Refusal {
-    precondition(format!("invalid arg '{name}' for {queue}: {rule}"))
 }

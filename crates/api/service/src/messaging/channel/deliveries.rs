@@ -7,16 +7,20 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures_util::future::BoxFuture;
+use highwater_proto::v1;
 use highwater_routing::message::Message;
+use highwater_routing::misuse::Misuse;
 use highwater_routing::refusal::{Refusal, RefusalKind};
+use highwater_routing::topology::QUEUE_GROUP;
 use highwater_runtime::admission::BytePermit;
 use highwater_types::{Offset, Operation, QuotaKind};
 use tokio::time::{Sleep, sleep};
 
-use super::{Channel, Event, precondition};
+use super::{Channel, Event};
 use crate::messaging::Result;
 use crate::messaging::operate::{call, check_not_stream};
 use crate::messaging::protocol::{Address, Call, ConsumerId, Item, Verdict};
+use crate::traces::{Delivered, TRACEPARENT};
 
 /// A message for the client.
 #[derive(Debug)]
@@ -79,7 +83,7 @@ impl Channel {
     pub fn get<'a>(&'a mut self, queue: &'a str, needs_ack: bool) -> BoxFuture<'a, Result<Option<(Delivery, u64)>>> {
         Box::pin(async move {
             let queue = self.connection.virtual_host().queue_for("get", Operation::Read, queue)?;
-            check_not_stream(&queue, "basic.get")?;
+            check_not_stream(&queue, Misuse::GetOnStream)?;
             while let Some(pause) = self.service.consumer_pause().filter(|_| !self.service.shutdown.is_requested()) {
                 sleep(pause).await;
             }
@@ -102,7 +106,7 @@ impl Channel {
         let unacked = &mut self.deliveries.unacked;
         let tags = match (tag, is_multiple) {
             (0, true) => 0..=u64::MAX,
-            _ if !unacked.contains_key(&tag) => return Err(precondition(format!("unknown delivery tag {tag}"))),
+            _ if !unacked.contains_key(&tag) => return Err(Misuse::UnknownDelivery(tag).into()),
             (_, true) => 0..=tag,
             (_, false) => tag..=tag,
         };
@@ -221,12 +225,28 @@ impl Channel {
 
     fn pass_on(&mut self, address: Address, item: Item, needs_ack: bool, permit: Option<BytePermit>) -> Delivery {
         let tag = self.next_tag(item.bytes);
+        self.trace(address, &item);
         self.links.taken(address, item.bytes);
         match needs_ack {
             true => drop(self.deliveries.unacked.insert(tag, Origin::Queue(address, item.offset))),
             false => self.links.settle(address, Verdict::Ack, vec![item.offset]),
         }
         Delivery { tag, is_redelivered: item.is_redelivered, message: item.message, permit }
+    }
+
+    fn trace(&self, address: Address, item: &Item) -> Option<()> {
+        let (tracer, Address::Queue { id }) = (Some(self.service.tracer()).filter(|it| it.is_on())?, address) else {
+            return None;
+        };
+        let value = Some(item.message.properties.headers.as_ref()?.get(TRACEPARENT)?.to_string().into());
+        let headers = vec![v1::Header { name: TRACEPARENT.to_owned(), value }];
+        let (record, image) =
+            (v1::Record { offset: item.offset.to_wire(), headers, ..Default::default() }, self.service.router.image());
+        let queue = image.topology().queue_by_id(id)?;
+        let name =
+            queue.topic().and_then(|topic| image.topic_by_id(topic)).map_or(&*queue.name, |topic| topic.name.as_str());
+        tracer.deliver((name, 0), Some(QUEUE_GROUP), Delivered::Record(&record));
+        Some(())
     }
 
     /// Charges a message to the client's quota, and returns its tag.

@@ -3,18 +3,17 @@
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use highwater_routing::extensions::{HIDDEN_KEYS, expiration_ms};
 use highwater_routing::message::Message;
-use highwater_routing::topology::Routed;
+use highwater_routing::misuse::Misuse;
 use highwater_runtime::admission::BytePermit;
 use highwater_types::QuotaKind;
 
-use super::{Channel, Event, precondition, replies};
+use super::{Channel, Event, replies};
 use crate::Budget;
 use crate::messaging::Result;
 use crate::messaging::protocol::{Address, Publication, Stamp};
-
-/// The longest time to live of a message, as in RabbitMQ: ten years.
-const EXPIRATION_MS_MAX: u64 = 315_360_000_000;
+use crate::queues::route_message;
 
 /// The request of [`Channel::publish`].
 #[derive(Debug)]
@@ -46,7 +45,7 @@ impl Channel {
     /// Has the outcome of each later publication reported.
     pub fn select_confirms(&mut self) -> Result<()> {
         if self.transaction.is_some() {
-            return Err(precondition("cannot switch from tx to confirm mode"));
+            return Err(Misuse::ConfirmsInTransaction.into());
         }
         self.confirms.select();
         Ok(())
@@ -86,23 +85,18 @@ impl Channel {
         }
         let (image, headers) = (self.service.router.image(), message.properties.headers.as_ref());
         vhost.check_publish(&message.exchange, &message.routing_key, headers)?;
-        let routed = image.topology().route(&vhost.name, &message.exchange, &message.routing_key, headers)?;
+        let (addresses, delay_ms) = route_message(&image, &vhost.name, message, false)?;
         if let Some(headers) = &mut message.properties.headers {
-            headers.remove("BCC");
+            headers.remove(HIDDEN_KEYS);
         }
-        let mut addresses: Vec<Address> =
-            routed.targets.iter().filter_map(|target| Address::of(&image, target, message)).collect();
-        // A topic may be bound both by itself and as a stream.
-        addresses.sort_unstable();
-        addresses.dedup();
-        Ok(Outgoing { addresses, delay_ms: delay_ms(&routed, message), publish })
+        Ok(Outgoing { publish, addresses, delay_ms })
     }
 
     fn check_user_id(&self, message: &Message) -> Result<()> {
         match (&message.properties.user_id, self.service.login().name()) {
             (Some(claimed), Some(user)) if claimed != user => {
                 let claimed = String::from_utf8_lossy(claimed);
-                Err(precondition(format!("user_id property set to '{claimed}' but authenticated user was '{user}'")))
+                Err(Misuse::OtherUser { claimed: &claimed, user }.into())
             }
             _ => Ok(()),
         }
@@ -121,20 +115,4 @@ impl Channel {
             );
         }
     }
-}
-
-/// Returns the time to live that a message names.
-pub(in crate::messaging) fn expiration_ms(message: &Message) -> Result<Option<u64>> {
-    let Some(text) = message.properties.expiration.as_deref().map(String::from_utf8_lossy) else { return Ok(None) };
-    text.parse().ok().filter(|ms| *ms <= EXPIRATION_MS_MAX).map(Some).ok_or_else(|| {
-        precondition(format!("invalid expiration '{text}': it must be between 0 and {EXPIRATION_MS_MAX} milliseconds"))
-    })
-}
-
-/// Returns how long a message that has passed a delayed exchange waits in its queues.
-pub(in crate::messaging) fn delay_ms(routed: &Routed, message: &Message) -> u64 {
-    let header =
-        message.properties.headers.as_ref().filter(|_| routed.is_delayed).and_then(|headers| headers.get("x-delay"));
-    let ms = header.and_then(|value| value.to_string().trim_matches('"').split('.').next()?.parse().ok());
-    ms.unwrap_or(0)
 }

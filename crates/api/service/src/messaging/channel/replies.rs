@@ -4,17 +4,16 @@
 
 use std::sync::Arc;
 
+use highwater_routing::extensions::REPLY_TO;
 use highwater_routing::message::Message;
+use highwater_routing::misuse::Misuse;
 use highwater_routing::table::Table;
 use highwater_routing::topology::{Home, Queue, QueueId, QueueOptions, no_queue};
 use highwater_types::NodeId;
 
-use super::{Channel, Consume, precondition};
+use super::{Channel, Consume};
 use crate::messaging::protocol::{Address, Call};
 use crate::messaging::{QueueStatus, Result};
-
-/// The name under which a client consumes its replies, and asks for them.
-pub(in crate::messaging) const REPLY_TO: &str = "amq.rabbitmq.reply-to";
 
 pub(super) fn is_reply_queue(name: &str) -> bool {
     name.strip_prefix(REPLY_TO).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
@@ -32,10 +31,10 @@ impl Channel {
     pub(super) fn open_replies(&self, request: &Consume) -> Result<(Arc<Queue>, Address)> {
         self.connection.virtual_host().check_replies(REPLY_TO)?;
         if request.needs_ack {
-            return Err(precondition("reply consumer cannot acknowledge"));
+            return Err(Misuse::RepliesWithAcks.into());
         }
         if self.reply_address().is_some() {
-            return Err(precondition("reply consumer already set"));
+            return Err(Misuse::SecondReplyConsumer.into());
         }
         let queue = self.reply_queue(REPLY_TO.to_owned());
         let address = Address::Replies { node: self.service.router.node(), id: queue.id };
@@ -57,7 +56,7 @@ impl Channel {
     /// Puts this channel's address into a message that asks for a direct reply.
     pub(super) fn set_reply_address(&self, message: &mut Message) -> Result<()> {
         if let Some(reply_to) = message.properties.reply_to.as_mut().filter(|reply_to| **reply_to == REPLY_TO) {
-            let (node, id) = self.reply_address().ok_or_else(|| precondition("fast reply consumer does not exist"))?;
+            let (node, id) = self.reply_address().ok_or(Misuse::NoReplyConsumer)?;
             *reply_to = format!("{REPLY_TO}.{node}.{:032x}", u128::from_be_bytes(id.to_bytes())).into();
         }
         Ok(())

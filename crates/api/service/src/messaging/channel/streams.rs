@@ -10,8 +10,9 @@ use futures_util::future::try_join_all;
 use highwater_metadata::Topic;
 use highwater_proto::v1;
 use highwater_proto::v1::position::At;
+use highwater_routing::extensions::{STREAM_OFFSET, invalid_argument};
 use highwater_routing::message::Message;
-use highwater_routing::refusal::{Refusal, RefusalKind};
+use highwater_routing::misuse::Misuse;
 use highwater_routing::table::Value;
 use highwater_routing::topology::{Queue, age_ms, no_queue};
 use highwater_runtime::admission::BytePermit;
@@ -19,16 +20,13 @@ use highwater_types::{ErrorCode, Timestamp};
 use tokio::sync::{Semaphore, mpsc, watch};
 
 use self::parts::Part;
-use super::consume::invalid_argument;
-use super::{Consume, precondition};
+use super::Consume;
 use crate::convert::{END, START};
 use crate::messaging::Result;
 use crate::messaging::protocol::{ConsumerId, WINDOW_BYTES};
 use crate::messaging::reservation::Reservation;
 use crate::service::Service;
 
-/// The argument with the first position of a consumer, and the header with the offset of a message.
-pub(super) const STREAM_OFFSET: &str = "x-stream-offset";
 /// A topic with more partitions is read from local followers too, because a node can forward only so many calls.
 const FORWARDED_PARTITIONS_MAX: u32 = 16;
 /// The longest wait of a read, after which the reader checks that its stream still exists.
@@ -57,11 +55,11 @@ impl StreamConsumer {
         prefetch: u16,
     ) -> Result<Self> {
         if !request.needs_ack || request.is_exclusive {
-            let what = if request.is_exclusive { "exclusive consumers" } else { "automatic acknowledgement" };
-            return Err(Refusal::new(RefusalKind::NotImplemented, format!("{what} not supported by stream {queue}")));
+            let misuse = if request.is_exclusive { Misuse::ExclusiveOnStream } else { Misuse::StreamWithoutAcks };
+            return Err(misuse(queue).into());
         }
         if prefetch == 0 {
-            return Err(precondition(format!("consumer prefetch count is not set for stream {queue}")));
+            return Err(Misuse::StreamWithoutPrefetch(queue).into());
         }
         let (sender, parts) = mpsc::channel(1);
         let wants_part = watch::Sender::new(false);

@@ -3,12 +3,13 @@
 //! A commit is not atomic. It stores the publications before the acks, so a failure in between repeats work and loses none.
 
 use futures_util::future::BoxFuture;
+use highwater_routing::misuse::Misuse;
 use highwater_routing::refusal::{Refusal, RefusalKind};
 use highwater_runtime::admission::ByteBudget;
 
 use super::deliveries::Origin;
 use super::publish::Outgoing;
-use super::{Channel, Settlement, precondition};
+use super::{Channel, Settlement};
 use crate::messaging::{MEMORY_SHARE_BYTES, Result};
 
 #[derive(Debug, Default)]
@@ -45,7 +46,7 @@ impl Channel {
     /// Makes the channel transactional for the rest of its life.
     pub fn select_transactions(&mut self) -> Result<()> {
         if self.confirms.is_selected() {
-            return Err(precondition("cannot switch from confirm to tx mode"));
+            return Err(Misuse::TransactionWithConfirms.into());
         }
         self.transaction.get_or_insert_default();
         Ok(())
@@ -61,9 +62,7 @@ impl Channel {
             self.links.until_stored().await;
             self.take_reports();
             if self.confirms.has_refusal {
-                return Err(precondition(
-                    "partial tx completion: a queue has not stored a message, and nothing was acked",
-                ));
+                return Err(Misuse::PartialCommit.into());
             }
             self.check_events()?;
             settlements.into_iter().for_each(|(settled, settlement)| self.apply(settled, settlement));
@@ -79,6 +78,6 @@ impl Channel {
     }
 
     fn end_transaction(&mut self) -> Result<Transaction> {
-        self.transaction.as_mut().map(std::mem::take).ok_or_else(|| precondition("channel is not transactional"))
+        self.transaction.as_mut().map(std::mem::take).ok_or_else(|| Misuse::NoTransaction.into())
     }
 }

@@ -6,6 +6,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
+use highwater_routing::extensions::expiration_ms;
 use highwater_routing::topology::{QueueKind, QueueOptions};
 use highwater_types::batch::{BatchBuilder, BatchError, Compression};
 use highwater_types::queue::{PRIORITY_LEVEL_MAX, headers};
@@ -17,7 +18,6 @@ use super::not_here;
 use crate::append::{Acks, AppendOptions, FirstSequence, PendingAppend};
 use crate::forward::is_elsewhere;
 use crate::local_replica::LocalReplica;
-use crate::messaging::channel::expiration_ms;
 use crate::messaging::protocol::{LinkId, Publication, Stored};
 use crate::service::Service;
 use crate::{ApiError, Budget, Result};

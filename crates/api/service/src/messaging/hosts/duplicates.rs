@@ -15,6 +15,7 @@ use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use highwater_broker::partition::{PartitionHandle, Position, RecordsError};
+use highwater_broker::planted::{Bug, is_planted};
 use highwater_routing::message::Message;
 use highwater_types::batch::Record;
 use highwater_types::{Offset, Timestamp};
@@ -44,7 +45,10 @@ impl Appender {
     /// Confirms and removes the publications that the partition has already.
     pub(super) async fn remove_duplicates(&mut self, incoming: &mut Vec<Incoming>, links: &Attached) -> Result<()> {
         self.find_overtaken(incoming, links);
-        let repeated = incoming.iter().map(|one| &one.publication).filter(|one| one.stamp.is_repeated);
+        let repeated = incoming
+            .iter()
+            .map(|one| &one.publication)
+            .filter(|one| one.stamp.is_repeated && !is_planted(Bug::RepeatedPublicationStored));
         let Some(since) = repeated.clone().map(|one| one.stamp.since).min() else { return Ok(()) };
         let wanted = repeated.map(|one| (id_of(&one.stamp), Arc::clone(&one.message))).collect();
         poll_fn(|context| self.poll_confirm(context, links)).await?;

@@ -72,7 +72,8 @@ impl Sizes {
             // Publishers do not wait for the bucket; a later call counts the rest.
             self.read_new(store).await.or_else(|error| if error.is_of_bucket() { Ok(()) } else { Err(error) })?;
             // Expiry, purges and other protocols finish messages without the host, mostly the oldest.
-            while let Some(offset) = self.waiting.keys().next().copied().filter(|offset| !store.is_open(*offset)) {
+            while let Some(offset) = self.waiting.keys().next().copied().filter(|offset| !store.queue.is_open(*offset))
+            {
                 self.remove(offset);
             }
         }
@@ -80,15 +81,15 @@ impl Sizes {
     }
 
     async fn read_new(&mut self, store: &mut Store) -> Result<()> {
-        let (start, end) = store.inspect(|_, queue, context| (queue.first_open(), context.log_end)).await?;
+        let (start, end) = store.queue.open_range().await?;
         self.read_to = self.read_to.max(start);
         while self.read_to < end {
             let offset = self.read_to;
             tokio::task::coop::consume_budget().await;
-            let message = if store.is_open(offset) { store.message(offset).await? } else { None };
+            let bytes = if store.queue.is_open(offset) { store.body_bytes(offset).await? } else { None };
             let rest = OffsetRange::new(offset.saturating_add(1), end);
-            let Some(bytes) = message.map(|message| message.body.len() as u64) else {
-                self.read_to = store.first_candidate(rest);
+            let Some(bytes) = bytes else {
+                self.read_to = store.queue.first_candidate(rest);
                 continue;
             };
             match self.held.get_mut(&offset) {

@@ -12,7 +12,6 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use highwater_groups::queue::Command;
 use highwater_routing::topology::Queue;
 use highwater_types::Offset;
 use tokio::time::{Instant, Sleep, sleep, timeout};
@@ -22,12 +21,12 @@ use self::settle::Settlements;
 use super::appender::Incoming;
 use super::attached::Attached;
 use super::consumers::Consumers;
-use super::dead_letters::DeadLetters;
 use super::length::Sizes;
 use super::rates::Rate;
-use super::store::{Download, Store};
+use super::store::Store;
 use crate::Result;
 use crate::messaging::protocol::{Answer, Call, LinkId, Notice, QueueStatus, Request};
+use crate::queues::{Download, Mover, Rule};
 use crate::service::Service;
 
 /// How long a host that has failed waits for the outcomes of its batches, which the next host might not see yet.
@@ -40,7 +39,7 @@ pub(super) struct QueueHost<'a> {
     store: Store,
     consumers: Consumers,
     settlements: Settlements,
-    dead_letters: DeadLetters,
+    dead_letters: Mover,
     sizes: Sizes,
     lifetime: Lifetime,
     /// The unanswered calls, with the times of their arrival.
@@ -66,10 +65,10 @@ impl<'a> QueueHost<'a> {
         Ok(Box::new(Self {
             service,
             links,
+            dead_letters: Mover::new(service.clone(), store.queue.clone(), Rule::Exchange(Arc::clone(&queue))),
             store,
             consumers: Consumers::new(queue.options.is_single_active),
             settlements: Settlements::default(),
-            dead_letters: DeadLetters::new(service.clone(), Arc::clone(&queue)),
             sizes: Sizes::new(&queue.options),
             lifetime: Lifetime::new(now),
             calls: Vec::new(),
@@ -88,7 +87,7 @@ impl<'a> QueueHost<'a> {
         let ended = self.serve().await;
         if ended.is_err() {
             let _undecided = timeout(END_TIMEOUT, self.store.until_confirmed(self.links)).await;
-            let _not_led = self.store.send(Command::EndHolds).await;
+            let _not_led = self.store.queue.end_holds().await;
         }
         ended
     }
@@ -112,7 +111,8 @@ impl<'a> QueueHost<'a> {
                 Box::pin(self.answer_calls()).await?;
             }
             self.store.watch().await?;
-            self.dead_letters.advance(&mut self.store).await?;
+            self.dead_letters.has_deaths |= std::mem::take(&mut self.store.news.has_deaths);
+            self.dead_letters.advance().await?;
             let due = [self.claims_until, self.settlements.due, self.next_check()].into_iter().flatten().min();
             let has_more = self.room() > 0;
             poll_fn(|context| self.poll_work(context, timer.as_mut(), due, has_more)).await?;
@@ -158,6 +158,7 @@ impl<'a> QueueHost<'a> {
                 Request::Prefetch { count } => self.consumers.set_prefetch(link, count),
                 Request::Taken { bytes } => self.consumers.taken(link, bytes),
                 Request::Call(call) => self.begin_call(link, call),
+                Request::Ask { .. } => {}
                 Request::Detach {} => {
                     self.calls.retain(|(caller, ..)| *caller != link);
                     self.leave(link);
@@ -196,7 +197,7 @@ impl<'a> QueueHost<'a> {
                     answer = found;
                 }
                 Call::Status { .. } => answer.status = self.status().await?,
-                Call::Purge {} => answer.status.ready = self.store.purge().await?,
+                Call::Purge {} => answer.status.ready = self.store.queue.purge().await?,
                 Call::Subscribe(_) | Call::Cancel { .. } | Call::Leave {} => {}
             }
             self.links.send(link, Notice::Answer(answer));

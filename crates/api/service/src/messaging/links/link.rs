@@ -170,7 +170,7 @@ impl Link {
                 answer.item.iter().for_each(|item| self.hold(item));
                 self.end_call(!answer.is_refused);
             }
-            Notice::Detached { .. } => return,
+            Notice::Detached { .. } | Notice::Replied { .. } => return,
         }
         (self.attempts, self.lost_since) = (0, None);
     }

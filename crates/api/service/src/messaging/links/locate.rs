@@ -1,9 +1,7 @@
-//! Finds the address for a target of routing, and the node of an address.
+//! Finds the node of an address.
 
-use highwater_metadata::MetadataImage;
-use highwater_routing::message::Message;
-use highwater_routing::topology::{Home, QueueKind, Target};
-use highwater_types::{NodeId, PartitionId, TopicPartition, partitioner};
+use highwater_routing::topology::Home;
+use highwater_types::{NodeId, PartitionId, TopicPartition};
 
 use crate::messaging::protocol::Address;
 use crate::service::Service;
@@ -12,21 +10,6 @@ pub(super) enum Location {
     At(NodeId),
     Unknown,
     Gone,
-}
-
-impl Address {
-    /// Returns where a message for a target goes. In a topic, the routing key selects the partition.
-    pub(in crate::messaging) fn of(image: &MetadataImage, target: &Target, message: &Message) -> Option<Self> {
-        let topic = match target {
-            Target::Queue(queue) => match (queue.options.kind, &queue.home) {
-                (QueueKind::Stream, Home::Topic(topic)) => image.topic_by_id(*topic)?,
-                _ => return Some(Self::Queue { id: queue.id }),
-            },
-            Target::Topic(name) => image.topic(name)?,
-        };
-        let partition = partitioner::partition_of(message.routing_key.as_bytes(), topic.partition_count());
-        Some(Self::Partition { id: TopicPartition { topic: topic.id, partition } })
-    }
 }
 
 impl Service {

@@ -1,11 +1,12 @@
 //! Schedules in which system clocks jump. A message that lives for four days must survive them, and one that is delayed
 //! for 15 minutes must stay hidden, whichever node leads their queue.
 
-use std::collections::BTreeMap;
-
-use highwater_service::sqs::{Account, Message, NewMessage, Receive, Sqs};
+use highwater_proto::v1;
+use highwater_service::ApiError;
+use highwater_service::sqs::{NewRecord, SqsQueue, record};
 use highwater_storage::disk::sim::CrashMode;
 use highwater_types::TopicName;
+use highwater_types::queue::headers::DELAY;
 
 use crate::host::{Entrance, START_MS};
 use crate::network::Machine;
@@ -17,10 +18,6 @@ const MONTH_MS: i64 = 30 * 24 * 3_600_000;
 
 /// The largest error of a node's time: the distance from the median that is allowed, and the delays of the network.
 const ERROR_MS_MAX: u64 = 1_500;
-
-fn sqs(node: &Entrance) -> Sqs {
-    node.client.sqs(Account { id: "000000000000".into(), region: "us-east-1".into() })
-}
 
 /// Repeats a call at the leader of the queue until it returns a value. Forwarding is not simulated.
 fn at_leader<T: Send + 'static, F>(world: &mut World, what: &'static str, call: impl Fn(Entrance) -> F) -> Option<T>
@@ -49,14 +46,15 @@ fn prepare(world: &mut World) -> Option<()> {
     world.form().then_some(())?;
     world.create(&TopicName::new(QUEUE).unwrap(), 3)?;
     at_leader(world, "the queue is created", |node| async move {
-        sqs(&node).create_queue(QUEUE, &BTreeMap::new(), &BTreeMap::new()).await.ok()
+        let new = || SqsQueue::new(QUEUE.parse().unwrap(), node.client.clock().now());
+        node.client.sqs().create::<ApiError>(QUEUE, &|existing| Ok(existing.is_none().then(new))).await.ok()
     })?;
     at_leader(world, "the messages are sent", |node| async move {
-        let new = |(body, delay_s): (&str, _)| NewMessage {
-            message: Message { body: body.to_owned(), ..Message::default() },
-            delay_s,
+        let new = |(body, delay): (&'static str, Option<&'static str>)| {
+            let headers = Vec::from_iter(delay.map(|delay| record::header(DELAY, delay)));
+            NewRecord { record: v1::Record { value: Some(body.into()), headers, ..Default::default() }, key: None }
         };
-        sqs(&node).send(QUEUE, [("now", None), ("later", Some(900))].map(new).into()).await.ok()
+        node.client.sqs().send(QUEUE, [("now", None), ("later", Some("900s"))].map(new).into()).await.ok()
     })?;
     // The nodes compare their clocks.
     world.steps(2_500);
@@ -78,9 +76,10 @@ fn check_times(world: &World) {
 fn check(world: &mut World) -> Option<()> {
     check_times(world);
     let bodies = at_leader(world, "a message is delivered", |node| async move {
-        let request = Receive { max: Some(10), visibility_s: Some(0), wait_s: Some(1) };
-        let (received, _permit) = sqs(&node).receive(QUEUE, request).await.ok()?;
-        let bodies: Vec<String> = received.into_iter().map(|one| one.message.body).collect();
+        let (_, mut worker) = node.client.sqs().worker("receive_message", QUEUE).ok()?;
+        worker.terms.lease_ms = Some(0);
+        let received = worker.receive(10, std::time::Duration::from_secs(1)).await.ok()?.messages;
+        let bodies: Vec<_> = received.into_iter().filter_map(|one| one.record.0.value).collect();
         (!bodies.is_empty()).then_some(bodies)
     })?;
     if bodies != ["now"] {

@@ -89,7 +89,8 @@ impl World {
 
     fn acquire(&mut self, to: Machine, topic: &Topic, worker: u32) -> Vec<AckToken> {
         let op = self.history.invoke(Call::Acquire { queue: queue(topic), worker });
-        let answer = self.ask(to, in_queue(topic, Command::Acquire { worker: name_of(worker), max: 10 }));
+        let answer = self
+            .ask(to, in_queue(topic, Command::Acquire { worker: name_of(worker), max: 10, terms: Default::default() }));
         crate::trace::note!("machine {to} answered a request for messages: {answer:?}");
         let Some(Response::Queue(Answer::Acquire(acquired))) = answer else { return Vec::new() };
         self.history.done(op, translation::leased(&acquired));

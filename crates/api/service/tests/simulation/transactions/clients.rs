@@ -178,7 +178,11 @@ impl Clients {
         let (id, producer) = (instance.id, instance.producer);
         let acquire = |node: Entrance| async move {
             let (at, worker) = (located(&node, PLAIN[0])?, WorkerId::new(id).unwrap());
-            let acquired = node.router.open_partition(at)?.queues().acquire(&queue(), worker.clone(), 1).await.ok()?;
+            let queues = node.router.open_partition(at)?.queues().clone();
+            let acquired = queues.acquire(&queue(), worker.clone(), 1, Default::default()).await.ok()?;
+            if !acquired.leases.is_empty() {
+                queues.confirm_leader().await.ok()?;
+            }
             Some(QueueAck { at, group: queue(), worker, token: acquired.leases.first()?.token })
         };
         let Some(ack) = self.ask(3, acquire).await else { return Some(()) };

@@ -26,7 +26,7 @@ pub async fn work(clients: Rc<Clients>) {
         if queues.config(&queue()).is_none() {
             queues.create(&queue(), QueueConfig { lease_ms: 1_000, ..QueueConfig::default() }, false).await.ok()?;
         }
-        let leases = queues.acquire(&queue(), worker.clone(), 10).await.ok()?.leases;
+        let leases = queues.acquire(&queue(), worker.clone(), 10, Default::default()).await.ok()?.leases;
         let outcomes = leases.iter().map(|lease| (lease.token, Outcome::Ack)).collect();
         queues.ask(&queue(), Command::Settle { worker, outcomes }).await.ok()
     };

@@ -77,7 +77,7 @@ async fn outcomes_of_a_queue_are_joined_although_no_record_follows_them() {
     let queues = running.handle.queues();
     queues.create(&group, QueueConfig::default(), false).await.unwrap();
     while !queues.is_done(&group, offset(1)) {
-        let leases = queues.acquire(&group, worker.clone(), 1).await.unwrap().leases;
+        let leases = queues.acquire(&group, worker.clone(), 1, Default::default()).await.unwrap().leases;
         let outcomes = leases.iter().map(|lease| (lease.token, Outcome::Ack)).collect();
         queues.ask(&group, Command::Settle { worker: worker.clone(), outcomes }).await.unwrap();
     }

@@ -110,7 +110,7 @@ impl Action for PurgeQueue {
                 "Everything that waits or is delayed in " b { (self.group) } " is cancelled: " (messages)
                 " now, and those that arrive until you confirm. This cannot be undone."
             }
-            p { "Messages in progress and dead letters remain. The topic and its other queues are not affected." }
+            p { "Messages in progress and dead letters remain, except in an SQS queue. The topic and its other queues are not affected." }
         };
         Ok(Some(Preview { order: "Purge the queue".to_owned(), body }))
     }
@@ -140,7 +140,8 @@ impl Action for DeleteQueue {
             p.notice.bad {
                 "The queue " b { (self.group) } " is deleted permanently, with its settings, "
                 (counted(counts.waiting + counts.leased, "open message")) " and " (counted(counts.dead, "dead letter"))
-                ". The messages stay in " b { (self.topic) } "."
+                ". The messages stay in " b { (self.topic) }
+                ", unless that topic was created for this queue over AMQP or SQS."
             }
             @if let Some(workers) = counts.workers.filter(|workers| *workers > 0) {
                 p.notice.warn {

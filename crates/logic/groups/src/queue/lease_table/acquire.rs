@@ -7,23 +7,12 @@ use super::breaker::Permit;
 use super::holds::NEVER;
 use super::slots::{Slot, State};
 use super::step::{Step, View};
-use crate::queue::Moment;
 use crate::queue::command::{Acquired, Context, Lease, Stall};
 use crate::queue::ids::{AckToken, Serial, WorkerId};
 use crate::queue::image::Queue;
 use crate::queue::limits;
 use crate::queue::record::PausedBy;
-
-/// Which messages are leased together.
-#[derive(Clone, Copy)]
-pub(super) enum Batching<'a> {
-    /// Any deliverable ones.
-    Any,
-    /// No more than the function returns for each of them.
-    Limited(&'a dyn Fn(Offset) -> usize),
-    /// Each deliverable one is followed by those that wait for its key.
-    WithFollowers,
-}
+use crate::queue::{Answer, Batching, Moment, Terms, Ticket};
 
 impl LeaseTable {
     /// Returns the number of deliverable messages among those scanned.
@@ -56,17 +45,44 @@ impl LeaseTable {
     pub(super) fn acquire(
         &mut self,
         step: &mut Step<'_>,
+        ticket: Ticket,
         worker: &WorkerId,
         max: usize,
-        deadline: Moment,
-        batching: Batching<'_>,
-    ) -> Acquired {
+        terms: &Terms,
+    ) {
+        let (offsets, stall) = match &terms.claimed {
+            Some(claimed) => (self.select_claimed(step, claimed.clone()), None),
+            None => self.select(step, worker, max, terms),
+        };
         let view = step.view;
-        let mut max = max.min(limits::ACQUIRE_MAX);
+        let deadline = Moment::new(view.now().get().saturating_add(terms.lease_ms.unwrap_or(view.config().lease_ms)));
+        let mut leases = self.lease(view, worker, &offsets, deadline);
+        self.workers.locking.extend(self.workers.indexes.get(worker).filter(|_| terms.settles_by_offset));
+        for lease in leases.iter_mut().filter(|_| terms.tells_first_attempt) {
+            let recorded = view.queue.entry(lease.offset).and_then(|entry| entry.journal.first());
+            let began = recorded.map_or(view.wall(), |attempt| attempt.started_at);
+            lease.first_attempt_at = Some(*self.first_attempts.entry(lease.offset).or_insert(began));
+        }
+        step.answer_now(ticket, Answer::Acquire(Acquired { leases, stall }));
+    }
+
+    /// Removes the next messages for a worker from their lanes.
+    fn select(
+        &mut self,
+        step: &mut Step<'_>,
+        worker: &WorkerId,
+        asked: usize,
+        terms: &Terms,
+    ) -> (Vec<Offset>, Option<Stall>) {
+        let (view, mut max) = (step.view, asked.min(limits::ACQUIRE_MAX));
+        let settled_max = limits::REQUEST_OUTCOMES_MAX.saturating_sub(self.workers.in_flight(worker));
         let (room, stall) = match self.room(view, self.workers.in_flight(worker)) {
+            Ok((room, Permit::All)) if terms.settles_by_offset && settled_max < room.0 => {
+                (settled_max, Stall::WorkerCap)
+            }
             Ok((room, Permit::All)) => room,
             Ok((room, Permit::Probe)) => (room.0.min(1), Stall::Paused(PausedBy::Breaker)),
-            Err(stall) => return Acquired { leases: Vec::new(), stall: Some(stall) },
+            Err(stall) => return (Vec::new(), Some(stall)),
         };
         let is_probe = matches!(stall, Stall::Paused(_));
         let (mut offsets, mut expired) = (Vec::new(), 0);
@@ -78,15 +94,17 @@ impl LeaseTable {
                 expired += 1;
                 continue;
             }
-            if let Batching::Limited(max_with) = batching {
-                max = max.min(max_with(offset)).max(offsets.len());
+            if terms.batching == Batching::FewAfterFailures
+                && let Some(entry) = view.queue.entry(offset)
+            {
+                max = max.min(batch_max(asked, entry.attempts, view.config().attempts_max)).max(offsets.len());
             }
             if offsets.len() < max {
                 offsets.push(offset);
             } else if let Some(slot) = self.slots.get(offset) {
                 self.ready.insert(slot);
             }
-            if let Batching::WithFollowers = batching {
+            if terms.batching == Batching::WithFollowers {
                 offsets.extend(self.followers(offset).take(max.min(room) - offsets.len()));
             }
         }
@@ -98,8 +116,7 @@ impl LeaseTable {
             got if got == room => Some(stall),
             _ => Some(self.stall_reason(view)),
         };
-        let leases = self.lease(view, worker, &offsets, deadline);
-        Acquired { leases, stall }
+        (offsets, stall)
     }
 
     /// Returns how many messages a worker may get that has `in_flight` already, and which limit applies.
@@ -168,7 +185,14 @@ impl LeaseTable {
                 self.deadlines.insert(deadline, offset);
             }
             let attempt = self.attempts.count(view.queue, offset).saturating_add(1);
-            Lease { offset, token: AckToken { offset, nonce: self.nonce, serial }, attempt, was_released, deadline }
+            Lease {
+                offset,
+                token: AckToken { offset, nonce: self.nonce, serial },
+                attempt,
+                was_released,
+                deadline,
+                first_attempt_at: None,
+            }
         };
         offsets.iter().map(lease).collect()
     }
@@ -182,5 +206,16 @@ impl LeaseTable {
         } else {
             Stall::Empty
         }
+    }
+}
+
+/// Returns the most messages to deliver with one that has failed before. A message that crashes its consumer uses up an
+/// attempt of all that came with it. So batches are halved once half of the attempts are spent, and the last attempt is
+/// made alone.
+fn batch_max(max: usize, failures: u32, attempts_max: u32) -> usize {
+    match failures.checked_sub(attempts_max.div_ceil(2).max(2)) {
+        None => max,
+        Some(_) if failures.saturating_add(1) >= attempts_max => 1,
+        Some(beyond) => max.checked_shr(beyond + 1).unwrap_or(0).max(1),
     }
 }

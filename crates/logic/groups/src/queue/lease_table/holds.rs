@@ -5,29 +5,17 @@
 use highwater_types::{Offset, OffsetRange};
 
 use super::LeaseTable;
-use super::acquire::Batching;
 use super::slots::State;
 use super::step::Step;
-use crate::queue::{Acquired, Answer, Moment, Settled, Ticket, WorkerId};
+use crate::queue::{Answer, Moment, Settled, Ticket};
 
 /// The deadline of a hold.
 pub(super) const NEVER: Moment = Moment::new(u64::MAX);
 
 impl LeaseTable {
-    pub(super) fn hold(&mut self, step: &mut Step<'_>, ticket: Ticket, worker: &WorkerId, max: usize) {
-        let acquired = self.acquire(step, worker, max, NEVER, Batching::Any);
-        step.answer_now(ticket, Answer::Acquire(acquired));
-    }
-
-    /// Ignores pauses and limits, because the client has these messages already. Those that are not scanned yet are
-    /// scanned next, for another attempt.
-    pub(super) fn hold_again(
-        &mut self,
-        step: &mut Step<'_>,
-        ticket: Ticket,
-        worker: &WorkerId,
-        mut offsets: Vec<Offset>,
-    ) {
+    /// Selects those of the claimed messages that are deliverable. Those that are not scanned yet are scanned next, for
+    /// another attempt.
+    pub(super) fn select_claimed(&mut self, step: &Step<'_>, mut offsets: Vec<Offset>) -> Vec<Offset> {
         offsets.retain(|offset| {
             if self.slots.get(*offset).is_none() && !step.view.queue.is_done(*offset) {
                 self.claimed_end = self.claimed_end.max(offset.saturating_add(1));
@@ -38,8 +26,7 @@ impl LeaseTable {
             }
             is_ready
         });
-        let leases = self.lease(step.view, worker, &offsets, NEVER);
-        step.answer_now(ticket, Answer::Acquire(Acquired { leases, stall: None }));
+        offsets
     }
 
     pub(super) fn end_holds(&mut self, step: &mut Step<'_>, ticket: Ticket) {

@@ -7,32 +7,17 @@
 use highwater_types::{Offset, OffsetRange};
 
 use super::LeaseTable;
-use super::acquire::Batching;
 use super::settle::{ActiveLease, Failure};
 use super::slots::{State, WorkerIndex};
 use super::step::{Step, View};
-use crate::queue::command::{Answer, Outcome, SettleError, Stall};
+use crate::queue::Ticket;
+use crate::queue::command::{Answer, Outcome, SettleError};
 use crate::queue::ids::{Reason, WorkerId};
-use crate::queue::{Ticket, limits};
 
 /// A lease and its outcome, or the message for which there is no lease.
 type Found<'a> = Result<Vec<(ActiveLease, &'a Outcome)>, (Offset, SettleError)>;
 
 impl LeaseTable {
-    pub(super) fn acquire_locks(&mut self, step: &mut Step<'_>, ticket: Ticket, worker: &WorkerId, max: usize) {
-        let (queue, config) = (step.view.queue, *step.view.config());
-        let room = limits::REQUEST_OUTCOMES_MAX.saturating_sub(self.workers.in_flight(worker));
-        let max_with =
-            |offset| queue.entry(offset).map_or(max, |entry| batch_max(max, entry.attempts, config.attempts_max));
-        let deadline = step.view.now().plus_ms(config.lease_ms);
-        let mut acquired = self.acquire(step, worker, max.min(room), deadline, Batching::Limited(&max_with));
-        if room < max && acquired.leases.len() == room {
-            acquired.stall = Some(Stall::WorkerCap);
-        }
-        self.workers.locking.extend(self.workers.indexes.get(worker));
-        step.answer_now(ticket, Answer::Acquire(acquired));
-    }
-
     pub(super) fn settle_ranges(
         &mut self,
         step: &mut Step<'_>,
@@ -86,16 +71,5 @@ impl LeaseTable {
         let slot = *self.slots.get(offset)?;
         let State::Leased { serial, worker, since, deadline } = slot.state else { return None };
         (worker == index && deadline > view.now()).then_some(ActiveLease { slot, serial, since })
-    }
-}
-
-/// Returns the most messages to deliver with one that has failed before. A message that crashes its consumer uses up an
-/// attempt of all that came with it. So batches are halved once half of the attempts are spent, and the last attempt is
-/// made alone.
-fn batch_max(max: usize, failures: u32, attempts_max: u32) -> usize {
-    match failures.checked_sub(attempts_max.div_ceil(2).max(2)) {
-        None => max,
-        Some(_) if failures.saturating_add(1) >= attempts_max => 1,
-        Some(beyond) => max.checked_shr(beyond + 1).unwrap_or(0).max(1),
     }
 }

@@ -3,40 +3,13 @@
 use highwater_types::Offset;
 
 use super::LeaseTable;
-use super::acquire::Batching;
 use super::settle::ActiveLease;
 use super::slots::{Slot, State};
 use super::step::Step;
-use crate::queue::command::{Answer, Lease, MoveError};
-use crate::queue::{AckToken, Order, Ticket, WorkerId};
+use crate::queue::command::{Answer, MoveError};
+use crate::queue::{AckToken, Order, Ticket};
 
 impl LeaseTable {
-    pub(super) fn receive(
-        &mut self,
-        step: &mut Step<'_>,
-        ticket: Ticket,
-        worker: &WorkerId,
-        max: usize,
-        lease_ms: u64,
-    ) {
-        let view = step.view;
-        let acquired = self.acquire(step, worker, max, view.now().plus_ms(lease_ms), Batching::WithFollowers);
-        let with_first_attempt = |lease: Lease| {
-            let recorded = view.queue.entry(lease.offset).and_then(|entry| entry.journal.first());
-            (
-                lease,
-                *self
-                    .first_attempts
-                    .entry(lease.offset)
-                    .or_insert(recorded.map_or(view.wall(), |attempt| attempt.started_at)),
-            )
-        };
-        step.answer_now(
-            ticket,
-            Answer::Receive(acquired.leases.into_iter().map(with_first_attempt).collect(), acquired.stall),
-        );
-    }
-
     /// Returns the messages that wait for the key of one, up to the first that is still in flight.
     pub(super) fn followers(&self, offset: Offset) -> impl Iterator<Item = Offset> {
         let key = self.slots.get(offset).and_then(|slot| self.key_of(slot));

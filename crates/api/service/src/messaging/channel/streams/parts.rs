@@ -11,19 +11,18 @@ use std::time::Duration;
 use bytes::Bytes;
 use highwater_broker::partition::decode_batches;
 use highwater_proto::v1;
+use highwater_routing::extensions::{STREAM_OFFSET, STREAM_PARTITION};
 use highwater_routing::message::Message;
 use highwater_routing::table::Value;
 use highwater_runtime::admission::BytePermit;
 use highwater_types::batch::{self, BatchHeader, Compression, Record, Records};
 use highwater_types::wire;
 
-use super::{Reader, STREAM_OFFSET};
+use super::Reader;
 use crate::messaging::protocol::WINDOW_BYTES;
 use crate::read::bytes_of_records;
 use crate::{Answer, ApiError, Budget, Result};
 
-/// The header with the partition of a message, if its topic has several.
-const STREAM_PARTITION: &str = "x-stream-partition";
 /// The size of a part for a user, unless it has only one message.
 const PART_BYTES: usize = 32 << 10;
 /// The interval at which a reader with batches checks whether others need the memory.

@@ -6,6 +6,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use highwater_groups::queue::{Lease, Outcome};
+use highwater_routing::extensions::DELIVERY_COUNT;
 use highwater_routing::table::Value;
 use highwater_routing::topology::QueueKind;
 use highwater_runtime::admission::Holder;
@@ -16,6 +17,7 @@ use super::QueueHost;
 use crate::messaging::hosts::consumers::Key;
 use crate::messaging::protocol::{Answer, Attach, ConsumerId, Item, LinkId, Lost, NO_CONSUMER, Notice};
 use crate::messaging::reservation::Reservation;
+use crate::queues::Body;
 use crate::{Budget, Result};
 
 /// The most messages that are leased at once, so that publications do not wait long.
@@ -43,19 +45,23 @@ impl QueueHost<'_> {
         if room == 0 {
             return Ok(());
         }
-        let (mut unsent, mut is_stopped) = (Vec::new(), false);
-        for lease in self.store.hold(room).await?.leases {
-            let Some(key) = (!is_stopped).then(|| self.consumers.next_turn()).flatten() else {
-                unsent.push((lease.token, Outcome::Unsent));
-                continue;
-            };
-            match self.item(key, &lease).await? {
-                Some(item) => self.links.send(key.0, Notice::Delivered(item)),
-                // Later messages must not overtake one that has returned to the queue.
-                None => is_stopped = self.download.is_some() || self.consumers.waits_for_memory(key.0),
+        let mut unsent = Vec::new();
+        for (lease, body) in self.hold(room).await? {
+            // Later messages must not overtake one that returns to the queue.
+            let turn = unsent.is_empty().then(|| self.consumers.next_turn()).flatten();
+            match turn.and_then(|key| Some((key.0, self.item(key, &lease, body)?))) {
+                Some((link, item)) => self.links.send(link, Notice::Delivered(item)),
+                None => unsent.push((lease.token, Outcome::Unsent)),
             }
         }
         self.return_to_queue(unsent).await
+    }
+
+    async fn hold(&mut self, max: usize) -> Result<impl Iterator<Item = (Lease, Body)> + use<>> {
+        let (taken, bodies) = self.store.hold(max).await?;
+        self.download = taken.awaited.map(|offset| self.store.queue.download(offset));
+        self.is_bucket_late &= bodies.is_empty();
+        Ok(taken.leases.into_iter().zip(bodies))
     }
 
     /// Returns `None` if the call has to wait for the bucket or for memory. It does not wait for a bucket that is late,
@@ -68,7 +74,10 @@ impl QueueHost<'_> {
                 );
             }
             let mut status = self.store.status().await?;
-            let Some(lease) = self.store.hold(1).await?.leases.pop() else {
+            let Some((lease, body)) = self.hold(1).await?.next() else {
+                if self.download.is_some() {
+                    break;
+                }
                 // An ack that is not stored yet may be what keeps the next message back.
                 if status.ready == 0 || self.settlements.is_empty() {
                     return Ok(Some(Answer::default()));
@@ -77,46 +86,30 @@ impl QueueHost<'_> {
                 continue;
             };
             status.ready = status.ready.saturating_sub(1);
-            if let item @ Some(_) = self.item((link, NO_CONSUMER), &lease).await? {
+            if let item @ Some(_) = self.item((link, NO_CONSUMER), &lease, body) {
                 return Ok(Some(Answer { status, item, is_refused: false }));
             }
+            self.return_to_queue(vec![(lease.token, Outcome::Unsent)]).await?;
         }
         Ok(self.is_bucket_late.then(Answer::default))
     }
 
-    /// Reads a leased message, and notes that a consumer has it. One that is still in the bucket, or finds no memory,
-    /// returns to the queue.
-    async fn item(&mut self, key: Key, lease: &Lease) -> Result<Option<Item>> {
-        let offset = lease.offset;
-        let message = match self.store.message(offset).await {
-            Ok(message) => message,
-            Err(error) => {
-                self.download = Some(self.store.download(offset, error)?);
-                return self.postpone(lease).await;
-            }
-        };
-        self.is_bucket_late = false;
-        let Some(mut message) = message else {
-            self.settlements.add(lease.token, Outcome::Vanished, self.now);
-            return Ok(None);
-        };
+    /// Notes that a consumer has a message, unless that finds no memory.
+    fn item(&mut self, key: Key, lease: &Lease, body: Body) -> Option<Item> {
+        let (offset, mut message) = (lease.offset, body.into_message(&self.queue.name));
         if lease.attempt > 1 && self.queue.options.kind == QueueKind::Quorum {
             let headers = Arc::make_mut(&mut message).properties.headers.get_or_insert_default();
-            headers.insert("x-delivery-count", Value::I64((lease.attempt - 1).into()));
+            headers.insert(DELIVERY_COUNT, Value::I64((lease.attempt - 1).into()));
         }
         let bytes = message.size();
         if !self.consumers.reserve(key.0, bytes) {
-            return self.postpone(lease).await;
+            return None;
         }
         self.consumers.hold(key, lease.token, bytes);
         self.sizes.hold(offset);
         self.delivered.add(1, self.now);
         let is_redelivered = lease.was_released || lease.attempt > 1 || offset < self.inherited_end;
-        Ok(Some(Item { consumer: key.1, offset, is_redelivered, message, bytes }))
-    }
-
-    async fn postpone(&mut self, lease: &Lease) -> Result<Option<Item>> {
-        Box::pin(self.return_to_queue(vec![(lease.token, Outcome::Unsent)])).await.map(|()| None)
+        Some(Item { consumer: key.1, offset, is_redelivered, message, bytes })
     }
 
     /// Gives a new link what its channel had before, here or at an earlier host, as far as nobody else has it by now.
@@ -136,7 +129,7 @@ impl QueueHost<'_> {
         let mut lost = Lost::default();
         let mut held: BTreeMap<Offset, ConsumerId> = attach.held.into_iter().collect();
         for offsets in held.keys().copied().collect::<Vec<_>>().chunks(ROUND_MAX) {
-            for lease in self.store.hold_again(offsets.to_vec(), &mut lost).await? {
+            for lease in self.store.queue.hold_again(offsets.to_vec(), &mut lost).await? {
                 self.consumers.hold((link, held.remove(&lease.offset).unwrap_or(NO_CONSUMER)), lease.token, 0);
                 self.sizes.hold(lease.offset);
             }

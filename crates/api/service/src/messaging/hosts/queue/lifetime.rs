@@ -40,9 +40,7 @@ impl QueueHost<'_> {
         if self.lifetime.alone_since.is_some_and(|since| since + rates::PERIOD <= now) {
             self.lifetime.alone_since = Some(now);
             let is_busy = self.store.has_only_copies() || self.dead_letters.is_busy() || self.store.news.has_deaths;
-            return Ok(!is_busy
-                && self.deletion().is_none()
-                && !self.service.needs_host(&self.queue, &self.store.group));
+            return Ok(!is_busy && self.deletion().is_none() && !self.service.needs_host(&self.queue));
         }
         Ok(false)
     }
@@ -51,12 +49,12 @@ impl QueueHost<'_> {
     async fn delete(&mut self) -> Result<bool> {
         if self.queue.options.dead_letter_exchange.is_some() {
             self.store_settlements().await?;
-            if self.dead_letters.are_owed(&mut self.store).await? {
+            if self.dead_letters.are_owed().await? {
                 return Ok(false);
             }
         }
         // A node that was frozen has not seen the clients of its successor.
-        self.store.confirm_leader().await?;
+        self.store.queue.confirm_leader().await?;
         Ok(self.service.drop_queue(self.queue.id).await.is_ok())
     }
 

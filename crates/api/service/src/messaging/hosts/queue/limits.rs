@@ -1,16 +1,16 @@
 //! Stores publications within the limits of the queue's declaration. A message that a consumer takes at once neither counts
 //! towards the length nor expires.
 
-use highwater_groups::queue::{Outcome, Reason};
+use highwater_groups::queue::{Outcome, Reason, Terms};
 use highwater_routing::topology::Overflow;
 
 use super::QueueHost;
 use super::deliver::ROUND_MAX;
 use crate::Result;
 use crate::messaging::hosts::appender::Incoming;
-use crate::messaging::hosts::dead_letters::OVER_LENGTH;
 use crate::messaging::hosts::length::{Length, is_limited};
 use crate::messaging::protocol::Stored;
+use crate::queues::OVER_LENGTH;
 
 /// The least time to live of a message for which a consumer waits, because it is synced before it is delivered.
 const HANDOFF_MS: u64 = 1_000;
@@ -32,7 +32,7 @@ impl QueueHost<'_> {
             incoming.extend(if refuses { self.admit(rest, length) } else { rest });
         }
         self.published.add(incoming.len(), self.now);
-        self.store.append(incoming, self.links).await
+        self.store.append(self.service.clock.now(), incoming, self.links).await
     }
 
     /// Returns the length of the queue after consumers have taken what they can of everything that was published.
@@ -59,7 +59,7 @@ impl QueueHost<'_> {
             }
             // A dead letter stays in its own queue, and comes again.
             if self.queue.options.overflow == Overflow::RejectPublishDlx && !one.publication.is_dead_letter {
-                self.dead_letters.add_refused(message);
+                self.dead_letters.add_refused(message, &self.service.memory_of(&self.queue));
             }
             self.links.confirm(&[one.receipt()], &Stored::Full {});
             false
@@ -92,7 +92,7 @@ impl QueueHost<'_> {
             Some(_) => Outcome::Reject { reason: Reason::new(OVER_LENGTH) },
             None => Outcome::Cancel,
         };
-        let (leases, mut unsent) = (self.store.hold(count).await?.leases, Vec::new());
+        let (leases, mut unsent) = (self.store.queue.take(count, &Terms::held(), &mut ()).await?.leases, Vec::new());
         for lease in &leases {
             if length.exceeds(options) {
                 length.messages = length.messages.saturating_sub(1);

@@ -5,20 +5,22 @@ use std::future::poll_fn;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use highwater_groups::queue::{AckToken, Outcome, Reason};
+use highwater_groups::queue::command::SettleError;
+use highwater_groups::queue::{AckToken, Outcome, Reason, Settled};
 use highwater_types::Offset;
 use tokio::time::Instant;
 
 use super::QueueHost;
 use crate::Result;
 use crate::messaging::hosts::attached::Attached;
-use crate::messaging::hosts::store::Pending;
 use crate::messaging::protocol::{LinkId, Notice, Verdict};
+use crate::queues::Pending;
 
 /// How long acks wait for a publication, whose sync they then share instead of delaying it. The consumer gets its next
 /// messages at once.
 const ACK_DELAY: Duration = Duration::from_millis(2);
 
+type Results = Vec<Result<Settled, SettleError>>;
 type Receipts = Vec<(LinkId, Vec<Offset>)>;
 
 #[derive(Default)]
@@ -28,7 +30,7 @@ pub(super) struct Settlements {
     /// When the final outcomes have to be stored.
     pub(super) due: Option<Instant>,
     returns: Vec<(AckToken, Outcome)>,
-    in_flight: VecDeque<(Pending, Receipts)>,
+    in_flight: VecDeque<(Pending<Results>, Receipts)>,
 }
 
 impl Settlements {
@@ -108,7 +110,7 @@ impl QueueHost<'_> {
     /// Passes the returned messages to the engine, and the final outcomes if they are due or `is_urgent` is set.
     pub(super) async fn flush_settlements(&mut self, is_urgent: bool) -> Result<()> {
         if self.settlements.due.take_if(|due| is_urgent || *due <= self.now).is_some() {
-            let pending = self.store.settle(std::mem::take(&mut self.settlements.finals)).await?;
+            let pending = self.store.queue.settle(std::mem::take(&mut self.settlements.finals)).await?;
             self.settlements.in_flight.push_back((pending, std::mem::take(&mut self.settlements.receipts)));
         }
         let returns = std::mem::take(&mut self.settlements.returns);
@@ -128,7 +130,7 @@ impl QueueHost<'_> {
     /// Waits until the messages are deliverable again, so that no later one overtakes them.
     pub(super) async fn return_to_queue(&mut self, outcomes: Vec<(AckToken, Outcome)>) -> Result<()> {
         if !outcomes.is_empty() {
-            self.store.settle(outcomes).await?.await?;
+            self.store.queue.settle(outcomes).await?.await?;
             self.store.news.may_have_ready = true;
         }
         Ok(())

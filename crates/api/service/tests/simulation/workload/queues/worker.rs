@@ -75,7 +75,8 @@ impl Worker {
     async fn acquire(&mut self, topic: &KnownTopic) -> Vec<AckToken> {
         let max = if self.clients.is_ending.get() { 100 } else { self.dice.between(1..=30) };
         let op = self.clients.history.invoke(Call::Acquire { queue: self.group.at(topic), worker: self.number });
-        let command = Command::Acquire { worker: self.id.clone(), max: usize::try_from(max).unwrap() };
+        let command =
+            Command::Acquire { worker: self.id.clone(), max: usize::try_from(max).unwrap(), terms: Default::default() };
         let Reply::Answer(Answer::Acquire(acquired)) = self.group.ask(&mut self.leaders, topic, command).await else {
             return Vec::new();
         };

@@ -25,7 +25,11 @@ impl Tiered {
     async fn work_off(&self, below: u64) -> u64 {
         let (queues, worker, mut acked) = (self.run.handle.queues(), WorkerId::new("w").unwrap(), 0);
         while let Some(left @ 1..) = below.checked_sub(queues.start(&group()).unwrap().get()) {
-            let leases = queues.acquire(&group(), worker.clone(), left.min(1_000) as usize).await.unwrap().leases;
+            let leases = queues
+                .acquire(&group(), worker.clone(), left.min(1_000) as usize, Default::default())
+                .await
+                .unwrap()
+                .leases;
             let outcomes = leases.iter().map(|lease| (lease.token, Outcome::Ack)).collect();
             queues.ask(&group(), Command::Settle { worker: worker.clone(), outcomes }).await.unwrap();
             acked += leases.len() as u64;

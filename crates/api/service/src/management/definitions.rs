@@ -1,0 +1,133 @@
+//! Lists all definitions, and imports many at once.
+//!
+//! Invariant: nothing changes until every definition of an import has succeeded on a copy of the metadata.
+
+use futures_util::stream::{self, StreamExt as _};
+use highwater_metadata::{MetadataImage, Reply};
+use highwater_proto::v1::{self, ImportDefinitionsRequest, ImportDefinitionsResponse};
+use highwater_routing::topology::{DeclareQueue, QueueKind, Request};
+use highwater_types::{FeatureLevel, PartitionId, TopicPartition};
+
+use super::changes::{binding_request, exchange_request};
+use crate::forward::done_in_part;
+use crate::topology::VirtualHost;
+use crate::{ApiError, Result, Service};
+
+/// The changes that are under way together, and share the syncs of the metadata.
+const CHANGES_AT_ONCE: usize = 32;
+
+/// A change, with the virtual host that makes it.
+type Step = (VirtualHost, Request);
+
+/// Declares what a file has, and returns the parts that it has left out.
+pub(crate) type ReadFile = fn(&mut Rehearsal, ImportDefinitionsRequest) -> Result<Vec<v1::SkippedDefinition>>;
+
+/// What a client may see. `vhosts` is empty if it has asked for one.
+#[derive(Debug)]
+pub struct Definitions {
+    pub vhosts: Vec<String>,
+    pub exchanges: Vec<v1::Exchange>,
+    pub queues: Vec<v1::NamedQueue>,
+    pub bindings: Vec<v1::Binding>,
+}
+
+/// An import into a copy of the metadata.
+#[derive(Debug)]
+pub struct Rehearsal {
+    service: Service,
+    image: MetadataImage,
+    /// The number of definitions that needed no change.
+    pub existing: u64,
+    /// Virtual hosts, exchanges, queues and bindings, of which each needs the ones before it.
+    stages: [Vec<Step>; 4],
+}
+
+impl Service {
+    pub(crate) async fn definitions(&self, vhost: Option<String>) -> Result<Definitions> {
+        let (hosts, vhost) = (if vhost.is_none() { self.managed_hosts(None)? } else { Vec::new() }, || vhost.clone());
+        Ok(Definitions {
+            vhosts: hosts.iter().map(|host| host.name().to_owned()).collect(),
+            exchanges: self.list_exchanges(v1::ListExchangesRequest { vhost: vhost() }).await?.exchanges,
+            queues: self
+                .list_named_queues(v1::ListNamedQueuesRequest { vhost: vhost(), ..Default::default() })
+                .await?
+                .queues,
+            bindings: self.list_bindings(v1::ListBindingsRequest { vhost: vhost() }).await?.bindings,
+        })
+    }
+
+    pub(crate) async fn import_definitions(
+        &self,
+        request: ImportDefinitionsRequest,
+        read: ReadFile,
+    ) -> Result<ImportDefinitionsResponse> {
+        self.require(FeatureLevel::NINE, "an import of definitions")?;
+        request.vhost.as_deref().map(|name| self.managed_host(name)).transpose()?;
+        let (image, validate_only) = (MetadataImage::clone(&self.router.image()), request.validate_only);
+        let mut rehearsal = Rehearsal { service: self.clone(), image, existing: 0, stages: Default::default() };
+        let rehearsed =
+            highwater_runtime::blocking(move || read(&mut rehearsal, request).map(|skipped| (skipped, rehearsal)));
+        let (skipped, Rehearsal { existing, stages, .. }) =
+            rehearsed.await.map_err(|_| ApiError::shutting_down())??;
+        let [virtual_hosts, exchanges, queues, bindings] = stages.each_ref().map(|steps| steps.len() as u64);
+        for steps in if validate_only { Default::default() } else { stages } {
+            let mut results = stream::iter(steps).map(carry_out).buffer_unordered(CHANGES_AT_ONCE).boxed();
+            while let Some(result) = results.next().await {
+                result.map_err(|cause| done_in_part("repeat the import: some definitions may be created", &cause))?;
+            }
+        }
+        Ok(ImportDefinitionsResponse { virtual_hosts, exchanges, queues, bindings, existing, skipped })
+    }
+}
+
+/// Makes a change. Waits for the topic of a new queue, so that all queues work when the import is answered.
+async fn carry_out((host, request): Step) -> Result<()> {
+    if let Reply::Queue { queue, .. } = host.submit(request).await?
+        && let Some(topic) = queue.topic()
+    {
+        host.service.until_led(vec![TopicPartition { topic, partition: PartitionId::new(0) }]).await;
+    }
+    Ok(())
+}
+
+impl Rehearsal {
+    pub fn vhost(&mut self, name: &str) -> Result<()> {
+        self.attempt(0, VirtualHost::new(self.service.clone(), name), Request::CreateVhost(name.to_owned()))
+    }
+
+    pub fn exchange(&mut self, exchange: v1::Exchange) -> Result<()> {
+        self.attempt(1, self.enter(&exchange.vhost)?, exchange_request(exchange)?)
+    }
+
+    /// Returns the kind that follows from the arguments.
+    pub fn queue(&mut self, vhost: &str, queue: DeclareQueue) -> Result<Option<QueueKind>> {
+        let host = self.enter(vhost)?;
+        let request = host.queue_request(queue)?;
+        let kind = if let Request::DeclareQueue { queue, .. } = &request { Some(queue.options.kind) } else { None };
+        self.attempt(2, host, request).map(|()| kind)
+    }
+
+    pub fn binding(&mut self, binding: v1::Binding) -> Result<()> {
+        self.attempt(3, self.enter(&binding.vhost)?, binding_request(binding)?)
+    }
+
+    pub fn has_exchange(&self, vhost: &str, name: &str) -> bool {
+        self.image.topology().exchange(vhost, name).is_some()
+    }
+
+    fn enter(&self, vhost: &str) -> Result<VirtualHost> {
+        let host = VirtualHost::new(self.service.clone(), vhost);
+        host.check_entry()?;
+        Ok(host)
+    }
+
+    fn attempt(&mut self, stage: usize, host: VirtualHost, request: Request) -> Result<()> {
+        let exists = self.image.topology().decide(&request).is_ok_and(|changes| changes.is_empty());
+        host.rehearse(&mut self.image, request.clone())?;
+        match self.stages.get_mut(stage).filter(|_| !exists) {
+            Some(steps) => steps.push((host, request)),
+            None => self.existing += 1,
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,167 @@
+//! A queue whose engine runs on this node: the operations that every protocol's requests come down to.
+
+mod batches;
+mod inspect;
+mod memory;
+mod records;
+mod settle;
+mod take;
+
+use std::sync::Arc;
+
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use highwater_broker::partition::PartitionHandle;
+pub(crate) use highwater_broker::queues::OpenStream as Presence;
+use highwater_broker::queues::{QueueError, QueueHandle, WorkerCount, received};
+use highwater_groups::queue::{Answer, Command, GroupId, QueueConfig, WorkerId};
+use highwater_types::{Offset, OffsetRange};
+use tokio::sync::oneshot::Receiver;
+
+pub(crate) use self::batches::Batches;
+pub(crate) use self::memory::MemoryQueue;
+pub(crate) use self::records::{Body, Records};
+pub(crate) use self::take::{Taken, Taking};
+use super::outcomes::mismatched;
+use crate::Result;
+use crate::forward::done_in_part;
+
+/// Resolves when a change is stored.
+pub(crate) type Pending<T = ()> = BoxFuture<'static, Result<T>>;
+
+/// Resolves when a message has arrived from the bucket, or with false when it is time for another attempt.
+pub(crate) type Download = BoxFuture<'static, bool>;
+
+/// A queue as one worker uses it. Cheap to clone; clones share state.
+#[derive(Clone)]
+pub(crate) struct LocalQueue {
+    medium: Medium,
+    pub(crate) group: GroupId,
+    pub(super) worker: WorkerId,
+}
+
+#[derive(Clone)]
+enum Medium {
+    Log(Arc<PartitionHandle>),
+    Memory(MemoryQueue),
+}
+
+impl LocalQueue {
+    pub(crate) fn new(partition: PartitionHandle, group: GroupId, worker: WorkerId) -> Self {
+        Self { medium: Medium::Log(Arc::new(partition)), group, worker }
+    }
+
+    /// Returns the queue for the node itself, which is a worker with the name of the group.
+    pub(crate) fn of_node(partition: PartitionHandle, group: &str) -> Result<Self> {
+        Ok(Self::new(partition, GroupId::new(group)?, super::worker::own_name(group)?))
+    }
+
+    fn partition(&self) -> Option<&PartitionHandle> {
+        if let Medium::Log(partition) = &self.medium { Some(partition) } else { None }
+    }
+
+    /// Fails for a queue in memory.
+    fn engine(&self) -> Result<&QueueHandle> {
+        Ok(self.partition().ok_or(QueueError::Stopped)?.queues())
+    }
+
+    async fn ask(&self, command: Command) -> Result<Answer> {
+        match &self.medium {
+            Medium::Log(partition) => Ok(partition.queues().ask(&self.group, command).await?),
+            Medium::Memory(memory) => memory.lock().decide(command),
+        }
+    }
+
+    /// Has a command decided before all later ones, without waiting for its records.
+    async fn send(&self, command: Command) -> Result<Pending<Answer>> {
+        let Some(partition) = self.partition() else { return Ok(std::future::ready(self.ask(command).await).boxed()) };
+        let reply = partition.queues().send(&self.group, command).await?;
+        Ok(Box::pin(async { Ok(received(reply).await?) }))
+    }
+
+    /// Creates the queue so that it begins at `start`, unless it exists.
+    pub(crate) async fn create(&self, config: QueueConfig, start: Offset) -> Result<()> {
+        Ok(self.engine()?.create_at(&self.group, config, start).await.map(drop)?)
+    }
+
+    /// Creates the queue, or changes its settings. `configure` gets those that it has.
+    pub(crate) async fn declare(&self, configure: impl FnOnce(Option<QueueConfig>) -> QueueConfig) -> Result<()> {
+        let Some(old) = self.config() else { return self.create(configure(None), Offset::ZERO).await };
+        let config = configure(Some(old));
+        if config != old
+            && let Answer::Configure(result) = self.ask(Command::Configure { config: Box::new(config) }).await?
+        {
+            result?;
+        }
+        if config.retries_without_limit && !old.retries_without_limit {
+            // The dead-letter target was removed, so nothing would move the dead letters that are still here.
+            self.change_dead(|| Command::Redrive { ranges: vec![from(Offset::ZERO)] }).await?;
+        }
+        Ok(())
+    }
+
+    /// Confirms that no other node had taken over the queue when the result was first polled.
+    pub(crate) fn confirm_leader(&self) -> Pending {
+        let Medium::Log(partition) = self.medium.clone() else { return Box::pin(async { Ok(()) }) };
+        Box::pin(async move { Ok(partition.queues().confirm_leader().await?) })
+    }
+
+    /// The result resolves with the number of deliverable messages, and with an error when the term or the queue ends.
+    pub(crate) async fn next_ready(&self) -> Result<Receiver<usize>> {
+        Ok(self.engine()?.available(&self.group, &self.worker).await?)
+    }
+
+    /// Does the same for the next death of a message, which has only one observer.
+    pub(crate) async fn next_death(&self) -> Result<Receiver<()>> {
+        Ok(self.engine()?.next_death(&self.group).await?)
+    }
+
+    pub(crate) fn download(&self, offset: Offset) -> Download {
+        self.partition().map_or_else(|| async { true }.boxed(), |partition| partition.download(offset))
+    }
+
+    /// Has workers counted for as long as the result is kept. The `pinned` ones among them use no other partition.
+    pub(crate) fn attend(&self, all: u32, pinned: u32) -> Option<Presence> {
+        Some(self.partition()?.queues().activity().open_streams(&self.group, WorkerCount { all, pinned }))
+    }
+
+    /// Cancels the messages that wait at the call, and returns their number.
+    pub(crate) async fn purge(&self) -> Result<u64> {
+        let end = self.inspect(|_, _, context| context.log_end).await?;
+        self.purge_with(|| Command::Purge { end, holes: self.holes() }).await
+    }
+
+    /// Also cancels those that workers have, and drops the dead ones.
+    pub(super) async fn purge_all(&self) -> Result<u64> {
+        let mut purged = 0;
+        // Twice, because a message can pass from a worker back to the queue between the two steps.
+        for _ in 0..2 {
+            purged += self.purge().await? + self.purge_with(|| Command::PurgeLeased).await?;
+        }
+        purged += self.dead_count() as u64;
+        self.change_dead(|| Command::DropDead { ranges: vec![from(Offset::ZERO)] }).await.map(|()| purged)
+    }
+
+    async fn purge_with(&self, command: impl Fn() -> Command) -> Result<u64> {
+        let (mut purged, mut has_more) = (0, true);
+        while has_more {
+            (purged, has_more) = match self.ask(command()).await {
+                Ok(Answer::Purge(step)) => (purged + step.messages as u64, step.has_more),
+                Ok(other) => return Err(mismatched(&other)),
+                Err(error) if purged > 0 => return Err(done_in_part(&format!("{purged} messages are purged"), &error)),
+                Err(error) => return Err(error),
+            };
+        }
+        Ok(purged)
+    }
+
+    /// Repeats a command about dead letters until it has covered them all.
+    async fn change_dead(&self, command: impl Fn() -> Command) -> Result<()> {
+        while self.dead_count() > 0 && matches!(self.ask(command()).await?, Answer::Dead(Ok(step)) if step.has_more) {}
+        Ok(())
+    }
+}
+
+pub(super) fn from(start: Offset) -> OffsetRange {
+    OffsetRange::new(start, Offset::MAX)
+}

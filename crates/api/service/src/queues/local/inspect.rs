@@ -1,0 +1,80 @@
+//! What can be read from a queue without changing it.
+
+use highwater_groups::queue::{Context, LeaseTable, Queue, QueueConfig, Stats};
+use highwater_types::{Holes, Offset, OffsetRange};
+use tokio::time::Instant;
+
+use super::{LocalQueue, Medium};
+use crate::Result;
+
+impl LocalQueue {
+    /// Looks at the engine after it has scanned the stored messages, as far as it looks ahead.
+    pub(in crate::queues) async fn inspect<T: Send + 'static>(
+        &self,
+        look: impl FnOnce(&LeaseTable, &Queue, &Context) -> T + Send + 'static,
+    ) -> Result<T> {
+        match &self.medium {
+            Medium::Log(partition) => Ok(partition.queues().inspect(&self.group, look).await?),
+            Medium::Memory(memory) => memory.lock().inspect(look),
+        }
+    }
+
+    /// Returns the counts, and the number of messages that were ever stored.
+    pub(crate) async fn stats(&self) -> Result<(Stats, u64)> {
+        let partition = self.clone();
+        self.inspect(move |leases, queue, context| {
+            let holes = partition.holes();
+            (leases.stats(queue, context, &holes), holes.records(OffsetRange::new(Offset::ZERO, context.log_end)))
+        })
+        .await
+    }
+
+    /// Returns the range from the first message that is neither done nor dead to the end of the log.
+    pub(crate) async fn open_range(&self) -> Result<(Offset, Offset)> {
+        self.inspect(|_, queue, context| (queue.first_open(), context.log_end)).await
+    }
+
+    /// Returns the stored settings; `None` if the queue is not declared, or is in memory.
+    pub(crate) fn config(&self) -> Option<QueueConfig> {
+        self.partition()?.queues().config(&self.group)
+    }
+
+    /// Does the same for the first unfinished message.
+    pub(crate) fn start(&self) -> Option<Offset> {
+        self.partition()?.queues().start(&self.group)
+    }
+
+    /// Returns the end of the log and the time at which this node began to lead.
+    pub(crate) fn term_start(&self) -> Option<(Offset, Instant)> {
+        self.partition()?.queues().activity().term_start()
+    }
+
+    pub(in crate::queues) fn dead_count(&self) -> usize {
+        self.partition().map_or(0, |partition| partition.queues().dead_count(&self.group))
+    }
+
+    pub(in crate::queues) fn is_done(&self, offset: Offset) -> bool {
+        self.partition().is_some_and(|partition| partition.queues().is_done(&self.group, offset))
+    }
+
+    /// Returns whether a message is neither done nor dead.
+    pub(crate) fn is_open(&self, offset: Offset) -> bool {
+        match &self.medium {
+            Medium::Log(partition) => partition.queues().is_open(&self.group, offset),
+            Medium::Memory(memory) => memory.lock().message(offset).is_some(),
+        }
+    }
+
+    /// Returns the first offset of a range that is not known to be done or without a record; its end if there is none. A
+    /// gap can have trillions of offsets.
+    pub(crate) fn first_candidate(&self, range: OffsetRange) -> Offset {
+        let Some(log) = self.partition() else { return range.start };
+        let done = log.queues().image().queue(&self.group).and_then(|queue| queue.done().range_of(range.start));
+        let start = done.map_or(range.start, |done| done.end);
+        self.holes().empty_ranges().find(|empty| empty.contains(start)).map_or(start, |empty| empty.end).min(range.end)
+    }
+
+    pub(in crate::queues) fn holes(&self) -> Holes {
+        self.partition().map(|partition| partition.holes()).unwrap_or_default()
+    }
+}

@@ -1,0 +1,93 @@
+//! The ways in which leases end.
+
+use futures_util::{FutureExt, TryFutureExt};
+use highwater_groups::queue::command::{MoveError, SettleError};
+use highwater_groups::queue::limits::REQUEST_OUTCOMES_MAX;
+use highwater_groups::queue::{AckToken, Answer, Command, Lease, Outcome, Settled};
+use highwater_types::{Offset, OffsetRange};
+
+use super::{LocalQueue, Pending, mismatched};
+use crate::Result;
+
+/// The most attempts to remove a message whose earlier outcome is being committed.
+const REMOVE_ROUNDS_MAX: usize = 20;
+
+impl LocalQueue {
+    /// Hands outcomes to the queue, which decides them before later requests. Their results are in the same order.
+    pub(crate) async fn settle(
+        &self,
+        mut outcomes: Vec<(AckToken, Outcome)>,
+    ) -> Result<Pending<Vec<Result<Settled, SettleError>>>> {
+        let mut parts = Vec::new();
+        while !outcomes.is_empty() {
+            let rest = outcomes.split_off(outcomes.len().min(REQUEST_OUTCOMES_MAX));
+            parts.push(self.send(Command::Settle { worker: self.worker.clone(), outcomes }).await?);
+            outcomes = rest;
+        }
+        Ok(Box::pin(async {
+            let mut results = Vec::new();
+            for part in parts {
+                match part.await? {
+                    Answer::Settle(some) => results.extend(some?),
+                    other => return Err(mismatched(&other)),
+                }
+            }
+            Ok(results)
+        }))
+    }
+
+    /// Does the same by offset, for all messages or none. The result is the first that was refused.
+    pub(crate) async fn settle_ranges(
+        &self,
+        outcomes: Vec<(OffsetRange, Outcome)>,
+    ) -> Result<Pending<Option<(Offset, SettleError)>>> {
+        let answer = self.send(Command::SettleRanges { worker: self.worker.clone(), outcomes }).await?;
+        Ok(Box::pin(async {
+            match answer.await? {
+                Answer::SettleRanges(result) => Ok(result.err()),
+                other => Err(mismatched(&other)),
+            }
+        }))
+    }
+
+    /// Ends leases that never reached their worker. If that fails, they have ended with the term.
+    pub(crate) async fn give_back(&self, leases: &[Lease]) {
+        let _nobody_waits = self.settle(leases.iter().map(|lease| (lease.token, Outcome::Unsent)).collect()).await;
+    }
+
+    /// Acks messages even if their leases have ended, or they have died since.
+    pub(in crate::queues) async fn remove(&self, tokens: &[AckToken]) -> Result<Vec<Result<(), MoveError>>> {
+        for _ in 0..REMOVE_ROUNDS_MAX {
+            match self.ask(Command::Remove { tokens: tokens.to_vec() }).await? {
+                // The answer has waited for the record that kept a message busy.
+                Answer::Remove(results) if results.contains(&Err(MoveError::Busy)) => {}
+                Answer::Remove(results) => {
+                    return self
+                        .change_dead(|| drop_of(tokens.iter().map(|token| token.offset)))
+                        .await
+                        .map(|()| results);
+                }
+                other => return Err(mismatched(&other)),
+            }
+        }
+        Err(MoveError::Busy.into())
+    }
+
+    pub(in crate::queues) async fn drop_dead(&self, offsets: &[Offset]) -> Result<Pending> {
+        Ok(self.send(drop_of(offsets.iter().copied())).await?.map_ok(drop).boxed())
+    }
+
+    /// Requeues all messages whose leases do not expire.
+    pub(crate) async fn end_holds(&self) -> Result<Pending> {
+        Ok(self.send(Command::EndHolds).await?.map_ok(drop).boxed())
+    }
+
+    /// Ends the leases of a worker that settles by offset, as failed attempts.
+    pub(crate) async fn end_locks(&self) -> Result<()> {
+        self.ask(Command::EndLocks { worker: self.worker.clone() }).await.map(drop)
+    }
+}
+
+fn drop_of(offsets: impl Iterator<Item = Offset>) -> Command {
+    Command::DropDead { ranges: offsets.map(|offset| OffsetRange::new(offset, offset.saturating_add(1))).collect() }
+}

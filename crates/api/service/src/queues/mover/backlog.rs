@@ -1,0 +1,164 @@
+//! The dead letters that one target has yet to store, in order. They are read again for each attempt, so a target that
+//! takes none costs little memory.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use highwater_routing::message::{DeathReason, Message};
+use highwater_runtime::Backoff;
+use highwater_runtime::admission::BytePermit;
+use highwater_types::Offset;
+
+use super::{MOVED_MAX, Rule, death_of};
+use crate::messaging::links::Links;
+use crate::messaging::protocol::{Address, Stamp, Stored};
+use crate::queues::{Body, LocalQueue, Records};
+use crate::{Result, Service};
+
+const BACKOFF: Backoff = Backoff::from_millis(100, 1_000);
+
+#[derive(Clone)]
+pub(super) struct Letter {
+    pub(super) source: Source,
+    pub(super) reason: DeathReason,
+    pub(super) attempts: u32,
+    pub(super) stamp: Stamp,
+    pub(super) delay_ms: u64,
+}
+
+#[derive(Clone)]
+pub(super) enum Source {
+    Stored(Offset),
+    /// A publication for which the queue had no room.
+    Refused {
+        message: Arc<Message>,
+        _permit: Arc<BytePermit>,
+    },
+}
+
+pub(super) struct Backlog {
+    address: Address,
+    rule: Rule,
+    backoff: Backoff,
+    letters: VecDeque<Letter>,
+    /// `None` while an attempt has them.
+    links: Option<Links>,
+    /// Returns the outcomes of the first letters.
+    attempt: Option<BoxFuture<'static, (Links, Vec<Stored>)>>,
+    pause: Option<BoxFuture<'static, ()>>,
+    /// True if the last attempt has left a letter. The next one then sends only that.
+    is_held_up: bool,
+}
+
+impl Backlog {
+    pub(super) fn new(service: &Service, rule: Rule, address: Address) -> Self {
+        let links = Some(Links::new(service.clone(), String::new()));
+        Self {
+            address,
+            rule,
+            backoff: BACKOFF,
+            letters: VecDeque::new(),
+            links,
+            attempt: None,
+            pause: None,
+            is_held_up: false,
+        }
+    }
+
+    pub(super) fn push(&mut self, letter: Letter) {
+        self.letters.push_back(letter);
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.letters.is_empty()
+    }
+
+    pub(super) const fn is_idle(&self) -> bool {
+        self.attempt.is_none() && self.pause.is_none()
+    }
+
+    /// Moves the letters that the target has taken to `stored`. Is ready when another attempt can begin.
+    pub(super) fn poll_idle(&mut self, context: &mut Context<'_>, stored: &mut Vec<Letter>) -> Poll<()> {
+        if let Some(attempt) = &mut self.attempt {
+            let (links, outcomes) = ready!(attempt.poll_unpin(context));
+            (self.links, self.attempt) = (Some(links), None);
+            self.note(outcomes, stored);
+        }
+        self.pause.take_if(|pause| pause.poll_unpin(context).is_ready());
+        if self.is_idle() { Poll::Ready(()) } else { Poll::Pending }
+    }
+
+    fn note(&mut self, outcomes: Vec<Stored>, stored: &mut Vec<Letter>) {
+        let mut left = Vec::new();
+        for (mut letter, outcome) in self.letters.drain(..outcomes.len()).zip(outcomes) {
+            if let Stored::Failed { reason } = &outcome {
+                letter.stamp.is_repeated = true;
+                if !self.is_held_up && left.is_empty() {
+                    tracing::warn!(?reason, "dead letters stay in their queue until their destination takes them");
+                }
+            }
+            if matches!(outcome, Stored::Yes {} | Stored::Gone {}) { stored.push(letter) } else { left.push(letter) }
+        }
+        self.is_held_up = !left.is_empty();
+        self.pause = self.is_held_up.then(|| tokio::time::sleep(self.backoff.next_pause()).boxed());
+        if !self.is_held_up {
+            self.backoff = BACKOFF;
+        }
+        left.into_iter().rev().for_each(|letter| self.letters.push_front(letter));
+    }
+
+    /// Begins an attempt with the first letters. Returns those among them that an operator has redriven or dropped meanwhile.
+    pub(super) async fn send(
+        &mut self,
+        queue: &LocalQueue,
+        records: &mut Records,
+        bytes_max: usize,
+    ) -> Result<Vec<Letter>> {
+        let first: Vec<Letter> =
+            self.letters.drain(..self.letters.len().min(if self.is_held_up { 1 } else { MOVED_MAX.0 })).collect();
+        let sorted = queue.inspect(|_, queue, _| {
+            first.into_iter().partition(|letter| match letter.source {
+                Source::Stored(offset) => queue
+                    .entry(offset)
+                    .and_then(|entry| death_of((offset, entry)))
+                    .is_some_and(|it| it.at == letter.stamp.since),
+                Source::Refused { .. } => true,
+            })
+        });
+        let (mut dead, mut gone): (Vec<Letter>, Vec<Letter>) = sorted.await?;
+        // It does not take a round for each of many that are gone.
+        self.is_held_up &= gone.is_empty();
+        let (mut copies, mut bytes) = (Vec::new(), 0);
+        while let Some(letter) = dead.get(copies.len()).filter(|_| bytes <= bytes_max) {
+            let Poll::Ready(message) = self.read(queue, records, &letter.source).await? else { break };
+            let Some(message) = message else {
+                gone.push(dead.remove(copies.len()));
+                continue;
+            };
+            bytes += message.size();
+            copies.push((letter.clone(), message));
+        }
+        dead.into_iter().rev().for_each(|letter| self.letters.push_front(letter));
+        if let Some(links) = self.links.take_if(|_| !copies.is_empty()) {
+            self.attempt = Some(self.rule.store(links, self.address, copies, queue.confirm_leader()));
+        }
+        Ok(gone)
+    }
+
+    /// Is pending, and pauses the backlog, if the message has to come from the bucket.
+    async fn read(&mut self, queue: &LocalQueue, records: &mut Records, source: &Source) -> Result<Poll<Option<Body>>> {
+        match source {
+            Source::Refused { message, .. } => Ok(Poll::Ready(Some(Body::Memory(Arc::clone(message))))),
+            Source::Stored(offset) => match records.read(queue, *offset, &[]).await {
+                Err(error) if error.is_of_bucket() => {
+                    self.pause = Some(queue.download(*offset).map(drop).boxed());
+                    Ok(Poll::Pending)
+                }
+                read => read.map(Poll::Ready),
+            },
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! Where the dead letters of a queue go, and the form of their copies.
+
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use highwater_metadata::{MetadataImage, SqsQueue};
+use highwater_routing::message::Message;
+use highwater_routing::topology::Queue;
+
+use super::backlog::Letter;
+use crate::messaging::folded;
+use crate::messaging::links::{Links, Report};
+use crate::messaging::protocol::{Address, Publication, Stored};
+use crate::queues::{Body, Pending, route_message};
+use crate::sqs::{partition_of, record};
+
+#[derive(Clone, PartialEq)]
+pub(crate) enum Rule {
+    /// To the dead-letter exchange of a named queue, if it has one.
+    Exchange(Arc<Queue>),
+    Queue {
+        source: Arc<SqsQueue>,
+        target: Arc<SqsQueue>,
+    },
+}
+
+impl Rule {
+    /// Returns bits that tell the letters of this queue from all others.
+    pub(super) fn sender(&self) -> u64 {
+        folded(match self {
+            Self::Exchange(queue) => queue.id.to_bytes(),
+            Self::Queue { source, .. } => source.topic.to_bytes(),
+        })
+    }
+
+    pub(super) fn is_durable(&self) -> bool {
+        !matches!(self, Self::Exchange(queue) if queue.topic().is_none())
+    }
+
+    /// Returns the targets of a letter, and sets its delay.
+    pub(super) fn route(&self, image: &MetadataImage, body: Body, letter: &mut Letter) -> Vec<Address> {
+        match self {
+            Self::Exchange(queue) if queue.options.dead_letter_exchange.is_none() => Vec::new(),
+            Self::Exchange(queue) => {
+                let (addresses, delay_ms) =
+                    route_message(image, &queue.vhost, &copy_of(queue, letter, body), true).unwrap_or_default();
+                letter.delay_ms = delay_ms;
+                addresses
+            }
+            Self::Queue { target, .. } => vec![Address::Partition { id: partition_of(target) }],
+        }
+    }
+
+    /// Stores each copy once, and returns the outcomes in order.
+    pub(super) fn store(
+        &self,
+        links: Links,
+        address: Address,
+        letters: Vec<(Letter, Body)>,
+        leads: Pending,
+    ) -> BoxFuture<'static, (Links, Vec<Stored>)> {
+        let (count, letters) = (letters.len(), letters.into_iter());
+        match self.clone() {
+            Self::Exchange(queue) => {
+                let copy = |(sequence, (letter, body)): (u64, (Letter, Body))| {
+                    let (message, Letter { delay_ms, stamp, .. }) = (Arc::new(copy_of(&queue, &letter, body)), letter);
+                    Publication { sequence, message, delay_ms, is_dead_letter: true, stamp }
+                };
+                Box::pin(publish(links, address, (0..).zip(letters).map(copy).collect(), leads))
+            }
+            Self::Queue { source, target } => Box::pin(async move {
+                let copies = letters.filter_map(|(letter, body)| {
+                    Some(record::dead_lettered(&source, body.into_record()?, letter.attempts))
+                });
+                let service = links.service.clone();
+                let stored = async {
+                    // The keys of a successor's copies may have been forgotten by the time a frozen node goes on.
+                    leads.await?;
+                    service.store_copies(&source, &target, copies.collect()).await
+                };
+                let outcome =
+                    stored.await.map_or_else(|error| Stored::Failed { reason: error.message }, |()| Stored::Yes {});
+                (links, vec![outcome; count])
+            }),
+        }
+    }
+}
+
+fn copy_of(queue: &Queue, letter: &Letter, body: Body) -> Message {
+    let exchange = queue.options.dead_letter_exchange.as_deref().unwrap_or_default();
+    let key = queue.options.dead_letter_routing_key.as_deref();
+    let mut copy =
+        body.into_message(&queue.name).dead_lettered(&queue.name, letter.reason, exchange, key, letter.stamp.since);
+    // An adopted topic may have records that were never checked, and the next queue would vouch for them.
+    copy.properties.user_id.take_if(|_| queue.is_adopted());
+    copy
+}
+
+async fn publish(mut links: Links, address: Address, copies: Vec<Publication>, leads: Pending) -> (Links, Vec<Stored>) {
+    // In this order, so that the copies of a successor can only have gone to the same host, which then expects these.
+    let is_first = links.open(address).await && leads.await.is_ok();
+    let mut outcomes = vec![Stored::Failed { reason: "the destination does not answer".to_owned() }; copies.len()];
+    for mut copy in copies {
+        copy.stamp.is_repeated |= !is_first;
+        links.publish(address, copy);
+    }
+    links.until_stored().await;
+    while let Some(report) = links.next_report() {
+        let Report::Stored(sequences, outcome) = report else { continue };
+        for sequence in sequences {
+            if let Some(place) = usize::try_from(sequence).ok().and_then(|index| outcomes.get_mut(index)) {
+                place.clone_from(&outcome);
+            }
+        }
+    }
+    (links, outcomes)
+}

@@ -1,0 +1,85 @@
+//! Runs the movers of queues that have no host, each for as long as it has dead letters.
+
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use highwater_metadata::SQS_GROUP;
+use highwater_types::TopicId;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio_util::sync::CancellationToken;
+
+use super::{Mover, Rule};
+use crate::queues::{Declared, LocalQueue};
+use crate::sqs::partition_of;
+use crate::{Result, Service, locked};
+
+/// The interval at which queues are checked for dead letters, and running movers for a changed rule.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The running movers, each with its start and the signal of its end.
+#[derive(Debug, Default)]
+pub(crate) struct Movers(Mutex<BTreeMap<TopicId, (Instant, CancellationToken)>>);
+
+impl Service {
+    pub(crate) async fn supervise_movers(self) {
+        loop {
+            self.router.until(|image| image.sqs_queues().any(|queue| queue.redrive.is_some())).await;
+            sleep(CHECK_INTERVAL).await;
+            for source in self.router.image().sqs_queues().filter(|queue| queue.redrive.is_some()) {
+                if let Some(Ok(queue)) =
+                    self.router.open_partition(partition_of(source)).map(|it| LocalQueue::of_node(it, SQS_GROUP))
+                {
+                    self.start_mover(source.topic, &queue);
+                }
+            }
+        }
+    }
+
+    /// Waits until the dead letters of a queue have left, unless their target has held them up already.
+    pub(in crate::queues) async fn await_mover(&self, declared: &Declared, queue: &LocalQueue) {
+        if let Declared::Sqs(source) = declared
+            && let Some((began, ended)) = self.start_mover(source.topic, queue)
+        {
+            let _held_up = timeout_at(began + CHECK_INTERVAL, ended.cancelled()).await;
+        }
+    }
+
+    /// Returns the rule of a queue that this node leads. While its target does not exist, dead letters stay.
+    fn rule_of(&self, topic: TopicId) -> Option<Rule> {
+        let (source, image) = (self.led_sqs_queue(topic)?, self.router.image());
+        Some(Rule::Queue { target: Arc::clone(image.sqs_queue(&source.redrive.as_ref()?.target)?), source })
+    }
+
+    fn start_mover(&self, topic: TopicId, queue: &LocalQueue) -> Option<(Instant, CancellationToken)> {
+        let rule = (queue.dead_count() > 0).then(|| self.rule_of(topic))??;
+        let start = || {
+            let (service, mover) = (self.as_node(), Mover::new(self.as_node(), queue.clone(), rule));
+            self.shutdown.spawn_background(async move {
+                if let Err(error) = mover.run(topic).await {
+                    tracing::debug!(%topic, %error, "cannot move dead letters yet");
+                }
+                locked(&service.movers.0).remove(&topic).into_iter().for_each(|(_, ended)| ended.cancel());
+            });
+            (self.clock.instant(), CancellationToken::new())
+        };
+        Some(locked(&self.movers.0).entry(topic).or_insert_with(start).clone())
+    }
+}
+
+impl Mover {
+    async fn run(mut self, topic: TopicId) -> Result<()> {
+        while self.service.rule_of(topic).as_ref() == Some(&self.rule) {
+            self.advance().await?;
+            if self.is_busy() {
+                timeout(CHECK_INTERVAL, poll_fn(|context| self.poll_step(context))).await.unwrap_or(Ok(()))?;
+            } else if self.queue.dead_count() > self.routed.len() {
+                self.has_deaths = true;
+            } else {
+                break;
+            }
+        }
+        Ok(())
+    }
+}

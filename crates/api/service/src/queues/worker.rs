@@ -1,0 +1,202 @@
+//! A worker of a queue on any node. It keeps no state, and starts no task.
+//!
+//! Invariant: memory is reserved before messages are leased, so that no lease runs out and no relay stalls for lack of it.
+
+mod gather;
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::{BoxFuture, join_all};
+use highwater_broker::planted::{Bug, is_planted};
+use highwater_groups::queue::{AckToken, GroupId, Terms, WorkerId};
+use highwater_metadata::Topic;
+use highwater_proto::v1;
+use highwater_runtime::admission::BytePermit;
+use highwater_types::{QuotaKind, TopicName};
+
+use super::calls::{Call, Delivery, Proto, Reply, Take, Verdict};
+use super::limits::ANSWER_BYTES;
+use super::outcomes::{partition_of, refused};
+use super::token;
+use crate::forward::is_elsewhere;
+use crate::traces::Delivered;
+use crate::{Result, Service};
+
+/// The most messages of one answer.
+pub(super) const MESSAGES_MAX: usize = 1_000;
+const RESERVED_BYTES_MIN: usize = 4 << 10;
+
+/// A client that may take the messages of a queue.
+#[derive(Clone, Debug)]
+pub struct Worker {
+    pub(super) service: Service,
+    pub(crate) topic: Arc<Topic>,
+    pub(super) group: GroupId,
+    pub(super) name: WorkerId,
+    pub terms: Terms,
+    /// Its only partition, if it has named one.
+    pub(super) partition: Option<u32>,
+    /// How overviews count it.
+    pub(super) is_pinned: bool,
+    pub(crate) is_polling: bool,
+    pub(super) is_anonymous: bool,
+}
+
+/// The answer to [`Worker::receive`].
+#[derive(Debug, Default)]
+pub struct Deliveries {
+    pub messages: Vec<Delivery>,
+    /// Covers their memory, and has to be held until they are sent.
+    pub permit: Option<BytePermit>,
+    /// True if there are none because of a limit of messages in flight.
+    pub is_over_limit: bool,
+    /// True if there are none because the next one has not arrived from the bucket.
+    pub awaits_bucket: bool,
+    pub(super) bytes: usize,
+}
+
+impl Delivery {
+    /// Returns an outcome of this message for [`Worker::settle`].
+    #[must_use]
+    pub fn outcome(&self, kind: v1::outcome::Kind) -> v1::Outcome {
+        token::outcome(self.partition, self.token, kind)
+    }
+}
+
+/// Returns the name under which the node itself works on a queue group.
+pub(super) fn own_name(group: &str) -> Result<WorkerId> {
+    Ok(WorkerId::new(group).or_else(|_| WorkerId::new("node"))?)
+}
+
+impl Worker {
+    /// An empty name is generated.
+    pub(crate) fn new(service: &Service, topic: &str, group: &str, name: &str, partition: Option<u32>) -> Result<Self> {
+        let generated = || WorkerId::new(&format!("worker-{}", service.clock.unique_id().simple()));
+        Ok(Self {
+            service: service.clone(),
+            group: GroupId::new(group)?,
+            name: if name.is_empty() { generated() } else { WorkerId::new(name) }?,
+            topic: service.router.topic(&TopicName::new(topic)?)?,
+            terms: Terms::default(),
+            partition,
+            is_pinned: partition.is_some(),
+            is_polling: false,
+            is_anonymous: name.is_empty(),
+        })
+    }
+
+    /// Returns the messages that are deliverable now, or the first ones that become so.
+    pub fn receive(&self, max: usize, wait: Duration) -> BoxFuture<'_, Result<Deliveries>> {
+        Box::pin(async move {
+            self.service.check_consumer_quota()?;
+            let taken = self.service.while_allowed(self.gather(max, wait)).await?;
+            let bytes = || taken.messages.iter().map(|it| prost::Message::encoded_len(&it.record.0)).sum();
+            self.service.pay(QuotaKind::ConsumerByteRate, bytes).await;
+            Ok(taken)
+        })
+    }
+
+    /// Reports the outcomes of messages, and returns their results in order when a majority has synced them.
+    pub fn settle(&self, outcomes: Vec<v1::Outcome>) -> BoxFuture<'_, Vec<v1::Settled>> {
+        Box::pin(async move {
+            let mut results = vec![v1::Settled::default(); outcomes.len()];
+            let mut parts = BTreeMap::<u32, (Vec<_>, Vec<_>)>::new();
+            for (outcome, result) in outcomes.into_iter().zip(&mut results) {
+                match partition_of(&self.service, &outcome) {
+                    Ok(partition) => parts.entry(partition.get()).or_default().extend([(Proto(outcome), result)]),
+                    Err(error) => *result = refused(&error),
+                }
+            }
+            let calls: Vec<_> = parts
+                .into_iter()
+                .map(|(partition, (outcomes, results))| self.settle_in(partition, outcomes, results))
+                .collect();
+            join_all(calls).await;
+            results
+        })
+    }
+
+    async fn settle_in(&self, partition: u32, outcomes: Vec<Proto<v1::Outcome>>, results: Vec<&mut v1::Settled>) {
+        match self.call(partition, Call::Settle { outcomes }).await {
+            Ok(reply) => results.into_iter().zip(reply.settled).for_each(|(result, settled)| *result = settled.0),
+            Err(error) => results.into_iter().for_each(|result| *result = refused(&error)),
+        }
+    }
+
+    /// Acks messages of a partition, even if their leases have ended.
+    pub async fn remove(&self, partition: u32, tokens: Vec<AckToken>) -> Result<Vec<Verdict>> {
+        let (count, removal) = (tokens.len(), self.call(partition, Call::Remove { tokens }));
+        if is_planted(Bug::UnansweredRemovalConfirmed) {
+            return Ok(tokio::time::timeout(Duration::from_millis(100), removal)
+                .await
+                .map_or(vec![Verdict::Done; count], |it| it.unwrap_or_default().verdicts));
+        }
+        Ok(removal.await?.verdicts)
+    }
+
+    /// Sets the rest of leases in a partition, in milliseconds. With 0 the attempt has failed.
+    pub async fn set_leases(&self, partition: u32, leases: Vec<(AckToken, u64)>) -> Result<Vec<Verdict>> {
+        Ok(self.call(partition, Call::SetLeases { leases }).await?.verdicts)
+    }
+
+    /// Returns messages that never reached the client. If that fails, their leases end by themselves.
+    pub(crate) async fn give_back(&self, messages: &[Delivery]) {
+        self.settle(messages.iter().map(|it| it.outcome(token::UNSENT)).collect()).await;
+    }
+
+    /// Leases and reads messages of one partition. If a whole answer is free, a larger message comes alone. Otherwise the
+    /// caller holds memory already, and gets nothing that it would have to wait for.
+    pub(super) async fn take(
+        &self,
+        partition: u32,
+        max: usize,
+        free_bytes: usize,
+    ) -> Result<(Reply, Option<BytePermit>)> {
+        let (memory, is_first) = (self.service.reader_memory(), free_bytes >= ANSWER_BYTES);
+        // The size is not known yet, so each call takes a part of what is free, and most of all from the upper half.
+        let (available, half) = (memory.budget().available(), memory.budget().total() / 2);
+        let mut bytes_max =
+            (available.saturating_sub(half) / 2).max(available / 128).max(RESERVED_BYTES_MIN).min(free_bytes);
+        loop {
+            let permit = if is_first { Some(memory.acquire(bytes_max).await?) } else { memory.try_acquire(bytes_max) };
+            let Some(mut permit) = permit else { return Ok(Default::default()) };
+            let (terms, lease_ms) = (self.terms.clone(), self.terms.lease_ms.unwrap_or(0));
+            let reply = match self.call(partition, Call::Take(Take { max, lease_ms, terms, bytes_max, is_first })).await
+            {
+                Err(error) if is_elsewhere(&error) => {
+                    Reply { is_drained: true, is_held_back: true, ..Reply::default() }
+                }
+                reply => reply?,
+            };
+            if reply.deliveries.is_empty()
+                && reply.next_bytes > bytes_max
+                && (is_first || reply.next_bytes <= free_bytes)
+            {
+                bytes_max = reply.next_bytes;
+                continue;
+            }
+            for Delivery { record, .. } in &reply.deliveries {
+                let place = (self.topic.name.as_str(), partition);
+                self.service.tracer().deliver(place, Some(self.group.as_str()), Delivered::Record(&record.0));
+            }
+            permit.shrink_to(reply.bytes);
+            return Ok((reply, Some(permit)));
+        }
+    }
+
+    pub(super) fn partitions(&self) -> Range<u32> {
+        self.partition.map_or(0..self.topic.partition_count(), |only| only..only.saturating_add(1))
+    }
+
+    pub(super) fn to_messages(&self, deliveries: Vec<Delivery>) -> Vec<v1::QueueMessage> {
+        let tokens = token::to_wire(deliveries.iter().map(|it| (it.partition, it.token)));
+        let message = |(Delivery { record, attempt, partition, lease_ms, .. }, token)| {
+            let (topic, partition, record) = (self.topic.name.as_str().to_owned(), partition.get(), Some(record.0));
+            v1::QueueMessage { topic, partition, record, attempt, token, lease_ms }
+        };
+        deliveries.into_iter().zip(tokens).map(message).collect()
+    }
+}

@@ -1,0 +1,73 @@
+//! Writes definitions as RabbitMQ does, so that either system can import them.
+
+use std::collections::BTreeSet;
+
+use highwater_proto::v1;
+use highwater_routing::topology::RESERVED_PREFIX;
+use highwater_service::management::Definitions;
+use highwater_service::{Client, Result};
+use serde_json::{Map, Value, json};
+
+use super::RABBITMQ_VERSION;
+
+/// The section for the bindings to topics. RabbitMQ passes over it, and would refuse them among its own.
+pub(super) const TOPIC_BINDINGS: &str = "topic_bindings";
+
+/// Returns the definitions that the client may see, without the built-in exchanges and the exclusive queues.
+pub async fn export(client: &Client, request: v1::ExportDefinitionsRequest) -> Result<v1::ExportDefinitionsResponse> {
+    let is_whole = request.vhost.is_none();
+    let Definitions { vhosts, mut exchanges, mut queues, mut bindings } = client.export_definitions(request).await?;
+    exchanges.retain(|it| !it.name.is_empty() && !it.name.starts_with(RESERVED_PREFIX));
+    queues.retain(|it| !it.exclusive);
+    let exported: BTreeSet<_> = queues.iter().map(|it| (&it.vhost, &it.name)).collect();
+    bindings.retain(|it| it.destination_kind != "queue" || exported.contains(&(&it.vhost, &it.destination)));
+    let (to_topics, bindings): (Vec<_>, Vec<_>) = bindings.iter().partition(|it| it.destination_kind == "topic");
+    let section = |mut items: Vec<Value>| {
+        for item in items.iter_mut().filter_map(Value::as_object_mut).filter(|_| !is_whole) {
+            item.remove("vhost");
+        }
+        items
+    };
+    let file = json!({
+        "product_name": "Highwater", "product_version": env!("CARGO_PKG_VERSION"),
+        "rabbit_version": RABBITMQ_VERSION, "rabbitmq_version": RABBITMQ_VERSION,
+        "users": [], "permissions": [], "policies": [], "parameters": [],
+        "vhosts": vhosts.iter().map(|name| json!({"name": name})).collect::<Value>(),
+        "exchanges": section(exchanges.iter().map(exchange_json).collect()),
+        "queues": section(queues.iter().map(queue_json).collect()),
+        "bindings": section(bindings.into_iter().map(binding_json).collect()),
+        TOPIC_BINDINGS: section(to_topics.into_iter().map(binding_json).collect()),
+    });
+    Ok(v1::ExportDefinitionsResponse { json: file.to_string() })
+}
+
+/// Returns the definition of an exchange.
+#[must_use]
+pub fn exchange_json(it: &v1::Exchange) -> Value {
+    json!({
+        "name": it.name, "vhost": it.vhost, "type": it.kind, "durable": it.durable, "auto_delete": it.auto_delete,
+        "internal": it.internal, "arguments": parsed(&it.arguments),
+    })
+}
+
+/// Returns the definition of a queue.
+#[must_use]
+pub fn queue_json(it: &v1::NamedQueue) -> Value {
+    json!({
+        "name": it.name, "vhost": it.vhost, "type": it.kind, "durable": it.durable, "auto_delete": it.auto_delete,
+        "arguments": parsed(&it.arguments),
+    })
+}
+
+/// Returns the definition of a binding.
+#[must_use]
+pub fn binding_json(it: &v1::Binding) -> Value {
+    json!({
+        "source": it.source, "vhost": it.vhost, "destination": it.destination, "destination_type": it.destination_kind,
+        "routing_key": it.routing_key, "arguments": parsed(&it.arguments),
+    })
+}
+
+fn parsed(arguments: &str) -> Map<String, Value> {
+    serde_json::from_str(arguments).unwrap_or_default()
+}

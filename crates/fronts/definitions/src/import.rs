@@ -1,0 +1,150 @@
+//! Imports a file of definitions.
+
+use highwater_proto::v1;
+use highwater_routing::topology::{RESERVED_PREFIX, named};
+use highwater_service::management::Rehearsal;
+use highwater_service::{ApiError, Client, Result};
+use highwater_types::ErrorCode;
+use serde_json::{Map, Value};
+
+use super::export::TOPIC_BINDINGS;
+use super::{Fields, SkippedDefinitions};
+
+const FILE_BYTES_MAX: usize = 8 << 20;
+/// The most faults that an error names, and the most omissions that the log does.
+const FAULTS_SHOWN: usize = 8;
+const SKIPPED_LOGGED: usize = 100;
+const RESERVED: &str = "only a server gives names that begin with 'amq.'; clients declare such queues again when they \
+                        connect, and there are no exchanges for logs, events or traces";
+
+struct Reader<'a> {
+    rehearsal: &'a mut Rehearsal,
+    /// The virtual host that gets everything.
+    vhost: Option<String>,
+    skipped: SkippedDefinitions,
+    faults: Vec<ApiError>,
+}
+
+/// Checks a file as a whole, and creates what is missing.
+pub async fn import(client: &Client, request: v1::ImportDefinitionsRequest) -> Result<v1::ImportDefinitionsResponse> {
+    let logged = if request.validate_only { 0 } else { SKIPPED_LOGGED };
+    let report = client.import_definitions(request, read).await?;
+    // RabbitMQ's tools do not show the body of a successful answer.
+    for v1::SkippedDefinition { what, advice } in report.skipped.iter().take(logged) {
+        tracing::warn!(what, advice, total = report.skipped.len(), "a definition was not imported");
+    }
+    Ok(report)
+}
+
+fn read(rehearsal: &mut Rehearsal, request: v1::ImportDefinitionsRequest) -> Result<Vec<v1::SkippedDefinition>> {
+    if request.json.len() > FILE_BYTES_MAX {
+        return Err(ApiError::invalid(format!("definitions may have {FILE_BYTES_MAX} bytes; split the file")));
+    }
+    let mut file = Fields::parse(&request.json)?;
+    let mut reader = Reader { rehearsal, vhost: request.vhost, skipped: Default::default(), faults: Vec::new() };
+    reader.section(&mut file, "vhosts", Reader::vhost);
+    reader.section(&mut file, "exchanges", Reader::exchange);
+    reader.section(&mut file, "queues", Reader::queue);
+    reader.section(&mut file, "bindings", Reader::binding);
+    reader.section(&mut file, TOPIC_BINDINGS, Reader::binding);
+    reader.check_faults()?;
+    reader.skipped.add_vhost(reader.vhost.as_deref().unwrap_or_default(), &file);
+    reader.skipped.add_rest(&file);
+    Ok(reader.skipped.into_list())
+}
+
+impl Reader<'_> {
+    /// Takes a section out of the file, and declares its items.
+    fn section(&mut self, file: &mut Fields, name: &str, read: fn(&mut Self, &Fields) -> Result<()>) {
+        let items: Result<Option<Vec<Map<String, Value>>>, _> = serde_json::from_value(file.0.remove(name).into());
+        if items.is_err() {
+            self.faults.push(ApiError::invalid(format!("'{name}' must be a list of objects")));
+        }
+        for (index, item) in items.into_iter().flatten().flatten().enumerate() {
+            let (place, item) = (format!("{name}[{index}]"), Fields(item));
+            self.skipped.add_fields(&place, &item);
+            if let Err(error) = read(self, &item) {
+                self.faults.push(ApiError::new(error.code, format!("{place}: {error}")));
+            }
+        }
+    }
+
+    fn vhost(&mut self, item: &Fields) -> Result<()> {
+        let name = item.required("name")?;
+        self.skipped.add_vhost(name, item);
+        match self.vhost {
+            Some(_) => Ok(()),
+            None => self.rehearsal.vhost(name),
+        }
+    }
+
+    fn exchange(&mut self, item: &Fields) -> Result<()> {
+        let (host, name) = (self.host_of(item)?, item.required("name")?);
+        if name.is_empty() {
+            self.rehearsal.existing += 1;
+            return Ok(());
+        }
+        if self.is_reserved(&host, "exchange", name) {
+            return self.skip(&named("exchange", &host, name));
+        }
+        self.rehearsal.exchange(item.exchange(&host, name)?)
+    }
+
+    fn queue(&mut self, item: &Fields) -> Result<()> {
+        let (host, name) = (self.host_of(item)?, item.required("name")?);
+        if self.is_reserved(&host, "queue", name) {
+            return self.skip(&named("queue", &host, name));
+        }
+        let declared = self.rehearsal.queue(&host, item.queue(name)?)?;
+        if declared.zip(item.text("type")?).is_some_and(|(declared, given)| declared.name() != given) {
+            self.skipped.add(
+                &format!("type of {}", named("queue", &host, name)),
+                "only the argument x-queue-type sets the type of a queue",
+            );
+        }
+        Ok(())
+    }
+
+    fn binding(&mut self, item: &Fields) -> Result<()> {
+        let (host, source) = (self.host_of(item)?, item.required("source")?);
+        let (kind, name) = (item.required("destination_type")?, item.required("destination")?);
+        if self.is_reserved(&host, "exchange", source) || self.is_reserved(&host, kind, name) {
+            return self.skip(&format!("binding from '{source}' to {}", named(kind, &host, name)));
+        }
+        let [vhost, source, destination_kind, destination] = [&host, source, kind, name].map(str::to_owned);
+        let binding =
+            item.binding(v1::Binding { vhost, source, destination_kind, destination, ..Default::default() })?;
+        self.rehearsal.binding(binding)
+    }
+
+    fn host_of(&self, item: &Fields) -> Result<String> {
+        let unnamed =
+            || ApiError::invalid("'vhost' is missing; name one with --vhost, or post to /api/definitions/VHOST");
+        Ok(self.vhost.as_deref().or(item.text("vhost")?).ok_or_else(unnamed)?.to_owned())
+    }
+
+    /// Returns whether a name was given by the exporting server, and cannot be declared.
+    fn is_reserved(&self, host: &str, kind: &str, name: &str) -> bool {
+        let is_built_in = || self.rehearsal.has_exchange(host, name);
+        name.starts_with(RESERVED_PREFIX) && (kind == "queue" || (kind == "exchange" && !is_built_in()))
+    }
+
+    fn skip(&mut self, what: &str) -> Result<()> {
+        self.skipped.add(what, RESERVED);
+        Ok(())
+    }
+
+    fn check_faults(&self) -> Result<()> {
+        let Some(first) = self.faults.first() else { return Ok(()) };
+        let mut text = "nothing was imported; correct or remove these definitions:".to_owned();
+        text.extend(self.faults.iter().take(FAULTS_SHOWN).map(|fault| format!("\n  {fault}")));
+        if self.faults.len() > FAULTS_SHOWN {
+            text.push_str(&format!("\n  and {} more", self.faults.len() - FAULTS_SHOWN));
+        }
+        Err(if first.code == ErrorCode::PermissionDenied {
+            ApiError::new(first.code, text)
+        } else {
+            ApiError::invalid(text)
+        })
+    }
+}

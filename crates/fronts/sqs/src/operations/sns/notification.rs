@@ -1,0 +1,188 @@
+//! A published message: its checks, what filter policies see of it, and its envelope.
+
+use std::sync::OnceLock;
+
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use highwater_routing::filter::Content;
+use highwater_routing::topology::Exchange;
+use highwater_types::Timestamp;
+use serde_json::{Value as Json, json};
+
+use super::attributes::{BY_CONTENT, BY_GROUP, FIFO_SCOPE, Holder, SIZE_MAX};
+use super::invalid;
+use super::subscriptions::PROTOCOL;
+use crate::operations::checks::{BYTES_MAX, check_attribute, check_id};
+use crate::operations::record::content_id;
+use crate::operations::{Account, Attribute, ErrorKind, Message, Result, Sent, SqsError};
+
+const SUBJECT_CHARACTERS_MAX: usize = 100;
+const ARRAY: &str = "String.Array";
+
+/// A message to publish.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Publication {
+    pub(crate) message: Message,
+    /// `Subject`
+    pub(crate) subject: Option<String>,
+    /// `MessageStructure`
+    pub(crate) structure: Option<String>,
+}
+
+/// The attributes of a topic that concern its messages.
+pub(super) struct Topic {
+    pub(super) name: String,
+    arn: String,
+    pub(super) is_fifo: bool,
+    deduplicates_content: bool,
+    pub(super) deduplicates_by_group: bool,
+    pub(super) bytes_max: usize,
+}
+
+/// A message that a topic has accepted.
+pub(super) struct Notification {
+    /// Its body is the text for queues, and in a FIFO topic it has a deduplication id.
+    pub(super) message: Message,
+    subject: Option<String>,
+    sent: Sent,
+    at: Timestamp,
+    envelope: OnceLock<String>,
+}
+
+impl Topic {
+    pub(super) fn of(Exchange { name, arguments, .. }: &Exchange, account: &Account) -> Self {
+        let holder = Holder::topic(name);
+        Self {
+            name: name.clone(),
+            arn: account.arn("sns", name),
+            is_fifo: holder == Holder::FifoTopic,
+            deduplicates_content: holder.get(arguments, BY_CONTENT) == "true",
+            deduplicates_by_group: holder.get(arguments, FIFO_SCOPE) == BY_GROUP,
+            // The arguments of an imported exchange have not been checked.
+            bytes_max: holder.get(arguments, SIZE_MAX).parse().unwrap_or(BYTES_MAX).min(BYTES_MAX),
+        }
+    }
+
+    pub(super) fn accept(&self, publication: Publication, sent: Sent, at: Timestamp) -> Result<Notification> {
+        let Publication { mut message, subject, structure } = publication;
+        self.check(&message)?;
+        let is_line = |text: &str| {
+            (1..=SUBJECT_CHARACTERS_MAX).contains(&text.chars().count()) && !text.contains(char::is_control)
+        };
+        if !subject.as_deref().is_none_or(is_line) {
+            return Err(invalid("Subject"));
+        }
+        if self.is_fifo {
+            message.deduplication_id.get_or_insert_with(|| content_id(&message.body));
+        }
+        match structure.as_deref() {
+            None | Some("" | "string") => {}
+            Some("json") => message.body = text_for_queues(&message.body)?,
+            Some(_) => return Err(invalid("MessageStructure Reason: Must be json, if provided")),
+        }
+        Ok(Notification { message, subject, sent, at, envelope: OnceLock::new() })
+    }
+
+    fn check(&self, message: &Message) -> Result<()> {
+        let attributes = message
+            .attributes
+            .iter()
+            .try_for_each(|(name, it)| check_attribute(name, it).and_then(|()| check_array(name, it)));
+        attributes.map_err(|error| SqsError { kind: ErrorKind::ParameterValueInvalid, ..error })?;
+        check_id("MessageGroupId", message.group.as_deref())?;
+        check_id("MessageDeduplicationId", message.deduplication_id.as_deref())?;
+        Err(invalid(match (self.is_fifo, &message.deduplication_id) {
+            _ if message.body.is_empty() => "Empty message",
+            _ if message.size() > self.bytes_max => "Message too long",
+            (false, Some(_)) => {
+                "MessageDeduplicationId Reason: The request includes MessageDeduplicationId parameter that is not \
+                 valid for this topic type"
+            }
+            (true, _) if message.group.is_none() => "The MessageGroupId parameter is required for FIFO topics",
+            (true, None) if !self.deduplicates_content => {
+                "The topic should either have ContentBasedDeduplication enabled or MessageDeduplicationId provided \
+                 explicitly"
+            }
+            _ => return Ok(()),
+        }))
+    }
+}
+
+impl Notification {
+    pub(super) fn content(&self) -> Content<'_> {
+        Content::new(self.attributes_as(compared), &self.message.body)
+    }
+
+    /// Returns the copy for a queue.
+    pub(super) fn copy(&self, topic: &Topic, is_raw: bool) -> Message {
+        if is_raw {
+            return self.message.clone();
+        }
+        let body = self.envelope.get_or_init(|| self.wrapped(topic)).clone();
+        Message {
+            body,
+            group: self.message.group.clone(),
+            deduplication_id: self.message.deduplication_id.clone(),
+            ..Message::default()
+        }
+    }
+
+    fn wrapped(&self, topic: &Topic) -> String {
+        let at = jiff::Timestamp::from_millisecond(self.at.as_ms()).unwrap_or_default();
+        let fields: [(_, Json); 8] = [
+            ("Type", "Notification".into()),
+            ("MessageId", self.sent.id.to_string().into()),
+            ("SequenceNumber", self.sent.sequence.map(|number| number.to_string()).into()),
+            ("TopicArn", topic.arn.as_str().into()),
+            ("Subject", self.subject.as_deref().into()),
+            ("Message", self.message.body.as_str().into()),
+            ("Timestamp", format!("{at:.3}").into()),
+            ("MessageAttributes", (!self.message.attributes.is_empty()).then(|| self.attributes_as(typed)).into()),
+        ];
+        let envelope: Json = fields.into_iter().filter(|(_, value)| !value.is_null()).collect();
+        // JSON allows these two characters as they are, and the body of an SQS message does not.
+        envelope.to_string().replace('\u{FFFE}', "\\ufffe").replace('\u{FFFF}', "\\uffff")
+    }
+
+    fn attributes_as(&self, form: fn(&Attribute) -> Json) -> Json {
+        self.message.attributes.iter().map(|(name, attribute)| (name.as_str(), form(attribute))).collect()
+    }
+}
+
+/// Returns an attribute as an envelope has it.
+fn typed(attribute: &Attribute) -> Json {
+    let Attribute { data_type, value } = attribute;
+    let text =
+        if attribute.is_binary() { BASE64_STANDARD.encode(value).into() } else { String::from_utf8_lossy(value) };
+    json!({"Type": data_type, "Value": text})
+}
+
+/// Returns an attribute as filter policies see it. A binary one has no values for them.
+fn compared(attribute: &Attribute) -> Json {
+    let text = || String::from_utf8_lossy(&attribute.value);
+    match attribute.base_type() {
+        _ if attribute.data_type == ARRAY => text().parse().unwrap_or_default(),
+        "String" => text().into(),
+        // JSON keeps large integers exact, but does not know numbers such as `+1` and `.5`.
+        "Number" => text().parse().unwrap_or_else(|_| text().parse::<f64>().ok().into()),
+        _ => Json::Array(Vec::new()),
+    }
+}
+
+fn check_array(name: &str, attribute: &Attribute) -> Result<()> {
+    if attribute.data_type == ARRAY && !compared(attribute).is_array() {
+        return Err(SqsError::invalid(format!(
+            "The message attribute '{name}' of type '{ARRAY}' must be a JSON array."
+        )));
+    }
+    Ok(())
+}
+
+/// Selects from a message that has a text for each protocol.
+fn text_for_queues(body: &str) -> Result<String> {
+    let texts: Json = body.parse().map_err(|_| invalid("Message Structure - JSON message body failed to parse"))?;
+    let text = |protocol: &str| texts.get(protocol).and_then(Json::as_str);
+    let default =
+        text("default").ok_or_else(|| invalid("Message Structure - No default entry in JSON message body"))?;
+    Ok(text(PROTOCOL).unwrap_or(default).to_owned())
+}

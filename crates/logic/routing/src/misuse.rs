@@ -1,0 +1,59 @@
+//! What a client of AMQP can do wrong with a channel or a queue, in the words that its programs expect.
+
+use crate::refusal::{Refusal, RefusalKind};
+use crate::topology::Queue;
+
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+pub enum Misuse<'a> {
+    #[error("cannot switch from tx to confirm mode")]
+    ConfirmsInTransaction,
+    #[error("cannot switch from confirm to tx mode")]
+    TransactionWithConfirms,
+    #[error("channel is not transactional")]
+    NoTransaction,
+    #[error("partial tx completion: a queue has not stored a message, and nothing was acked")]
+    PartialCommit,
+    #[error("unknown delivery tag {0}")]
+    UnknownDelivery(u64),
+    #[error("attempt to reuse consumer tag '{0}'")]
+    ReusedTag(&'a str),
+    #[error("user_id property set to '{claimed}' but authenticated user was '{user}'")]
+    OtherUser { claimed: &'a str, user: &'a str },
+    #[error("reply consumer cannot acknowledge")]
+    RepliesWithAcks,
+    #[error("reply consumer already set")]
+    SecondReplyConsumer,
+    #[error("fast reply consumer does not exist")]
+    NoReplyConsumer,
+    #[error("{0} in exclusive use")]
+    InExclusiveUse(&'a Queue),
+    #[error("{0} in use")]
+    InUse(&'a Queue),
+    #[error("{0} not empty")]
+    NotEmpty(&'a Queue),
+    #[error("consumer prefetch count is not set for stream {0}")]
+    StreamWithoutPrefetch(&'a Queue),
+    #[error("automatic acknowledgement not supported by stream {0}")]
+    StreamWithoutAcks(&'a Queue),
+    #[error("exclusive consumers not supported by stream {0}")]
+    ExclusiveOnStream(&'a Queue),
+    #[error("basic.get not supported by stream queues {0}")]
+    GetOnStream(&'a Queue),
+    #[error("queue.purge not supported by stream queues {0}")]
+    PurgeOnStream(&'a Queue),
+}
+
+impl From<Misuse<'_>> for Refusal {
+    fn from(misuse: Misuse<'_>) -> Self {
+        let kind = match misuse {
+            Misuse::ReusedTag(_) => RefusalKind::NotAllowed,
+            Misuse::InExclusiveUse(_) => RefusalKind::AccessRefused,
+            Misuse::StreamWithoutAcks(_)
+            | Misuse::ExclusiveOnStream(_)
+            | Misuse::GetOnStream(_)
+            | Misuse::PurgeOnStream(_) => RefusalKind::NotImplemented,
+            _ => RefusalKind::PreconditionFailed,
+        };
+        Self::new(kind, misuse.to_string())
+    }
+}
