@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::queue::{Lease, Message, Operation, Outcome, Queue, Settings, Settled, Token};
 use super::value::Value;
-use super::{Amqp, Member};
+use super::{Amqp, Job, Member};
 
 /// The number of a request: a call and its answer have the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -128,6 +128,8 @@ pub enum Kind {
     },
     /// A client of an AMQP queue saw something.
     Amqp(Amqp),
+    /// A client of a queue in any protocol was told something.
+    Job(Job),
     /// A member with `group.protocol=consumer` did something.
     Member(Member),
     /// The cluster showed the effect of a [`Call::Change`].

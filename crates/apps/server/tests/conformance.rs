@@ -6,15 +6,22 @@
 
 mod amqp_queues;
 mod cluster;
+mod conditions;
+mod consumer_members;
 mod drivers;
 mod machine;
+mod planted_bugs;
 mod promises;
 mod queue_groups;
 mod random;
+mod spans;
+mod sqs_queues;
 
 /// Makes a test of each promise, with the sizes of its clusters, for each front.
 macro_rules! table {
     (fronts { $($front:ident: $new:expr,)+ } promises $promises:tt) => {
+        const FRONTS: &[drivers::NewDriver] = &[$($new),+];
+
         $(mod $front {
             table!($new, $promises);
         })+
@@ -33,7 +40,9 @@ macro_rules! table {
 table! {
     fronts {
         amqp: drivers::amqp::new,
+        grpc: drivers::grpc::new,
         http: drivers::http::new,
+        lines: drivers::lines::new,
         share: drivers::share::new,
         sqs: drivers::sqs::new,
     }
@@ -48,6 +57,16 @@ table! {
         promises::acks_delete_nothing_that_another_group_has_not_finished: [1, 3],
         promises::a_deleted_queue_is_gone: [1, 3],
         promises::a_limit_of_attempts_is_applied_or_refused: [1, 3],
+        promises::a_purge_takes_what_waits: [1, 3],
+        conditions::a_full_disk_loses_nothing: [1, 3],
+        conditions::added_partitions_hide_nothing: [1, 3],
+        conditions::compacted_records_are_passed_over: [1, 3],
+        conditions::only_committed_transactions_are_delivered: [1, 3],
+        conditions::messages_come_from_the_bucket: [1, 3],
+        conditions::work_goes_on_across_the_gap_of_a_restore: [1],
+        conditions::a_withdrawn_login_gets_and_changes_nothing: [1, 3],
+        conditions::deliveries_stay_within_the_memory_of_their_user: [1, 3],
+        conditions::metrics_count_messages: [1, 3],
         random::random_faults_lose_and_repeat_nothing: [3],
     }
 }

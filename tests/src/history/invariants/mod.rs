@@ -12,6 +12,7 @@ mod coordinators_agree;
 mod definite_errors_are_definite;
 mod done_is_not_delivered;
 mod every_message_ends;
+mod jobs_end_once;
 mod keys_keep_their_order;
 mod no_duplicates;
 mod no_stale_end;
@@ -42,6 +43,7 @@ use serde::Serialize;
 
 use super::amqp::Amqp;
 use super::counts::{Counter, Counts};
+use super::job::{Job, Told};
 use super::member::Member;
 // The files of the invariants import these names from here, because they share one vocabulary.
 use super::event::{Answer, Call, Event, Fate, Kind, Partition, Replica, ReplicaEntry, Seen};
@@ -109,6 +111,7 @@ impl Default for Checker {
             definite_errors_are_definite::DefiniteErrorsAreDefinite,
             done_is_not_delivered::DoneIsNotDelivered,
             every_message_ends::EveryMessageEnds,
+            jobs_end_once::JobsEndOnce,
             keys_keep_their_order::KeysKeepTheirOrder,
             no_duplicates::NoDuplicates,
             no_stale_end::NoStaleEnd,

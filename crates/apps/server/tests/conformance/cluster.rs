@@ -4,6 +4,7 @@ use std::cell::{RefCell, RefMut};
 use std::rc::Rc;
 use std::time::Duration;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use futures_util::future::LocalBoxFuture;
 use highwater_broker::partition::PartitionHandle;
 use highwater_broker::peer::MemoryNetwork;
@@ -28,21 +29,26 @@ pub(super) struct Cluster {
     machines: Rc<[RefCell<Machine>]>,
     pub(super) network: MemoryNetwork,
     pub(super) seed: u64,
+    pub(super) user: Option<&'static str>,
 }
 
 /// Runs a test once for each seed.
 pub(super) fn simulate(size: usize, test: impl AsyncFn(&Cluster)) {
     let number = |name| std::env::var(name).map_or(1, |text| text.parse::<u64>().unwrap());
     for seed in (number("HIGHWATER_FIRST_SEED")..).take(number("HIGHWATER_SEEDS") as usize) {
-        println!("seed {seed}, {size} nodes");
-        let (_simulation, network) = (highwater_runtime::simulate(seed), MemoryNetwork::new(Clock::system()));
-        let machine = |number| Machine::new(number, size, network.clone(), Dice::new(seed).fork(number as u64)).into();
-        let cluster = Cluster { machines: (0..size).map(machine).collect(), network, seed };
-        cluster.run(Box::pin(async {
-            cluster.mend().await;
-            test(&cluster).await;
-        }));
+        simulate_seed(seed, size, &test);
     }
+}
+
+pub(super) fn simulate_seed(seed: u64, size: usize, test: impl AsyncFn(&Cluster)) {
+    println!("seed {seed}, {size} nodes");
+    let (_simulation, network) = (highwater_runtime::simulate(seed), MemoryNetwork::new(Clock::system()));
+    let machine = |number| Machine::new(number, size, network.clone(), Dice::new(seed).fork(number as u64)).into();
+    let cluster = Cluster { machines: (0..size).map(machine).collect(), network, seed, user: None };
+    cluster.run(Box::pin(async {
+        cluster.mend().await;
+        test(&cluster).await;
+    }));
 }
 
 pub(super) async fn pass_seconds(seconds: u64) {
@@ -58,6 +64,18 @@ impl Cluster {
             self.machines.iter().for_each(|machine| machine.borrow_mut().run(now, STEP));
         }
         (0..self.size()).for_each(|number| self.network.vanish(&address(number)));
+    }
+
+    pub(super) fn as_user(&self, user: &'static str) -> Self {
+        Self { user: Some(user), ..self.clone() }
+    }
+
+    pub(super) fn authorization(&self) -> Option<String> {
+        self.user.map(|user| format!("Basic {}", BASE64_STANDARD.encode(format!("{user}:{user}"))))
+    }
+
+    pub(super) fn plain_login(&self) -> String {
+        format!("\0{0}\0{0}", self.user.unwrap_or("guest"))
     }
 
     pub(super) fn size(&self) -> usize {
@@ -105,13 +123,26 @@ impl Cluster {
 
     /// Returns the status and the JSON of an answer; `None` if there is none. `request` is a method and a path.
     pub(super) async fn http(&self, number: usize, request: &str, header: &str, body: &Value) -> Option<(u16, Value)> {
+        let (status, text) = self.http_text(number, request, header, body).await?;
+        Some((status, serde_json::from_str(&text).unwrap_or_default()))
+    }
+
+    pub(super) async fn http_text(
+        &self,
+        number: usize,
+        request: &str,
+        header: &str,
+        body: &Value,
+    ) -> Option<(u16, String)> {
+        let header =
+            self.authorization().map_or(header.to_owned(), |login| format!("{header}Authorization: {login}\r\n"));
         let (mut stream, mut answer) = (self.connect(number, "http")?, String::new());
         let body = if body.is_null() { String::new() } else { body.to_string() };
         let head = format!("Host: localhost\r\nContent-Type: application/json\r\nContent-Length: {}\r\n", body.len());
         stream.write_all(format!("{request} HTTP/1.0\r\n{head}{header}\r\n{body}").as_bytes()).await.ok()?;
         stream.read_to_string(&mut answer).await.ok()?;
         let (head, body) = answer.split_once("\r\n\r\n")?;
-        Some((head[9..12].parse().unwrap(), serde_json::from_str(body).unwrap_or_default()))
+        Some((head[9..12].parse().unwrap(), body.to_owned()))
     }
 
     /// Sends a request to the last node, which has to succeed.
@@ -123,6 +154,22 @@ impl Cluster {
 
     pub(super) async fn alter(&self, request: v1::AlterTopicRequest) {
         self.admin(self.size() - 1, async move |admin| admin.alter_topic(request).await).await.unwrap();
+    }
+
+    pub(super) async fn configure(&self, topic: &str, settings: &[(&str, &str)]) {
+        let set = settings.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
+        self.alter(v1::AlterTopicRequest { name: topic.into(), set, ..Default::default() }).await;
+    }
+
+    /// Leaves a topic only on the first two nodes, so that it can lose its majority while the cluster keeps its own.
+    pub(super) async fn keep_on_two(&self, topic: &str) {
+        let replicas = [0, 1].map(|node| self.machine(node).serving().unwrap().router.node().get()).to_vec();
+        self.alter(v1::AlterTopicRequest { name: topic.into(), replicas: Some(2), ..Default::default() }).await;
+        pass_seconds(5).await;
+        let request = v1::MoveReplicasRequest { topic: topic.into(), partition: 0, replicas };
+        self.admin(2, async move |admin| admin.move_replicas(request).await).await.unwrap();
+        until("the replica has left", async || self.replica(2, topic).is_none()).await;
+        self.lead(topic, 0).await;
     }
 
     pub(super) async fn set_queue(&self, topic: &str, group: &str, settings: v1::QueueSettings) -> Result<(), String> {

@@ -1,27 +1,22 @@
 //! The few things that the promises ask of a client, in terms that all fronts share.
 
 pub(super) mod amqp;
+pub(super) mod grpc;
 pub(super) mod http;
+pub(super) mod lines;
 pub(super) mod share;
 pub(super) mod sqs;
 
 use std::time::Duration;
 
 use async_trait::async_trait;
+pub(super) use highwater_tests::history::Told as Outcome;
 use tokio::time::{Instant, sleep};
 
 use super::cluster::Cluster;
 
 /// The name of the queue, and of its topic.
 pub(super) const QUEUE: &str = "jobs";
-
-/// What a client is told about a change.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Outcome {
-    Done,
-    Refused,
-    Unknown,
-}
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Taken {
@@ -36,6 +31,11 @@ pub(super) trait Driver {
     fn group(&self) -> &'static str;
 
     fn hands_leases_over(&self) -> bool {
+        true
+    }
+
+    /// False if it gets slices of the log, which hold no memory.
+    fn needs_memory(&self) -> bool {
         true
     }
 
@@ -99,6 +99,11 @@ impl Scene {
     /// Returns a client of the last node.
     pub(super) fn client(&self, name: &str) -> Box<dyn Driver> {
         self.client_at(self.cluster.size() - 1, name)
+    }
+
+    /// Does the same for a user, whose password is its name.
+    pub(super) fn client_of(&self, user: &'static str) -> Box<dyn Driver> {
+        (self.new)(self.cluster.as_user(user), self.cluster.size() - 1, user)
     }
 
     pub(super) fn client_at(&self, node: usize, name: &str) -> Box<dyn Driver> {

@@ -7,13 +7,16 @@ use std::time::Duration;
 use highwater_broker::node::{ClusterOptions, Node, NodeNetwork, NodeOptions};
 use highwater_broker::peer::{Accept, Hello, Link, MemoryNetwork, Peers, Refusal};
 use highwater_broker::router::Router;
+use highwater_bucket::object_store::memory::InMemory;
+use highwater_bucket::{Bucket, BucketOptions};
 use highwater_net::Stream;
 use highwater_runtime::clock::Clock;
 use highwater_runtime::shutdown::Shutdown;
 use highwater_service::front::{Connection, Front, Resources, Stage};
-use highwater_service::{Client, Guest, Host, ServiceOptions, Sizes};
+use highwater_service::{Budgets, Client, Guest, Host, ServiceOptions, Sizes};
 use highwater_storage::disk::sim::{CrashMode, SimDisk};
 use highwater_tests::Dice;
+use highwater_tier::Tier;
 use highwater_types::Timestamp;
 use tokio::io::DuplexStream;
 use tokio::runtime::{Builder, Handle, RngSeed, Runtime};
@@ -32,7 +35,8 @@ pub(super) struct Machine {
     pub(super) clock_ahead_ms: i64,
     options: ClusterOptions,
     network: MemoryNetwork,
-    disk: SimDisk,
+    pub(super) disk: SimDisk,
+    pub(super) bucket: Option<Arc<InMemory>>,
     dice: Dice,
     process: Option<Process>,
 }
@@ -51,6 +55,7 @@ pub(super) struct Serving {
     pub(super) runtime: Handle,
     pub(super) router: Router,
     pub(super) admin: Client,
+    pub(super) budgets: Budgets,
     host: Host,
     fronts: Vec<Arc<dyn Front>>,
 }
@@ -74,9 +79,19 @@ impl Machine {
             options,
             network,
             disk: SimDisk::new(dice.roll()),
+            bucket: None,
             dice,
             process: None,
         }
+    }
+
+    pub(super) fn tier(&self) -> Option<Tier> {
+        let options = BucketOptions {
+            interval: Duration::from_secs(1),
+            grace: Duration::from_secs(3_600),
+            stop_timeout: Duration::ZERO,
+        };
+        Some(Tier::new(Bucket::on(self.bucket.clone()?, options), 64 << 20))
     }
 
     pub(super) fn serving(&self) -> Option<Serving> {
@@ -118,7 +133,8 @@ impl Machine {
         let options = NodeOptions {
             disk: Arc::new(self.disk.clone()),
             clock: clock.clone(),
-            free_bytes_min: Some(0),
+            free_bytes_min: Some(16 << 20),
+            tier: self.tier(),
             cluster: self.options.clone(),
             network: links,
             ..NodeOptions::new("/data", advertised)
@@ -151,7 +167,7 @@ async fn serve(options: NodeOptions, shown: Arc<OnceLock<Serving>>) {
         (Host::default(), highwater_server::fronts::all(&crate::config::config("/data", &[]), &resources));
     let node = Node::start(options).await.unwrap();
     node.until_ready().await.unwrap();
-    let (login, audit_topic) = Default::default();
+    let ((login, audit_topic), budgets) = (Default::default(), resources.budgets.clone());
     let service = host
         .open(&node, ServiceOptions { clock, resources, login, audit_topic, transaction_timeout_max: Duration::MAX });
     for front in &fronts {
@@ -159,7 +175,8 @@ async fn serve(options: NodeOptions, shown: Arc<OnceLock<Serving>>) {
         front.enter(Stage::Serving).await;
     }
     let (router, admin, mut tunnels) = (node.router().clone(), service.own_client(), node.peers().accept_tunnels());
-    let serving = shown.get_or_init(|| Serving { runtime: Handle::current(), router, admin, host, fronts });
+    let serving = shown.get_or_init(|| Serving { runtime: Handle::current(), router, admin, budgets, host, fronts });
+    tokio::spawn(async move { service.ensure_node_secret().await });
     while let Some(tunnel) = tunnels.recv().await {
         serving.accept("grpc", tunnel, None);
     }
@@ -173,7 +190,8 @@ impl Serving {
     }
 
     fn accept(&self, port: &str, stream: DuplexStream, peer: Option<SocketAddr>) {
-        let front = Arc::clone(self.fronts.iter().find(|front| front.protocol().port.name == port).unwrap());
+        let front = self.fronts.iter().find(|front| front.protocol().port.name == port).cloned();
+        let front = front.unwrap_or_else(|| Arc::new(super::drivers::lines::LinesFront));
         let (host, protocol) = (self.host.clone(), front.protocol());
         self.runtime.spawn(async move {
             let guest: Guest =

@@ -77,14 +77,7 @@ pub(super) async fn the_ack_of_a_lost_lease_is_not_confirmed(scene: &Scene) {
 
 pub(super) async fn an_unknown_outcome_is_no_refusal(scene: &Scene) {
     let (cluster, mut client) = (&scene.cluster, scene.client("one"));
-    // With two replicas, the queue can lose its majority while the cluster keeps its own.
-    let replicas = [0, 1].map(|node| cluster.machine(node).serving().unwrap().router.node().get()).to_vec();
-    cluster.alter(v1::AlterTopicRequest { name: QUEUE.into(), replicas: Some(2), ..Default::default() }).await;
-    pass_seconds(5).await;
-    let request = v1::MoveReplicasRequest { topic: QUEUE.into(), partition: 0, replicas };
-    cluster.admin(2, async move |admin| admin.move_replicas(request).await).await.unwrap();
-    until("the replica has left", async || cluster.replica(2, QUEUE).is_none()).await;
-    cluster.lead(QUEUE, 0).await;
+    cluster.keep_on_two(QUEUE).await;
     client.publish_all(&["a"]).await;
     cluster.set(1, Power::Frozen);
     let (outcome, ()) = tokio::join!(client.publish("b"), async {
@@ -109,8 +102,7 @@ pub(super) async fn a_jump_of_the_clock_takes_no_message(scene: &Scene) {
 
 pub(super) async fn acks_delete_nothing_that_another_group_has_not_finished(scene: &Scene) {
     let (cluster, mut client) = (&scene.cluster, scene.client("one"));
-    let set = [("segment.ms".to_owned(), "1000".to_owned())].into();
-    cluster.alter(v1::AlterTopicRequest { name: QUEUE.into(), set, ..Default::default() }).await;
+    cluster.configure(QUEUE, &[("segment.ms", "1000")]).await;
     cluster.set_queue(QUEUE, "archive", v1::QueueSettings::default()).await.unwrap();
     client.publish_all(&["a"]).await;
     client.ack_next().await;
@@ -121,20 +113,27 @@ pub(super) async fn acks_delete_nothing_that_another_group_has_not_finished(scen
         .await;
 }
 
-/// A queue that stays has to remember its acks.
+/// Its declaration would otherwise create it again, with its acked messages.
 pub(super) async fn a_deleted_queue_is_gone(scene: &Scene) {
     let (cluster, mut client) = (&scene.cluster, scene.client("one"));
     client.publish_all(&["a"]).await;
     client.ack_next().await;
-    let request = format!("DELETE /v1/queues/{QUEUE}/{}", client.group());
-    let (status, problem) = cluster.http(cluster.size() - 1, &request, "", &Value::Null).await.unwrap();
+    cluster.ask(&format!("DELETE /v1/queues/{QUEUE}/{}", client.group()), Value::Null).await;
+    pass_seconds(3).await;
     let image = cluster.machine(0).serving().unwrap().router.image();
-    if image.topology().queue("/", QUEUE).is_some() || image.sqs_queue(QUEUE).is_some() {
-        assert!(status == 400 && problem.to_string().contains("highwater topic delete jobs"), "{status} {problem}");
-        assert_eq!(client.take_within(3).await, None);
-    } else {
-        assert!(status < 300 && cluster.replica(0, QUEUE).unwrap().queues().image().queues().len() == 0, "{problem}");
-    }
+    assert!(image.topology().queue("/", QUEUE).is_none() && image.sqs_queue(QUEUE).is_none());
+    assert_eq!(cluster.ask("GET /v1/queues", Value::Null).await["queues"], serde_json::json!([]));
+}
+
+pub(super) async fn a_purge_takes_what_waits(scene: &Scene) {
+    let mut client = scene.client("one");
+    client.publish_all(&["a", "b"]).await;
+    assert_eq!(
+        scene.cluster.ask(&format!("POST /v1/queues/{QUEUE}/{}/purge", client.group()), Value::Null).await["messages"],
+        2
+    );
+    client.publish_all(&["c"]).await;
+    assert_eq!(client.ack_next().await, "c");
 }
 
 pub(super) async fn a_limit_of_attempts_is_applied_or_refused(scene: &Scene) {

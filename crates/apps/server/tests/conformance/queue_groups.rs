@@ -1,6 +1,7 @@
 //! What only queue groups on topics with several partitions have.
 
 use highwater_proto::v1;
+use highwater_service::Budget;
 use serde_json::{Value, json};
 
 use super::cluster::{Cluster, pass_seconds, simulate};
@@ -47,6 +48,12 @@ fn workers_that_wait_on_many_partitions_get_their_messages_and_crowd_out_no_othe
         let wait = |number| cluster.ask(&request, json!({"wait": "20s", "worker": format!("w{number}")}));
         let (answers, ()) = tokio::join!(futures_util::future::join_all((0..30).map(wait)), async {
             pass_seconds(3).await;
+            let budgets = cluster.machine(2).serving().unwrap().budgets;
+            // One watch for all workers, and one stream to each other node.
+            assert_eq!(
+                [Budget::WatchedPartitions, Budget::ForwardedCalls].map(|it| budgets.whole(it).held()),
+                [100, 2]
+            );
             publisher.publish_all(&["a"; 30]).await;
         });
         assert!(answers.iter().all(|answer| answer["messages"][0]["value"] == "a"), "{answers:?}");

@@ -1,10 +1,10 @@
-//! A publisher and a worker on each node, under faults that follow from the seed.
+//! A publisher and a worker on each node, under faults that follow from the seed. The history checker judges what they saw.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
 use highwater_tests::Dice;
+use highwater_tests::history::{Event, Finding, Job, Kind, check};
 use tokio::time::{Instant, sleep};
 
 use super::cluster::{Cluster, pass_seconds};
@@ -14,46 +14,43 @@ use super::promises::LEASE_SECONDS;
 
 const FAULTS: usize = 6;
 
-/// What clients were told about one message.
-#[derive(Debug, Default)]
-struct Fate {
-    published: Option<Outcome>,
-    /// The start of the last request that got it.
-    taken_at: Option<Instant>,
-    /// The first confirmation of an ack.
-    acked_at: Option<Instant>,
-    may_be_acked: bool,
-}
-
-#[derive(Default)]
-struct Run {
-    fates: RefCell<BTreeMap<String, Fate>>,
-    is_over: Cell<bool>,
+pub(super) struct Run {
+    began: Instant,
+    events: RefCell<Vec<Event>>,
+    pub(super) is_over: Cell<bool>,
 }
 
 pub(super) async fn random_faults_lose_and_repeat_nothing(scene: &Scene) {
-    let (run, dice) = (Run::default(), |number: usize| Dice::new(scene.cluster.seed).fork(100 + number as u64));
-    let publishers = (0..3).map(|node| run.publish(scene.client_at(node, &format!("p{node}")), node, dice(node)));
-    let workers = (0..3).map(|node| run.work(scene.client_at(node, &format!("w{node}")), dice(3 + node)));
+    let (findings, acks) = work_during(scene, 600, cause_faults(&scene.cluster)).await;
+    assert_eq!(findings, []);
+    assert!(acks > 30, "only {acks} acks were confirmed");
+}
+
+/// Returns what is wrong with the history, and the number of confirmed acks.
+pub(super) async fn work_during(
+    scene: &Scene,
+    pause_ms_max: u64,
+    faults: impl Future<Output = ()>,
+) -> (Vec<Finding>, usize) {
+    let (run, dice) = (Run::new(), |number: usize| Dice::new(scene.cluster.seed).fork(100 + number as u64));
+    let publishers =
+        (0..3).map(|node| run.publish(scene.client_at(node, &format!("p{node}")), node, dice(node), pause_ms_max));
+    let workers = (0..3).map(|node| run.work(scene.client_at(node, &format!("w{node}")), node as u32, dice(3 + node)));
     tokio::join!(join_all(publishers), join_all(workers), async {
-        cause_faults(&scene.cluster, dice(6)).await;
+        faults.await;
         run.is_over.set(true);
     });
     pass_seconds(LEASE_SECONDS).await;
     let mut last = scene.client("last");
-    while let (began, Some(taken)) = (Instant::now(), last.take_within(10).await) {
-        run.note(&taken.body, began, Some(last.settle(&taken, true).await));
+    while let ((), Some(taken)) = (run.job(Job::Asking { worker: 3 }), last.take_within(10).await) {
+        run.job(Job::Taken { worker: 3, job: taken.body.clone() });
+        run.job(Job::Acked { told: last.settle(&taken, true).await, job: taken.body });
     }
-    let fates = run.fates.into_inner();
-    for (body, fate) in &fates {
-        assert!(fate.published != Some(Outcome::Done) || fate.may_be_acked, "{body} is lost: {fate:?}");
-        assert!(fate.published != Some(Outcome::Refused) || fate.taken_at.is_none(), "{body} was refused: {fate:?}");
-        assert!(fate.acked_at.is_none() || fate.taken_at <= fate.acked_at, "{body} came after its ack: {fate:?}");
-    }
-    assert!(fates.values().filter(|fate| fate.acked_at.is_some()).count() > 30, "too little work was done");
+    run.conclude(|kind| matches!(kind, Kind::Job(Job::Acked { told: Outcome::Done, .. })))
 }
 
-async fn cause_faults(cluster: &Cluster, mut dice: Dice) {
+pub(super) async fn cause_faults(cluster: &Cluster) {
+    let mut dice = Dice::new(cluster.seed).fork(106);
     for _ in 0..FAULTS {
         sleep(dice.millis(500, 3_000)).await;
         let node = cluster.leader(QUEUE).filter(|_| dice.percent(50)).unwrap_or_else(|| dice.index(3));
@@ -76,31 +73,43 @@ async fn cause_faults(cluster: &Cluster, mut dice: Dice) {
 }
 
 impl Run {
-    async fn publish(&self, mut client: Box<dyn Driver>, node: usize, mut dice: Dice) {
-        for body in (0..).map(|number| format!("{node}.{number}")).take_while(|_| !self.is_over.get()) {
-            let outcome = client.publish(&body).await;
-            self.fates.borrow_mut().entry(body).or_default().published = Some(outcome);
-            sleep(dice.millis(10, 600)).await;
+    pub(super) fn new() -> Self {
+        Self { began: Instant::now(), events: RefCell::default(), is_over: Cell::new(false) }
+    }
+
+    pub(super) fn note(&self, kind: Kind) {
+        self.events.borrow_mut().push(Event { at_us: self.began.elapsed().as_micros() as u64, kind });
+    }
+
+    pub(super) fn conclude(self, is_counted: fn(&Kind) -> bool) -> (Vec<Finding>, usize) {
+        self.note(Kind::Concluded);
+        let events = self.events.into_inner();
+        (check(&events), events.iter().filter(|event| is_counted(&event.kind)).count())
+    }
+
+    fn job(&self, job: Job) {
+        self.note(Kind::Job(job));
+    }
+
+    async fn publish(&self, mut client: Box<dyn Driver>, node: usize, mut dice: Dice, pause_ms_max: u64) {
+        for job in (0..).map(|number| format!("{node}.{number}")).take_while(|_| !self.is_over.get()) {
+            self.job(Job::Published { told: client.publish(&job).await, job });
+            sleep(dice.millis(10, pause_ms_max)).await;
         }
     }
 
-    async fn work(&self, mut client: Box<dyn Driver>, mut dice: Dice) {
+    async fn work(&self, mut client: Box<dyn Driver>, worker: u32, mut dice: Dice) {
         while !self.is_over.get() {
-            let (began, taken) = (Instant::now(), client.take().await);
+            self.job(Job::Asking { worker });
+            let taken = client.take().await.inspect(|taken| self.job(Job::Taken { worker, job: taken.body.clone() }));
             sleep(dice.millis(10, 300)).await;
-            if let Some(taken) = taken {
-                let is_ack = dice.percent(90);
-                let outcome = client.settle(&taken, is_ack).await;
-                self.note(&taken.body, began, is_ack.then_some(outcome));
+            match taken {
+                Some(taken) if dice.percent(90) => {
+                    self.job(Job::Acked { told: client.settle(&taken, true).await, job: taken.body })
+                }
+                Some(taken) => drop(client.settle(&taken, false).await),
+                None => {}
             }
         }
-    }
-
-    fn note(&self, body: &str, taken_at: Instant, ack: Option<Outcome>) {
-        let mut fates = self.fates.borrow_mut();
-        let fate = fates.entry(body.to_owned()).or_default();
-        fate.taken_at = fate.taken_at.max(Some(taken_at));
-        fate.acked_at = fate.acked_at.or((ack == Some(Outcome::Done)).then(Instant::now));
-        fate.may_be_acked |= ack.is_some_and(|outcome| outcome != Outcome::Refused);
     }
 }

@@ -30,7 +30,7 @@ pub(in crate::conformance) fn publishing_to(target: &'static str, cluster: Clust
 /// Returns a connection with both channels; `None` if the node does not accept it.
 pub(in crate::conformance) async fn connect(cluster: &Cluster, node: usize) -> Option<Client> {
     let mut client = Client::over(Stream::tunnel(cluster.connect(node, "amqp")?), Duration::from_secs(120));
-    let (properties, response) = (Table::default(), "\0guest\0guest".into());
+    let (properties, response) = (Table::default(), cluster.plain_login().into());
     let tune = encoded(0, &Method::ConnectionTuneOk { channel_max: 0, frame_max: 0, heartbeat: 0 });
     for frames in [
         PROTOCOL_HEADER.to_vec(),

@@ -7,7 +7,10 @@ use kafka_protocol::messages::share_acknowledge_request::{
     AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch,
 };
 use kafka_protocol::messages::share_fetch_request::{FetchPartition, FetchTopic};
-use kafka_protocol::messages::{RequestHeader, ResponseHeader, ShareAcknowledgeRequest, ShareFetchRequest};
+use kafka_protocol::messages::{
+    RequestHeader, ResponseHeader, SaslAuthenticateRequest, SaslHandshakeRequest, ShareAcknowledgeRequest,
+    ShareFetchRequest,
+};
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use uuid::Uuid;
@@ -34,6 +37,7 @@ struct ShareSession {
     stream: DuplexStream,
     topic: Uuid,
     epoch: i32,
+    needs_login: bool,
 }
 
 pub(in crate::conformance) fn new(cluster: Cluster, _node: usize, name: &str) -> Box<dyn Driver> {
@@ -51,22 +55,23 @@ impl Kafka {
                 stream: self.cluster.connect(node, "kafka")?,
                 topic: Uuid::from_bytes(topic),
                 epoch: 0,
+                needs_login: self.cluster.user.is_some(),
             })
         };
         self.session.take().filter(|session| session.node == node).or_else(new)
     }
 
     async fn call<Q: Request>(&mut self, mut session: ShareSession, version: i16, request: Q) -> Option<Q::Response> {
-        let (head, mut bytes) = (RequestHeader::default().with_request_api_key(Q::KEY), Vec::new());
-        head.with_request_api_version(version).encode(&mut bytes, Q::header_version(version)).unwrap();
-        request.encode(&mut bytes, version).unwrap();
-        session.stream.write_all(&[&(bytes.len() as u32).to_be_bytes()[..], &bytes].concat()).await.ok()?;
-        bytes.resize(session.stream.read_u32().await.ok()? as usize, 0);
-        session.stream.read_exact(&mut bytes).await.ok()?;
-        self.session = Some(session);
-        let mut answer = Bytes::from(bytes);
-        ResponseHeader::decode(&mut answer, Q::Response::header_version(version)).unwrap();
-        Some(Q::Response::decode(&mut answer, version).unwrap())
+        if std::mem::take(&mut session.needs_login) {
+            exchange(&mut session.stream, 1, SaslHandshakeRequest::default().with_mechanism(text("PLAIN"))).await?;
+            exchange(
+                &mut session.stream,
+                1,
+                SaslAuthenticateRequest::default().with_auth_bytes(self.cluster.plain_login().into()),
+            )
+            .await?;
+        }
+        exchange(&mut session.stream, version, request).await.inspect(|_| self.session = Some(session))
     }
 
     async fn acknowledge(&mut self, offset: i64, kind: i8) -> Option<i16> {
@@ -86,6 +91,22 @@ impl Kafka {
     }
 }
 
+pub(in crate::conformance) async fn exchange<Q: Request>(
+    stream: &mut DuplexStream,
+    version: i16,
+    request: Q,
+) -> Option<Q::Response> {
+    let (head, mut bytes) = (RequestHeader::default().with_request_api_key(Q::KEY), Vec::new());
+    head.with_request_api_version(version).encode(&mut bytes, Q::header_version(version)).unwrap();
+    request.encode(&mut bytes, version).unwrap();
+    stream.write_all(&[&(bytes.len() as u32).to_be_bytes()[..], &bytes].concat()).await.ok()?;
+    bytes.resize(stream.read_u32().await.ok()? as usize, 0);
+    stream.read_exact(&mut bytes).await.ok()?;
+    let mut answer = Bytes::from(bytes);
+    ResponseHeader::decode(&mut answer, Q::Response::header_version(version)).unwrap();
+    Some(Q::Response::decode(&mut answer, version).unwrap())
+}
+
 fn outcome_of(code: Option<i16>) -> Outcome {
     match code {
         Some(0) => Outcome::Done,
@@ -102,6 +123,10 @@ impl Driver for Kafka {
 
     /// A lock belongs to a session with the leader.
     fn hands_leases_over(&self) -> bool {
+        false
+    }
+
+    fn needs_memory(&self) -> bool {
         false
     }
 

@@ -5,14 +5,14 @@ use serde_json::{Value, json};
 
 use super::{Cluster, Driver, Outcome, QUEUE, Taken};
 
-struct Sqs(Cluster, usize);
+pub(in crate::conformance) struct Sqs(pub Cluster, pub usize);
 
 pub(in crate::conformance) fn new(cluster: Cluster, node: usize, _name: &str) -> Box<dyn Driver> {
     Box::new(Sqs(cluster, node))
 }
 
 impl Sqs {
-    async fn call(&self, action: &str, body: Value) -> (Outcome, Value) {
+    pub(in crate::conformance) async fn call(&self, action: &str, body: Value) -> (Outcome, Value) {
         match self.0.http(self.1, "POST /", &format!("X-Amz-Target: AmazonSQS.{action}\r\n"), &body).await {
             Some((200, answer)) => (Outcome::Done, answer),
             Some((400..500, error)) => (Outcome::Refused, error),

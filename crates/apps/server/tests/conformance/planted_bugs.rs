@@ -1,0 +1,74 @@
+//! Shows that the history checker finds a bug behind each kind of client.
+#![cfg(debug_assertions)]
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use highwater_broker::planted::{Bug, plant};
+use highwater_groups::planted as of_groups;
+use highwater_proto::v1;
+use highwater_tests::history::Finding;
+
+use super::cluster::{Cluster, pass_seconds, simulate_seed};
+use super::consumer_members::come_and_go_during;
+use super::drivers::{QUEUE, Scene, amqp, share, sqs};
+use super::machine::Power;
+use super::random::work_during;
+
+/// Finds a seed with a violation, which has none without the bug.
+fn is_found<B: Copy>(
+    plant: fn(Option<B>),
+    bug: B,
+    invariant: &str,
+    run: impl AsyncFn(&Cluster) -> (Vec<Finding>, usize),
+) {
+    let findings = |seed, bug| {
+        let found = Cell::new(Vec::new());
+        plant(bug);
+        simulate_seed(seed, 3, async |cluster| found.set(run(cluster).await.0));
+        plant(None);
+        found.take()
+    };
+    let seed = (1..=30).find(|seed| findings(*seed, Some(bug)).iter().any(|found| found.invariant == invariant));
+    assert_eq!(findings(seed.expect("the bug is found"), None), []);
+}
+
+async fn kill_the_leader(cluster: &Cluster) {
+    tokio::time::sleep(Duration::from_millis(500)).await;
+    cluster.set(0, Power::Off);
+    pass_seconds(1).await;
+    cluster.mend().await;
+}
+
+#[test]
+fn a_repeated_publication_of_amqp_is_stored_twice() {
+    is_found(plant, Bug::RepeatedPublicationStored, "jobs_end_once", async |cluster| {
+        work_during(&Scene::new(cluster, amqp::new).await, 40, kill_the_leader(cluster)).await
+    });
+}
+
+#[test]
+fn an_unanswered_deletion_of_sqs_is_confirmed() {
+    is_found(plant, Bug::UnansweredRemovalConfirmed, "jobs_end_once", async |cluster| {
+        work_during(&Scene::new(cluster, sqs::new).await, 200, kill_the_leader(cluster)).await
+    });
+}
+
+#[test]
+fn the_ack_of_an_expired_share_lock_is_confirmed() {
+    is_found(plant, Bug::LostLockConfirmed, "jobs_end_once", async |cluster| {
+        let scene = Scene::new(cluster, share::new).await;
+        cluster
+            .set_queue(QUEUE, "workers", v1::QueueSettings { lease_ms: Some(200), ..Default::default() })
+            .await
+            .unwrap();
+        work_during(&scene, 600, pass_seconds(3)).await
+    });
+}
+
+#[test]
+fn a_member_gets_a_partition_before_it_is_released() {
+    is_found(of_groups::plant, of_groups::Bug::GivenBeforeReleased, "one_reader_a_partition", async |cluster| {
+        come_and_go_during(cluster, pass_seconds(10)).await
+    });
+}

@@ -1,0 +1,116 @@
+//! What only the queues of SQS have: dead-letter queues, and attributes.
+
+use std::cell::Cell;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use highwater_proto::v1;
+use serde_json::{Value, json};
+use tokio::time::{sleep, timeout};
+
+use super::cluster::{Cluster, pass_seconds, simulate};
+use super::drivers::sqs::{self, Sqs};
+use super::drivers::{Outcome, QUEUE, Scene};
+use super::machine::Power;
+use super::random::cause_faults;
+
+/// Creates a queue whose messages move to another one after their first receive.
+async fn create(cluster: &Cluster, name: &str, target: &str) -> Sqs {
+    let policy =
+        json!({"deadLetterTargetArn": format!("arn:aws:sqs:us-east-1:123456789012:{target}"), "maxReceiveCount": 1});
+    let client = Sqs(cluster.clone(), cluster.size() - 1);
+    for request in
+        [json!({"QueueName": target}), json!({"QueueName": name, "Attributes": {"RedrivePolicy": policy.to_string()}})]
+    {
+        assert_eq!(client.call("CreateQueue", request).await.0, Outcome::Done);
+    }
+    client
+}
+
+async fn send_and_fail(client: &Sqs, queue: &str, body: &str) -> Outcome {
+    let sent = client.call("SendMessage", json!({"QueueUrl": queue, "MessageBody": body})).await.0;
+    fail_all(client, queue).await;
+    sent
+}
+
+async fn fail_all(client: &Sqs, queue: &str) {
+    client.call("ReceiveMessage", json!({"QueueUrl": queue, "VisibilityTimeout": 0, "MaxNumberOfMessages": 10})).await;
+}
+
+#[test]
+fn dead_letters_move_once_under_random_faults() {
+    simulate(3, async |cluster| {
+        let (client, is_over) = (create(cluster, "source", QUEUE).await, Cell::new(false));
+        let (mut sent, mut moved) = (BTreeSet::new(), BTreeSet::new());
+        let faults = async {
+            cause_faults(cluster).await;
+            is_over.set(true);
+        };
+        let work = async {
+            for body in (0..).map(|number| number.to_string()).take_while(|_| !is_over.get()) {
+                sent.extend((send_and_fail(&client, "source", &body).await == Outcome::Done).then_some(body));
+                fail_all(&client, "source").await;
+                sleep(Duration::from_millis(50)).await;
+            }
+        };
+        tokio::join!(faults, work);
+        pass_seconds(10).await;
+        fail_all(&client, "source").await;
+        let mut worker = sqs::new(cluster.clone(), 0, "");
+        while let Some(taken) = worker.take_within(5).await {
+            assert_eq!(worker.settle(&taken, true).await, Outcome::Done);
+            assert_eq!(moved.replace(taken.body), None);
+        }
+        assert!(sent.len() > 10 && sent.is_subset(&moved), "{sent:?} {moved:?}");
+    });
+}
+
+#[test]
+fn a_target_that_is_away_delays_neither_another_one_nor_receives() {
+    simulate(3, async |cluster| {
+        create(cluster, "stuck", "away").await;
+        let client = create(cluster, "free", QUEUE).await;
+        cluster.keep_on_two("away").await;
+        for topic in ["stuck", "free", QUEUE] {
+            cluster.lead(topic, 0).await;
+        }
+        cluster.set(1, Power::Off);
+        pass_seconds(5).await;
+        send_and_fail(&client, "stuck", "a").await;
+        for count in 1..=5 {
+            send_and_fail(&client, "free", "b").await;
+            pass_seconds(2).await;
+            assert_eq!(cluster.replica(0, QUEUE).unwrap().record_count(), count);
+        }
+        timeout(Duration::from_millis(200), fail_all(&client, "stuck")).await.unwrap();
+        assert_eq!(cluster.ask("GET /v1/queues/stuck/sqs", Value::Null).await["dead"], 1);
+        cluster.mend().await;
+        pass_seconds(10).await;
+        assert_eq!(cluster.replica(0, "away").unwrap().record_count(), 1);
+    });
+}
+
+#[test]
+fn an_operator_configures_and_purges_a_queue_as_sqs_does() {
+    simulate(3, async |cluster| {
+        let (client, mut worker) =
+            (create(cluster, QUEUE, "dead").await, Scene::new(cluster, sqs::new).await.client("one"));
+        let set = |lease_ms, attempts_max| {
+            cluster.set_queue(QUEUE, "sqs", v1::QueueSettings { lease_ms, attempts_max, ..Default::default() })
+        };
+        set(Some(5_000), Some(7)).await.unwrap();
+        assert!(set(Some(1_500), Some(9)).await.unwrap_err().contains("whole seconds"));
+        let found = &client.call("GetQueueAttributes", json!({"QueueUrl": QUEUE, "AttributeNames": ["All"]})).await.1["Attributes"];
+        assert!(
+            found["VisibilityTimeout"] == "5" && found["RedrivePolicy"].as_str().unwrap().ends_with(":7}"),
+            "{found}"
+        );
+        worker.publish_all(&["held", "waiting"]).await;
+        worker.next().await;
+        assert_eq!(cluster.ask("POST /v1/queues/jobs/sqs/purge", Value::Null).await["messages"], 2);
+        assert_eq!(worker.take_within(10).await, None);
+        cluster.set_queue(QUEUE, "archive", v1::QueueSettings::default()).await.unwrap();
+        let (status, problem) = cluster.http(2, "DELETE /v1/queues/jobs/sqs", "", &Value::Null).await.unwrap();
+        assert!(status == 400 && problem.to_string().contains("other queue groups"), "{problem}");
+    });
+}
