@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use futures_util::FutureExt;
-
 use super::Node;
 use crate::clock::Clock;
 use crate::restore::{Archive, DeletedTopics};

@@ -6,7 +6,6 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use futures_util::StreamExt;
 use highwater_routing::topology::Binding;
 use highwater_service::sqs::{NewRecord, SqsQueue};
 use highwater_types::{Operation, Timestamp};
