@@ -195,10 +195,10 @@ def test_a_redrive_policy_needs_a_target_that_accepts_it(create, plain, query):
 
 def test_the_command_line_cannot_contradict_the_attributes(nodes, create):
     queue = create(VisibilityTimeout=5)
-    for option in ("--lease 9s", "--max-attempts 2", "--order key", "--on-expiry dead"):
+    for option in ("--lease 1500ms", "--max-attempts 2", "--order key", "--on-expiry dead"):
         assert "belongs to the SQS queue" in nodes.command(f"queue set {queue.name} --group sqs {option}", fails=True)
-    queue.set_queue_attributes(Attributes={"VisibilityTimeout": "9"})
     nodes.command(f"queue set {queue.name} --group sqs --lease 9s --look-ahead 50")
+    assert queue.get_queue_attributes(AttributeNames=["All"])["Attributes"]["VisibilityTimeout"] == "9"
 
 
 def test_an_adopted_topic_outlives_its_queue(nodes, sqs):
