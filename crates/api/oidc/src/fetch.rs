@@ -107,7 +107,6 @@ pub struct Proxy {
 
 impl Proxy {
     /// Reads `http://HOST:PORT` or `http://USER:PASSWORD@HOST:PORT`.
-    #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let uri = text.parse::<Uri>().ok().filter(|uri| uri.scheme_str() == Some("http") && uri.path() == "/")?;
         let authority = uri.authority()?.as_str();
@@ -142,7 +141,6 @@ fn redirected(from: &Uri, location: &str) -> Result<Uri, String> {
 
 /// Returns whether keys may be fetched from an address: it uses HTTPS, or is on this machine. Whoever can change the keys
 /// on their way can log in as everybody.
-#[must_use]
 pub fn is_secure_address(address: &str) -> bool {
     let Ok(uri) = address.parse::<Uri>() else { return false };
     let Some(host) = uri.host() else { return false };

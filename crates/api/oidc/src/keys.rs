@@ -33,9 +33,7 @@ const DESCRIPTION: &str = "/.well-known/openid-configuration";
 pub enum KeySource {
     /// At the address that the issuer's description names.
     Discovery,
-    /// At this address.
     Address(String),
-    /// In this file.
     File(PathBuf),
 }
 

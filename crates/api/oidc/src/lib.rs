@@ -50,7 +50,6 @@ pub struct ProviderOptions {
 /// The identity provider cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum ProviderError {
-    /// The authorities of its certificate cannot be read.
     #[error("the CA certificates of the identity provider cannot be read from {path}: {reason}")]
     Authority {
         /// The file, or the place in the system.
@@ -109,7 +108,6 @@ pub enum TokenError {
     /// It does not name a user.
     #[error("the token has no claim '{claim}' with a name")]
     NoUser { claim: String },
-    /// No key of the provider has this id.
     #[error("the identity provider has no key '{id}'")]
     UnknownKey { id: String },
 }

@@ -153,13 +153,11 @@ pub fn holding(bytes: Bytes, permit: impl Send + 'static) -> Bytes {
 }
 
 /// Returns the error that ends the requests of a client that cancelled its call but kept its connection.
-#[must_use]
 pub fn cancelled() -> ApiError {
     ApiError::invalid("the client cancelled the call but kept its connection").because(Cause::Cancelled)
 }
 
 /// Returns the error that ends the requests of a client whose connection broke.
-#[must_use]
 pub fn connection_broke(reason: &str) -> ApiError {
     ApiError::invalid(format!("the client's connection broke: {reason}")).because(Cause::ConnectionBroke)
 }

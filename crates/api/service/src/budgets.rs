@@ -60,11 +60,9 @@ macro_rules! budgets {
         }
 
         impl Budget {
-            /// All budgets.
             pub const ALL: [Self; [$($name),+].len()] = [$(Self::$variant),+];
 
             /// Returns its name in the manual and in metrics.
-            #[must_use]
             pub const fn name(self) -> &'static str {
                 match self {
                     $(Self::$variant => $name,)+
@@ -183,21 +181,16 @@ fn nearly_all(total: usize) -> usize {
 pub struct Budgets(Arc<[ByteBudget; Budget::ALL.len()]>);
 
 impl Budgets {
-    /// Creates the budgets.
-    #[must_use]
     pub fn new(sizes: Sizes) -> Self {
         Self(Arc::new(Budget::ALL.map(|budget| budget.create(sizes))))
     }
 
-    /// Returns a whole budget.
-    #[must_use]
     #[expect(clippy::indexing_slicing, reason = "the array has an element for each variant")]
     pub fn whole(&self, budget: Budget) -> &ByteBudget {
         &self.0[budget as usize]
     }
 
     /// Returns the share of a holder, or without one the whole budget.
-    #[must_use]
     pub fn share(&self, budget: Budget, holder: Option<&Holder>) -> ByteBudget {
         self.whole(budget).share_of(holder)
     }

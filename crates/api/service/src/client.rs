@@ -61,25 +61,20 @@ impl Client {
     }
 
     /// Returns the name of the user, if there is one.
-    #[must_use]
     pub fn user(&self) -> Option<&str> {
         self.0.login().name()
     }
 
-    /// Returns the client's address, if it has one.
-    #[must_use]
     pub fn address(&self) -> Option<IpAddr> {
         self.0.address()
     }
 
     /// Returns who gets a share for this client; `None` if it has no user, and so may use whole budgets.
-    #[must_use]
     pub fn holder(&self) -> Option<&Holder> {
         self.0.holder()
     }
 
     /// Returns the client's share of a budget.
-    #[must_use]
     pub fn budget(&self, budget: Budget) -> ByteBudget {
         self.0.budget(budget)
     }
@@ -93,32 +88,27 @@ impl Client {
     }
 
     /// Returns the node's clock.
-    #[must_use]
     pub fn clock(&self) -> &Clock {
         &self.0.clock
     }
 
     /// Returns how long the client has to pause for what it has used, in a protocol that reports this.
-    #[must_use]
     pub fn throttle_time(&self) -> Duration {
         self.0.request.session.throttle.left(self.0.clock.instant())
     }
 
     /// Returns whether an operation of this request failed because the login is no longer valid. A protocol without an
     /// error for that closes the connection, so that the client logs in again.
-    #[must_use]
     pub fn has_lost_login(&self) -> bool {
         self.0.request.has_lost_login.load(Ordering::Relaxed)
     }
 
     /// Returns whether the node is cut off from its cluster, and so refuses this client's operations.
-    #[must_use]
     pub fn is_turned_away(&self) -> bool {
         self.0.check_contact("").is_err()
     }
 
     /// Returns those operations on a resource that the rules allow the client, so that a tool can offer only these.
-    #[must_use]
     pub fn allowed_operations(&self, resource: ResourceKind, name: &str) -> Vec<Operation> {
         self.0.allowed_operations(resource, name)
     }

@@ -86,7 +86,6 @@ impl ApiError {
     }
 
     /// Returns the failure for requests that had no effect because the node is stopping.
-    #[must_use]
     pub fn shutting_down() -> Self {
         Self::new(ErrorCode::ShuttingDown, "the node is shutting down; retry later or use another node")
     }

@@ -18,7 +18,7 @@ mod effect;
 mod nodes;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 pub(crate) use answers::AnswerReader;
@@ -31,6 +31,7 @@ use prost::Message;
 
 use super::Service;
 use super::error::{ApiError, Result};
+use crate::locked;
 
 /// The pause between two attempts to find a leader, and their number: five seconds in total, while an election takes
 /// one or two.
@@ -91,7 +92,7 @@ pub(crate) struct Pauses {
 impl KnownLeaders {
     /// Remembers the leader of a partition; `None` forgets it.
     pub(crate) fn set(&self, partition: TopicPartition, leader: Option<NodeId>) {
-        let mut leaders = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut leaders = locked(&self.0);
         match leader {
             Some(leader) => {
                 if leaders.len() >= LEADERS_MAX {
@@ -105,7 +106,7 @@ impl KnownLeaders {
 
     /// Returns the remembered leader of a partition.
     pub(crate) fn get(&self, partition: TopicPartition) -> Option<NodeId> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(&partition).copied()
+        locked(&self.0).get(&partition).copied()
     }
 
     /// Updates the remembered leader from the result of a forwarded request.

@@ -137,7 +137,6 @@ pub struct Resources {
 
 impl Resources {
     /// Creates the resources of a server.
-    #[must_use]
     pub fn new(sizes: Sizes, client_timeout: Duration) -> Self {
         let budgets = Budgets::new(sizes);
         let reader_memory = ReaderMemory::of(budgets.whole(Budget::Answers).clone());

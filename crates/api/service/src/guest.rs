@@ -51,7 +51,6 @@ impl Guest {
 
     /// Returns the guest of a request with these headers, and what a trusted proxy says about it. Behind such a proxy, each
     /// request of a connection may be from another client.
-    #[must_use]
     pub fn of_request<'a>(&self, headers: &'a HeaderMap) -> (Self, Option<Proxied<'a>>) {
         let proxied = self.state.identity.address.and_then(|peer| self.state.host.proxies().read(peer, headers));
         (Self { behind_proxy: proxied.map(|proxied| proxied.client), ..self.clone() }, proxied)
@@ -73,32 +72,27 @@ impl Guest {
     }
 
     /// Returns who gets a share for this client before its login; `None` if it has no address.
-    #[must_use]
     pub fn holder(&self) -> Option<Holder> {
         self.behind_proxy.or(self.state.identity.address).map(Holder::at)
     }
 
     /// Returns the name of the listener; `None` for the main one.
-    #[must_use]
     pub fn listener(&self) -> Option<Arc<str>> {
         self.state.identity.listener.clone()
     }
 
     /// Returns what every node of the cluster understands, which clients ask before they log in.
-    #[must_use]
     pub fn feature_level(&self) -> FeatureLevel {
         self.state.host.shared().map(|shared| shared.router.image().feature_level()).unwrap_or_default()
     }
 
     /// Returns whether clients need a login, which they do while the node starts.
-    #[must_use]
     pub fn needs_login(&self) -> bool {
         self.state.host.shared().is_none_or(|shared| shared.needs_login())
     }
 
     /// Resolves when the node is cut off from its cluster. A protocol without an error that sends clients to another node
     /// closes the connection then.
-    #[must_use]
     pub fn turned_away(&self) -> BoxFuture<'static, ()> {
         match self.service() {
             Ok(service) => Box::pin(async move { drop(service.until_isolated().await) }),
@@ -107,13 +101,11 @@ impl Guest {
     }
 
     /// Returns whether the cluster has an administrator.
-    #[must_use]
     pub fn has_admin(&self) -> bool {
         self.state.host.shared().is_some_and(|shared| shared.router.image().has_admin())
     }
 
     /// Returns whether clients can log in with a token of an identity provider.
-    #[must_use]
     pub fn has_provider(&self) -> bool {
         self.state.host.shared().is_some_and(|shared| shared.logins.has_provider())
     }
@@ -136,7 +128,6 @@ impl Guest {
     }
 
     /// Logs in by the certificate of the connection, or without anything if the client needs no login.
-    #[must_use]
     pub fn login_without_password(&self) -> Option<Session> {
         let shared = self.state.host.shared()?;
         let login = match self.state.identity.login {
@@ -180,7 +171,6 @@ impl Guest {
     }
 
     /// Returns whether there is an access key with this id, which is known before the body of a request is read.
-    #[must_use]
     pub fn has_access_key(&self, id: &str) -> bool {
         self.state.host.shared().is_some_and(|shared| shared.router.image().access_key(id).is_some())
     }
@@ -197,7 +187,6 @@ impl Guest {
     }
 
     /// Logs in with the text of [`Session::cookie`], if that is still valid.
-    #[must_use]
     pub fn login_with_cookie(&self, text: &str) -> Option<Session> {
         let service = self.service().ok()?;
         Some(self.session(&service, service.login_with_session(text)?))

@@ -60,13 +60,11 @@ pub struct Running(Service);
 
 impl Host {
     /// Creates the service of a server that may be behind these proxies.
-    #[must_use]
     pub fn new(proxies: TrustedProxies) -> Self {
         Self(Arc::new(State { proxies, ..State::default() }))
     }
 
     /// Begins to serve from a node that is ready.
-    #[must_use]
     pub fn open(&self, node: &Node, options: ServiceOptions) -> Running {
         let events_max = options.resources.budgets.whole(Budget::AuditEvents).total();
         let (audit, trail) = options.audit_topic.clone().map(|topic| audit::Audit::new(topic, events_max)).unzip();
@@ -104,32 +102,27 @@ impl Host {
     }
 
     /// Returns the guest of a new connection. `listener` is the name of the listener, unless that is the main one.
-    #[must_use]
     pub fn guest(&self, protocol: &'static Protocol, listener: Option<Arc<str>>, address: IpAddr) -> Guest {
         Guest::new(self.clone(), Identity { login: Login::Anonymous, address: Some(address), protocol, listener })
     }
 
     /// Returns the guest of a connection to the socket in the data directory, who needs no login.
-    #[must_use]
     pub fn local_guest(&self, protocol: &'static Protocol) -> Guest {
         Guest::new(self.clone(), Identity { login: Login::Local, address: None, protocol, listener: None })
     }
 
     /// Returns the guest of a connection that another node has opened over its link. It has to log in like any other.
-    #[must_use]
     pub fn tunnel_guest(&self, protocol: &'static Protocol) -> Guest {
         Guest::new(self.clone(), Identity { login: Login::Anonymous, address: None, protocol, listener: None })
     }
 
     /// Charges a new connection to the quota of its address, and returns how long it has to wait; `None` if it has to be
     /// closed instead.
-    #[must_use]
     pub fn charge_connection(&self, from: IpAddr) -> Option<Duration> {
         self.shared().map_or(Some(Duration::ZERO), |shared| shared.charge_connection(from))
     }
 
     /// Counts a guest among those that have not logged in, unless it is counted already or needs no login.
-    #[must_use]
     pub fn expect_login(&self, guest: &Guest) -> Option<Expulsion> {
         self.shared().filter(|shared| shared.needs_login()).and_then(|shared| guest.expect_login(&shared))
     }
@@ -159,25 +152,21 @@ impl Host {
 
 impl Running {
     /// Returns a client that acts for the node itself and may do everything.
-    #[must_use]
     pub fn node_client(&self, protocol: &'static Protocol) -> Client {
         Client::new(Service::of(self.0.shared(), Identity::of_node(protocol)))
     }
 
     /// Returns such a client for work that belongs to no protocol.
-    #[must_use]
     pub fn own_client(&self) -> Client {
         self.node_client(&INTERNAL)
     }
 
     /// Returns whether the cluster has an administrator.
-    #[must_use]
     pub fn has_admin(&self) -> bool {
         self.0.router.image().has_admin()
     }
 
     /// Returns whether the cluster has this user.
-    #[must_use]
     pub fn has_user(&self, name: &str) -> bool {
         self.0.router.image().user(name).is_some()
     }
@@ -188,7 +177,6 @@ impl Running {
     }
 
     /// Resolves when the nodes can log in at each other, which needs no user of the cluster's own.
-    #[must_use]
     pub fn ensure_node_secret(&self) -> BoxFuture<'_, ()> {
         Box::pin(self.0.ensure_node_secret())
     }

@@ -33,7 +33,6 @@ pub(crate) enum EpochMismatch {
     /// The client does not know the newest leader.
     #[error("the leader has epoch {current}, not {claimed}")]
     ClientBehind {
-        /// The epoch of the leader.
         current: LeaderEpoch,
         /// The epoch in the request.
         claimed: LeaderEpoch,
@@ -100,7 +99,6 @@ impl LocalReplica {
     }
 
     /// Returns the open transaction of a producer, and its first offset.
-    #[must_use]
     pub(crate) fn open_transaction(&self, producer: ProducerId) -> Option<(Transaction, Offset)> {
         self.handle.open_transaction(producer)
     }

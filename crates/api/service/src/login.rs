@@ -22,7 +22,7 @@ mod tokens;
 mod users;
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -47,6 +47,7 @@ pub(crate) use self::tokens::looks_like_token;
 use super::error::{ApiError, Result};
 use super::service::Shared;
 use super::{Budget, Service};
+use crate::locked;
 
 /// The remembered logins with a password; at the limit all are forgotten.
 const REMEMBERED_MAX: usize = 4_096;
@@ -87,7 +88,6 @@ pub(crate) enum Login {
 /// What a user has shown to log in.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Proof {
-    /// The password with this number.
     Password(u64),
     /// The token with this hash.
     Token(Digest),
@@ -126,11 +126,11 @@ impl Logins {
     }
 
     fn remembered(&self, digest: &Digest) -> Option<u64> {
-        self.remembered.lock().unwrap_or_else(PoisonError::into_inner).get(digest).copied()
+        locked(&self.remembered).get(digest).copied()
     }
 
     fn remember(&self, digest: Digest, password_id: u64) {
-        let mut remembered = self.remembered.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut remembered = locked(&self.remembered);
         if remembered.len() >= REMEMBERED_MAX {
             remembered.clear();
         }
@@ -144,7 +144,6 @@ pub(crate) fn node_authorization(node_secret: &[u8]) -> String {
 }
 
 /// Returns a new password that nobody can guess.
-#[must_use]
 pub fn new_password() -> String {
     hash::to_base64(&random::<18>()).replace(['+', '/'], "-")
 }
@@ -173,7 +172,6 @@ impl Login {
     }
 
     /// Returns the name of the user, if there is one.
-    #[must_use]
     pub(crate) fn name(&self) -> Option<&str> {
         match self {
             Self::User { name, .. } => Some(name),

@@ -24,7 +24,6 @@ pub fn unknown(text: impl AsRef<str>) -> ApiError {
 }
 
 /// Returns that error for a queue or an exchange.
-#[must_use]
 pub fn missing(kind: &str, name: &str, vhost: &str) -> ApiError {
     unknown(format!("no {}", named(kind, vhost, name)))
 }

@@ -12,8 +12,8 @@ pub(crate) mod rules;
 
 use std::collections::BTreeSet;
 use std::pin::pin;
+use std::sync::MutexGuard;
 use std::sync::atomic::Ordering;
-use std::sync::{MutexGuard, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -26,6 +26,7 @@ pub use self::rules::RuleFilter;
 use crate::Service;
 use crate::audit::Grant;
 use crate::error::{ApiError, Cause, Result};
+use crate::locked;
 use crate::login::{Login, Proof, withdrawn};
 
 impl Service {
@@ -106,7 +107,7 @@ impl Service {
     }
 
     fn in_use(&self) -> MutexGuard<'_, BTreeSet<Access<'static>>> {
-        self.request.in_use.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.request.in_use)
     }
 
     /// Runs work until it ends, or until the login or a permission that the request holds is withdrawn, or the node is cut

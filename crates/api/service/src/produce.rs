@@ -259,7 +259,6 @@ impl Service {
     }
 }
 
-/// One produce stream.
 struct ProduceStream<'a> {
     service: &'a Service,
     accepted: BoxStream<'a, Result<(Lane, Accepted<Traced<Pending>>)>>,

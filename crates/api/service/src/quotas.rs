@@ -10,7 +10,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -24,6 +24,7 @@ use super::error::{ApiError, Result};
 use super::front::Throttling;
 use super::login::Login;
 use super::service::Shared;
+use crate::locked;
 
 /// What a client may use at once after a pause, as the time in which the limit allows it.
 const BURST: Duration = Duration::from_secs(1);
@@ -41,7 +42,7 @@ pub(crate) struct Usage(Mutex<HashMap<(QuotaKind, QuotaEntity), Instant>>);
 impl Usage {
     /// Returns the time until a client has paid for all that it used.
     fn debt(&self, key: &(QuotaKind, QuotaEntity), now: Instant) -> Duration {
-        let paid = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let paid = locked(&self.0);
         paid.get(key).map_or(Duration::ZERO, |paid_at| paid_at.saturating_duration_since(now))
     }
 
@@ -60,7 +61,7 @@ impl Usage {
         now: Instant,
     ) -> Result<Duration, Duration> {
         let cost = Duration::from_micros(amount.saturating_mul(1_000_000) / limit.max(1));
-        let mut paid = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut paid = locked(&self.0);
         if paid.len() >= REMEMBERED_MAX {
             paid.retain(|_, paid_at| *paid_at > now);
         }
@@ -81,7 +82,7 @@ pub(crate) struct Throttle(Mutex<Option<Instant>>);
 
 impl Throttle {
     fn end(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
     }
 
     /// Returns the rest of the pause.

@@ -10,7 +10,6 @@ pub const WILDCARD: &str = "*";
 const ID_BYTES_MIN: usize = 8;
 
 /// Returns the line of a reason that names the cause: the first one, or the last one of a Python traceback.
-#[must_use]
 pub fn main_line(reason: &str) -> &str {
     let mut lines = reason.trim().lines().map(str::trim);
     let is_traceback = lines.clone().any(|line| line.starts_with("File \"") && line.contains("\", line "));

@@ -151,31 +151,26 @@ impl Session {
     }
 
     /// Returns the name of the user, if there is one.
-    #[must_use]
     pub fn user(&self) -> Option<&str> {
         self.state.identity.login.name()
     }
 
     /// Returns who gets a share for this client; `None` if it has no user, and so may use whole budgets.
-    #[must_use]
     pub fn holder(&self) -> Option<&Holder> {
         self.state.holder.as_ref()
     }
 
     /// Returns the client's share of a budget.
-    #[must_use]
     pub fn budget(&self, budget: Budget) -> ByteBudget {
         self.shared.budgets.share(budget, self.holder())
     }
 
     /// Returns whether the client has shown nothing, because the cluster needs no login.
-    #[must_use]
     pub fn is_anonymous(&self) -> bool {
         self.state.identity.login == Login::Anonymous
     }
 
     /// Returns the time after which a connection needs another login.
-    #[must_use]
     pub fn lifetime(&self) -> Option<Duration> {
         self.shared.session_lifetime(&self.state.identity.login).filter(|_| !self.is_anonymous())
     }
@@ -189,7 +184,6 @@ impl Session {
     }
 
     /// Returns a text with which a browser stays logged in on every node; `None` if there is no user.
-    #[must_use]
     pub fn cookie(&self) -> Option<String> {
         self.shared.begin_session(&self.state.identity.login)
     }

@@ -82,7 +82,6 @@ pub struct GroupSummary {
 
 impl GroupSummary {
     /// Returns the lag in all topics together, in records.
-    #[must_use]
     pub fn lag(&self) -> u64 {
         self.lag_records.values().sum()
     }
@@ -98,19 +97,16 @@ impl TopicSummary {
 
 impl QueueSummary {
     /// Returns the number of messages that are due and that no worker has.
-    #[must_use]
     pub const fn due(&self) -> u64 {
         self.backlog().saturating_sub(self.leased)
     }
 
     /// Returns the number of messages that are due, whether a worker has them or not.
-    #[must_use]
     pub const fn backlog(&self) -> u64 {
         self.open.saturating_sub(self.delayed)
     }
 
     /// Returns the number of connected workers; `None` if a node is too old to count them.
-    #[must_use]
     pub fn workers(&self) -> Option<u32> {
         self.workers.iter().copied().collect::<Option<Vec<_>>>().map(WorkerCount::total)
     }

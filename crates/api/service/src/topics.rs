@@ -34,24 +34,19 @@ impl TopicView {
         Self(topic)
     }
 
-    #[must_use]
     pub fn id(&self) -> TopicId {
         self.0.id
     }
 
-    #[must_use]
     pub fn name(&self) -> &str {
         self.0.name.as_str()
     }
 
-    /// Returns the number of partitions.
-    #[must_use]
     pub fn partition_count(&self) -> usize {
         self.0.partitions.len()
     }
 
     /// Returns the size of its largest batch: the setting `max.message.bytes`.
-    #[must_use]
     pub fn message_bytes_max(&self) -> usize {
         self.0.settings.message_bytes_max()
     }

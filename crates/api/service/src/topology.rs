@@ -47,7 +47,6 @@ impl VirtualHost {
         Self { service, name: name.into(), connection: None }
     }
 
-    #[must_use]
     pub fn name(&self) -> &str {
         &self.name
     }
@@ -131,20 +130,17 @@ impl VirtualHost {
     }
 
     /// Returns the name of a durable queue's topic.
-    #[must_use]
     pub fn topic_of(&self, queue: &Queue) -> Option<TopicName> {
         Some(self.service.router.image().topic_by_id(queue.topic()?)?.name.clone())
     }
 
     /// Returns the exchanges that the client may see, sorted by name.
-    #[must_use]
     pub fn exchanges(&self) -> Vec<Exchange> {
         let is_visible = |exchange: &&Exchange| self.may(self.of_exchange(Operation::Describe, &exchange.name));
         self.service.router.image().topology().exchanges(&self.name).filter(is_visible).cloned().collect()
     }
 
     /// Returns the queues that the client may see, sorted by name.
-    #[must_use]
     pub fn queues(&self) -> Vec<Arc<Queue>> {
         let is_visible =
             |queue: &&Arc<Queue>| self.may(self.of_known_queue(Operation::Describe, &queue.name, Some(queue)));
@@ -152,7 +148,6 @@ impl VirtualHost {
     }
 
     /// Returns the bindings of which the client may see both ends, sorted by source.
-    #[must_use]
     pub fn bindings(&self) -> Vec<Binding> {
         let is_visible = |binding: &&Binding| {
             self.may(self.of_exchange(Operation::Describe, &binding.source)) && self.may_see(&binding.destination)

@@ -37,7 +37,6 @@ impl Service {
         records.try_for_each(|it| guard.check(it.headers.iter().map(|it| (it.name.as_str(), it.value.as_ref()))))
     }
 
-    /// Checks the headers in a batch.
     pub(crate) async fn check_batch_headers(&self, topic: &Arc<Topic>, batch: &ValidBatch) -> Result<()> {
         let Some(guard) = batch.has_trusted_headers().then(|| self.guard_of(topic)).flatten() else { return Ok(()) };
         let bytes = batch.bytes().clone();

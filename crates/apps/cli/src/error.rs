@@ -34,13 +34,11 @@ pub(crate) enum CliError {
     Client {
         /// The subject of the request.
         subject: Subject,
-        /// The error.
         source: Box<ClientError>,
     },
     /// Something does not exist, but another thing has nearly that name.
     #[error("{source}")]
     Mistyped {
-        /// The error.
         source: Box<Self>,
         /// What the user probably meant.
         hint: String,
@@ -93,7 +91,6 @@ pub(crate) enum CliError {
     /// Some records of the input were not acknowledged.
     #[error("{cause}\n  {counts}")]
     Produce {
-        /// The topic.
         topic: TopicName,
         /// The reason why the command ended.
         cause: Box<ProduceStop>,
@@ -143,7 +140,6 @@ pub(crate) enum CliError {
         /// The time waited.
         waited: Duration,
     },
-    /// The histogram of latencies could not be created.
     #[error("the histogram of latencies could not be created")]
     Histogram,
 }

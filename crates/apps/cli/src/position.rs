@@ -8,7 +8,6 @@ use crate::clock;
 
 pub(crate) use highwater_notation::position::{PositionError, parse_ms};
 
-/// Parses a position.
 pub(crate) fn parse_position(text: &str) -> Result<Position, PositionError> {
     Ok(match parse_at(text, clock::wall())? {
         Written::Start => Position::Start,

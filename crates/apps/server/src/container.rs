@@ -27,7 +27,6 @@ pub struct Container {
 impl Container {
     /// Returns the container of this process. `None` outside Docker, for a node that only this container can reach, and
     /// for one of several nodes, whose operator is not a newcomer.
-    #[must_use]
     pub fn of_this_process(config: &Config) -> Option<Self> {
         let is_alone = config.cluster.first_voters.is_empty() && config.cluster.join.is_empty();
         if !is_alone || config.grpc.listen.ip().is_loopback() {
@@ -58,7 +57,6 @@ impl Container {
     }
 
     /// Returns what to say before anything else; nothing if clients need a login.
-    #[must_use]
     pub const fn warning(&self) -> Option<&'static str> {
         match self.login {
             Some(_) => None,
@@ -71,7 +69,6 @@ impl Container {
     }
 
     /// Returns the commands to try next, which need nothing but Docker.
-    #[must_use]
     pub fn next_commands(&self) -> String {
         let commands = match self.has_data {
             false => ["topic create hello", "produce hello 'my first message'", "consume hello --exit-at-end"],
@@ -112,7 +109,6 @@ mod tests {
 
     const ID: &str = "3938dc440955c7187ed502b7863842782b7533d1816676fb76e40d1300faa587";
 
-    /// Returns the mounts of a container with a volume.
     fn mounts(volume: &str) -> String {
         format!(
             "138 111 0:41 / / rw,relatime - overlay overlay rw\n\

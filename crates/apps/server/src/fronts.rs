@@ -7,7 +7,6 @@ use highwater_service::front::{Front, Resources};
 use crate::config::Config;
 
 /// Returns every front, whether its port is switched on or not.
-#[must_use]
 pub fn all(config: &Config, resources: &Resources) -> Vec<Arc<dyn Front>> {
     vec![
         highwater_grpc::front(config.grpc_options(), resources),

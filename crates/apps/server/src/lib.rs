@@ -158,42 +158,35 @@ impl Server {
     }
 
     /// Returns the address of the gRPC API, with the actual port.
-    #[must_use]
     pub const fn address(&self) -> SocketAddr {
         self.address
     }
 
     /// Returns the address of a protocol's main listener, with the actual port; `None` if it is switched off.
-    #[must_use]
     pub fn address_of(&self, protocol: &str) -> Option<SocketAddr> {
         self.ports.addresses.get(protocol)?.main
     }
 
     /// Returns the addresses of a protocol's additional listeners, by name.
-    #[must_use]
     pub fn listeners_of(&self, protocol: &str) -> BTreeMap<String, SocketAddr> {
         self.ports.addresses.get(protocol).map(|bound| bound.named.clone()).unwrap_or_default()
     }
 
-    #[must_use]
     pub fn node(&self) -> &Node {
         &self.node
     }
 
     /// Returns the budget for the bytes of produce requests in progress.
-    #[must_use]
     pub fn produce_budget(&self) -> &ByteBudget {
         self.resources.budgets.whole(Budget::ProduceRequests)
     }
 
     /// Returns the budgets that clients share.
-    #[must_use]
     pub const fn budgets(&self) -> &Budgets {
         &self.resources.budgets
     }
 
     /// Returns the budget for the answers that clients have not received yet.
-    #[must_use]
     pub fn reader_budget(&self) -> &ByteBudget {
         self.resources.reader_memory.budget()
     }

@@ -50,7 +50,6 @@ pub struct BindError {
 pub struct BoundAddresses {
     /// The main listener; `None` if the front is switched off.
     pub main: Option<SocketAddr>,
-    /// The named listeners.
     pub named: BTreeMap<String, SocketAddr>,
 }
 

@@ -8,7 +8,6 @@ use crate::is_update;
 ///
 /// # Panics
 /// When the number of digits is odd.
-#[must_use]
 pub fn decode(text: &str) -> Vec<u8> {
     let digits: Vec<u8> = text.chars().filter_map(|c| u8::try_from(c.to_digit(16)?).ok()).collect();
     let pairs = digits.chunks(2).map(|pair| match pair {
@@ -19,7 +18,6 @@ pub fn decode(text: &str) -> Vec<u8> {
 }
 
 /// Encodes bytes as lines of 32 bytes each.
-#[must_use]
 pub fn encode(bytes: &[u8]) -> String {
     let lines = bytes.chunks(32).map(|line| line.iter().map(|byte| format!("{byte:02x}")).collect::<String>());
     lines.collect::<Vec<_>>().join("\n") + "\n"

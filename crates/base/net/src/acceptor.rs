@@ -40,7 +40,6 @@ impl Acceptor {
     }
 
     /// Returns whether clients need a certificate; on the HTTP port they may connect without one.
-    #[must_use]
     pub fn needs_client_certificate(&self) -> bool {
         self.tls.needs_client_certificate()
     }

@@ -36,7 +36,6 @@ impl Connector {
 
     /// Returns whether the port shows the certificate that nodes accept from each other. A port for clients may have one of
     /// another CA, and for other names.
-    #[must_use]
     pub fn can_verify(&self) -> bool {
         self.port.trust == Trust::Nodes || !self.tls.has_cluster_certificate()
     }

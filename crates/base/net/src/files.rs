@@ -51,23 +51,16 @@ pub enum TlsError {
     /// A file cannot be read.
     #[error("cannot read {path}: {source}")]
     Read {
-        /// The file.
         path: String,
         /// The system's error.
         source: io::Error,
     },
     /// A certificate cannot be interpreted.
     #[error("{path}: {source}")]
-    Certificate {
-        /// The file.
-        path: String,
-        /// The error.
-        source: CertificateError,
-    },
+    Certificate { path: String, source: CertificateError },
     /// The content of a file is not suitable.
     #[error("{path} {problem}")]
     Unsuitable {
-        /// The file.
         path: String,
         /// What is wrong, and what to do.
         problem: String,
@@ -140,7 +133,6 @@ impl File {
         certificates.ok().filter(|all| !all.is_empty()).ok_or_else(|| self.lacks("certificate"))
     }
 
-    /// Returns the first certificate of a chain from this file.
     pub(crate) fn first<'a>(&self, chain: &'a [CertificateDer<'_>]) -> Result<Certificate<'a>, TlsError> {
         let first = chain.first().ok_or_else(|| self.lacks("certificate"))?;
         Certificate::parse(first).map_err(|source| TlsError::Certificate { path: self.path.clone(), source })

@@ -51,7 +51,6 @@ pub struct Place {
 impl Pool {
     /// Creates a pool. `reason` names the setting or resource that determines its size in the warning about a reached
     /// limit.
-    #[must_use]
     pub fn new(places: usize, reason: &'static str) -> Self {
         let places = places.min(Semaphore::MAX_PERMITS);
         Self { free: Arc::new(Semaphore::new(places)), places, reason }
@@ -68,14 +67,12 @@ impl Pool {
 
 impl Places {
     /// Creates a limit for a front that shares it with no other one.
-    #[must_use]
     pub fn new(name: &'static str, places: usize) -> Self {
         Self::with(name, Pool::new(places, "the limit per node"), None, 0)
     }
 
     /// Creates a limit for a front that also takes each place from `together`, which it shares with other fronts.
     /// Beyond that it has `reserve` places.
-    #[must_use]
     pub fn sharing(name: &'static str, own: Pool, together: Arc<Pool>, reserve: usize) -> Self {
         Self::with(name, own, Some(together), reserve)
     }
@@ -102,7 +99,6 @@ impl Places {
 
     /// Takes a place for an accepted connection. `None` means that the limit is reached: a warning is logged, and the
     /// caller has to close the connection.
-    #[must_use]
     pub fn take(&self, peer: SocketAddr) -> Option<Place> {
         let front = &*self.0;
         if front.is_failing.load(Ordering::Relaxed) && front.is_failing.swap(false, Ordering::Relaxed) {
@@ -134,26 +130,22 @@ impl Places {
     }
 
     /// Returns whether less than a fiftieth of the places is free.
-    #[must_use]
     pub fn is_crowded(&self) -> bool {
         let is_crowded = |pool: &Pool| pool.free.available_permits() < pool.places / 50;
         is_crowded(&self.0.own) || self.0.together.as_deref().is_some_and(is_crowded)
     }
 
     /// Returns the name of the front.
-    #[must_use]
     pub fn name(&self) -> &'static str {
         self.0.name
     }
 
     /// Returns the number of open connections.
-    #[must_use]
     pub fn open(&self) -> usize {
         [&self.0.own, &self.0.reserve].iter().map(|pool| pool.places - pool.free.available_permits()).sum()
     }
 
     /// Returns the number of connections closed because of a reached limit, since the start.
-    #[must_use]
     pub fn closed(&self) -> u64 {
         self.0.closed.load(Ordering::Relaxed)
     }

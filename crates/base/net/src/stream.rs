@@ -50,13 +50,11 @@ impl Stream {
     }
 
     /// Returns a connection to a socket in the file system.
-    #[must_use]
     pub fn local(stream: UnixStream) -> Self {
         Self::new(Either::Other(Box::new(stream)))
     }
 
     /// Returns a connection whose bytes another part of this process carries.
-    #[must_use]
     pub fn tunnel(stream: DuplexStream) -> Self {
         Self::new(Either::Other(Box::new(stream)))
     }
@@ -85,25 +83,21 @@ impl Stream {
     }
 
     /// Returns whether the connection is encrypted.
-    #[must_use]
     pub fn is_encrypted(&self) -> bool {
         self.is_encrypted
     }
 
     /// Returns whether the other side has shown a certificate that this node accepts.
-    #[must_use]
     pub fn has_certificate(&self) -> bool {
         self.has_certificate
     }
 
     /// Returns the name of the owner of the client's certificate, such as `CN=billing,O=Example`.
-    #[must_use]
     pub fn certificate_name(&self) -> Option<&Arc<str>> {
         self.certificate_name.as_ref()
     }
 
     /// Splits the connection, so that two tasks can use it.
-    #[must_use]
     pub fn into_split(self) -> (ReadHalf, WriteHalf) {
         match self.inner {
             Either::Plain(stream) => {

@@ -64,19 +64,16 @@ impl Tls {
 
     /// Returns the time until a certificate of the node expires, in seconds; `None` without one. `now` is in seconds since
     /// 1970.
-    #[must_use]
     pub fn seconds_left(&self, now: i64) -> Option<i64> {
         self.configs().map(|configs| configs.expires_at.saturating_sub(now))
     }
 
     /// Returns whether there are certificates.
-    #[must_use]
     pub fn is_on(&self) -> bool {
         self.files.is_some()
     }
 
     /// Returns whether clients need a certificate.
-    #[must_use]
     pub fn needs_client_certificate(&self) -> bool {
         self.files.as_ref().is_some_and(|files| files.client_authority.is_some())
     }
@@ -87,13 +84,11 @@ impl Tls {
     }
 
     /// Returns what a port needs to accept connections.
-    #[must_use]
     pub fn acceptor(&self, port: Port) -> Acceptor {
         Acceptor::new(self.clone(), port)
     }
 
     /// Returns what it takes to connect to a port of other nodes.
-    #[must_use]
     pub fn connector(&self, port: Port) -> Connector {
         Connector::new(self.clone(), port)
     }

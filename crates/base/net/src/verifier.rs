@@ -44,7 +44,6 @@ pub(crate) struct Verifier {
     pub(crate) time: NodeTime,
 }
 
-/// Checks that a certificate has one of the nodes' names.
 pub(crate) fn check_node_names(certificate: &Certificate<'_>, node_names: &[String]) -> Result<(), NotANode> {
     match node_names.is_empty() || certificate.has_any_name(node_names) {
         true => Ok(()),

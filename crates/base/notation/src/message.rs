@@ -50,7 +50,6 @@ pub struct JsonMessage<'a> {
 pub enum Content<'a> {
     /// Any JSON but a string.
     Json(&'a str),
-    /// A string.
     Text(Cow<'a, str>),
     /// Base64.
     Binary(Vec<u8>),

@@ -19,7 +19,6 @@ pub enum Position {
     Start,
     /// After the last record.
     End,
-    /// This offset.
     Offset(Offset),
     /// The first record of this time or a later one.
     Timestamp(Timestamp),
@@ -56,16 +55,12 @@ pub enum PositionError {
         time(Timestamp::from_ms(number.saturating_mul(1_000))),
         number.saturating_mul(1_000)
     )]
-    Seconds {
-        /// The number.
-        number: i64,
-    },
+    Seconds { number: i64 },
     /// The number is too large for milliseconds, so it is probably in micro- or nanoseconds.
     #[error("{0} milliseconds since 1970 is after the year 9999; the current time in milliseconds has 13 digits")]
     TooFine(i64),
 }
 
-/// Parses a position.
 pub fn parse_at(text: &str, now: Timestamp) -> Result<Position, PositionError> {
     if let Some(time) = text.strip_prefix('@') {
         return parse_time(time, now).map(Position::Timestamp);

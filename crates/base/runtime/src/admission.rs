@@ -61,7 +61,6 @@ pub enum Holder {
 
 impl Holder {
     /// Returns the holder for an address. One machine can choose any address of an IPv6 network, so these are one holder.
-    #[must_use]
     pub fn at(address: IpAddr) -> Self {
         Self::Address(match address.to_canonical() {
             IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
@@ -95,20 +94,17 @@ pub enum AdmissionError {
         /// The size of the budget.
         total: usize,
     },
-    /// The node is stopping.
     #[error("the node is stopping and accepts no more requests")]
     Closed,
 }
 
 impl ByteBudget {
     /// Creates a budget of `total` bytes. Values above 4 GiB minus one byte are reduced to that.
-    #[must_use]
     pub fn new(total: usize) -> Self {
         Self::with_share(total, total)
     }
 
     /// Creates a budget of which one holder may have `share`. Holders take turns even if that is all of it.
-    #[must_use]
     pub fn with_share(total: usize, share: usize) -> Self {
         let total = total.min(u32::MAX as usize);
         let (free, (accounts, held_back)) = (Arc::new(Semaphore::new(total)), Default::default());
@@ -162,26 +158,22 @@ impl ByteBudget {
     }
 
     /// Returns the number of free bytes.
-    #[must_use]
     pub fn available(&self) -> usize {
         let free = self.whole.free.available_permits();
         self.own.as_ref().map_or(free, |own| free.min(own.available_permits()))
     }
 
     /// Returns the number of bytes that are taken from the budget, or from the share.
-    #[must_use]
     pub fn held(&self) -> usize {
         self.total() - self.own.as_ref().unwrap_or(&self.whole.free).available_permits()
     }
 
     /// Returns the size of the budget, or of the share.
-    #[must_use]
     pub fn total(&self) -> usize {
         if self.own.is_some() { self.whole.share } else { self.whole.total }
     }
 
     /// Returns how often a request of any holder has found its share used up.
-    #[must_use]
     pub fn held_back(&self) -> u64 {
         self.whole.held_back.load(Ordering::Relaxed)
     }
@@ -233,7 +225,6 @@ impl fmt::Debug for ByteBudget {
 
 impl BytePermit {
     /// Returns the number of bytes that the permit covers.
-    #[must_use]
     pub fn bytes(&self) -> usize {
         self.permit.num_permits()
     }

@@ -10,7 +10,6 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    #[must_use]
     pub const fn from_millis(first: u64, longest: u64) -> Self {
         Self { next: Duration::from_millis(first), longest: Duration::from_millis(longest) }
     }

@@ -80,7 +80,6 @@ impl Source {
 
 impl Clock {
     /// Returns the machine's clock.
-    #[must_use]
     pub fn system() -> Self {
         Self::of(Source::System)
     }
@@ -88,13 +87,11 @@ impl Clock {
     /// Returns a clock that stands at `start` until [`Clock::advance`] moves it. Its IDs are the same in every run.
     ///
     /// Its monotonic time is the runtime's, which a test can pause and move separately.
-    #[must_use]
     pub fn manual(start: Timestamp) -> Self {
         Self::simulated(0, start)
     }
 
     /// Does the same for one of several simulated machines. Its IDs come from `seed`.
-    #[must_use]
     pub fn simulated(seed: u64, start: Timestamp) -> Self {
         let (system, uptime) = (AtomicI64::new(start.as_ms()), AtomicI64::new(0));
         Self::of(Source::Simulated { system, uptime, ids: AtomicU64::new(0), seed })
@@ -106,7 +103,6 @@ impl Clock {
     }
 
     /// Returns the node's time: that of the system clock, unless that has just jumped or the other nodes disagree.
-    #[must_use]
     pub fn now(&self) -> Timestamp {
         let Inner { source, decided, decided_at, .. } = &*self.0;
         if decided_at.load(Ordering::Acquire) == source.system_ms() {
@@ -122,27 +118,23 @@ impl Clock {
 
     /// Returns the node's time and that of the system clock. When they differ, either may be the right one, so a date
     /// from another machine is accepted if it fits one of them.
-    #[must_use]
     pub fn candidates(&self) -> [Timestamp; 2] {
         [self.now(), self.machine()]
     }
 
     /// Returns the time of the system clock, right or wrong.
-    #[must_use]
     pub fn machine(&self) -> Timestamp {
         Timestamp::from_ms(self.0.source.system_ms())
     }
 
     /// Returns how far the system clock is ahead of the node's time in milliseconds, or behind it if negative. `None` if
     /// they agree, and until [`Clock::confirm`].
-    #[must_use]
     pub fn error_ms(&self) -> Option<i64> {
         let error_ms = self.with(|time, now| time.is_confirmed().then(|| now.system - time.time(now).as_ms()));
         error_ms.filter(|ms| ms.unsigned_abs() > STEP_MS_MAX)
     }
 
     /// Returns the jump that a restart has to know of.
-    #[must_use]
     pub fn jump(&self) -> Option<Jump> {
         self.with(NodeTime::jump)
     }
@@ -159,13 +151,11 @@ impl Clock {
     }
 
     /// Returns the time without regard to the other nodes, which is what they are told.
-    #[must_use]
     pub fn own_time(&self) -> Timestamp {
         self.with(NodeTime::own_time)
     }
 
     /// Returns the uptime of the machine in milliseconds, for [`Clock::hear`].
-    #[must_use]
     pub fn uptime_ms(&self) -> i64 {
         self.0.source.uptime_ms()
     }
@@ -194,7 +184,6 @@ impl Clock {
     }
 
     /// Returns the monotonic time, for deadlines and measured durations.
-    #[must_use]
     pub fn instant(&self) -> Instant {
         Instant::now()
     }
@@ -215,7 +204,6 @@ impl Clock {
     }
 
     /// Returns an ID that no other node or run has created. The IDs of a simulated machine follow a fixed sequence.
-    #[must_use]
     pub fn unique_id(&self) -> Uuid {
         match &self.0.source {
             Source::System => Uuid::new_v4(),

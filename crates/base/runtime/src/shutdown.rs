@@ -32,7 +32,6 @@ pub struct StillRunning {
 
 impl Shutdown {
     /// Creates a part without tasks.
-    #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
@@ -62,7 +61,6 @@ impl Shutdown {
     }
 
     /// Returns whether the stop was requested.
-    #[must_use]
     pub fn is_requested(&self) -> bool {
         self.token.is_cancelled()
     }
@@ -73,7 +71,6 @@ impl Shutdown {
     }
 
     /// Returns the token itself, for libraries that need one.
-    #[must_use]
     pub fn token(&self) -> &CancellationToken {
         &self.token
     }

@@ -31,7 +31,6 @@ struct SeededRng {
 pub struct Simulation(PhantomData<*const ()>);
 
 /// Puts this thread into a simulation. All random numbers of the node on this thread come from `seed`.
-#[must_use]
 pub fn simulate(seed: u64) -> Simulation {
     SIMULATED.set(Some(SeededRng { seed, drawn: 0, disk_ms_max: 1 }));
     Simulation(PhantomData)
@@ -52,13 +51,11 @@ impl Drop for Simulation {
 }
 
 /// Returns whether this thread is in a simulation.
-#[must_use]
 pub fn is_simulated() -> bool {
     SIMULATED.get().is_some()
 }
 
 /// Returns the next random number of this thread's simulation; `None` outside of one.
-#[must_use]
 pub fn seeded() -> Option<u64> {
     let mut rng = SIMULATED.get()?;
     rng.drawn = rng.drawn.wrapping_add(1);
@@ -67,7 +64,6 @@ pub fn seeded() -> Option<u64> {
 }
 
 /// Returns number `nth`, counted from 1, of the pseudo-random sequence of a seed (SplitMix64, Steele et al. 2014).
-#[must_use]
 pub const fn pseudo_random(seed: u64, nth: u64) -> u64 {
     let mixed = seed.wrapping_add(nth.wrapping_mul(0x9E37_79B9_7F4A_7C15));
     let mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
@@ -90,7 +86,6 @@ pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
 }
 
 /// Returns the next delay of the simulated disk; `None` if the disk is not simulated.
-#[must_use]
 pub fn disk_delay() -> Option<Duration> {
     let most = SIMULATED.get()?.disk_ms_max;
     // Mostly short, as with real disks.

@@ -69,14 +69,12 @@ impl Backup {
     }
 
     /// Returns the cluster and the node that the copy belongs to.
-    #[must_use]
     pub const fn identity(&self) -> Identity {
         self.identity
     }
 
     /// Returns when the node was last known to run, which is about when the copy was made. `None` if only releases have
     /// used it that do not record that.
-    #[must_use]
     pub const fn made_at(&self) -> Option<Timestamp> {
         self.made_at
     }

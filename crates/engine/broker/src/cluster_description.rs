@@ -136,7 +136,6 @@ impl ClusterDescription {
         self.moves.ages(self.clock.instant())
     }
 
-    /// Returns the report of this node.
     pub fn own(&self) -> Result<NodeReport, UsageError> {
         let gate = self.router.disk_gate();
         Ok(NodeReport {

@@ -138,20 +138,17 @@ impl ControllerHandle {
     }
 
     /// Returns a watch of the image that every change wakes, which may be thousands in a second.
-    #[must_use]
     pub fn every_image(&self) -> watch::Receiver<Arc<MetadataImage>> {
         self.every_image.clone()
     }
 
     /// Returns a watch of the image as this node has it. Its value is always current, but a change of only exchanges, named
     /// queues and bindings does not wake it.
-    #[must_use]
     pub fn image(&self) -> watch::Receiver<Arc<MetadataImage>> {
         self.image.clone()
     }
 
     /// Returns the defaults and limits by which this node decides and plans.
-    #[must_use]
     pub const fn policy(&self) -> Policy {
         self.policy
     }

@@ -68,7 +68,6 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct CoordinatorSpec {
     /// The coordinator's name in log messages and errors.
     pub name: String,
-    /// The key of the coordinator's log.
     pub key: LogKey,
     /// The coordinator's log; the coordinator closes it.
     pub log: Log,
@@ -144,7 +143,6 @@ impl Coordinator {
     }
 
     /// Returns a handle for fronts.
-    #[must_use]
     pub fn handle(&self) -> CoordinatorHandle {
         self.handle.clone()
     }

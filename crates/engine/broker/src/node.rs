@@ -60,7 +60,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use highwater_storage::{DataDir, DataDirReport, Identity};
+use highwater_storage::{DataDir, Identity};
 use tokio::sync::watch;
 
 use crate::cluster_description::ClusterDescription;
@@ -143,37 +143,26 @@ impl Node {
         })
     }
 
-    #[must_use]
     pub fn identity(&self) -> Identity {
         self.identity
     }
 
     /// Returns the certificates of this node.
-    #[must_use]
     pub fn tls(&self) -> &Tls {
         &self.tls
     }
 
-    /// Returns the report of opening the data directory.
-    #[must_use]
-    pub fn data_report(&self) -> &DataDirReport {
-        self.data.report()
-    }
-
     /// Returns the connections to the other nodes.
-    #[must_use]
     pub fn peers(&self) -> &Peers {
         &self.peers
     }
 
     /// Returns the replica of the metadata group on this node.
-    #[must_use]
     pub fn metadata(&self) -> &Replica {
         &self.metadata.replica
     }
 
     /// Returns the connection to the coordinators of transactions.
-    #[must_use]
     pub const fn transactions(&self) -> &Transactions {
         &self.transactions
     }
@@ -184,19 +173,16 @@ impl Node {
     }
 
     /// Returns the router, which finds partitions.
-    #[must_use]
     pub fn router(&self) -> &Router {
         &self.router
     }
 
     /// Returns the controller, which changes the cluster's metadata.
-    #[must_use]
     pub fn controller(&self) -> &ControllerHandle {
         &self.metadata.controller
     }
 
     /// Returns a watch of the leadership of the metadata group.
-    #[must_use]
     pub fn controller_leadership(&self) -> watch::Receiver<Leadership> {
         self.metadata.replica.leadership()
     }

@@ -55,7 +55,6 @@ pub enum Mode {
     Change,
 }
 
-/// The options of a recovery.
 #[derive(Debug)]
 pub struct RecoverOptions {
     /// The length of the gap after a log whose end is not known.

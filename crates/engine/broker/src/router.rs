@@ -109,7 +109,6 @@ pub enum RouteError {
 
 impl RouteError {
     /// Returns the error code that clients act on.
-    #[must_use]
     pub const fn code(&self) -> ErrorCode {
         match self {
             Self::UnknownTopic { .. } => ErrorCode::UnknownTopic,
@@ -121,7 +120,6 @@ impl RouteError {
     }
 
     /// Returns whether the same request may succeed later.
-    #[must_use]
     pub const fn is_retryable(&self) -> bool {
         self.code().is_retryable()
     }
@@ -138,7 +136,6 @@ impl Router {
     }
 
     /// Returns this node's current view of the cluster's metadata.
-    #[must_use]
     pub fn image(&self) -> Arc<MetadataImage> {
         Arc::clone(&self.image.borrow())
     }
@@ -220,13 +217,11 @@ impl Router {
     }
 
     /// Returns the leader of a partition or a coordinator, if it has a replica here that knows one.
-    #[must_use]
     pub fn known_leader(&self, id: TopicPartition) -> Option<NodeId> {
         self.opened(id)?.replica().leadership().borrow().leader
     }
 
     /// Returns the handle of a partition by its id, if it runs on this node.
-    #[must_use]
     pub fn open_partition(&self, id: TopicPartition) -> Option<PartitionHandle> {
         self.partitions.borrow().get(&id).and_then(Open::partition).cloned()
     }
@@ -237,7 +232,6 @@ impl Router {
     }
 
     /// Returns all partitions with records that run on this node, sorted by id.
-    #[must_use]
     pub fn open_partitions(&self) -> Vec<(TopicPartition, PartitionHandle)> {
         self.open_partitions_where(|_, _| true)
     }
@@ -256,7 +250,6 @@ impl Router {
     }
 
     /// Returns all coordinators that run on this node, sorted by id.
-    #[must_use]
     pub fn open_coordinators(&self) -> Vec<(TopicPartition, CoordinatorHandle)> {
         let partitions = self.partitions.borrow();
         let open = partitions.iter().filter_map(|(id, open)| Some((*id, open.coordinator()?.clone())));
@@ -288,13 +281,10 @@ impl Router {
     }
 
     /// Returns the gate that checks whether the disk has room for more records, before a batch is accepted.
-    #[must_use]
     pub fn disk_gate(&self) -> &DiskGate {
         &self.disk_gate
     }
 
-    /// Returns the id of this node.
-    #[must_use]
     pub fn node(&self) -> NodeId {
         self.node
     }

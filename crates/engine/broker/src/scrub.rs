@@ -103,7 +103,6 @@ impl Scrub {
     }
 }
 
-/// Returns the other nodes that have a replica.
 fn others(replica: &Replica) -> Vec<NodeId> {
     replica.status().members.all().into_iter().filter(|node| *node != replica.node()).collect()
 }

@@ -69,7 +69,6 @@ impl Usage {
 
 /// Returns a name of this process that is unique across machines. Nodes that report the same name run in one process
 /// and share its resource figures.
-#[must_use]
 pub fn process_name(clock: &Clock) -> &'static str {
     static NAME: OnceLock<String> = OnceLock::new();
     NAME.get_or_init(|| clock.unique_id().to_string())
@@ -77,7 +76,6 @@ pub fn process_name(clock: &Clock) -> &'static str {
 
 /// Returns the memory that this process may use, in bytes: the smaller of its control group's limit and the machine's
 /// memory. `None` if the kernel reports neither.
-#[must_use]
 pub fn memory_limit_bytes() -> Option<u64> {
     let machine =
         fs::read_to_string("/proc/meminfo").ok().and_then(|text| kib_of(&text, "MemTotal")).map(|kib| kib * 1024);
@@ -89,7 +87,6 @@ pub fn memory_limit_bytes() -> Option<u64> {
 }
 
 /// Returns the limit on open files; `None` if it is unlimited.
-#[must_use]
 pub fn open_files_limit() -> Option<u64> {
     getrlimit(Resource::Nofile).current
 }

@@ -32,13 +32,11 @@ impl BucketError {
     }
 
     /// Returns whether the bucket has answered that it does not have the object.
-    #[must_use]
     pub fn is_missing(&self) -> bool {
         self.kind == Kind::Missing
     }
 
     /// Returns whether an object was not created because it exists. It may be from an earlier attempt of the same call.
-    #[must_use]
     pub fn is_existing(&self) -> bool {
         self.kind == Kind::Existing
     }

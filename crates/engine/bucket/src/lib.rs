@@ -62,13 +62,11 @@ pub struct BucketOptions {
 
 impl BucketOptions {
     /// Returns the pause of a task that looks for work at least after each `usual` pause, and has to keep the interval.
-    #[must_use]
     pub fn pause(&self, usual: Duration) -> Duration {
         if self.interval.is_zero() { usual } else { usual.min(self.interval) }
     }
 
     /// Returns whether something that has waited so long would exceed the interval during a further pause.
-    #[must_use]
     pub fn is_due(&self, waited: Duration, pause: Duration) -> bool {
         waited.saturating_add(pause) >= self.interval
     }
@@ -145,13 +143,11 @@ impl Bucket {
     }
 
     /// Returns a bucket that uses only the caller's runtime and its clock, as a simulation needs it.
-    #[must_use]
     pub fn on(store: Arc<dyn ObjectStore>, options: BucketOptions) -> Self {
         Self::of(Shared::on(store, options))
     }
 
     /// Returns an empty bucket for tests, which needs no owner and has no interval.
-    #[must_use]
     pub fn in_memory() -> Self {
         let options = BucketOptions { interval: Duration::ZERO, ..BucketOptions::default() };
         Self::of(Shared { ownership: Ownership::private(), ..Shared::on(Arc::new(InMemory::new()), options) })
@@ -168,7 +164,6 @@ impl Bucket {
     }
 
     /// Returns its times.
-    #[must_use]
     pub fn options(&self) -> &BucketOptions {
         &self.0.options
     }

@@ -63,7 +63,6 @@ impl Location {
     }
 
     /// Reads `s3://BUCKET/PREFIX`, `file:///PATH`, or the path of a directory.
-    #[must_use]
     pub fn parse(url: &str, options: S3Options) -> Option<Self> {
         let Some(rest) = url.strip_prefix("s3://") else {
             let path = url.strip_prefix("file://").filter(|path| path.starts_with('/')).unwrap_or(url);
@@ -99,7 +98,6 @@ pub(crate) fn virtual_host(endpoint: &str, bucket: &str) -> Option<String> {
 }
 
 /// Returns whether a text is the URL of a server, without a login or a query.
-#[must_use]
 pub fn is_endpoint(text: &str) -> bool {
     let is_server = |uri: Uri| {
         let has_valid_port = uri.port().is_some() || uri.authority().map(|all| all.as_str()) == uri.host();

@@ -150,7 +150,6 @@ impl Bucket {
     }
 
     /// Returns the requests of one kind so far.
-    #[must_use]
     pub fn counts(&self, operation: Operation) -> Counts {
         self.notes().counts.get(&operation).copied().unwrap_or_default()
     }
@@ -177,7 +176,6 @@ impl Bucket {
     }
 
     /// Describes the work and the requests that fail. A reason that another text includes is left out.
-    #[must_use]
     pub fn failures(&self) -> Vec<String> {
         let notes = &mut *self.notes();
         let mut all = recent(&mut notes.failed, REQUEST_KEPT);
@@ -188,13 +186,11 @@ impl Bucket {
     }
 
     /// Describes the objects that were found missing or damaged.
-    #[must_use]
     pub fn damage(&self) -> Vec<String> {
         recent(&mut self.notes().damaged, DAMAGE_KEPT)
     }
 
     /// Describes a recent request that was slow.
-    #[must_use]
     pub fn slowness(&self) -> Option<String> {
         recent(&mut self.notes().slow, REQUEST_KEPT).pop()
     }
@@ -204,14 +200,12 @@ impl Bucket {
     }
 
     /// Says that deletions free no space, if the last upload has shown it and the operator has not taken care of it.
-    #[must_use]
     pub fn versioning(&self) -> Option<String> {
         (self.notes().is_versioned && !self.0.versions_expire)
             .then(|| format!("the bucket {self} keeps versions of deleted objects, so retention frees no space there"))
     }
 
     /// Describes everything that is wrong.
-    #[must_use]
     pub fn problems(&self) -> Vec<String> {
         self.failures().into_iter().chain(self.damage()).chain(self.slowness()).chain(self.versioning()).collect()
     }

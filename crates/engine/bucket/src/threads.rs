@@ -50,7 +50,6 @@ fn lower_priority() {
 
 /// Returns the time by which waits for the bucket are measured.
 #[allow(clippy::disallowed_methods, reason = "the runtime's clock, which a simulation controls")]
-#[must_use]
 pub fn now() -> Instant {
     Instant::now()
 }

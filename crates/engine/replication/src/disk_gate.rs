@@ -38,7 +38,6 @@ struct State {
 )]
 pub struct BelowFloor {
     pub free_bytes: u64,
-    /// The floor, in bytes.
     pub floor_bytes: u64,
 }
 
@@ -58,7 +57,6 @@ pub enum NoRoom {
 
 impl DiskGate {
     /// Creates a gate for a disk with the given space. The default floor is 5% of the filesystem, and at least 1 GiB.
-    #[must_use]
     pub fn new(floor_bytes: Option<u64>, space: DiskSpace) -> Self {
         let floor_bytes = floor_bytes.unwrap_or_else(|| (space.total_bytes / 20).max(GIB));
         let (free_bytes, total_bytes) = (AtomicU64::new(space.free_bytes), AtomicU64::new(space.total_bytes));
@@ -66,7 +64,6 @@ impl DiskGate {
     }
 
     /// Creates a gate that never closes.
-    #[must_use]
     pub fn without_floor() -> Self {
         Self::new(Some(0), DiskSpace { free_bytes: 1, total_bytes: 1 })
     }
@@ -91,13 +88,11 @@ impl DiskGate {
     }
 
     /// Returns whether records of any topic are refused.
-    #[must_use]
     pub fn refuses_some(&self) -> bool {
         self.check().is_err() || !self.full_topics().is_empty()
     }
 
     /// Returns the topics whose share of the disk is used up.
-    #[must_use]
     pub fn full_topics(&self) -> Arc<BTreeSet<TopicId>> {
         Arc::clone(&self.0.full_topics.read().unwrap_or_else(PoisonError::into_inner))
     }
@@ -108,25 +103,20 @@ impl DiskGate {
     }
 
     /// Returns the free bytes at the last measurement.
-    #[must_use]
     pub fn free_bytes(&self) -> u64 {
         self.0.free_bytes.load(Ordering::Relaxed)
     }
 
     /// Returns how many of them are above the floor.
-    #[must_use]
     pub fn room_bytes(&self) -> u64 {
         self.free_bytes().saturating_sub(self.0.floor_bytes)
     }
 
     /// Returns the size of the filesystem.
-    #[must_use]
     pub fn total_bytes(&self) -> u64 {
         self.0.total_bytes.load(Ordering::Relaxed)
     }
 
-    /// Returns the floor, in bytes.
-    #[must_use]
     pub fn floor_bytes(&self) -> u64 {
         self.0.floor_bytes
     }

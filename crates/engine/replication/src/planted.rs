@@ -93,16 +93,13 @@ pub fn plant(bug: Option<Bug>) {
     PLANTED.set(bug);
 }
 
-/// Returns whether `bug` is planted.
 #[cfg(debug_assertions)]
-#[must_use]
 pub fn is_planted(bug: Bug) -> bool {
     PLANTED.get() == Some(bug)
 }
 
 /// Returns `false`, because a release build has no planted bugs.
 #[cfg(not(debug_assertions))]
-#[must_use]
 pub const fn is_planted(_: Bug) -> bool {
     false
 }

@@ -25,7 +25,6 @@ message! { ClockJump { to = 1, by_ms = 2 } }
 
 impl ClockJump {
     /// Returns the jump in a data directory, if there is one that can be read. Blocks.
-    #[must_use]
     pub fn read(disk: &dyn Disk, data: &Path) -> Option<Self> {
         let sealed = sealed_file::read(disk, &data.join(CLOCK), FileKind::Clock).ok()??;
         wire::decode(FORMAT, &sealed.payload).ok()

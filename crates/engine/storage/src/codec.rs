@@ -34,7 +34,6 @@ pub(crate) fn get_id(from: &mut impl Buf) -> Option<EntryId> {
 }
 
 /// Returns the CRC-32 of `parts`, one after another. `seed` is 0 or the checksum of what precedes them.
-#[must_use]
 pub fn checksum(seed: u32, parts: &[&[u8]]) -> u32 {
     let mut hasher = crc32fast::Hasher::new_with_initial(seed);
     parts.iter().for_each(|part| hasher.update(part));

@@ -225,25 +225,21 @@ impl DataDir {
     }
 
     /// Returns the path of the directory.
-    #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
     /// Returns the disk that holds the directory.
-    #[must_use]
     pub fn disk(&self) -> &Arc<dyn Disk> {
         &self.disk
     }
 
     /// Returns what opening the directory found.
-    #[must_use]
     pub fn report(&self) -> &DataDirReport {
         &self.report
     }
 
     /// Returns the cluster and node that the directory belongs to; `None` until it was set.
-    #[must_use]
     pub fn identity(&self) -> Option<Identity> {
         *lock(&self.identity)
     }
@@ -292,7 +288,6 @@ impl DataDir {
     }
 
     /// Returns the flusher, which makes all files of the directory durable.
-    #[must_use]
     pub fn flusher(&self) -> &Arc<Flusher> {
         &self.flusher
     }
@@ -310,13 +305,11 @@ impl DataDir {
     }
 
     /// Returns the file with the replicas' terms and votes.
-    #[must_use]
     pub fn votes(&self) -> &Arc<VoteFile> {
         &self.votes
     }
 
     /// Returns the background work of the directory's logs.
-    #[must_use]
     pub fn background(&self) -> &Arc<Background> {
         &self.background
     }

@@ -40,7 +40,6 @@ pub enum EntryKind {
 
 impl EntryKind {
     /// Returns the kind with this number, or `None` if there is none.
-    #[must_use]
     pub const fn from_number(number: u8) -> Option<Self> {
         match number {
             1 => Some(Self::Data),
@@ -60,13 +59,11 @@ impl EntryKind {
 
     /// Returns the frame version for this kind. The first release reads version 1 and kinds up to 7. It would mistake a
     /// newer kind in a version 1 frame for a torn write and drop it, but it refuses a newer version.
-    #[must_use]
     pub const fn frame_version(self) -> u8 {
         if self.number() <= Self::RecordsDeleted.number() { 1 } else { 2 }
     }
 
     /// Returns the number of the kind on disk.
-    #[must_use]
     pub const fn number(self) -> u8 {
         self as u8
     }
@@ -104,19 +101,16 @@ pub struct Entry {
 
 impl Entry {
     /// Returns the first offset after the entry.
-    #[must_use]
     pub fn next_offset(&self) -> Offset {
         self.base_offset.saturating_add(u64::from(self.record_count))
     }
 
     /// Returns the end of the run, if this stands for joined entries.
-    #[must_use]
     pub fn joined(&self) -> Option<Joined> {
         if self.kind == EntryKind::Joined { Joined::decode(self.id.index, &self.payload) } else { None }
     }
 
     /// Returns the index that follows the entry, or its run.
-    #[must_use]
     pub fn next_index(&self) -> LogIndex {
         self.joined().map_or(self.id.index, |joined| joined.last).next()
     }

@@ -25,7 +25,6 @@ pub enum FileStep {
     Create,
     Open,
     Read,
-    /// Write to the file.
     Write,
     /// Reserve disk space for the file.
     Allocate,
@@ -90,7 +89,6 @@ pub enum Damage {
         /// Actual length.
         found: u64,
     },
-    /// A checksum does not match.
     #[error("the checksum at byte {0} does not match")]
     BadChecksum(u64),
     /// It is an intact file of another kind, by number.
@@ -146,7 +144,6 @@ impl FileError {
     }
 
     /// Returns true if the file's contents cannot be trusted, but not if reading it failed or its format is newer.
-    #[must_use]
     pub const fn is_damage(&self) -> bool {
         matches!(self, Self::Damaged { .. })
     }
@@ -156,14 +153,11 @@ impl FileError {
         matches!(self, Self::Io { step, source, .. } if step.is_sync() && !lacks_descriptors(source))
     }
 
-    /// Creates the error for a damaged `file`.
-    #[must_use]
     pub fn damaged(file: &Path, damage: Damage) -> Self {
         Self::Damaged { file: file.to_owned(), damage }
     }
 
     /// Returns the file that the error is about.
-    #[must_use]
     pub fn file(&self) -> &Path {
         match self {
             Self::Io { file, .. } | Self::Damaged { file, .. } | Self::NewerFormat { file, .. } => file,
@@ -173,7 +167,6 @@ impl FileError {
     /// Returns true if the disk was full and nothing was changed. This is the only error after which the same call may
     /// succeed later. A sync that runs out of space does not count: as after every failed sync, the state of the disk
     /// is unknown.
-    #[must_use]
     pub fn is_disk_full(&self) -> bool {
         matches!(self, Self::Io { step, source, .. }
             if !step.is_sync() && matches!(source.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded))

@@ -153,7 +153,6 @@ pub struct Flusher {
 impl Flusher {
     /// Creates a flusher without a thread: call [`Flusher::run_round`] or [`Flusher::start_thread`] to run rounds. It
     /// syncs the filesystem only in a data directory that has its lock file.
-    #[must_use]
     pub fn new(disk: Arc<dyn Disk>, data_dir: &Path, mode: SyncFilesystem, poison: Arc<Poison>) -> Self {
         let lock_file = (mode == SyncFilesystem::Auto).then(|| disk.open(&data_dir.join(LOCK)).ok()).flatten();
         let shared = Shared {
@@ -265,7 +264,6 @@ impl Flusher {
     }
 
     /// Returns how many writes have found the disk full. The node's log says that once for all of them.
-    #[must_use]
     pub fn full_writes(&self) -> u64 {
         self.shared.full_writes.load(Ordering::Relaxed)
     }
@@ -301,13 +299,11 @@ impl Flusher {
     }
 
     /// Returns why the directory accepts no more writes, or `None` if it still does.
-    #[must_use]
     pub fn poisoned(&self) -> Option<Poisoned> {
         self.shared.poison.get()
     }
 
     /// Returns the poison flag that everything in the data directory shares.
-    #[must_use]
     pub fn poison(&self) -> &Arc<Poison> {
         &self.shared.poison
     }
@@ -318,7 +314,6 @@ impl Flusher {
     }
 
     /// Returns the counters since the start.
-    #[must_use]
     pub fn counts(&self) -> FlushCounts {
         *lock(&self.shared.counts)
     }

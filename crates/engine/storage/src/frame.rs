@@ -54,7 +54,6 @@ const _: () = assert!(highwater_types::limits::BATCH_BYTES_MAX <= PAYLOAD_BYTES_
 const _: () = assert!(FRAME_HEADER_BYTES.is_multiple_of(FRAME_ALIGN));
 
 /// Rounds up to the next position where a frame may begin.
-#[must_use]
 pub const fn align(bytes: u64) -> u64 {
     bytes.next_multiple_of(FRAME_ALIGN as u64)
 }
@@ -62,7 +61,6 @@ pub const fn align(bytes: u64) -> u64 {
 /// Fields of a frame except its length and checksum, which follow from the payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FrameHeader {
-    /// Kind of the entry.
     pub kind: EntryKind,
     /// Number of offsets that the entry takes.
     pub record_count: u32,
@@ -89,7 +87,6 @@ pub enum FrameError {
     /// A field has a value that no version writes.
     #[error("the header of the frame is invalid")]
     BadHeader,
-    /// The checksum does not match.
     #[error("the checksum of the frame does not match")]
     BadChecksum,
     /// A newer version wrote the frame.
@@ -100,10 +97,8 @@ pub enum FrameError {
 /// The part of a frame from a newer version that this build does not support.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NewerFrame {
-    /// The format version.
     #[error("has format version {0}, this build reads up to {FRAME_VERSION}")]
     Version(u8),
-    /// The kind of the entry.
     #[error("holds an entry of kind {0}, which this build does not know")]
     Kind(u8),
 }
@@ -181,7 +176,6 @@ impl FrameHeader {
     }
 
     /// Encodes the 40 bytes before a payload that is given in parts.
-    #[must_use]
     pub fn encode(&self, salt: u32, payload: &[&[u8]]) -> [u8; FRAME_HEADER_BYTES] {
         debug_assert_eq!(payload.iter().map(|part| part.len()).sum::<usize>(), self.payload_bytes as usize);
         let mut checked = [0_u8; FRAME_HEADER_BYTES - CHECKED_FROM];
@@ -199,13 +193,11 @@ impl FrameHeader {
     }
 
     /// Returns the length of header and payload.
-    #[must_use]
     pub const fn frame_bytes(&self) -> u64 {
         FRAME_HEADER_BYTES as u64 + self.payload_bytes as u64
     }
 
     /// Returns the distance to the position where the next frame may begin.
-    #[must_use]
     pub const fn aligned_bytes(&self) -> u64 {
         align(self.frame_bytes())
     }

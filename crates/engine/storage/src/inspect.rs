@@ -38,7 +38,6 @@ pub struct LogFiles {
 pub struct SegmentFile {
     pub number: SegmentNumber,
     pub path: PathBuf,
-    /// True if the file exists.
     pub exists: bool,
     /// Entry of the segment in the manifest. `None` if it is not listed, because it is prepared for later use, not yet
     /// acknowledged, or dropped.
@@ -89,14 +88,12 @@ pub struct FrameDump {
 
 impl FrameDump {
     /// Returns the end of the run, if the frame stands for joined entries and its payload can be read.
-    #[must_use]
     pub fn joined(&self) -> Option<Joined> {
         let header = self.header.ok().filter(|header| header.kind == EntryKind::Joined)?;
         Joined::decode(header.id.index, &self.payload)
     }
 
     /// Returns whether the batch's own checksum matches; `None` if the frame has no batch.
-    #[must_use]
     pub fn is_batch_sound(&self) -> Option<bool> {
         self.batch.as_ref().map(|_| verify_crc(&self.payload))
     }
@@ -128,7 +125,6 @@ pub fn segment(disk: &dyn Disk, path: &Path) -> Result<SegmentDump, FileError> {
 
 impl SegmentDump {
     /// Returns the position from which the next frame is read.
-    #[must_use]
     pub const fn position(&self) -> u64 {
         self.position
     }

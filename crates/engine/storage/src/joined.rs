@@ -43,7 +43,6 @@ impl Joined {
     pub const BYTES: usize = 24;
 
     /// Encodes the payload.
-    #[must_use]
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::with_capacity(Self::BYTES);
         out.put_u64_le(self.last.get());
@@ -53,7 +52,6 @@ impl Joined {
     }
 
     /// Decodes the payload of a run that begins with the entry `first`; `None` if no run can end like this.
-    #[must_use]
     pub fn decode(first: LogIndex, mut payload: &[u8]) -> Option<Self> {
         let last = LogIndex::new(payload.try_get_u64_le().ok()?);
         let next_offset = Offset::new(payload.try_get_u64_le().ok()?)?;

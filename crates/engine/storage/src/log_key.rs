@@ -15,24 +15,20 @@ pub struct LogKey([u8; 16], u32);
 
 impl LogKey {
     /// Creates a key from its two parts.
-    #[must_use]
     pub const fn new(group: [u8; 16], number: u32) -> Self {
         Self(group, number)
     }
 
     /// Returns the 16 bytes.
-    #[must_use]
     pub const fn group(self) -> [u8; 16] {
         self.0
     }
 
-    #[must_use]
     pub const fn number(self) -> u32 {
         self.1
     }
 
     /// Encodes the key for files: the 16 bytes, then the number in little endian.
-    #[must_use]
     pub fn to_bytes(self) -> [u8; LOG_KEY_BYTES] {
         let mut bytes = [0; LOG_KEY_BYTES];
         let (group, number) = bytes.split_at_mut(16);
@@ -42,7 +38,6 @@ impl LogKey {
     }
 
     /// Decodes the result of [`Self::to_bytes`].
-    #[must_use]
     pub fn from_bytes(bytes: [u8; LOG_KEY_BYTES]) -> Self {
         let [group @ .., n0, n1, n2, n3] = bytes;
         Self(group, u32::from_le_bytes([n0, n1, n2, n3]))

@@ -35,7 +35,6 @@ pub fn plant(bug: Option<Bug>) {
 
 /// Returns whether `bug` is injected.
 #[cfg(any(test, debug_assertions))]
-#[must_use]
 pub(crate) fn is_planted(bug: Bug) -> bool {
     PLANTED.get() == Some(bug)
 }

@@ -22,13 +22,11 @@ pub struct Poisoned {
 
 impl Poisoned {
     /// Creates the reason; `reason` names the file and the error.
-    #[must_use]
     pub fn new(reason: impl fmt::Display) -> Self {
         Self { reason: reason.to_string().into() }
     }
 
     /// Returns the description of the first failure.
-    #[must_use]
     pub fn reason(&self) -> &str {
         &self.reason
     }
@@ -60,7 +58,6 @@ impl Poison {
     }
 
     /// Returns the reason, or `None` if the directory is not poisoned.
-    #[must_use]
     pub fn get(&self) -> Option<Poisoned> {
         self.cause.get().cloned()
     }

@@ -67,7 +67,6 @@ pub enum FileKind {
 
 impl FileKind {
     /// Returns the newest version of the payload that this build reads.
-    #[must_use]
     pub const fn version(self) -> u16 {
         match self {
             Self::Identity | Self::Checkpoint | Self::Mark | Self::Starts | Self::Journal => 1,
@@ -131,7 +130,6 @@ pub(crate) fn seal(kind: FileKind, payload: &[u8]) -> Vec<u8> {
     [&encode_header(kind, kind.version(), payload), payload].concat()
 }
 
-/// Encodes the header of a file with this payload.
 fn encode_header(kind: FileKind, version: u16, payload: &[u8]) -> Vec<u8> {
     assert!(payload.len() <= PAYLOAD_BYTES_MAX, "a sealed file of {} bytes", payload.len());
     let mut header = Vec::with_capacity(HEADER_BYTES);
@@ -198,7 +196,6 @@ pub fn remove_temporary(disk: &dyn Disk, path: &Path) -> Result<(), FileError> {
 }
 
 /// Returns the name of the temporary file that is written before it replaces `path`.
-#[must_use]
 pub fn temporary_path(path: &Path) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(".tmp");

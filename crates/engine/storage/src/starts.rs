@@ -65,7 +65,6 @@ pub struct Starts {
 
 impl Starts {
     /// Returns the history with a new start.
-    #[must_use]
     pub fn with_start(mut self, nonce: [u8; 16]) -> Self {
         let number = self.newest().map_or(0, |newest| newest.number) + 1;
         self.own.push(StartMark { number, beat: 0, nonce });
@@ -84,7 +83,6 @@ impl Starts {
     }
 
     /// Returns the last mark of the last start; `None` before the first start.
-    #[must_use]
     pub fn newest(&self) -> Option<StartMark> {
         self.own.last().copied()
     }
@@ -96,7 +94,6 @@ impl Starts {
 
     /// Returns whether this directory's history contains `mark`, which another node received. Marks older than the
     /// stored history cannot be checked and count as contained.
-    #[must_use]
     pub fn holds(&self, mark: StartMark) -> bool {
         holds(&self.own, mark)
     }
@@ -135,7 +132,6 @@ impl Starts {
     }
 
     /// Returns the remembered marks of another node.
-    #[must_use]
     pub fn of(&self, node: NodeId) -> &[StartMark] {
         self.others.get(&node).map_or(&[], Vec::as_slice)
     }
@@ -152,7 +148,6 @@ impl Starts {
 }
 
 /// Returns whether a history, or the last part of one, contains `mark`. `history` must be sorted.
-#[must_use]
 pub fn holds(history: &[StartMark], mark: StartMark) -> bool {
     let Some(oldest) = history.first() else { return false };
     if mark.number < oldest.number {

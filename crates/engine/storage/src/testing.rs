@@ -55,7 +55,6 @@ impl TestLog {
     }
 
     /// Returns the end of the sealed segments; `None` if there are none.
-    #[must_use]
     pub fn sealed_end(&self) -> Option<Boundary> {
         let nothing_stays = RetentionPolicy { age_ms_max: None, bytes_max: Some(0) };
         self.log.retention_boundary(&nothing_stays, NOW, Offset::MAX)
@@ -86,14 +85,11 @@ pub fn data_dir(disk: Arc<dyn Disk>, path: &Path, options: DataDirOptions) -> Re
     Ok(data_dir)
 }
 
-/// Returns the identity of a node.
-#[must_use]
 pub fn identity(node: u64) -> Identity {
     Identity { cluster: ClusterId::from_bytes([1; 16]), node: NodeId::new(node), uuid: NodeUuid::from_bytes([2; 16]) }
 }
 
 /// Returns an entry to append.
-#[must_use]
 pub fn entry(term: u64, index: u64, kind: EntryKind, payload: impl Into<Bytes>) -> NewEntry {
     NewEntry { id: EntryId::new(term, index), kind, payload: payload.into(), expected_base_offset: None }
 }
@@ -114,7 +110,6 @@ pub fn claim_version(bytes: &mut [u8], version: u8, checksum_at: usize) {
 }
 
 /// Reads a whole file.
-#[must_use]
 pub fn read_file(disk: &dyn Disk, path: &Path) -> Vec<u8> {
     let file = disk.open_read_only(path).expect("open");
     let mut bytes = vec![0; usize::try_from(file.size().expect("size")).expect("small")];

@@ -106,19 +106,16 @@ impl VoteFile {
     }
 
     /// Returns the newest vote that was saved for `key`, even if it is not durable yet.
-    #[must_use]
     pub fn get(&self, key: LogKey) -> Option<Bytes> {
         lock(&self.shared.latest).votes.get(&key).cloned()
     }
 
     /// Returns the newest vote of each log, even if it is not durable yet.
-    #[must_use]
     pub fn all(&self) -> BTreeMap<LogKey, Bytes> {
         lock(&self.shared.latest).votes.clone()
     }
 
     /// Returns true if no log has a vote.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         lock(&self.shared.latest).votes.is_empty()
     }

@@ -12,13 +12,11 @@ use highwater_types::{LogIndex, Offset, Timestamp, message, oneof};
 
 use crate::object::Extent;
 
-/// The number of spans in a page.
 pub(crate) const PAGE_SPANS: usize = 32;
 
 /// The name of an object among those of its partition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Name {
-    /// The revision of the catalog that named it.
     pub revision: u64,
     /// The term of the leader that uploaded it.
     pub term: u64,
@@ -64,7 +62,6 @@ message! { Span { name = 1, start = 2, end = 3, bytes = 4, newest = 5, uploaded 
 
 impl Span {
     /// Returns whether the object lists further spans.
-    #[must_use]
     pub const fn is_page(&self) -> bool {
         self.level > 0
     }
@@ -167,26 +164,22 @@ impl Catalog {
     }
 
     /// Returns the first offset in the bucket.
-    #[must_use]
     pub fn start(&self) -> Option<Offset> {
         self.spans.first().map(|span| span.start)
     }
 
     /// Returns the offset after the last one in the bucket.
-    #[must_use]
     pub fn end(&self) -> Option<Offset> {
         self.spans.last().map(|span| span.end)
     }
 
     /// Returns the size of the batches in the bucket.
-    #[must_use]
     pub fn bytes(&self) -> u64 {
         self.spans.iter().map(|span| span.bytes).sum()
     }
 
     /// Returns the garbage that may be deleted. An unfolded page stays as long as its records, because the catalog in a
     /// backup, or after a power loss, may still list it.
-    #[must_use]
     pub fn deletable(&self) -> Vec<Name> {
         let start = self.start().unwrap_or(Offset::MAX);
         self.garbage.iter().filter(|(_, end)| *end <= start).map(|(name, _)| *name).collect()
@@ -203,7 +196,6 @@ impl Catalog {
     }
 
     /// Returns the spans of the next page, if enough of one level have gathered.
-    #[must_use]
     pub fn next_page(&self) -> Option<&[Span]> {
         let mut level_before = 0;
         self.spans.chunk_by(|one, next| one.level == next.level).find_map(|run| {

@@ -59,7 +59,6 @@ impl TierError {
     }
 
     /// Returns whether repeating the request cannot help.
-    #[must_use]
     pub const fn is_damage(&self) -> bool {
         matches!(self, Self::Missing { .. } | Self::Damaged { .. })
     }

@@ -22,7 +22,6 @@ pub struct Tier(Arc<Cache>, Option<TopicId>);
 
 impl Tier {
     /// Creates an empty cache of this size.
-    #[must_use]
     pub fn new(bucket: Bucket, cache_bytes: usize) -> Self {
         Self(Arc::new(Cache::new(bucket, cache_bytes)), None)
     }
@@ -33,26 +32,22 @@ impl Tier {
         Self(Arc::clone(&self.0), home)
     }
 
-    #[must_use]
     pub fn bucket(&self) -> &Bucket {
         &self.0.bucket
     }
 
     /// Returns the size of what is in the cache.
-    #[must_use]
     pub fn cached_bytes(&self) -> usize {
         self.0.bytes()
     }
 
     /// Returns how much of a limited wait for the bucket is worth waiting. The time counts in which the node's downloads
     /// have brought nothing, so a stalled bucket delays the first readers, and not each of them again.
-    #[must_use]
     pub fn patience(&self, limit: Duration) -> Duration {
         limit.saturating_sub(self.0.silence())
     }
 
     /// Returns the objects of a partition.
-    #[must_use]
     pub fn folder(&self, partition: TopicPartition) -> Folder {
         let partition = TopicPartition { topic: self.1.unwrap_or(partition.topic), ..partition };
         Folder { cache: Arc::clone(&self.0), partition, is_copy: false }
@@ -60,13 +55,11 @@ impl Tier {
 }
 
 /// Returns the directory with all objects of a topic.
-#[must_use]
 pub fn topic_prefix(topic: TopicId) -> String {
     format!("topics/{topic}")
 }
 
 /// Returns the directory with the copy of a compacted topic.
-#[must_use]
 pub fn copy_prefix(topic: TopicId) -> String {
     format!("{COPIES}/{topic}")
 }
@@ -80,7 +73,6 @@ pub struct Folder {
 }
 
 impl Folder {
-    #[must_use]
     pub fn bucket(&self) -> &Bucket {
         &self.cache.bucket
     }
@@ -98,7 +90,6 @@ impl Folder {
     }
 
     /// Returns the key of an object.
-    #[must_use]
     pub fn key(&self, name: Name) -> Arc<str> {
         format!("{}/{name}", self.directory(RECORDS)).into()
     }

@@ -50,7 +50,6 @@ message! { Chunk { extent = 1, end = 2, newest = 3 } }
 /// A batch, and the outcome of its transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stored {
-    /// The header of the batch.
     pub header: BatchHeader,
     /// The whole batch.
     pub batch: Bytes,
@@ -85,19 +84,16 @@ pub struct ObjectBuilder {
 
 impl ObjectBuilder {
     /// Begins an object with the records from an offset on.
-    #[must_use]
     pub fn new(start: Offset) -> Self {
         Self { start, open: Chunk { end: start, ..Chunk::default() }, ..Self::default() }
     }
 
     /// Returns the offset of the next batch.
-    #[must_use]
     pub const fn end(&self) -> Offset {
         self.open.end
     }
 
     /// Returns the size so far.
-    #[must_use]
     pub const fn bytes(&self) -> u64 {
         self.open.extent.range().end
     }

@@ -67,7 +67,6 @@ impl Folder {
         Ok(Vec::new())
     }
 
-    /// Returns the spans of a page.
     pub async fn unfold(&self, page: &Span) -> Result<Vec<Span>, TierError> {
         self.list(page).await
     }

@@ -7,7 +7,6 @@ use highwater_types::wire::{self, DecodeError, Value, malformed};
 use crate::TierError;
 
 /// Returns the parts of the object for a value.
-#[must_use]
 pub fn encode(format: u8, value: &impl Value) -> Vec<Bytes> {
     let content = wire::encode(format, value);
     let checksum = Bytes::copy_from_slice(&crc32fast::hash(&content).to_le_bytes());

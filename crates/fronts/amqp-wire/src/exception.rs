@@ -37,7 +37,6 @@ pub enum Code {
 
 impl Code {
     /// Returns whether an error in a channel closes only that channel.
-    #[must_use]
     pub const fn spares_connection(self) -> bool {
         matches!(self, Self::AccessRefused | Self::NotFound | Self::ResourceLocked | Self::PreconditionFailed)
     }
@@ -86,13 +85,11 @@ impl Exception {
     }
 
     /// Returns the method that closes a channel with this error.
-    #[must_use]
     pub fn close_channel(&self) -> Method {
         Method::ChannelClose { code: self.code as u16, text: self.to_string(), cause: self.cause }
     }
 
     /// Returns the method that closes a connection with this error.
-    #[must_use]
     pub fn close_connection(&self) -> Method {
         Method::ConnectionClose { code: self.code as u16, text: self.to_string(), cause: self.cause }
     }

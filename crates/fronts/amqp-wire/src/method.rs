@@ -36,7 +36,6 @@ macro_rules! methods {
         $class:literal, $number:literal => $name:ident
         $([$before:ty])? $({ $($field:ident: $type:ty),* })? $(($($after:ty),*))?;
     )*) => {
-        /// A method with its arguments.
         #[derive(Clone, Debug, PartialEq, Eq)]
         #[allow(missing_docs, reason = "the specification of AMQP defines the methods and their arguments")]
         pub enum Method {
@@ -45,7 +44,6 @@ macro_rules! methods {
 
         impl Method {
             /// Returns the numbers of the class and the method.
-            #[must_use]
             pub const fn id(&self) -> MethodId {
                 match self {
                     $(Self::$name { .. } => MethodId($class, $number),)*
@@ -53,7 +51,6 @@ macro_rules! methods {
             }
 
             /// Returns roughly how many bytes the method takes in memory.
-            #[must_use]
             pub fn size(&self) -> usize {
                 match self {
                     $(Self::$name $({ $($field),* })? => size_of::<Self>() $($(+ Argument::size($field))*)?,)*

@@ -56,13 +56,11 @@ impl Output {
     }
 
     /// Returns the size of all frames in bytes.
-    #[must_use]
     pub const fn len(&self) -> usize {
         self.buffer.len() + self.shared_bytes
     }
 
     /// Returns whether there are no frames.
-    #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.buffer.is_empty()
     }

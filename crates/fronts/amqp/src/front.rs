@@ -27,7 +27,6 @@ pub(crate) struct Amqp {
     logged: LogOnce<(Option<IpAddr>, Option<u16>)>,
 }
 
-#[must_use]
 pub fn front(resources: &Resources) -> Arc<dyn Front> {
     Arc::new(Amqp { client_timeout: resources.client_timeout, logged: LogOnce::default() })
 }

@@ -42,7 +42,6 @@ pub async fn export(client: &Client, request: v1::ExportDefinitionsRequest) -> R
 }
 
 /// Returns the definition of an exchange.
-#[must_use]
 pub fn exchange_json(it: &v1::Exchange) -> Value {
     json!({
         "name": it.name, "vhost": it.vhost, "type": it.kind, "durable": it.durable, "auto_delete": it.auto_delete,
@@ -51,7 +50,6 @@ pub fn exchange_json(it: &v1::Exchange) -> Value {
 }
 
 /// Returns the definition of a queue.
-#[must_use]
 pub fn queue_json(it: &v1::NamedQueue) -> Value {
     json!({
         "name": it.name, "vhost": it.vhost, "type": it.kind, "durable": it.durable, "auto_delete": it.auto_delete,
@@ -60,7 +58,6 @@ pub fn queue_json(it: &v1::NamedQueue) -> Value {
 }
 
 /// Returns the definition of a binding.
-#[must_use]
 pub fn binding_json(it: &v1::Binding) -> Value {
     json!({
         "source": it.source, "vhost": it.vhost, "destination": it.destination, "destination_type": it.destination_kind,

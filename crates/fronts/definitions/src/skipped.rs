@@ -18,7 +18,6 @@ pub struct Unsupported {
 
 impl Unsupported {
     /// Returns the kind that a section of the definitions has, if that is one of these.
-    #[must_use]
     pub fn of_section(section: &str) -> Option<Self> {
         let (noun, advice) = match section {
             "users" => ("user", "passwords are hashed differently here; add users with 'highwater user create'"),
@@ -145,7 +144,6 @@ impl SkippedDefinitions {
     }
 
     /// Returns all, with those next to each other that share their advice.
-    #[must_use]
     pub fn into_list(mut self) -> Vec<v1::SkippedDefinition> {
         self.0.sort_by(|one, other| one.advice.cmp(&other.advice));
         self.0

@@ -51,7 +51,6 @@ struct Grpc {
     standard: StandardServices,
 }
 
-#[must_use]
 pub fn front(options: Options, resources: &Resources) -> Arc<dyn Front> {
     Arc::new(Grpc {
         resources: resources.clone(),

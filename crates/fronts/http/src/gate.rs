@@ -132,7 +132,6 @@ impl Area {
 
 /// Returns whether a path belongs to one of the port's own routes. `/api` does not count, because released settings may
 /// have it as their prefix; the management routes are then under `/api/api`.
-#[must_use]
 pub fn is_own_path(path: &str) -> bool {
     !matches!(Area::of(path), Area::Metrics | Area::Management) || path.split('/').nth(1) == Some("metrics")
 }

@@ -74,7 +74,6 @@ struct Context {
 }
 
 /// Returns the front, which shares its port with `signed`.
-#[must_use]
 pub fn front(options: Options, signed: Box<dyn SignedFront>, resources: &Resources) -> Arc<dyn Front> {
     Arc::new(Gate::new(Arc::new(Context {
         resources: resources.clone(),

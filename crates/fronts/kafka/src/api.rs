@@ -17,15 +17,12 @@ macro_rules! apis {
             pub const ALL: &'static [Self] = &[$(Self::$name,)+];
 
             /// Returns the API's number on the wire.
-            #[must_use]
             pub const fn key(self) -> i16 {
                 match self {
                     $(Self::$name => $key,)+
                 }
             }
 
-            /// Returns the API's name.
-            #[must_use]
             pub const fn name(self) -> &'static str {
                 match self {
                     $(Self::$name => stringify!($name),)+
@@ -33,7 +30,6 @@ macro_rules! apis {
             }
 
             /// Returns the first and the last version that is served.
-            #[must_use]
             pub const fn versions(self) -> (i16, i16) {
                 match self {
                     $(Self::$name => ($min, $max),)+
@@ -176,7 +172,6 @@ impl Api {
         Self::ALL.iter().copied().find(|api| api.key() == key)
     }
 
-    /// Returns whether this version is served.
     pub(super) fn serves(self, version: i16) -> bool {
         let (first, last) = self.versions();
         (first..=last).contains(&version)

@@ -40,7 +40,6 @@ pub(super) enum BadRequest {
     /// The request cannot be decoded.
     #[error("invalid request: {0}")]
     Malformed(#[from] Malformed),
-    /// The API or its version is not served.
     #[error("unsupported API {key} in version {version}")]
     NotServed {
         /// The number of the API.

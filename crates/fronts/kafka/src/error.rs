@@ -269,7 +269,6 @@ impl<F: Into<ApiError>> From<F> for Refusal {
     }
 }
 
-/// Returns the error code of a result.
 pub(super) fn code_of<T>(result: &Result<T, Refusal>) -> i16 {
     result.as_ref().map_or_else(|refusal| refusal.code, |_| KafkaCode::NONE).number()
 }

@@ -67,7 +67,6 @@ pub(super) struct Logged {
     pub(super) logins: LogOnce<IpAddr>,
 }
 
-#[must_use]
 pub fn front(mut options: Options, resources: &Resources) -> Arc<dyn Front> {
     // Absolute, because clients on other machines do not know the working directory.
     options.data_dir = std::path::absolute(&options.data_dir).unwrap_or(options.data_dir);

@@ -32,7 +32,6 @@ struct MetadataRequest {
     has_operations: (bool, bool),
 }
 
-/// The result for one topic.
 struct TopicResult {
     key: TopicKey,
     found: Result<TopicView, Refusal>,

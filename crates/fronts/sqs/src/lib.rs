@@ -52,19 +52,16 @@ struct Front {
 }
 
 /// Returns the front. The region of the account is for requests that name none.
-#[must_use]
 pub fn front(account: Account) -> Box<dyn SignedFront> {
     Box::new(Front { account, clock: Clock::system() })
 }
 
 /// Returns whether a text can be the id of an account.
-#[must_use]
 pub fn is_account(text: &str) -> bool {
     text.len() == 12 && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 /// Returns whether a text can be the region in an ARN.
-#[must_use]
 pub fn is_region(text: &str) -> bool {
     (1..=63).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
 }

@@ -16,7 +16,6 @@ const TRACE_HEADER: &str = "AWSTraceHeader";
 
 type Action = for<'a> fn(&'a Request, &'a mut Answer) -> BoxFuture<'a, Result<()>>;
 
-/// Returns the action with a name, if it is one of these.
 pub(crate) fn action(name: &str) -> Option<Action> {
     Some(match name {
         "SendMessage" => |request, out| Box::pin(send(request, out)),

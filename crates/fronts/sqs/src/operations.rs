@@ -48,13 +48,10 @@ pub struct Account {
 
 impl Account {
     /// Returns the ARN of something that belongs to the service `sqs` or `sns`.
-    #[must_use]
     pub(crate) fn arn(&self, service: &str, name: &str) -> String {
         format!("arn:aws:{service}:{}:{}:{name}", self.region, self.id)
     }
 
-    /// Returns the name in an ARN of this account and of a service.
-    #[must_use]
     pub(crate) fn name_in<'a>(&self, service: &str, arn: &'a str) -> Option<&'a str> {
         match arn.splitn(6, ':').collect::<Vec<_>>()[..] {
             ["arn", _, its_service, _, id, name] if its_service == service && id == &*self.id => Some(name),
@@ -65,7 +62,6 @@ impl Account {
 
 impl Sqs {
     /// Returns the account of the request.
-    #[must_use]
     pub(crate) const fn account(&self) -> &Account {
         &self.account
     }

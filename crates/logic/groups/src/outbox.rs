@@ -68,7 +68,6 @@ impl<Reply> Outbox<Reply> {
     }
 
     /// Returns whether some proposed records are not committed yet.
-    #[must_use]
     pub fn is_busy(&self) -> bool {
         self.committed < self.proposed
     }

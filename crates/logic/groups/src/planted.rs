@@ -31,7 +31,6 @@ pub fn plant(bug: Option<Bug>) {
     PLANTED.set(bug);
 }
 
-/// Returns whether `bug` is planted.
 #[cfg(debug_assertions)]
 pub(crate) fn is_planted(bug: Bug) -> bool {
     PLANTED.get() == Some(bug)

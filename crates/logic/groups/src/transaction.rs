@@ -132,7 +132,6 @@ impl fmt::Display for Transaction {
 
 impl Producer {
     /// Returns the producer of a transactional batch.
-    #[must_use]
     pub fn of(batch: &BatchHeader) -> Option<Self> {
         batch.producer.filter(|_| batch.is_transactional).map(|stamp| Self { id: stamp.id, epoch: stamp.epoch })
     }
@@ -140,13 +139,11 @@ impl Producer {
 
 impl Phase {
     /// Returns whether some participant may not know the outcome yet.
-    #[must_use]
     pub const fn is_pending(&self) -> bool {
         matches!(self, Self::Open | Self::Acking(_) | Self::Ending { .. })
     }
 
     /// Returns the name that Kafka's tools know.
-    #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {
             Self::Empty => "Empty",
@@ -161,7 +158,6 @@ impl Phase {
 
 impl Status {
     /// Returns whether its transaction is to be aborted, or the id to be forgotten.
-    #[must_use]
     pub fn is_expired(&self, now: Timestamp) -> bool {
         match self.phase {
             // A leader whose clock was ahead must not keep readers waiting for that long.

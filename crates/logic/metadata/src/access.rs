@@ -17,7 +17,6 @@ pub const RULES_MAX: usize = 10_000;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Access<'a> {
     pub operation: Operation,
-    /// The kind of the resource.
     pub resource: ResourceKind,
     /// The name of the resource.
     pub name: Cow<'a, str>,
@@ -26,32 +25,26 @@ pub struct Access<'a> {
 }
 
 impl<'a> Access<'a> {
-    /// Returns the access to a topic.
-    #[must_use]
     pub fn topic(operation: Operation, name: &'a str) -> Self {
         Self { operation, resource: ResourceKind::Topic, name: name.into(), is_prefix: false }
     }
 
     /// Returns the access to a consumer group or a queue group.
-    #[must_use]
     pub fn group(operation: Operation, name: &'a str) -> Self {
         Self { operation, resource: ResourceKind::Group, name: name.into(), is_prefix: false }
     }
 
     /// Returns the access to the transactional id of a producer.
-    #[must_use]
     pub fn transactional_id(operation: Operation, name: &'a str) -> Self {
         Self { operation, resource: ResourceKind::TransactionalId, name: name.into(), is_prefix: false }
     }
 
     /// Returns the access to the cluster as a whole.
-    #[must_use]
     pub fn cluster(operation: Operation) -> Self {
         Self { operation, resource: ResourceKind::Cluster, name: CLUSTER_NAME.into(), is_prefix: false }
     }
 
     /// Returns the same access, independent of the request that it was read from.
-    #[must_use]
     pub fn into_owned(self) -> Access<'static> {
         Access { name: Cow::Owned(self.name.into_owned()), ..self }
     }
@@ -59,7 +52,6 @@ impl<'a> Access<'a> {
 
 impl MetadataImage {
     /// Returns whether the rules allow something to a user at this address.
-    #[must_use]
     pub fn allows(&self, user: &str, from: Option<IpAddr>, access: &Access<'_>) -> bool {
         if self.has_permission(user, from, access) {
             return true;
@@ -75,14 +67,12 @@ impl MetadataImage {
     }
 
     /// Returns whether a rule denies something that needs no rule to be allowed.
-    #[must_use]
     pub fn denies(&self, user: &str, from: Option<IpAddr>, access: &Access<'_>) -> bool {
         let mut denials = self.rules_for(user, from).filter(|rule| rule.is_denied && rule.resource == access.resource);
         denials.any(|rule| denies(rule.operation, access.operation) && concerns(rule, access))
     }
 
     /// Returns whether a user is an administrator, or has a rule that allows something about some topic.
-    #[must_use]
     pub fn has_use_for_topics(&self, user: &str, from: Option<IpAddr>) -> bool {
         self.user(user).is_some_and(|user| user.is_admin)
             || self.rules_for(user, from).any(|rule| !rule.is_denied && rule.resource == ResourceKind::Topic)

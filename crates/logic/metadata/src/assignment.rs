@@ -29,37 +29,31 @@ message! { Assignment { replicas = 1, target = 2, generation = 3, added_in = 4, 
 
 impl Assignment {
     /// Creates an assignment to these nodes, the preferred leader first.
-    #[must_use]
     pub const fn new(replicas: Vec<NodeId>) -> Self {
         Self { replicas, target: None, generation: 0, added_in: BTreeMap::new(), has_own_count: false }
     }
 
     /// Returns the nodes that are to be the members of the partition's Raft group.
-    #[must_use]
     pub fn target_replicas(&self) -> &[NodeId] {
         self.target.as_deref().unwrap_or(&self.replicas)
     }
 
     /// Returns the node that leads when it can.
-    #[must_use]
     pub fn preferred_leader(&self) -> Option<NodeId> {
         self.target_replicas().first().copied()
     }
 
     /// Returns whether the node holds the partition, is to hold it, or may not delete it yet.
-    #[must_use]
     pub fn holds(&self, node: NodeId) -> bool {
         self.replicas.contains(&node) || self.target_replicas().contains(&node)
     }
 
     /// Returns all nodes that hold the partition or are to hold it.
-    #[must_use]
     pub fn holders(&self) -> BTreeSet<NodeId> {
         self.replicas.iter().chain(self.target_replicas()).copied().collect()
     }
 
     /// Returns whether the partition is moving.
-    #[must_use]
     pub const fn is_moving(&self) -> bool {
         self.target.is_some()
     }
@@ -70,13 +64,11 @@ impl Assignment {
     }
 
     /// Returns the generation of a node's replica; 0 if no move has added it.
-    #[must_use]
     pub fn replica_generation(&self, node: NodeId) -> u32 {
         self.added_in.get(&node).copied().unwrap_or(0)
     }
 
     /// Returns whether the node's replica has a generation from the move in progress, which may have been cancelled.
-    #[must_use]
     pub fn is_joining(&self, node: NodeId) -> bool {
         // A cancellation is the only change between the beginning and the end of a move.
         self.is_moving() && self.added_in.get(&node).is_some_and(|added| self.generation.wrapping_sub(*added) <= 1)

@@ -38,7 +38,6 @@ const FORMAT: u8 = 1;
 pub enum Command {
     /// Forms the cluster with its first nodes. This is possible only once.
     FormCluster {
-        /// Its id.
         cluster: ClusterId,
         /// The first nodes.
         nodes: Vec<NodeRegistration>,
@@ -87,7 +86,6 @@ pub enum Command {
     AlterTopicOn(OnNodes<AlterTopic>),
     /// Changes the number of replicas of a topic's partitions. The planner then moves the partitions gradually.
     SetReplicas {
-        /// The topic.
         name: TopicName,
         /// The number of replicas of each partition.
         replicas: u32,
@@ -136,7 +134,6 @@ pub enum Command {
     },
     /// Gives the nodes a secret, unless they have one.
     EnsureNodeSecret {
-        /// A new secret.
         secret: Bytes,
     },
     /// Deletes a user.
@@ -179,7 +176,6 @@ pub enum Command {
     /// Replaces the secret of a webhook.
     RotateWebhookSecret {
         name: String,
-        /// The new secret.
         secret: Bytes,
         /// How long earlier secrets still sign, in milliseconds.
         overlap_ms: u64,
@@ -376,10 +372,7 @@ pub enum Reply {
         count: u32,
     },
     /// The number of a node that joined.
-    Node {
-        /// Its number.
-        node: NodeId,
-    },
+    Node { node: NodeId },
     /// A queue that was declared.
     Queue {
         queue: Arc<Queue>,
@@ -395,7 +388,6 @@ pub enum Reply {
 impl Command {
     /// Returns whether executing the command twice has the same effect as once, so that it may be repeated when its
     /// answer was lost.
-    #[must_use]
     pub const fn is_idempotent(&self) -> bool {
         // On a repetition the topic or user may exist already, be gone, or be another one with the same name.
         !matches!(
@@ -416,7 +408,6 @@ impl Command {
     }
 
     /// Encodes the command.
-    #[must_use]
     pub fn to_bytes(&self) -> Bytes {
         wire::encode(FORMAT, self)
     }
@@ -432,7 +423,6 @@ impl Command {
 
 impl Reply {
     /// Encodes the answer.
-    #[must_use]
     pub fn to_bytes(&self) -> Bytes {
         wire::encode(FORMAT, self)
     }

@@ -41,7 +41,6 @@ macro_rules! group_config {
 
         impl GroupConfig {$(
             $(#[$doc])*
-            #[must_use]
             pub fn $field(&self) -> $Type {
                 self.$field.unwrap_or($default)
             }

@@ -79,13 +79,11 @@ pub struct MetadataImage {
 
 impl MetadataImage {
     /// Returns the id of the cluster; `None` before it is formed.
-    #[must_use]
     pub fn cluster(&self) -> Option<ClusterId> {
         self.cluster
     }
 
     /// Returns the index of the last entry of the controller's log that the image includes.
-    #[must_use]
     pub fn revision(&self) -> Option<LogIndex> {
         self.revision
     }
@@ -95,8 +93,6 @@ impl MetadataImage {
         self.members.values().map(|member| &member.registration)
     }
 
-    /// Returns the registration of a node.
-    #[must_use]
     pub fn node(&self, node: NodeId) -> Option<&NodeRegistration> {
         self.member(node).map(|member| &member.registration)
     }
@@ -107,13 +103,11 @@ impl MetadataImage {
     }
 
     /// Returns a node with its wanted state and whether it is fenced.
-    #[must_use]
     pub fn member(&self, node: NodeId) -> Option<&Member> {
         self.members.get(&node)
     }
 
     /// Returns the node with a data directory.
-    #[must_use]
     pub fn member_by_uuid(&self, uuid: NodeUuid) -> Option<&Member> {
         self.members.values().find(|member| member.registration.uuid == uuid)
     }
@@ -124,26 +118,22 @@ impl MetadataImage {
     }
 
     /// Returns whether a node was removed from the cluster.
-    #[must_use]
     pub fn is_removed(&self, node: NodeId) -> bool {
         self.removed.contains_key(&node)
     }
 
     /// Returns a number that no node ever had.
-    #[must_use]
     pub fn node_id_next(&self) -> NodeId {
         let last = self.members.keys().chain(self.removed.keys()).max();
         NodeId::new(last.map_or(1, |last| last.get().saturating_add(1)))
     }
 
     /// Returns whether replicas and leaders are being balanced over the nodes.
-    #[must_use]
     pub fn is_balancing(&self) -> bool {
         self.is_balancing
     }
 
     /// Returns the feature level that every node supports. Data that needs a higher level must not be written.
-    #[must_use]
     pub fn feature_level(&self) -> FeatureLevel {
         self.feature_level
     }
@@ -154,43 +144,36 @@ impl MetadataImage {
     }
 
     /// Returns whether a user is an administrator. Until one is, nobody needs a login.
-    #[must_use]
     pub fn has_admin(&self) -> bool {
         self.has_admin
     }
 
-    #[must_use]
     pub fn user(&self, name: &str) -> Option<&Arc<User>> {
         self.users.get(name)
     }
 
     /// Returns the secret by which the nodes recognize each other when they call each other for clients; empty before
     /// the first user exists.
-    #[must_use]
     pub fn node_secret(&self) -> &Bytes {
         &self.node_secret
     }
 
     /// Returns the bucket of the cluster, once a node has reported one.
-    #[must_use]
     pub fn shared_bucket(&self) -> Option<&crate::SharedBucket> {
         self.shared_bucket.as_deref()
     }
 
     /// Returns the rules about permissions, sorted by user.
-    #[must_use]
     pub fn rules(&self) -> &BTreeSet<AccessRule> {
         &self.rules
     }
 
     /// Returns the settings of a group, which need not exist.
-    #[must_use]
     pub fn group_config(&self, group: &str) -> GroupConfig {
         self.group_overrides(group).map(GroupConfig::of).unwrap_or_default()
     }
 
     /// Returns the settings that a group has set, as they were given.
-    #[must_use]
     pub fn group_overrides(&self, group: &str) -> Option<&GroupOverrides> {
         self.groups.get(group)
     }
@@ -205,8 +188,6 @@ impl MetadataImage {
         self.group_creators.values().filter(|creator| *creator == user).count()
     }
 
-    /// Returns the webhook with this name.
-    #[must_use]
     pub fn webhook(&self, name: &str) -> Option<&Webhook> {
         self.webhooks.get(name)
     }
@@ -220,8 +201,6 @@ impl MetadataImage {
         self.access_keys.values()
     }
 
-    /// Returns the access key with this id.
-    #[must_use]
     pub fn access_key(&self, id: &str) -> Option<&AccessKey> {
         self.access_keys.get(id)
     }
@@ -231,25 +210,20 @@ impl MetadataImage {
     }
 
     /// Returns the token with this SHA-256 hash.
-    #[must_use]
     pub fn token(&self, digest: &[u8]) -> Option<&Token> {
         self.tokens.get(digest)
     }
 
     /// Returns the quotas, by the clients that share them.
-    #[must_use]
     pub fn quotas(&self) -> &BTreeMap<QuotaEntity, Limits> {
         &self.quotas
     }
 
     /// Returns the virtual hosts with their exchanges, queues and bindings.
-    #[must_use]
     pub const fn topology(&self) -> &Topology {
         &self.topology
     }
 
-    /// Returns the assignment of a partition.
-    #[must_use]
     pub fn assignment(&self, partition: TopicPartition) -> Option<&Assignment> {
         self.topic_by_id(partition.topic)?.partition(partition.partition)
     }
@@ -272,20 +246,15 @@ impl MetadataImage {
         self.topics.values()
     }
 
-    /// Returns the topic with a name.
-    #[must_use]
     pub fn topic(&self, name: &TopicName) -> Option<&Arc<Topic>> {
         self.topics.get(name)
     }
 
-    /// Returns the topic with an id.
-    #[must_use]
     pub fn topic_by_id(&self, topic: TopicId) -> Option<&Arc<Topic>> {
         self.by_id.get(&topic)
     }
 
     /// Returns the first producer id that is in no reserved block.
-    #[must_use]
     pub fn producer_id_next(&self) -> ProducerId {
         self.producer_id_next
     }

@@ -4,7 +4,6 @@
 const LIKE: f64 = 0.8;
 
 /// Returns the known name that is most similar to the typed one, if any is similar enough.
-#[must_use]
 pub fn nearest<'a>(typed: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let typed = typed.to_ascii_lowercase();
     let likeness = known.into_iter().map(|name| (strsim::jaro_winkler(&typed, name), name));

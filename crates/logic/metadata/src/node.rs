@@ -75,7 +75,6 @@ pub struct Member {
 
 impl NodeRegistration {
     /// Returns the registration of a node without addresses and without a rack.
-    #[must_use]
     pub const fn new(node: NodeId, uuid: NodeUuid) -> Self {
         Self {
             node,
@@ -91,7 +90,6 @@ impl NodeRegistration {
 
     /// Returns the address for clients of a gRPC listener; `None` is the listener without a name. A node that does not
     /// have the named one is known by its address for all others.
-    #[must_use]
     pub fn address_for(&self, listener: Option<&str>) -> &str {
         listener.and_then(|name| self.grpc_listeners.get(name)).unwrap_or(&self.address)
     }
@@ -130,19 +128,15 @@ impl NodeRegistration {
 
 impl Member {
     /// Creates a node that was just registered.
-    #[must_use]
     pub const fn new(registration: NodeRegistration) -> Self {
         Self { registration, state: NodeState::Active, is_fenced: false, successor: None }
     }
 
-    /// Returns its number.
-    #[must_use]
     pub const fn node(&self) -> NodeId {
         self.registration.node
     }
 
     /// Returns whether it may get replicas and leaders: it is active and not fenced.
-    #[must_use]
     pub const fn is_ready(&self) -> bool {
         matches!(self.state, NodeState::Active) && !self.is_fenced
     }

@@ -36,7 +36,6 @@ pub struct Place {
 
 impl Place {
     /// Returns a node as a place for replicas; `None` when it is leaving the cluster.
-    #[must_use]
     pub fn of(member: &Member) -> Option<Self> {
         (member.state != NodeState::Decommissioning).then(|| Self {
             node: member.node(),
@@ -83,7 +82,6 @@ pub struct Placement {
 /// The reason that no placement is possible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PlacementError {
-    /// The cluster has too few nodes.
     #[error("{replicas} replicas require as many nodes, but the cluster has {nodes}")]
     TooFewNodes {
         /// The requested number of replicas.
@@ -121,7 +119,6 @@ pub enum PlacementError {
 
 impl Placement {
     /// Creates a placement over these nodes. Each takes up to `replicas_per_node_max` replicas of all topics together.
-    #[must_use]
     pub fn new(places: impl IntoIterator<Item = Place>, replicas_per_node_max: usize, seed: u64) -> Self {
         let load = |place: Place| (place.node, Load { place, ..Load::default() });
         Self { nodes: places.into_iter().map(load).collect(), replicas_per_node_max, seed }

@@ -63,7 +63,6 @@ impl Default for PlanLimits {
 
 /// Returns the next commands. The plan is empty when the cluster is in its wanted state, or when a move has to finish
 /// first. `voters` are the voting members of the metadata group.
-#[must_use]
 pub fn next_steps(
     image: &MetadataImage,
     voters: &BTreeSet<NodeId>,

@@ -15,7 +15,6 @@ use crate::topic::is_internal_name;
 const VHOST_BYTES_MAX: usize = 64;
 
 /// Returns the prefix of all names of a virtual host. That of `/` is empty.
-#[must_use]
 pub fn of_vhost(vhost: &str) -> String {
     match vhost {
         DEFAULT_VHOST => String::new(),
@@ -25,7 +24,6 @@ pub fn of_vhost(vhost: &str) -> String {
 }
 
 /// Returns the name of a queue's topic.
-#[must_use]
 pub fn of_queue(vhost: &str, queue: &str) -> String {
     let joined = |prefix: &str| [prefix, &fitted(queue, "._-", TOPIC_NAME_BYTES_MAX - prefix.len())].concat();
     match joined(&of_vhost(vhost)) {
@@ -36,7 +34,6 @@ pub fn of_queue(vhost: &str, queue: &str) -> String {
 }
 
 /// Returns the name of an exchange in rules. No topic has such a name.
-#[must_use]
 pub fn of_exchange(vhost: &str, exchange: &str) -> String {
     of_queue(vhost, exchange) + ":exchange"
 }

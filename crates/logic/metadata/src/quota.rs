@@ -36,7 +36,6 @@ message! { QuotaChange { kind = 1, limit = 2 } }
 impl MetadataImage {
     /// Returns the quota that counts for a client: the limit, and the clients that share it. As in Kafka, it is the one that
     /// names the client most closely, and the user counts more than the id.
-    #[must_use]
     pub fn quota_of(&self, kind: QuotaKind, user: &str, client_id: &str) -> Option<(QuotaEntity, u64)> {
         let (user, client_id) = (Some(user).filter(|name| !name.is_empty()), Some(client_id));
         let users = [user, user.and(Some("")), None].into_iter().flat_map(|user| {
@@ -54,7 +53,6 @@ impl MetadataImage {
     }
 
     /// Returns the limit on new connections from an address.
-    #[must_use]
     pub fn quota_of_ip(&self, ip: &str) -> Option<u64> {
         let limit = |ip: &str| {
             let entity = QuotaEntity { ip: Some(ip.to_owned()), ..QuotaEntity::default() };

@@ -36,13 +36,16 @@ pub use highwater_types::wire::DecodeError;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MetadataRecord {
     /// The cluster is formed with this id. This is the first record.
-    ClusterFormed { cluster: ClusterId },
+    ClusterFormed {
+        cluster: ClusterId,
+    },
     /// A node is in the cluster with this registration.
     NodeRegistered(NodeRegistration),
-    /// A topic is created.
     TopicCreated(Topic),
     /// A topic is deleted with all its records, its named queue or SQS queue, and the bindings to them.
-    TopicDeleted { topic: TopicId },
+    TopicDeleted {
+        topic: TopicId,
+    },
     /// A topic overrides exactly these settings; all others have their defaults.
     TopicConfigured {
         topic: TopicId,
@@ -52,7 +55,6 @@ pub enum MetadataRecord {
     /// A topic has additional partitions.
     PartitionsAdded {
         topic: TopicId,
-        /// The number of the first new partition.
         first: PartitionId,
         /// The assignments of the new partitions, in order.
         assignments: Vec<Assignment>,
@@ -71,13 +73,21 @@ pub enum MetadataRecord {
         successor: Option<NodeId>,
     },
     /// A node is fenced, because the controller gets no heartbeats from it.
-    NodeFenced { node: NodeId },
+    NodeFenced {
+        node: NodeId,
+    },
     /// A node is no longer fenced.
-    NodeUnfenced { node: NodeId },
+    NodeUnfenced {
+        node: NodeId,
+    },
     /// A node is removed from the cluster. Its number and its data directory are never accepted again.
-    NodeRemoved { node: NodeId },
-    /// A partition has a new assignment.
-    PartitionAssigned { partition: TopicPartition, assignment: Assignment },
+    NodeRemoved {
+        node: NodeId,
+    },
+    PartitionAssigned {
+        partition: TopicPartition,
+        assignment: Assignment,
+    },
     /// A topic has a new number of replicas for each partition.
     TopicReplicasSet {
         topic: TopicId,
@@ -97,9 +107,13 @@ pub enum MetadataRecord {
     /// A user exists with this password.
     UserSet(User),
     /// A user is deleted.
-    UserRemoved { name: String },
+    UserRemoved {
+        name: String,
+    },
     /// The nodes recognize each other by this secret when they call each other for clients.
-    NodeSecretSet { secret: Bytes },
+    NodeSecretSet {
+        secret: Bytes,
+    },
     /// This rule about permissions exists.
     RuleAdded(AccessRule),
     /// This rule about permissions does not exist any more.
@@ -107,7 +121,9 @@ pub enum MetadataRecord {
     /// This access key exists.
     AccessKeySet(AccessKey),
     /// An access key is withdrawn.
-    AccessKeyRemoved { id: String },
+    AccessKeyRemoved {
+        id: String,
+    },
     /// This token exists.
     TokenSet(Token),
     /// A token is withdrawn.
@@ -120,13 +136,17 @@ pub enum MetadataRecord {
     /// This webhook exists.
     WebhookSet(Webhook),
     /// A webhook does not exist any more.
-    WebhookRemoved { name: String },
+    WebhookRemoved {
+        name: String,
+    },
     /// A virtual host, an exchange, a named queue or a binding is created or deleted.
     Topology(Change),
     /// An SQS queue exists with this definition.
     SqsQueueSet(Arc<SqsQueue>),
     /// An SQS queue is deleted, and its topic stays.
-    SqsQueueDeleted { name: TopicName },
+    SqsQueueDeleted {
+        name: TopicName,
+    },
     /// A move task has moved more messages.
     SqsMoveAdvanced(MoveProgress),
     /// A deleted topic may have objects in the bucket.
@@ -150,7 +170,6 @@ pub enum MetadataRecord {
 impl MetadataRecord {
     /// Returns whether the record is about an exchange, a named queue, a binding, or the progress of a move task. These
     /// are frequent, and they concern neither nodes, nor topics, nor logins.
-    #[must_use]
     pub const fn is_declaration(&self) -> bool {
         matches!(self, Self::SqsMoveAdvanced(_))
             || matches!(self, Self::Topology(change) if !matches!(change, Change::VhostCreated(_) | Change::VhostDeleted(_)))
@@ -220,7 +239,6 @@ fn raised_levels(records: &[MetadataRecord]) -> impl Iterator<Item = FeatureLeve
 }
 
 /// Encodes the records of one decision as one payload for the log.
-#[must_use]
 pub fn encode(records: &[MetadataRecord]) -> Bytes {
     let has_level = raised_levels(records).next().is_some();
     wire::encode_entry(if has_level { FORMAT } else { format_at(FeatureLevel::ZERO) }, records)

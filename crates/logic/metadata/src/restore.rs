@@ -27,7 +27,6 @@ message! { Origin { home = 1, attempt = 2, term = 3, continued_at = 4, partition
 
 impl Origin {
     /// Returns the first voters of a partition; `None` if it was added later.
-    #[must_use]
     pub fn voters(&self, partition: PartitionId) -> Option<&[NodeId]> {
         Some(&self.partitions.get(usize::try_from(partition.get()).ok()?)?.replicas)
     }

@@ -30,7 +30,6 @@ use crate::units;
 const TEXT_BYTES_MAX: usize = 4_096;
 
 impl Setting {
-    #[must_use]
     pub const fn name(self) -> &'static str {
         self.definition().name
     }
@@ -134,7 +133,6 @@ impl TopicSettings {
     }
 
     /// Returns the effective value.
-    #[must_use]
     pub fn get(&self, setting: Setting) -> SettingValue {
         self.0.get(&setting).cloned().unwrap_or_else(|| match setting {
             Setting::FlushMessages if !self.is_default(Setting::FlushMs) => SettingValue::Number(table::NUMBER_MAX),
@@ -143,14 +141,12 @@ impl TopicSettings {
     }
 
     /// Returns after how many records and milliseconds a sync begins; `None` if every acknowledgement waits for one.
-    #[must_use]
     pub fn deferred_sync(&self) -> Option<(u64, u64)> {
         let limits = self.get(Setting::FlushMessages).limit().zip(self.get(Setting::FlushMs).limit());
         limits.filter(|(records, ms)| *records > 1 && *ms > 0)
     }
 
     /// Returns whether the default applies.
-    #[must_use]
     pub fn is_default(&self, setting: Setting) -> bool {
         !self.0.contains_key(&setting)
     }
@@ -161,25 +157,21 @@ impl TopicSettings {
     }
 
     /// Returns how long records are kept at least, in milliseconds; `None` means for ever.
-    #[must_use]
     pub fn retention_ms(&self) -> Option<u64> {
         self.get(Setting::RetentionMs).limit().filter(|_| self.has_policy("delete"))
     }
 
     /// Returns how many bytes of a partition are kept at least; `None` means all.
-    #[must_use]
     pub fn retention_bytes(&self) -> Option<u64> {
         self.get(Setting::RetentionBytes).limit().filter(|_| self.has_policy("delete"))
     }
 
     /// Returns how many replicas must have a record before it is acknowledged, where the topic sets this.
-    #[must_use]
     pub fn in_sync_min(&self) -> Option<u64> {
         self.get(Setting::MinInsyncReplicas).limit()
     }
 
     /// Returns the queue groups whose progress allows segments to be deleted.
-    #[must_use]
     pub fn retention_queues(&self) -> QueueRetention {
         match self.get(Setting::RetentionQueues) {
             SettingValue::Queues(retention) => retention,
@@ -188,7 +180,6 @@ impl TopicSettings {
     }
 
     /// Returns the source of record timestamps, and the timestamps that are accepted.
-    #[must_use]
     pub fn timestamps(&self) -> TimestampRules {
         let kind = match self.get(Setting::MessageTimestampType) {
             SettingValue::TimestampType(kind) => kind,
@@ -202,19 +193,16 @@ impl TopicSettings {
     }
 
     /// Returns the maximum size of a segment, in bytes.
-    #[must_use]
     pub fn segment_bytes(&self) -> u64 {
         self.get(Setting::SegmentBytes).limit().unwrap_or(Setting::SegmentBytes.definition().max)
     }
 
     /// Returns the age at which a segment is closed and the next one begins, in milliseconds.
-    #[must_use]
     pub fn segment_ms(&self) -> u64 {
         self.get(Setting::SegmentMs).limit().unwrap_or(Setting::SegmentMs.definition().max)
     }
 
     /// Returns the size of the largest batch that is accepted, in bytes.
-    #[must_use]
     pub fn message_bytes_max(&self) -> usize {
         let bytes = self.get(Setting::MaxMessageBytes).limit().unwrap_or(Setting::MaxMessageBytes.definition().max);
         usize::try_from(bytes).unwrap_or(limits::BATCH_BYTES_MAX)

@@ -32,7 +32,6 @@ message! { BucketFound { node = 1, id = 2, replaces = 3 } }
 
 impl SharedBucket {
     /// Returns the nodes that have to find the bucket before it is written to. A minority that is down is not awaited.
-    #[must_use]
     pub fn awaited(&self, image: &MetadataImage) -> Vec<NodeId> {
         let missing = || image.members().filter(|member| !self.found_by.contains(&member.registration.uuid));
         let is_minority = 2 * missing().count() < image.members().len();

@@ -57,7 +57,6 @@ message! {
 
 impl SqsQueue {
     /// Returns a standard queue with Amazon's defaults. The controller gives it its topic.
-    #[must_use]
     pub fn new(name: TopicName, now: Timestamp) -> Self {
         Self {
             topic: TopicId::from_bytes([0; 16]),
@@ -82,12 +81,10 @@ impl SqsQueue {
     }
 
     /// Returns the move task that has not ended.
-    #[must_use]
     pub fn active_move_task(&self) -> Option<&MoveTask> {
         self.move_tasks.first().filter(|task| matches!(task.status, MoveStatus::Running | MoveStatus::Cancelling))
     }
 
-    /// Returns the move task with this id.
     pub fn move_task_mut(&mut self, id: &str) -> Option<&mut MoveTask> {
         self.move_tasks.iter_mut().find(|task| task.id == id)
     }

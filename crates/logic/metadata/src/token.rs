@@ -29,7 +29,6 @@ impl std::fmt::Debug for Token {
 
 impl Token {
     /// Returns whether the token is still valid.
-    #[must_use]
     pub fn is_valid_at(&self, now: Timestamp) -> bool {
         self.expires_at.is_none_or(|end| now < end)
     }

@@ -19,7 +19,6 @@ const RESERVED_PREFIX: &str = "__highwater";
 const PREFIX_OF_FIRST_RELEASE: &str = "__";
 
 /// Returns whether a topic with this name is internal to the server.
-#[must_use]
 pub fn is_internal(name: &TopicName) -> bool {
     is_internal_name(name.as_str())
 }
@@ -79,25 +78,21 @@ impl fmt::Display for TopicHolder {
 
 impl Topic {
     /// Returns against whose share the topic counts.
-    #[must_use]
     pub fn holder(&self) -> TopicHolder {
         self.creator.clone().map_or_else(|| TopicHolder::Topic(self.name.clone()), TopicHolder::User)
     }
 
     /// Returns whether the topic is internal to the server, so that clients can neither write nor read it.
-    #[must_use]
     pub fn is_internal(&self) -> bool {
         is_internal(&self.name)
     }
 
     /// Returns the id under which the bucket has its objects: the first one that it had.
-    #[must_use]
     pub fn home(&self) -> TopicId {
         self.origin.as_ref().map_or(self.id, |origin| origin.home)
     }
 
     /// Returns the effective value of a setting.
-    #[must_use]
     pub fn setting(&self, setting: Setting) -> SettingValue {
         match self.settings.get(setting) {
             SettingValue::Majority => SettingValue::Number(majority(self.replicas).into()),
@@ -105,14 +100,10 @@ impl Topic {
         }
     }
 
-    /// Returns the number of partitions.
-    #[must_use]
     pub fn partition_count(&self) -> u32 {
         count(&self.partitions)
     }
 
-    /// Returns the number of replicas that one of its partitions is to have.
-    #[must_use]
     pub fn replicas_of(&self, partition: &Assignment) -> u32 {
         if partition.has_own_count { count(partition.target_replicas()) } else { self.replicas }
     }
@@ -128,13 +119,10 @@ impl Topic {
         self.partitions.iter_mut().for_each(|partition| partition.has_own_count = false);
     }
 
-    /// Returns the assignment of a partition.
-    #[must_use]
     pub fn partition(&self, partition: PartitionId) -> Option<&Assignment> {
         self.partitions.get(usize::try_from(partition.get()).ok()?)
     }
 
-    /// Returns the partitions with their numbers.
     pub fn numbered_partitions(&self) -> impl Iterator<Item = (PartitionId, &Assignment)> {
         (0..).map(PartitionId::new).zip(&self.partitions)
     }

@@ -28,13 +28,11 @@ pub const SIZES: &[(&str, u64)] = &[
 ];
 
 /// Parses a duration into milliseconds, the default unit. Returns `None` when the text is not a duration.
-#[must_use]
 pub fn parse_duration_ms(text: &str) -> Option<u64> {
     parse(text, DURATIONS)
 }
 
 /// Parses a size into bytes, the default unit. Returns `None` when the text is not a size.
-#[must_use]
 pub fn parse_size_bytes(text: &str) -> Option<u64> {
     parse(text, SIZES)
 }

@@ -51,7 +51,6 @@ impl std::fmt::Debug for Verifier {
 
 impl User {
     /// Returns what is wrong with a user's name, if anything. A colon separates name and password in HTTP.
-    #[must_use]
     pub fn invalid_name(name: &str) -> Option<&'static str> {
         match name {
             "" => Some("it is empty"),

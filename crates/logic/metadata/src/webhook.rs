@@ -50,7 +50,6 @@ impl std::fmt::Debug for Webhook {
 
 impl Webhook {
     /// Returns why the webhook cannot exist; `None` if it can. No reason quotes a value, because it may be a secret.
-    #[must_use]
     pub fn invalid(&self) -> Option<&'static str> {
         let header_bytes: usize = self.headers.iter().map(|(name, value)| name.len() + value.len()).sum();
         let rules = [
@@ -85,7 +84,6 @@ impl Webhook {
     }
 
     /// Returns the feature level that nodes need to run this webhook, and the name of what needs it.
-    #[must_use]
     pub fn needed_level(&self) -> (FeatureLevel, &'static str) {
         match (self.headers.is_empty(), self.earlier_secrets.is_empty()) {
             (true, true) => (FeatureLevel::FOUR, "a webhook"),

@@ -38,7 +38,6 @@ pub struct Content<'a> {
 
 impl<'a> Content<'a> {
     /// Creates the content of a message. The attributes are an object.
-    #[must_use]
     pub const fn new(attributes: Json, body: &'a str) -> Self {
         Self { attributes, text: body, body: OnceCell::new() }
     }

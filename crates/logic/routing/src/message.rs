@@ -30,7 +30,6 @@ pub struct Message {
 
 impl Message {
     /// Returns roughly how many bytes the message takes in memory.
-    #[must_use]
     pub fn size(&self) -> usize {
         size_of::<Self>() + self.exchange.len() + self.routing_key.len() + self.properties.heap_size() + self.body.len()
     }

@@ -21,7 +21,6 @@ impl Refusal {
     }
 }
 
-/// The kind of a [`Refusal`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RefusalKind {
     /// The user lacks a permission, or the name is reserved.

@@ -58,7 +58,6 @@ pub enum Value {
 
 impl Value {
     /// Returns the value of an integer of any width.
-    #[must_use]
     pub fn as_i64(&self) -> Option<i64> {
         match *self {
             Self::I8(number) => Some(number.into()),
@@ -73,7 +72,6 @@ impl Value {
     }
 
     /// Returns the value of a string that is valid UTF-8.
-    #[must_use]
     pub fn as_str(&self) -> Option<&str> {
         match self {
             Self::Text(text) => std::str::from_utf8(text).ok(),
@@ -82,7 +80,6 @@ impl Value {
     }
 
     /// Returns the value of a boolean.
-    #[must_use]
     pub const fn as_bool(&self) -> Option<bool> {
         match self {
             Self::Bool(value) => Some(*value),
@@ -176,8 +173,6 @@ fn write_quoted(text: &str, out: &mut fmt::Formatter<'_>) -> fmt::Result {
 pub struct Table(Vec<(String, Value)>);
 
 impl Table {
-    /// Returns the value with a name.
-    #[must_use]
     pub fn get(&self, name: &str) -> Option<&Value> {
         self.iter().find_map(|(found, value)| (found == name).then_some(value))
     }
@@ -203,26 +198,22 @@ impl Table {
     }
 
     /// Returns the number of values.
-    #[must_use]
     pub const fn len(&self) -> usize {
         self.0.len()
     }
 
     /// Returns whether the table has no values.
-    #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
     /// Returns roughly how many bytes the table takes in memory.
-    #[must_use]
     pub fn size(&self) -> usize {
         self.iter().map(|(name, value)| size_of::<String>() + name.len() + value.size()).sum()
     }
 
     /// Returns whether the table is within [`DEPTH_MAX`] and [`NAME_BYTES_MAX`]. A table that was built from a user's
     /// input, and not decoded, has to be checked before it is stored.
-    #[must_use]
     pub fn is_encodable(&self) -> bool {
         self.fits(DEPTH_MAX)
     }

@@ -73,7 +73,6 @@ impl Default for Topology {
 
 impl Topology {
     /// Returns whether a virtual host exists.
-    #[must_use]
     pub fn has_vhost(&self, vhost: &str) -> bool {
         self.vhosts.contains_key(vhost)
     }
@@ -83,20 +82,15 @@ impl Topology {
         self.vhosts.keys().map(String::as_str)
     }
 
-    /// Returns the queue with a name.
-    #[must_use]
     pub fn queue(&self, vhost: &str, name: &str) -> Option<&Arc<Queue>> {
         self.vhosts.get(vhost)?.queue(name)
     }
 
-    /// Returns the queue with an id.
-    #[must_use]
     pub fn queue_by_id(&self, id: QueueId) -> Option<&Arc<Queue>> {
         self.queues.get(&id)
     }
 
     /// Returns the queue whose messages are those of a topic.
-    #[must_use]
     pub fn queue_of_topic(&self, topic: TopicId) -> Option<&Arc<Queue>> {
         self.by_topic.get(&topic)
     }
@@ -117,14 +111,12 @@ impl Topology {
         rest.take_while(move |((at, ..), _)| *at == node).map(|(_, queue)| queue)
     }
 
-    /// Returns the exclusive queues of a connection.
     pub fn exclusive_queues(&self, owner: ConnectionId) -> impl Iterator<Item = &Arc<Queue>> {
         let rest = self.in_memory.range((owner.node, Some(owner), QueueId::default())..);
         rest.map(|(_, queue)| queue).take_while(move |queue| queue.owner == Some(owner))
     }
 
     /// Returns the exchange with a name. That of the default exchange is empty.
-    #[must_use]
     pub fn exchange(&self, vhost: &str, name: &str) -> Option<&Exchange> {
         Some(&self.vhosts.get(vhost)?.source(name)?.exchange)
     }
@@ -142,25 +134,21 @@ impl Topology {
 }
 
 /// Returns the refusal for a queue that does not exist.
-#[must_use]
 pub fn no_queue(vhost: &str, name: &str) -> Refusal {
     Refusal::new(RefusalKind::NotFound, format!("no {}", named("queue", vhost, name)))
 }
 
 /// Returns the refusal for an exchange that does not exist.
-#[must_use]
 pub fn no_exchange(vhost: &str, name: &str) -> Refusal {
     Refusal::new(RefusalKind::NotFound, format!("no {}", named("exchange", vhost, name)))
 }
 
 /// Returns the refusal for a virtual host that does not exist.
-#[must_use]
 pub fn no_vhost(vhost: &str) -> Refusal {
     Refusal::new(RefusalKind::NotAllowed, format!("vhost {vhost} not found"))
 }
 
 /// Returns a queue or an exchange as the texts of refusals name it.
-#[must_use]
 pub fn named(kind: &str, vhost: &str, name: &str) -> String {
     format!("{kind} '{name}' in vhost '{vhost}'")
 }

@@ -14,7 +14,6 @@ use crate::{Decoded, Result};
 
 impl Client {
     /// Returns whether the cluster has users. Every client can tell, because without any it needs no password.
-    #[must_use]
     pub fn has_users(&self) -> bool {
         self.0.has_users()
     }

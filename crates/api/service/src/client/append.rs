@@ -55,7 +55,6 @@ pub enum Received {
 /// The state of one partition of an [`Append`].
 #[derive(Debug)]
 pub struct Queued {
-    /// The number of the partition.
     pub partition: i32,
     /// The start of its log, which is also reported if the batch is rejected.
     pub log_start: LogStart,
@@ -70,7 +69,6 @@ pub struct LogStart(Option<LocalReplica>);
 impl LogStart {
     /// Returns the first offset that the partition holds now; `None` if this node has no replica that the client may
     /// write to.
-    #[must_use]
     pub fn get(&self) -> Option<Offset> {
         self.0.as_ref().map(LocalReplica::log_start)
     }

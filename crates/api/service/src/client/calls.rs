@@ -114,7 +114,6 @@ calls! {
     purge_queue(PurgeQueueRequest) -> PurgeQueueResponse;
     /// Changes the time at which a message is delivered.
     reschedule_message(RescheduleRequest) -> RescheduleResponse;
-    /// Cancels a message.
     cancel_message(CancelRequest) -> CancelResponse;
     /// Has dead letters delivered again.
     redrive(MoveDeadRequest) -> MoveDeadResponse;
@@ -144,17 +143,13 @@ calls! {
     transfer_leader(TransferLeaderRequest) -> TransferLeaderResponse;
     /// Moves the replicas of a partition to other nodes.
     move_replicas(MoveReplicasRequest) -> MoveReplicasResponse;
-    /// Creates a user.
     create_user(CreateUserRequest) -> CreateUserResponse;
     /// Replaces the password of a user.
     set_password(SetPasswordRequest) -> SetPasswordResponse;
     /// Gives a user these roles, and no others.
     set_roles(SetRolesRequest) -> SetRolesResponse;
-    /// Deletes a user.
     delete_user(DeleteUserRequest) -> DeleteUserResponse;
-    /// Lists the users.
     list_users(ListUsersRequest) -> ListUsersResponse;
-    /// Removes rules.
     remove_rules(RemoveRulesRequest) -> RemoveRulesResponse;
     /// Creates a token, and returns it. The cluster keeps only its hash.
     create_token(CreateTokenRequest) -> CreateTokenResponse;
@@ -186,19 +181,16 @@ calls! {
     describe_transaction(DescribeTransactionRequest) -> DescribeTransactionResponse;
     /// Aborts the open transaction of an id in all its partitions.
     abort_transaction(AbortTransactionRequest) -> AbortTransactionResponse;
-    /// Lists the virtual hosts.
     list_virtual_hosts(ListVirtualHostsRequest) -> ListVirtualHostsResponse;
     /// Creates a virtual host unless it exists.
     declare_virtual_host(DeclareVirtualHostRequest) -> RoutingChange;
     /// Deletes an existing virtual host with everything in it.
     remove_virtual_host(RemoveVirtualHostRequest) -> RoutingChange;
-    /// Lists exchanges.
     list_exchanges(ListExchangesRequest) -> ListExchangesResponse;
     /// Creates an exchange unless it exists.
     declare_exchange(Exchange) -> RoutingChange;
     /// Deletes an existing exchange with its bindings.
     remove_exchange(RemoveExchangeRequest) -> RoutingChange;
-    /// Lists bindings.
     list_bindings(ListBindingsRequest) -> ListBindingsResponse;
     /// Creates a binding unless it exists.
     declare_binding(Binding) -> RoutingChange;
@@ -206,7 +198,6 @@ calls! {
     remove_binding(RemoveBindingRequest) -> RoutingChange;
     /// Returns where a message would go.
     lookup_route(LookupRouteRequest) -> LookupRouteResponse;
-    /// Lists named queues.
     list_named_queues(ListNamedQueuesRequest) -> ListNamedQueuesResponse;
     /// Lists the AMQP connections of all nodes, or those of this one for another node.
     list_connections(ListConnectionsRequest) -> ListConnectionsResponse;

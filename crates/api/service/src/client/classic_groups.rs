@@ -77,7 +77,6 @@ impl Client {
         Box::pin(async move { self.0.group_overviews().await.map_err(of_group) })
     }
 
-    /// Describes a group and its members.
     pub fn describe_coordinated_group<'a>(&'a self, group: &'a str) -> BoxFuture<'a, Result<GroupMembers, Rejection>> {
         Box::pin(async move {
             let group = self.permitted_coordinator("describe_coordinated_group", Operation::Describe, group).await?;

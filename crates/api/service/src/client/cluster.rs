@@ -13,7 +13,6 @@ use crate::{ApiError, Decoded, Result};
 
 impl Client {
     /// Returns the nodes as this node knows them. Needs no permission, because every client finds the nodes by it.
-    #[must_use]
     pub fn cluster_view(&self) -> ClusterView {
         ClusterView::of(&self.0)
     }

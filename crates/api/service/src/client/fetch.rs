@@ -24,7 +24,6 @@ use crate::{ApiError, Rejection, Result, Subject};
 /// The request of [`Client::fetch`].
 #[derive(Debug, Default)]
 pub struct Fetch {
-    /// The partitions, by topic.
     pub topics: Vec<(FetchTopic, Vec<FetchPartition>)>,
     /// The most bytes to return; a single larger batch is returned whole.
     pub bytes_max: usize,
@@ -44,16 +43,13 @@ pub struct Fetch {
 /// A topic to read.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FetchTopic {
-    /// The topic with this name.
     Name(String),
-    /// The topic with this id.
     Id(TopicId),
 }
 
 /// A partition to read.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct FetchPartition {
-    /// Its number.
     pub partition: i32,
     /// The epoch of its leader, if the client knows one.
     pub leader_epoch: Option<LeaderEpoch>,

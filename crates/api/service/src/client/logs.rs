@@ -15,7 +15,6 @@ use crate::{ApiError, Rejection, Result};
 pub struct LedPartition<'a> {
     /// The name of the topic.
     pub topic: &'a str,
-    /// The number of the partition.
     pub partition: i32,
     /// The epoch of its leader, if the client knows one.
     pub leader_epoch: Option<LeaderEpoch>,

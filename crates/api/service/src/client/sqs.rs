@@ -9,7 +9,6 @@ use crate::sqs::SqsService;
 
 impl Client {
     /// Returns the operations of SQS and SNS, each of which checks its permissions.
-    #[must_use]
     pub fn sqs(&self) -> SqsService {
         SqsService(self.0.clone())
     }

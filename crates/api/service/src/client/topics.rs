@@ -31,7 +31,6 @@ impl Client {
     }
 
     /// Returns all topics that the client may see, sorted by name.
-    #[must_use]
     pub fn topic_views(&self) -> Vec<TopicView> {
         self.0.visible_topics().into_iter().map(TopicView::new).collect()
     }

@@ -17,7 +17,6 @@ impl Client {
     }
 
     /// Returns the names of the virtual hosts that the client may open, sorted.
-    #[must_use]
     pub fn virtual_hosts(&self) -> Vec<String> {
         let may_enter = |name: &&str| VirtualHost::new(self.0.clone(), name).may_enter();
         self.0.router.image().topology().vhosts().filter(may_enter).map(str::to_owned).collect()

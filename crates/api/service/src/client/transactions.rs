@@ -88,7 +88,6 @@ impl Client {
     }
 
     /// Returns the newest transaction of each id that this node coordinates and the client may see.
-    #[must_use]
     pub fn list_coordinated_transactions(&self) -> Vec<v1::Transaction> {
         self.0.coordinated_transactions()
     }

@@ -7,7 +7,6 @@ use super::{ApiError, Cause};
 
 impl ApiError {
     /// Converts the error to a message.
-    #[must_use]
     pub fn to_message(&self) -> v1::Error {
         v1::Error {
             code: self.code.number(),
@@ -22,7 +21,6 @@ impl ApiError {
     }
 
     /// Reads the error from the message of another node.
-    #[must_use]
     pub fn from_message(error: v1::Error) -> Self {
         let offset = |wire: Option<i64>| wire.and_then(Offset::from_wire);
         let valid = offset(error.valid_start).zip(offset(error.valid_end));

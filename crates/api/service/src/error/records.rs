@@ -23,7 +23,6 @@ impl FromIterator<u32> for BadRecords {
 
 impl ApiError {
     /// Returns the indexes of the records that caused the error in their batch, up to the first 10,000.
-    #[must_use]
     pub fn bad_records(&self) -> &[u32] {
         self.records.as_ref().map_or(&[], |records| &records.0)
     }

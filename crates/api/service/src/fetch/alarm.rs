@@ -5,7 +5,7 @@
 //!
 //! Never: spawns a task.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Wake, Waker};
 
 use futures_util::FutureExt;
@@ -14,6 +14,8 @@ use highwater_broker::partition::PartitionHandle;
 use highwater_types::{LeaderEpoch, Offset};
 use tokio::sync::Notify;
 use tokio::task::coop::unconstrained;
+
+use crate::locked;
 
 /// The partitions whose alarms have gone off. An alarm adds at most two entries before it is armed again.
 #[derive(Debug, Default)]
@@ -34,7 +36,7 @@ impl Woken {
     }
 
     fn indexes(&self) -> MutexGuard<'_, Vec<usize>> {
-        self.indexes.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.indexes)
     }
 }
 

@@ -5,7 +5,7 @@
 //! be behind, so only the leader's answer may make a client reset its position.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use highwater_metadata::Member;
@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use crate::local_replica::LocalReplica;
 use crate::topics::ClusterView;
-use crate::{ApiError, Result, Service};
+use crate::{ApiError, Result, Service, locked};
 
 /// The interval at which a follower checks that it is still in sync, for partitions without new records.
 pub(crate) const FOLLOWER_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -42,19 +42,17 @@ enum Detour {
 
 impl ReaderRack {
     /// Returns the rack with this name; `None` if the name is empty, or too long for the rack of a node.
-    #[must_use]
     pub fn new(name: &str) -> Option<Self> {
         (1..=RACK_BYTES_MAX).contains(&name.len()).then(|| Self { name: name.into(), detours: Arc::default() })
     }
 
-    #[must_use]
     pub fn name(&self) -> &str {
         &self.name
     }
 
     /// Notes that the client is sent to a follower. Returns false instead if that has just failed.
     fn begin_detour(&self, at: TopicPartition, from: Offset, now: Instant) -> bool {
-        let mut detours = self.detours.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut detours = locked(&self.detours);
         let next = match detours.remove(&at) {
             Some(Detour::Began(offset)) if offset == from => Detour::Failed(now),
             Some(Detour::Failed(since)) if now < since + KEPT_FOR => Detour::Failed(since),

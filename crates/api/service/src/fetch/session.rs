@@ -32,7 +32,6 @@ pub struct FetchSession {
 pub struct FetchedPartition {
     /// The topic, as the client has named it.
     pub topic: Arc<FetchTopic>,
-    /// The number of the partition.
     pub partition: i32,
     /// What was read.
     pub result: Result<Fetched, Rejection>,
@@ -68,13 +67,11 @@ impl FetchSession {
     }
 
     /// Returns whether the session has no partitions.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.indexes.is_empty()
     }
 
     /// Returns the number of partitions for which the session holds memory: the most that it has had.
-    #[must_use]
     pub const fn capacity(&self) -> usize {
         self.partitions.all.len()
     }

@@ -5,7 +5,7 @@
 //! - Its window has room for those of all its streams, so a stream that is not read stops no other.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use highwater_broker::peer::Peers;
@@ -17,7 +17,7 @@ use tonic::transport::{Channel, Endpoint};
 
 use super::Leader;
 use super::dial::Dial;
-use crate::{ApiError, Result};
+use crate::{ApiError, Result, locked};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The idle time after which a node is pinged while calls wait for it, and the time it has to answer before the
@@ -86,7 +86,7 @@ impl Connections {
         let window = if owner.is_some() { OWN_STREAM_WINDOW_BYTES } else { STREAM_WINDOW_BYTES };
         let (kind, is_relayed) =
             ((leader.node, leader.address.clone(), traffic, owner), self.peers.is_relayed(leader.node));
-        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = locked(&self.open);
         let mut known =
             open.get(&kind).filter(|pool| pool.is_relayed == is_relayed).into_iter().flat_map(|pool| &pool.channels);
         if let Some(channel) = known.find(|channel| calls_on(channel) < CALLS_PER_CONNECTION) {

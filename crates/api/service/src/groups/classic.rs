@@ -69,7 +69,6 @@ pub enum JoinOutcome {
 #[derive(Debug)]
 pub struct Generation {
     pub number: i32,
-    /// The type of the group.
     pub protocol_type: Option<String>,
     /// The protocol that the members agreed on.
     pub protocol: Option<String>,
@@ -100,7 +99,6 @@ pub struct SyncGroup {
 /// The answer to a [`SyncGroup`].
 #[derive(Debug)]
 pub struct MemberAssignment {
-    /// The type of the group.
     pub protocol_type: Option<String>,
     /// The protocol that the members agreed on.
     pub protocol: Option<String>,
@@ -121,10 +119,8 @@ pub struct GroupOverview {
     pub protocol_type: String,
 }
 
-/// A group with its members.
 #[derive(Debug)]
 pub struct GroupMembers {
-    /// The group.
     pub overview: GroupOverview,
     /// The protocol that the members agreed on.
     pub protocol: Option<String>,

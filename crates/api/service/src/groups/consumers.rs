@@ -63,7 +63,6 @@ pub struct ConsumerGroup {
 /// Partitions, with the id and the name of each topic.
 pub type NamedPartitions = Vec<(TopicId, TopicName, Vec<PartitionId>)>;
 
-/// A member of a [`ConsumerGroup`].
 #[derive(Debug)]
 pub struct ConsumerMember {
     /// Its ids and its epoch.

@@ -21,7 +21,6 @@ use super::consumers::{ConsumerGroup, ConsumerHeartbeat, ConsumerState};
 use super::{delete_at, list, mismatched, offsets};
 use crate::{ApiError, Rejection, Result, Service, Subject, coordinators, share};
 
-/// A group, with its coordinator.
 #[derive(Debug)]
 pub(crate) struct CoordinatedGroup<'a> {
     pub(crate) service: &'a Service,

@@ -23,7 +23,6 @@ pub(crate) struct GroupLag {
     /// The consumer group.
     pub(crate) group: GroupId,
     pub(crate) topic: TopicName,
-    /// The partition.
     pub(crate) at: TopicPartition,
     /// The next record that it reads.
     pub(crate) committed: Offset,

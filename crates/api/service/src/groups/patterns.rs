@@ -2,14 +2,14 @@
 //! are kept until topics change.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use highwater_metadata::{MetadataImage, Topic};
 use highwater_runtime::blocking;
 use highwater_types::LogIndex;
 use regex::bytes::{Regex, RegexBuilder};
 
-use crate::{ApiError, Rejection, Result, Subject};
+use crate::{ApiError, Rejection, Result, Subject, locked};
 
 /// The longest expression, in bytes.
 const PATTERN_BYTES_MAX: usize = 4 * 1024;
@@ -60,7 +60,7 @@ impl Patterns {
     }
 
     fn kept(&self) -> MutexGuard<'_, BTreeMap<String, Matches>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
     }
 }
 

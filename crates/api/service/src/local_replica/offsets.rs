@@ -132,7 +132,6 @@ impl LocalReplica {
         Ok(Some((last, low)))
     }
 
-    /// Returns the header of the first batch that a view has from an offset on.
     async fn first_header(&self, view: View, from: Offset) -> Result<BatchHeader, ApiError> {
         let request = ReadFrom { from, bytes_max: 1, bytes_min: 0, wait: Duration::ZERO, may_follow: true };
         let result = self.handle.read_now(view, request).await?;

@@ -88,7 +88,6 @@ pub(super) fn digest(key: &Digest, name: &str, password: &str) -> Digest {
     digest
 }
 
-/// Hashes a new password.
 pub(super) fn verifier(mechanism: Mechanism, password: &str) -> Verifier {
     derive(mechanism, password, &random::<SALT_BYTES>(), ITERATIONS)
 }

@@ -7,13 +7,14 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use highwater_runtime::admission::Holder;
 use tokio::sync::oneshot;
 
 use super::Logins;
+use crate::locked;
 
 /// The connections that may be without a login at the same time.
 const PENDING_MAX: usize = 1_000;
@@ -86,7 +87,7 @@ impl Expulsion {
 
 impl PendingLogins {
     fn lock(&self) -> MutexGuard<'_, Waiting> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
     }
 
     fn add(&self, address: Source) -> (PendingLogin, Eviction) {

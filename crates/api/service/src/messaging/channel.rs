@@ -158,7 +158,6 @@ impl Channel {
     }
 
     /// Closes the channel once its publications and acks are stored, and its unacked messages are requeued.
-    #[must_use]
     pub fn close(mut self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             self.links.until_stored().await;

@@ -44,7 +44,6 @@ pub struct ConnectionInfo {
     pub vhost: Arc<str>,
     /// The time at which it was opened.
     pub since: Timestamp,
-    /// The number of its channels.
     pub channels: usize,
     pub consumers: Vec<ConsumerInfo>,
 }
@@ -52,7 +51,6 @@ pub struct ConnectionInfo {
 /// A running consumer.
 #[derive(Clone, Debug)]
 pub struct ConsumerInfo {
-    /// The number of its channel.
     pub channel: u16,
     /// Its name within the channel.
     pub tag: Arc<str>,
@@ -86,7 +84,6 @@ struct Open {
 
 impl VirtualHost {
     /// Opens a connection, which can own exclusive queues.
-    #[must_use]
     pub fn connect(mut self, peer: Peer) -> Connection {
         let id = *self.connection.insert(self.service.new_connection_id());
         let address = peer.address.map_or_else(|| "a local client".to_owned(), |address| address.to_string());
@@ -100,8 +97,6 @@ impl VirtualHost {
 }
 
 impl Connection {
-    /// Returns the virtual host, as this connection uses it.
-    #[must_use]
     pub fn virtual_host(&self) -> &VirtualHost {
         &self.0.vhost
     }
@@ -128,7 +123,6 @@ impl Connection {
 
     /// Resolves when the connection has to be closed: its virtual host, its login or the permission of one of its consumers
     /// is gone, or the node is cut off from its cluster.
-    #[must_use]
     pub fn ended(&self) -> BoxFuture<'static, Refusal> {
         let (vhost, id) = (self.0.vhost.clone(), self.0.id);
         Box::pin(async move {
@@ -142,7 +136,6 @@ impl Connection {
     }
 
     /// Deletes the exclusive queues of the connection.
-    #[must_use]
     pub fn close(self) -> BoxFuture<'static, ()> {
         Box::pin(async move { self.0.vhost.service.drop_queues_of(self.0.id).await })
     }

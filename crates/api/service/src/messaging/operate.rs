@@ -16,7 +16,6 @@ use crate::topology::VirtualHost;
 
 impl VirtualHost {
     /// Returns the counts of a queue.
-    #[must_use]
     pub fn queue_status<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<QueueStatus>> {
         Box::pin(async move {
             let queue = self.queue_for("queue_status", Operation::Describe, name)?;
@@ -25,13 +24,11 @@ impl VirtualHost {
     }
 
     /// Removes the messages that wait in a queue, and returns their number.
-    #[must_use]
     pub fn purge_queue<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<u64>> {
         Box::pin(async move { self.purge(&mut self.new_links(), name).await })
     }
 
     /// Deletes a queue if it exists, and returns the number of messages that waited in it.
-    #[must_use]
     pub fn delete_queue<'a>(&'a self, name: &'a str, if_unused: bool, if_empty: bool) -> BoxFuture<'a, Result<u64>> {
         Box::pin(async move { self.delete(&mut self.new_links(), name, if_unused, if_empty).await })
     }

@@ -56,9 +56,7 @@ struct Reading {
 /// The values of a partition that this node holds.
 #[derive(Clone, Debug)]
 struct PartitionReading {
-    /// The name of its topic.
     topic: TopicName,
-    /// Its number.
     partition: PartitionId,
     /// The start and the ends of its log.
     watermarks: Watermarks,
@@ -74,7 +72,6 @@ struct PartitionReading {
     size_bytes: u64,
     /// True if this node leads it.
     is_leader: bool,
-    /// The epoch of its leader.
     epoch: LeaderEpoch,
 }
 

@@ -1,12 +1,13 @@
 //! The sources of a server's metrics, and one reading of them all.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
 use tokio::time::timeout;
 
 use super::{Family, Labels, Source};
+use crate::locked;
 
 /// The time limit for one source.
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -33,7 +34,7 @@ impl Sources {
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<Arc<dyn Source>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
     }
 }
 

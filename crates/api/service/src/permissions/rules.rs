@@ -12,7 +12,6 @@ use crate::error::{ApiError, Result};
 #[derive(Clone, Debug, Default)]
 pub struct RuleFilter {
     pub user: Option<String>,
-    /// The kind of the resource.
     pub resource: Option<ResourceKind>,
     /// The name of the resource, as it is in the rule.
     pub name: Option<String>,

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -22,6 +22,7 @@ use crate::Service;
 use crate::append::PendingAppend;
 use crate::error::{ApiError, Result};
 use crate::forward::{AnswerReader, Leader, is_not_led, retry_here};
+use crate::locked;
 
 /// The time limit for a leader to accept a stream.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -81,7 +82,7 @@ impl Forwarder {
             Ok(()) => Ok(Pending::Remote(pending)),
             Err(mpsc::error::SendError(unsent)) => {
                 // The stream had broken before, so this batch was not sent. The next batch opens a new stream.
-                self.streams.lock().unwrap_or_else(PoisonError::into_inner).remove(&node);
+                locked(&self.streams).remove(&node);
                 self.service.leaders.set(unsent.batch.id, None);
                 let message = format!("the stream to node {node} broke; try again");
                 Err(ApiError::new(ErrorCode::LeaderUnavailable, message))
@@ -108,7 +109,7 @@ impl Forwarder {
     }
 
     fn stream_to(&self, leader: Leader) -> mpsc::Sender<Forwarded> {
-        let mut streams = self.streams.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut streams = locked(&self.streams);
         if let Some(stream) = streams.get(&leader.node).filter(|stream| !stream.is_closed()) {
             return stream.clone();
         }

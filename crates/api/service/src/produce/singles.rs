@@ -5,7 +5,7 @@
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use highwater_proto::v1;
 use highwater_runtime::admission::BytePermit;
@@ -13,7 +13,7 @@ use highwater_types::{ErrorCode, QuotaKind, TopicName};
 use tokio::sync::oneshot;
 
 use super::{Publish, Published, plain};
-use crate::{ApiError, Budget, Result, Service};
+use crate::{ApiError, Budget, Result, Service, locked};
 
 /// So many messages do not wait for the batch before them: the disk then works while further requests are read.
 const WORTH_A_BATCH: usize = 24;
@@ -35,7 +35,7 @@ struct Single {
 impl Singles {
     /// Adds a message, and returns whether its partition needs a task.
     fn push(&self, place: Place, single: Single) -> bool {
-        let mut by_place = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut by_place = locked(&self.0);
         let waiting = by_place.entry(place);
         let is_first = matches!(waiting, Entry::Vacant(_));
         let waiting = waiting.or_default();
@@ -45,7 +45,7 @@ impl Singles {
 
     /// Takes the waiting messages. If there are none, the task has to end.
     fn take(&self, place: &Place) -> Option<Vec<Single>> {
-        let mut by_place = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut by_place = locked(&self.0);
         let taken = by_place.get_mut(place).map(std::mem::take).filter(|taken| !taken.is_empty());
         if taken.is_none() {
             by_place.remove(place);

@@ -4,9 +4,11 @@
 //! first connection recovers, its batches arrive after later ones, and would be stored out of order.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use tokio_util::sync::{CancellationToken, DropGuard};
+
+use crate::locked;
 
 /// The number that a forwarding node gives to all streams that it opens for one stream of a client.
 pub(crate) type StreamKey = u128;
@@ -40,7 +42,7 @@ impl ForwardedStreams {
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<StreamKey, Arc<Signals>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
     }
 }
 

@@ -21,7 +21,6 @@ pub(super) struct LedPartition {
 
 /// A request about the queue groups of a topic that each partition answers for itself.
 pub(super) trait PartitionRequest: Message + Clone + 'static {
-    /// The topic.
     fn topic(&self) -> &str;
 
     /// The partition that the request is about; `None` means all.

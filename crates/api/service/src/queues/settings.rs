@@ -27,7 +27,6 @@ macro_rules! derive_conversions {
 queue_settings!(derive_conversions);
 
 /// Returns the settings of a queue group that sets none.
-#[must_use]
 pub fn default_queue_settings() -> v1::QueueSettings {
     to_wire(&QueueConfig::default())
 }

@@ -60,7 +60,6 @@ pub struct Deliveries {
 
 impl Delivery {
     /// Returns an outcome of this message for [`Worker::settle`].
-    #[must_use]
     pub fn outcome(&self, kind: v1::outcome::Kind) -> v1::Outcome {
         token::outcome(self.partition, self.token, kind)
     }

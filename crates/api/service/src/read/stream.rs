@@ -80,7 +80,6 @@ impl Service {
     }
 }
 
-/// One read stream.
 struct ReadStream<'a> {
     service: &'a Service,
     requests: Fuse<Requests<Kind>>,

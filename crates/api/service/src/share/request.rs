@@ -81,7 +81,6 @@ pub enum AckKind {
     Renew,
 }
 
-/// The answer to a [`ShareRequest`].
 #[derive(Debug)]
 pub struct ShareAnswer {
     /// The duration of a lock in milliseconds; the shortest if the topics differ.

@@ -26,10 +26,8 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(1);
 const BACKOFF: Backoff = Backoff::from_millis(5, 100);
 
-/// A topic to create.
 #[derive(Clone, Debug, Default)]
 pub struct NewTopic {
-    /// The topic.
     pub request: v1::CreateTopicRequest,
     /// Further settings, for a protocol that sends them as a list. A setting that occurs twice is refused.
     pub settings: Vec<(String, String)>,
@@ -47,25 +45,20 @@ pub struct NewTopic {
 pub struct CreatedTopic(pub(crate) Arc<Topic>);
 
 impl CreatedTopic {
-    #[must_use]
     pub fn id(&self) -> TopicId {
         self.0.id
     }
 
-    /// Returns the number of partitions.
-    #[must_use]
     pub fn partition_count(&self) -> u32 {
         self.0.partition_count()
     }
 
     /// Returns the number of replicas of each partition.
-    #[must_use]
     pub fn replicas(&self) -> u32 {
         self.0.replicas
     }
 
     /// Returns all settings.
-    #[must_use]
     pub fn settings(&self) -> Vec<TopicSetting> {
         TopicSetting::all_of(&self.0)
     }
@@ -73,7 +66,6 @@ impl CreatedTopic {
 
 #[derive(Clone, Debug, Default)]
 pub struct TopicChange {
-    /// The change.
     pub request: v1::AlterTopicRequest,
     /// Further changes of settings.
     pub edits: Vec<SettingEdit>,

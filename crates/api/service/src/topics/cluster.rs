@@ -26,7 +26,6 @@ pub struct DiskUsage {
 /// The disk usage of a replica.
 #[derive(Clone, Debug)]
 pub struct ReplicaUsage {
-    /// The name of the topic.
     pub topic: TopicName,
     /// The partition.
     pub id: TopicPartition,
@@ -46,7 +45,6 @@ pub struct ClusterView {
     pub controller: Option<NodeId>,
 }
 
-/// A node of the cluster.
 #[derive(Clone, Copy, Debug)]
 pub struct NodeView<'a> {
     pub id: NodeId,
@@ -64,13 +62,11 @@ impl ClusterView {
     }
 
     /// Returns the id of the cluster, once it has one.
-    #[must_use]
     pub fn id(&self) -> Option<String> {
         self.image.cluster().map(|cluster| cluster.to_string())
     }
 
     /// Returns the nodes, with their addresses for a listener; `None` is the main listener.
-    #[must_use]
     pub fn nodes(&self, listener: Option<&str>) -> Vec<NodeView<'_>> {
         let nodes = self.image.members().map(|member| {
             let node = &member.registration;
@@ -82,13 +78,11 @@ impl ClusterView {
     }
 
     /// Returns the id of a node's data directory.
-    #[must_use]
     pub fn directory_of(&self, node: NodeId) -> Option<NodeUuid> {
         self.image.node(node).map(|node| node.uuid)
     }
 
     /// Returns whether a node belongs to the cluster and is not fenced.
-    #[must_use]
     pub fn is_available(&self, node: NodeId) -> bool {
         self.image.member(node).is_some_and(|member| !member.is_fenced)
     }

@@ -45,7 +45,6 @@ pub enum ElectionError {
         /// The node with the preferred replica.
         node: NodeId,
     },
-    /// The preferred replica does not lead in time.
     #[error("the preferred replica does not lead yet; it will once it has all records")]
     TimedOut,
 }

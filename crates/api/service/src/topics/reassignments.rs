@@ -11,7 +11,6 @@ use crate::{Decoded, Service};
 pub struct Move {
     /// The name of the topic.
     pub topic: String,
-    /// The number of the partition.
     pub partition: i32,
     /// The new nodes, the preferred leader first; `None` cancels the move.
     pub target: Option<Decoded<Vec<NodeId>>>,
@@ -22,7 +21,6 @@ pub struct Move {
 /// A partition that is moving.
 #[derive(Clone, Debug)]
 pub struct Reassignment {
-    /// The name of the topic.
     pub topic: TopicName,
     /// The partition.
     pub id: TopicPartition,

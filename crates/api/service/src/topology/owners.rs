@@ -5,13 +5,14 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use highwater_routing::topology::{ConnectionId, Home, Queue, QueueId, Request};
 use highwater_runtime::clock::Clock;
 
 use super::Result;
+use crate::locked;
 use crate::service::Service;
 
 /// The pause between two sweeps.
@@ -39,7 +40,7 @@ impl Owners {
     }
 
     fn open(&self) -> MutexGuard<'_, BTreeSet<ConnectionId>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.open)
     }
 }
 

@@ -37,7 +37,6 @@ impl Extractor for Header<'_> {
 
 impl RemoteSpan {
     /// Reads the value of a header; `None` if it is not valid.
-    #[must_use]
     pub(crate) fn parse(value: &str) -> Option<Self> {
         // The library takes shorter numbers, too, and would make up a trace that nobody began.
         if value.len() < TRACEPARENT_BYTES {

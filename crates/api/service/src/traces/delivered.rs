@@ -11,7 +11,6 @@ use super::contexts::Origins;
 pub(crate) enum Delivered<'a> {
     /// Batches as they are stored.
     Batches(&'a [Bytes]),
-    /// The answer to a read.
     Answer(&'a v1::ReadResponse),
     /// The record of a queue message.
     Record(&'a v1::Record),

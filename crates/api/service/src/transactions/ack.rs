@@ -3,7 +3,7 @@
 //!
 //! Invariant: each of these transactions has its own epoch, so a command that arrives late cannot end the next one.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use highwater_groups::transaction::{Command, Ending, Producer, QueueAck};
@@ -12,7 +12,7 @@ use highwater_types::ErrorCode;
 
 use super::Route;
 use crate::produce::Publications;
-use crate::{ApiError, Budget, Result, Service};
+use crate::{ApiError, Budget, Result, Service, locked};
 
 /// For how long a node that dies or is cut off holds back the readers of what it was writing. With the time until it
 /// notices that, this has to stay below the ten seconds in which clients make progress.
@@ -34,7 +34,7 @@ impl OwnProducers {
     }
 
     fn idle(&self) -> MutexGuard<'_, Vec<(usize, Option<Producer>)>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.idle)
     }
 }
 

@@ -28,7 +28,6 @@ impl Service {
     }
 
     /// Returns the newest transaction of each id that this node coordinates.
-    #[must_use]
     pub(crate) fn coordinated_transactions(&self) -> Vec<v1::Transaction> {
         let images = self.router.led_group_images();
         images

@@ -25,19 +25,16 @@ pub struct CallPolicy {
 impl CallPolicy {
     /// Returns the longest wait for a response. It is less than the webhook's timeout only if an earlier version has
     /// accepted a timeout that the group's maximum lease does not allow.
-    #[must_use]
     pub fn timeout_ms(&self) -> u64 {
         self.webhook.timeout_ms.min(longest_timeout_ms(&self.config))
     }
 
     /// Returns how long a message may wait for its turn, so that its call still fits into the maximum lease.
-    #[must_use]
     pub const fn patience_ms(&self) -> u64 {
         self.config.lease_total_ms_max / 10
     }
 
     /// Returns the lease to request for a message that the worker has had for `held_ms`; 0 if no time is left.
-    #[must_use]
     pub fn extension_ms(&self, held_ms: u64) -> u64 {
         // The leader began to count a little earlier than the worker, and refuses more than the maximum.
         let usable_ms = self.config.lease_total_ms_max / 20 * 19;
@@ -45,7 +42,6 @@ impl CallPolicy {
     }
 
     /// Returns the pause after the failed attempt with this number. `asked_ms` is the receiver's `Retry-After`, or 0.
-    #[must_use]
     pub fn pause_ms(&self, attempt: u32, asked_ms: u64, random: u64) -> u64 {
         let least_ms = self.config.backoff.after_ms(attempt).max(asked_ms);
         least_ms.saturating_add(random % (least_ms / JITTER_DIVISOR + 1)).min(BACKOFF_MS_MAX)

@@ -28,7 +28,6 @@ impl Drop for Watch {
 }
 
 /// Starts to collect the panics on this thread.
-#[must_use]
 pub fn watch() -> Watch {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {

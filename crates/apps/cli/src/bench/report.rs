@@ -36,7 +36,6 @@ impl Latencies {
         let _ = self.0.add(&others.0);
     }
 
-    /// Returns the number of latencies.
     pub(crate) fn count(&self) -> u64 {
         self.0.len()
     }

@@ -48,7 +48,6 @@ pub(crate) struct Ticks {
 }
 
 impl Ticks {
-    /// Starts the schedule at `base`.
     pub(crate) fn start(schedule: Schedule, base: Instant) -> Self {
         let mut interval = tokio::time::interval(Duration::from_millis(1));
         // Missed ticks are made up for immediately, so a pause of this tool does not lower the rate.

@@ -30,7 +30,6 @@ pub(super) enum Holder {
     Client,
 }
 
-/// An authority.
 pub(super) struct Authority(Issuer<'static, KeyPair>);
 
 impl Authority {

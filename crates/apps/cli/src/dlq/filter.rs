@@ -11,7 +11,6 @@ use highwater_client::{DeadFilter, DeathCause, Offset, OffsetRange, PartitionId}
 use crate::queue::status::CAUSES;
 use crate::text::parse_duration;
 
-/// A condition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Condition {
     Reason(String),
@@ -24,7 +23,6 @@ pub(crate) enum Condition {
     Partition(u32),
 }
 
-/// Parses a condition.
 pub(super) fn parse_condition(text: &str) -> Result<Condition, String> {
     const FORMS: &str = "expected reason~TEXT, pattern=REASON, key=KEY, cause=attempts|rejected|expired, age>SPAN, \
                          age<SPAN, offset=A..B or partition=P";

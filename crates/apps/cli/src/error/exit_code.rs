@@ -26,7 +26,6 @@ const UNREACHABLE: u8 = 4;
 const INTERRUPTED: u8 = 130;
 
 impl CliError {
-    /// Returns the exit code.
     pub(crate) fn exit_code(&self) -> u8 {
         match self {
             Self::Client { source, .. } => source.exit_code(),

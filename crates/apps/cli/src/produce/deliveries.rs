@@ -48,7 +48,6 @@ pub(crate) enum ProduceStop {
     /// A record was not acknowledged.
     #[error(transparent)]
     Delivery(ProduceError),
-    /// Standard input could not be read.
     #[error("standard input could not be read: {0}")]
     Stdin(io::Error),
     /// A value is not what the options say.
@@ -56,7 +55,6 @@ pub(crate) enum ProduceStop {
     Invalid {
         /// The name of the value, such as "line 7".
         which: String,
-        /// The reason.
         reason: String,
     },
     /// A record is larger than the limit of its topic.
@@ -72,12 +70,10 @@ pub(crate) enum ProduceStop {
         /// The limit of the topic.
         size_max: usize,
     },
-    /// A file could not be read.
     #[error("{} could not be read: {source}", path.display())]
     File {
         /// The file.
         path: PathBuf,
-        /// The error.
         source: io::Error,
     },
     /// Ctrl-C or `SIGTERM`.

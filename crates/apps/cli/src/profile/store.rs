@@ -65,7 +65,6 @@ pub(crate) struct Access {
     /// The certificate of the user.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) cert: Option<String>,
-    /// Its key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) cert_key: Option<String>,
     /// The name of the user.
@@ -104,7 +103,6 @@ pub(crate) struct Profiles {
     profiles: BTreeMap<String, Profile>,
 }
 
-/// The name of a profile.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ProfileName(String);
 
@@ -210,7 +208,6 @@ impl Profiles {
         self.profiles.iter().map(|(name, profile)| (name.as_str(), profile))
     }
 
-    /// Returns the current profile.
     pub(crate) fn current(&self) -> Option<&Profile> {
         self.profiles.get(self.current.as_ref()?)
     }

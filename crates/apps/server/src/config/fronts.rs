@@ -23,7 +23,6 @@ pub struct ClientPort {
 
 impl Config {
     /// Returns the addresses of every front.
-    #[must_use]
     pub fn client_ports(&self) -> Vec<ClientPort> {
         let port = |section, listen| ClientPort {
             section,

@@ -51,7 +51,6 @@ pub struct Flag {
 
 impl Sources {
     /// Returns the sources of this process: a file, if any, and the environment.
-    #[must_use]
     pub fn of_process(file: Option<PathBuf>) -> Self {
         // A name or value that is not Unicode cannot be a setting.
         let environment = std::env::vars_os()

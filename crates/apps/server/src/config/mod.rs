@@ -218,7 +218,6 @@ pub struct AuthConfig {
 
 impl AuthConfig {
     /// Returns whether clients need a login also while the cluster has no administrator.
-    #[must_use]
     pub fn needs_login(&self) -> bool {
         self.first_user.is_some() || self.oidc.is_some() || !self.certificate_users.is_empty()
     }

@@ -3,7 +3,6 @@
 use super::raw::OPTIONS;
 
 /// Returns the text of `deploy/highwater.toml`.
-#[must_use]
 pub fn sample() -> String {
     let mut text = String::from(
         "# Highwater: every setting with its default. Uncomment the ones that you change.\n\

@@ -48,11 +48,9 @@ pub struct ReplicaReport {
     pub peers: Vec<PeerProgress>,
 }
 
-/// The reports of replicas, by partition and node.
 #[derive(Clone, Debug, Default)]
 pub struct Replicas(BTreeMap<TopicPartition, BTreeMap<NodeId, ReplicaReport>>);
 
-/// The role of a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
     /// It leads the partition.
@@ -82,7 +80,6 @@ pub struct ReplicaHealth {
 }
 
 impl Replicas {
-    /// Adds the reports of a node.
     pub fn add(&mut self, node: NodeId, reports: impl IntoIterator<Item = (TopicPartition, ReplicaReport)>) {
         for (key, report) in reports {
             self.0.entry(key).or_default().insert(node, report);
@@ -90,13 +87,11 @@ impl Replicas {
     }
 
     /// Returns whether a node reported that it leads and serves a partition.
-    #[must_use]
     pub fn is_served(&self, key: TopicPartition) -> bool {
         self.led(key).is_some()
     }
 
     /// Returns the report of the node that leads a partition: of several that claim to, the one with the newest term.
-    #[must_use]
     pub fn led(&self, key: TopicPartition) -> Option<(NodeId, &ReplicaReport)> {
         let reports = self.0.get(&key)?.iter();
         let leading = reports.filter(|(_, report)| report.serves).max_by_key(|(_, report)| report.term)?;
@@ -105,7 +100,6 @@ impl Replicas {
 
     /// Returns the leader of a partition: the node that claims to lead it, or else the one that the newest report
     /// names.
-    #[must_use]
     pub fn leader(&self, key: TopicPartition) -> Option<(NodeId, LeaderEpoch)> {
         if let Some((leader, report)) = self.led(key) {
             return Some((leader, report.term.into()));
@@ -115,14 +109,12 @@ impl Replicas {
     }
 
     /// Returns the report that is most up to date about a partition.
-    #[must_use]
     pub fn best(&self, key: TopicPartition) -> Option<&ReplicaReport> {
         let furthest = || self.0.get(&key)?.values().max_by_key(|report| report.high_watermark);
         self.led(key).map(|(_, report)| report).or_else(furthest)
     }
 
     /// Returns the state of one replica.
-    #[must_use]
     pub fn health(&self, key: TopicPartition, node: NodeId) -> ReplicaHealth {
         let own = self.0.get(&key).and_then(|reports| reports.get(&node));
         let mut health = ReplicaHealth {

@@ -127,7 +127,6 @@ fn open_transaction(oldest: OldestTransaction) -> OpenTransaction {
 }
 
 /// Returns the transactions at which the readers of partitions wait, as their leaders report them.
-#[must_use]
 pub fn open_transactions(described: &[(NodeId, ReplicasDescribed)]) -> BTreeMap<TopicPartition, OpenTransaction> {
     let leaders = described.iter().flat_map(|(_, node)| &node.replicas).filter(|replica| replica.serves);
     let open = |replica: &ReplicaDescription| {

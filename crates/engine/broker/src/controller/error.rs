@@ -28,7 +28,6 @@ pub enum ControllerError {
     /// The leader of the metadata group cannot be reached. Nothing changed.
     #[error("the cluster's controller, node {node}, cannot be reached ({reason}); try again")]
     Unreachable { node: NodeId, reason: String },
-    /// The node is stopping. Nothing changed.
     #[error("the node is stopping; nothing was changed")]
     Stopped,
     /// The disk has no room for the change. Nothing changed.
@@ -56,7 +55,6 @@ pub enum ControllerError {
 
 impl ControllerError {
     /// Returns the code that clients act on.
-    #[must_use]
     pub fn code(&self) -> ErrorCode {
         match self {
             Self::Refused(refusal) => refusal.code(),
@@ -73,7 +71,6 @@ impl ControllerError {
     }
 
     /// Returns whether the same command may succeed later.
-    #[must_use]
     pub fn is_retryable(&self) -> bool {
         self.code().is_retryable()
     }

@@ -73,7 +73,6 @@ pub struct Problem {
     pub advice: &'static str,
 }
 
-/// The report of one node.
 #[derive(Clone, Debug, Default)]
 pub struct NodeReport {
     /// Its replicas, each with the key of its log; `None` if the node did not answer.
@@ -93,7 +92,6 @@ pub struct NodeReport {
 }
 
 /// Returns all problems, the worst first. Nodes are named with their addresses for clients of this gRPC listener.
-#[must_use]
 pub fn problems(
     image: &MetadataImage,
     reports: &BTreeMap<NodeId, NodeReport>,

@@ -7,7 +7,6 @@ use tokio::sync::Mutex;
 
 use super::ControllerError;
 
-/// The number of IDs in a block.
 const BLOCK_IDS: u32 = 1_000;
 
 /// The IDs that are left of the current block.

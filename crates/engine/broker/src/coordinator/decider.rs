@@ -63,7 +63,6 @@ impl Refusable for Request {
     }
 }
 
-/// The decider of a coordinator.
 pub(super) struct ConsumerGroups {
     image: SharedImage<GroupsImage>,
     images: watch::Receiver<Arc<MetadataImage>>,

@@ -37,7 +37,6 @@ pub enum CoordinatorError {
 
 impl CoordinatorError {
     /// Returns the error code that clients act on.
-    #[must_use]
     pub const fn code(&self) -> ErrorCode {
         match self {
             Self::NotCoordinator { leader: Some(_) } => ErrorCode::NotLeader,

@@ -92,31 +92,25 @@ impl CoordinatorHandle {
     }
 
     /// Returns a watch that changes when the members of a consumer group have to rejoin.
-    #[must_use]
     pub fn rebalances(&self, group: &GroupId) -> watch::Receiver<()> {
         self.notifier.subscribe(group)
     }
 
     /// Returns all consumer groups, as committed and applied on this node. Cheap, because the copy shares its data.
-    #[must_use]
     pub fn image(&self) -> GroupsImage {
         self.image.lock().clone()
     }
 
-    /// Returns a watch on the leadership.
-    #[must_use]
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.replica.leadership()
     }
 
     /// Returns the underlying replica.
-    #[must_use]
     pub fn replica(&self) -> &Replica {
         &self.replica
     }
 
     /// Returns the size of the coordinator's entries on disk.
-    #[must_use]
     pub fn size_bytes(&self) -> u64 {
         self.log.state().size_bytes
     }

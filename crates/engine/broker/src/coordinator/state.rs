@@ -7,7 +7,6 @@ use highwater_storage::{Entry, EntryKind};
 use crate::decisions::SharedImage;
 use crate::raft::{ApplyError, GroupState, RestoreError};
 
-/// A coordinator as a [`GroupState`].
 #[derive(Debug)]
 pub(super) struct CoordinatorState(SharedImage<GroupsImage>);
 

@@ -101,7 +101,6 @@ pub(super) struct Signs {
     pub(super) upkeep: Upkeep,
 }
 
-/// The conditions of a node.
 #[derive(Debug)]
 pub(super) struct Conditions {
     signs: Signs,

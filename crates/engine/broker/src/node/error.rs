@@ -50,7 +50,6 @@ pub enum StartError {
         /// The reason.
         cause: Box<crate::restore::RestoreError>,
     },
-    /// A log is missing although this node has voted with it.
     #[error(
         "the log of {of} is missing: {} is gone, although this node has voted with it; \
          {REPLACE_THE_NODE}",
@@ -62,7 +61,6 @@ pub enum StartError {
         /// The folder in which it should be.
         folder: PathBuf,
     },
-    /// A Raft group cannot be started.
     #[error("the Raft group of {of} cannot be started: {cause}")]
     Group {
         /// The owner of the Raft group.
@@ -90,7 +88,6 @@ pub enum StartError {
         /// The cluster of the metadata.
         found: ClusterId,
     },
-    /// The metadata group has no leader.
     #[error("the metadata group has no leader after {seconds} s")]
     NoController {
         /// The time that was waited.
@@ -107,7 +104,6 @@ pub enum GroupName {
     /// The cluster's metadata.
     Metadata,
     Partition {
-        /// The topic's name.
         topic: TopicName,
         /// The topic's ID and the partition.
         id: TopicPartition,

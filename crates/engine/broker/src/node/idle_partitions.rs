@@ -32,7 +32,6 @@ pub(super) struct Maintained {
     pub(super) settings: Option<TopicSettings>,
 }
 
-/// The idle partitions of a node.
 #[derive(Debug, Default)]
 pub(super) struct IdlePartitions {
     /// By step and by turn.

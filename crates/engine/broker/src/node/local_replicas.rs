@@ -16,7 +16,6 @@ use crate::partition::log_key;
 use crate::raft::{Members, PeerProgress, Replica, ReplicaStatus};
 use crate::router::{Open, OpenPartitions};
 
-/// The replicas of this node.
 #[derive(Clone, Debug)]
 pub(crate) struct LocalReplicas {
     metadata: Replica,

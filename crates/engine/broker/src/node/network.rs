@@ -25,13 +25,11 @@ pub struct NodeNetwork {
 
 impl NodeNetwork {
     /// Returns a network without other nodes, for a cluster of one.
-    #[must_use]
     pub fn none() -> Self {
         Self::memory(&MemoryNetwork::new(Clock::system()), "alone")
     }
 
     /// Returns a network over gRPC. Other nodes connect to this listener.
-    #[must_use]
     pub fn grpc(listener: PeerListener) -> Self {
         let tls = listener.tls().clone();
         let listener = Mutex::new(Some(listener));
@@ -46,7 +44,6 @@ impl NodeNetwork {
     }
 
     /// Returns a network in memory, in which this node has the given address.
-    #[must_use]
     pub fn memory(network: &MemoryNetwork, address: &str) -> Self {
         let (listener, own) = (network.clone(), address.to_owned());
         let listen = move |peers, _part: &Shutdown| listener.listen(&own, Arc::new(peers));

@@ -51,7 +51,6 @@ pub struct NodeOptions {
 
 impl NodeOptions {
     /// Returns the options of a node on the machine's disk and clock, with the defaults for the rest.
-    #[must_use]
     pub fn new(data_dir: impl Into<PathBuf>, address: impl Into<String>) -> Self {
         Self {
             disk: Arc::new(OsDisk::new()),

@@ -8,7 +8,6 @@ use crate::restore::{Archive, DeletedTopics};
 
 impl Node {
     /// Returns the deleted topics that can be restored.
-    #[must_use]
     pub fn deleted_topics(&self, clock: Clock) -> DeletedTopics {
         DeletedTopics { tier: self.partitions.tier().cloned(), controller: self.controller().clone(), clock }
     }

@@ -23,7 +23,6 @@ impl Node {
     }
 
     /// Returns a watch of what the background check and the repairs have done.
-    #[must_use]
     pub fn scrub_counts(&self) -> watch::Receiver<ScrubCounts> {
         self.scrub_counts.subscribe()
     }

@@ -43,7 +43,6 @@ pub enum NodeFailure {
         found: StartMark,
         /// The node that remembers more.
         witness: NodeId,
-        /// The mark that it remembers.
         remembered: StartMark,
     },
     /// The node was removed from the cluster while it ran.

@@ -98,7 +98,6 @@ fn is_worth_a_pass(dirty_bytes: u64, segments: &[Rewritable], policy: &Compactio
 
 impl PartitionHandle {
     /// Returns the offset below which this replica has one record of each key at most.
-    #[must_use]
     pub fn compacted_below(&self) -> Offset {
         self.compaction.lock().compacted_below
     }

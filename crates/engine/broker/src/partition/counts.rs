@@ -24,7 +24,6 @@ pub(crate) struct Recount {
 
 impl PartitionHandle {
     /// Returns the offsets below the high watermark that hold no committed record.
-    #[must_use]
     pub fn holes(&self) -> Holes {
         let end = *self.reader.committed.borrow();
         let (logged, empty_from) = self.logged_holes();
@@ -47,14 +46,12 @@ impl PartitionHandle {
     }
 
     /// Returns the number of committed records that the partition holds.
-    #[must_use]
     pub fn record_count(&self) -> u64 {
         let marks = self.watermarks();
         self.holes().records(OffsetRange::new(marks.log_start, marks.committed))
     }
 
     /// Returns the number of records that were ever committed, including those that retention or compaction has removed.
-    #[must_use]
     pub fn written_count(&self) -> u64 {
         let all = OffsetRange::new(Offset::ZERO, *self.reader.committed.borrow());
         self.logged_holes().0.records(all)
@@ -62,7 +59,6 @@ impl PartitionHandle {
 
     /// Returns how many messages of a queue of this partition are neither done nor dead. Like its workers, the count
     /// does not go beyond the first undecided transaction.
-    #[must_use]
     pub fn open_messages(&self, queue: &Queue) -> u64 {
         let end = self.reader.last_stable();
         queue.open_count(end, &self.holes())

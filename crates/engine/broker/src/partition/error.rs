@@ -68,7 +68,6 @@ pub enum AppendError {
 
 impl AppendError {
     /// Returns the error code that clients act on.
-    #[must_use]
     pub const fn code(&self) -> ErrorCode {
         match self {
             Self::NotLeader { leader: Some(_) } => ErrorCode::NotLeader,
@@ -84,7 +83,6 @@ impl AppendError {
     }
 
     /// Returns whether sending the same batch again may succeed.
-    #[must_use]
     pub const fn is_retryable(&self) -> bool {
         self.code().is_retryable()
     }
@@ -124,7 +122,6 @@ pub enum DeleteError {
         /// The file, its error, and what to do.
         reason: String,
     },
-    /// The partition is stopping. Nothing was deleted.
     #[error("the partition is stopping; nothing was deleted")]
     Stopped,
     /// The deletion was in flight when leadership was lost or the node stopped: the records may or may not be deleted.
@@ -134,7 +131,6 @@ pub enum DeleteError {
 
 impl DeleteError {
     /// Returns the error code that clients act on.
-    #[must_use]
     pub const fn code(&self) -> ErrorCode {
         match self {
             Self::NotLeader { leader: Some(_) } => ErrorCode::NotLeader,
@@ -174,20 +170,17 @@ pub enum ReadError {
     /// The records are only in the bucket, and the reader could not wait for them. Their download continues.
     #[error("the records have not arrived from the bucket yet; retry")]
     Downloading,
-    /// The partition is stopping.
     #[error("the partition is stopping")]
     Stopped,
 }
 
 impl ReadError {
     /// Returns whether the bucket is the cause, so that records on disk can still be read.
-    #[must_use]
     pub const fn is_of_bucket(&self) -> bool {
         matches!(self, Self::Bucket(_) | Self::Downloading)
     }
 
     /// Returns the error code that clients act on.
-    #[must_use]
     pub const fn code(&self) -> ErrorCode {
         match self {
             Self::NotLeader { leader: Some(_) } => ErrorCode::NotLeader,
@@ -201,7 +194,6 @@ impl ReadError {
     }
 
     /// Returns whether the same read may succeed later.
-    #[must_use]
     pub const fn is_retryable(&self) -> bool {
         self.code().is_retryable()
     }

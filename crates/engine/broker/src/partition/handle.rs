@@ -136,13 +136,11 @@ impl PartitionHandle {
     }
 
     /// Returns the first offset whose transaction is undecided; the high watermark if there is none.
-    #[must_use]
     pub fn last_stable(&self) -> Offset {
         self.reader.last_stable()
     }
 
     /// Returns the open transaction of a producer, and its first offset.
-    #[must_use]
     pub fn open_transaction(&self, producer: ProducerId) -> Option<(Transaction, Offset)> {
         self.reader.transactions.lock().open().get(&producer).cloned()
     }
@@ -210,7 +208,6 @@ impl PartitionHandle {
     }
 
     /// Returns the first offset, and how far the log is committed, durable on this node, and written.
-    #[must_use]
     pub fn watermarks(&self) -> Watermarks {
         let committed = *self.reader.committed.borrow();
         let state = self.log().state();
@@ -219,7 +216,6 @@ impl PartitionHandle {
     }
 
     /// Returns the offsets that were skipped after power losses, oldest first, unless retention has passed them.
-    #[must_use]
     pub fn gaps(&self) -> Vec<OffsetRange> {
         let log_start = self.reader.log_start();
         self.gaps.lock().all().iter().copied().filter(|gap| gap.end > log_start).collect()
@@ -231,56 +227,45 @@ impl PartitionHandle {
     }
 
     /// Returns a watch on the high watermark: the first offset that is not committed.
-    #[must_use]
     pub fn committed(&self) -> watch::Receiver<Offset> {
         self.reader.committed.clone()
     }
 
     /// Returns the current leadership of the partition.
-    #[must_use]
     pub fn leadership(&self) -> Leadership {
         *self.reader.leadership.borrow()
     }
 
     /// Returns whether this replica leads and a majority still answers it. After a lost connection, a deposed leader
     /// takes itself for the leader until it hears of the next one.
-    #[must_use]
     pub fn leads(&self) -> bool {
         self.leadership().is_leader && self.reader.replica.is_in_touch()
     }
 
-    /// Returns a watch on the leadership.
-    #[must_use]
     pub fn leaderships(&self) -> watch::Receiver<Leadership> {
         self.reader.leadership.clone()
     }
 
     /// Returns this replica's view of its Raft group: members, positions, peers.
-    #[must_use]
     pub fn status(&self) -> ReplicaStatus {
         self.reader.replica.status()
     }
 
     /// Returns the underlying replica, through which members and the leader are changed.
-    #[must_use]
     pub fn replica(&self) -> &Replica {
         &self.reader.replica
     }
 
     /// Returns the idempotent producers in the partition's table, sorted by id.
-    #[must_use]
     pub fn producers(&self) -> Vec<ProducerSummary> {
         self.producers.lock().summaries()
     }
 
-    /// Returns the handle to the queues on this partition.
-    #[must_use]
     pub fn queues(&self) -> &QueueHandle {
         &self.queues
     }
 
     /// Returns the size of the partition's entries on disk.
-    #[must_use]
     pub fn size_bytes(&self) -> u64 {
         self.log().state().size_bytes
     }

@@ -42,7 +42,6 @@ pub struct IdempotencyKey {
 
 impl IdempotencyKey {
     /// Returns a key that counts for exactly five minutes, whatever the records are. Needs feature level 11.
-    #[must_use]
     pub const fn brief(digest: [u8; 16]) -> Self {
         Self { digest, fingerprint: BRIEF }
     }

@@ -30,7 +30,6 @@ struct InFlightProducer {
 
 impl InFlightProducers {
     /// Judges a batch that follows everything in flight.
-    #[must_use]
     pub(super) fn judge(&self, committed: &Producers, batch: Stamped) -> Verdict {
         judge(self.known(committed, batch.stamp.id), batch)
     }

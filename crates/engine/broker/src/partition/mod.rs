@@ -93,7 +93,6 @@ pub struct PartitionSpec {
     pub name: String,
     /// The name of its topic.
     pub topic: Arc<str>,
-    /// The key of the partition's log.
     pub key: LogKey,
     /// The partition's log; the partition closes it.
     pub log: Log,
@@ -201,7 +200,6 @@ impl Partition {
     }
 
     /// Returns a handle for fronts.
-    #[must_use]
     pub fn handle(&self) -> PartitionHandle {
         self.handle.clone()
     }
@@ -268,7 +266,6 @@ fn spawn_watched(ended: &CancellationToken, task: impl Future<Output = ()> + Sen
     tokio::spawn(task.map(move |()| drop(guard)))
 }
 
-/// Returns the key of a partition's log.
 pub(crate) fn log_key(id: TopicPartition) -> LogKey {
     LogKey::new(id.topic.to_bytes(), id.partition.get())
 }

@@ -44,7 +44,6 @@ impl OpenSince {
 
 impl PartitionHandle {
     /// Returns the transaction at which readers wait.
-    #[must_use]
     pub fn oldest_transaction(&self) -> Option<OpenTransaction> {
         let (transaction, first_offset) = self.reader.transactions.lock().oldest().cloned()?;
         let open_ms = self.open_since.open_ms(transaction.producer.id);

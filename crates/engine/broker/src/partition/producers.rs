@@ -68,9 +68,7 @@ impl Default for ProducerLimits {
 /// A producer as status pages and tools show it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProducerSummary {
-    /// The producer's id.
     pub id: ProducerId,
-    /// The producer's epoch.
     pub epoch: ProducerEpoch,
     /// The sequence of the producer's newest record.
     pub last_sequence: Sequence,
@@ -91,31 +89,26 @@ pub struct Producers {
 
 impl Producers {
     /// Creates an empty table.
-    #[must_use]
     pub fn new(limits: ProducerLimits) -> Self {
         Self { limits, by_id: HashMap::new(), by_age: BTreeMap::new(), now: None }
     }
 
     /// Returns the state of a producer.
-    #[must_use]
     pub fn get(&self, id: ProducerId) -> Option<&Producer> {
         self.by_id.get(&id)
     }
 
     /// Returns the number of known producers.
-    #[must_use]
     pub fn len(&self) -> usize {
         self.by_id.len()
     }
 
     /// Returns whether no producer is known.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.by_id.is_empty()
     }
 
     /// Returns a summary of all producers, sorted by id.
-    #[must_use]
     pub fn summaries(&self) -> Vec<ProducerSummary> {
         let summary = |(id, known): (&ProducerId, &Producer)| {
             let last_sequence = known.batches.back()?.last;
@@ -127,7 +120,6 @@ impl Producers {
     }
 
     /// Returns the log's own time, or 0 before its first entry.
-    #[must_use]
     pub fn now(&self) -> Timestamp {
         self.now.unwrap_or_default()
     }

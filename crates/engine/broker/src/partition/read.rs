@@ -65,7 +65,6 @@ pub struct ReadResult {
     pub is_downloaded: bool,
 }
 
-/// A position in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Position {
     Offset(Offset),
@@ -95,7 +94,6 @@ pub struct ColdReads {
 
 impl ColdReads {
     /// Creates a limit of `at_a_time` reads, at least one.
-    #[must_use]
     pub fn new(at_a_time: usize) -> Self {
         Self { turns: Arc::new(Semaphore::new(at_a_time.max(1))), tier: None }
     }

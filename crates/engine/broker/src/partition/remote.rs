@@ -44,7 +44,6 @@ pub struct RemotePart {
 
 impl PartitionHandle {
     /// Returns what the partition has in the bucket.
-    #[must_use]
     pub fn remote_part(&self) -> RemotePart {
         let (reader, marks) = (&self.reader, self.watermarks());
         let offsets = OffsetRange::new(marks.log_start, reader.uploaded().end.max(marks.log_start));
@@ -57,14 +56,12 @@ impl PartitionHandle {
     }
 
     /// Returns the largest timestamp in the bucket, whose record may be deleted.
-    #[must_use]
     pub fn newest_uploaded(&self) -> Option<Timestamp> {
         self.reader.catalog().spans.iter().map(|span| span.newest).max()
     }
 
     /// Resolves when it is worth repeating a read that had an error of the bucket: with true when the batch at its
     /// offset has arrived, or else with false after a pause.
-    #[must_use]
     pub fn download(&self, offset: Offset) -> BoxFuture<'static, bool> {
         let handle = self.clone();
         Box::pin(async move {
@@ -78,7 +75,6 @@ impl PartitionHandle {
     }
 
     /// Returns whether a read at this offset may wait for the bucket.
-    #[must_use]
     pub fn is_remote(&self, offset: Offset) -> bool {
         self.reader.is_remote(offset)
     }

@@ -78,7 +78,6 @@ pub struct OpenStream {
 impl OpenStream {
     /// Returns a watch that is true while it is pointless to ask for messages. Unlike a waiting worker, it costs no
     /// request to the queue, and takes no wake-up from another worker.
-    #[must_use]
     pub fn drained(&self) -> watch::Receiver<bool> {
         let mut groups = self.activity.groups.lock();
         groups.entry(self.group.clone()).or_default().is_drained.get_or_insert_default().subscribe()
@@ -139,8 +138,6 @@ impl Activity {
         }
     }
 
-    /// Returns the workers of a queue group.
-    #[must_use]
     pub fn workers(&self, group: &GroupId) -> WorkerCount {
         let mut groups = self.groups.lock();
         let Some(group) = groups.get_mut(group) else { return WorkerCount::default() };
@@ -151,7 +148,6 @@ impl Activity {
     }
 
     /// Returns the load of a queue group; `None` if it has had no request in this term, and so has no lease table.
-    #[must_use]
     pub fn load(&self, group: &GroupId) -> Option<Load> {
         self.groups.lock().get(group)?.load
     }
@@ -166,7 +162,6 @@ impl Activity {
 
     /// Returns the end of the log and the time at which this node began to decide. Earlier messages may have been leased
     /// without a trace.
-    #[must_use]
     pub fn term_start(&self) -> Option<(Offset, Instant)> {
         *self.term_start.lock()
     }

@@ -60,8 +60,12 @@ pub(crate) type SharedQueues = SharedImage<QueuesImage>;
 pub(crate) enum Request {
     /// A request about one queue group.
     Group(GroupId, GroupRequest),
-    /// Creates a queue group.
-    Create { group: GroupId, config: Box<QueueConfig>, start: QueueStart, reply: ReplySender<bool, QueueError> },
+    Create {
+        group: GroupId,
+        config: Box<QueueConfig>,
+        start: QueueStart,
+        reply: ReplySender<bool, QueueError>,
+    },
     /// Reports that the log's start has moved.
     Trimmed,
     /// Announces a planned change of leader. No further request is taken until it is over.

@@ -46,14 +46,12 @@ pub enum QueueError {
         /// Whom that limit is for.
         whose: &'static str,
     },
-    /// The leader may have changed. The request may or may not have been carried out.
     #[error("the leader changed before the request was committed; it may or may not have been carried out")]
     OutcomeUnknown,
 }
 
 impl QueueError {
     /// Returns the error code that clients act on.
-    #[must_use]
     pub const fn code(&self) -> ErrorCode {
         match self {
             Self::NotLeader { leader: Some(_) } => ErrorCode::NotLeader,

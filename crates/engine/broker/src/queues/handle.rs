@@ -40,7 +40,6 @@ impl QueueHandle {
     }
 
     /// Returns the workers and the load of the queue groups, which are known while this node leads.
-    #[must_use]
     pub const fn activity(&self) -> &Activity {
         &self.activity
     }
@@ -170,7 +169,6 @@ impl QueueHandle {
     }
 
     /// Returns the first message that a queue group has not finished; `None` if there is no such group.
-    #[must_use]
     pub fn start(&self, group: &GroupId) -> Option<Offset> {
         self.image.lock().queue(group).map(Queue::start)
     }
@@ -182,7 +180,6 @@ impl QueueHandle {
     }
 
     /// Returns the settings of a queue group, as committed and applied on this node.
-    #[must_use]
     pub fn config(&self, group: &GroupId) -> Option<QueueConfig> {
         self.image.lock().queue(group).map(|queue| *queue.config())
     }
@@ -194,7 +191,6 @@ impl QueueHandle {
     }
 
     /// Returns the number of dead messages of a queue group.
-    #[must_use]
     pub fn dead_count(&self, group: &GroupId) -> usize {
         self.image.lock().queue(group).map_or(0, Queue::dead_count)
     }
@@ -216,7 +212,6 @@ impl QueueHandle {
     }
 
     /// Returns all queue groups, as committed and applied on this node.
-    #[must_use]
     pub fn image(&self) -> QueuesImage {
         self.image.lock().clone()
     }

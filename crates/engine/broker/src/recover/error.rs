@@ -26,7 +26,6 @@ pub enum RecoverError {
     Bucket {
         /// The partition.
         of: String,
-        /// The reason.
         reason: String,
     },
     /// The disk has no room for the new log.

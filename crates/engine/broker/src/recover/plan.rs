@@ -62,19 +62,16 @@ impl Plan {
     }
 
     /// Returns the nodes that are left.
-    #[must_use]
     pub fn survivors(&self) -> Vec<NodeId> {
         self.surveys.keys().copied().collect()
     }
 
     /// Returns the nodes that are given up.
-    #[must_use]
     pub fn lost(&self) -> Vec<NodeId> {
         self.image.nodes().map(|node| node.node).filter(|node| !self.surveys.contains_key(node)).collect()
     }
 
     /// Returns whether anything lacks a majority. Otherwise the running cluster can replace its lost nodes.
-    #[must_use]
     pub fn is_needed(&self) -> bool {
         // The second condition still holds after a run that was killed before it changed the metadata.
         let lacks = |id, assignment: &Assignment| {

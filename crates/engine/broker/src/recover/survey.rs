@@ -45,7 +45,6 @@ message! { LogSurvey { last = 1, term = 2, voters = 3, incoming = 4, is_damaged 
 
 impl Survey {
     /// Returns the content of its file.
-    #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
         sealed::encode(FORMAT, self).concat()
     }

@@ -46,7 +46,6 @@ pub struct RestoreOptions {
 /// What comes back of a cluster.
 #[derive(Debug)]
 pub struct ClusterPlan {
-    /// Its metadata.
     pub image: MetadataImage,
     /// The time at which that was stored.
     pub stored_at: Timestamp,

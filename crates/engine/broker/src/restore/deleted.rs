@@ -39,7 +39,6 @@ impl DeletedTopics {
     }
 
     /// Returns those that can be restored, the last deleted one first, each with the end of its grace period.
-    #[must_use]
     pub fn list(&self) -> Vec<(Remains, Timestamp)> {
         let Some(tier) = &self.tier else { return Vec::new() };
         let (image, grace_ms) =

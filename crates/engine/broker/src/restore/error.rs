@@ -32,7 +32,6 @@ pub enum RestoreError {
     /// No cluster has stored its metadata there.
     #[error("the bucket {0} has no metadata of a cluster: check bucket.url")]
     NoCluster(String),
-    /// The data directory is not new.
     #[error("{} belongs to a node already: restore into an empty data directory", .0.display())]
     NotEmpty(PathBuf),
     /// The partitions do not fit on the new nodes.

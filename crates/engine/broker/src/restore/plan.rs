@@ -36,7 +36,6 @@ pub struct PartitionPlan {
 
 impl PartitionPlan {
     /// Returns the offset of its first new record.
-    #[must_use]
     pub const fn continues_at(&self) -> Offset {
         self.seed.continues_at
     }

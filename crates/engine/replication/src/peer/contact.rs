@@ -17,7 +17,6 @@ pub enum Contact {
 
 impl Contact {
     /// Returns whether the node refuses clients, because what it knows of the cluster may be out of date.
-    #[must_use]
     pub const fn refuses_clients(self) -> bool {
         matches!(self, Self::Isolated | Self::Returning)
     }

@@ -50,7 +50,6 @@ pub enum PeerError {
         /// The limit.
         bytes_max: usize,
     },
-    /// This node is stopping.
     #[error("this node is stopping")]
     Stopped,
 }
@@ -69,7 +68,6 @@ impl PeerError {
     }
 
     /// Returns whether the other node has certainly not carried out the request.
-    #[must_use]
     pub fn is_definite(&self) -> bool {
         match self {
             Self::UnknownNode { .. }

@@ -18,25 +18,21 @@ pub struct Frame {
 
 impl Frame {
     /// Returns the length in bytes, over all pieces.
-    #[must_use]
     pub const fn len(&self) -> usize {
         self.bytes
     }
 
     /// Returns whether the frame contains no bytes.
-    #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.bytes == 0
     }
 
     /// Returns the bytes, in order.
-    #[must_use]
     pub fn into_pieces(self) -> Vec<Bytes> {
         self.pieces
     }
 
     /// Returns the bytes in one piece. They are copied only if there are several pieces.
-    #[must_use]
     pub fn into_bytes(mut self) -> Bytes {
         match self.pieces.len() {
             0 => Bytes::new(),

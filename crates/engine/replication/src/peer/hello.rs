@@ -56,7 +56,6 @@ pub struct Route {
 
 impl Hello {
     /// Returns the hello of a node of this version that belongs to no cluster yet.
-    #[must_use]
     pub fn new(uuid: NodeUuid) -> Self {
         Self {
             cluster: None,
@@ -92,12 +91,10 @@ pub enum Refusal {
         /// The directory that also claims the ID.
         theirs: NodeUuid,
     },
-    /// The node was removed from the cluster.
     #[error(
         "node {node} was removed from the cluster; to rejoin under a new id, start it with an empty data directory"
     )]
     Removed { node: NodeId },
-    /// The data directory of the node is an older copy.
     #[error(
         "the data directory of node {node} is an older copy: it ends with {found}, and the node was seen at {remembered}; \
          the votes and records from in between are missing, so another node has to replace it"
@@ -112,7 +109,6 @@ pub enum Refusal {
     /// Another node answers at this address.
     #[error("that address belongs to node {theirs}, not node {expected}")]
     OtherNode {
-        /// The expected node.
         expected: NodeId,
         /// The node that answered; 0 if it has no ID yet.
         theirs: NodeId,
@@ -172,7 +168,6 @@ pub(crate) fn introduce(hello: &Hello) -> Vec<u8> {
     introduction.encode_to_vec()
 }
 
-/// Encodes the hello.
 pub(crate) fn encode(hello: &Hello) -> Frame {
     let mut out = FrameWriter::default();
     out.put_slice(&MAGIC);

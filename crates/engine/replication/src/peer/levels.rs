@@ -11,8 +11,6 @@ use highwater_types::FeatureLevel;
 pub struct ClusterLevel(Arc<AtomicU32>);
 
 impl ClusterLevel {
-    /// Returns the level.
-    #[must_use]
     pub fn get(&self) -> FeatureLevel {
         FeatureLevel::new(self.0.load(Ordering::Acquire))
     }

@@ -41,14 +41,12 @@ struct Place {
 }
 
 impl MemoryNetwork {
-    #[must_use]
     pub fn new(clock: Clock) -> Self {
         let (cuts, _) = watch::channel(Cuts::new());
         Self(Arc::new(Inner { clock, cuts, places: Mutex::default() }))
     }
 
     /// Returns the transport of the node at `address`.
-    #[must_use]
     pub fn transport(&self, address: &str) -> MemoryTransport {
         MemoryTransport { network: self.clone(), address: address.to_owned() }
     }

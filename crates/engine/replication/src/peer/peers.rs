@@ -45,13 +45,11 @@ pub struct Peers(Arc<Shared>);
 
 impl Peers {
     /// Creates the connections, of which there are none at first. `me` is the hello of this node.
-    #[must_use]
     pub fn new(transport: Arc<dyn Transport>, me: Hello, clock: Clock) -> Self {
         Self(Arc::new(Shared::new(transport, me, clock)))
     }
 
     /// Returns the hello of this node.
-    #[must_use]
     pub fn me(&self) -> Hello {
         self.0.me()
     }
@@ -93,14 +91,12 @@ impl Peers {
     }
 
     /// Returns the cluster's feature level. Nothing that needs a higher one is sent to any node.
-    #[must_use]
     pub fn cluster_level(&self) -> &ClusterLevel {
         &self.0.cluster_level
     }
 
     /// Returns whether a node supports a feature level, according to its last greeting. This is for messages that may
     /// go to some nodes before the cluster is at that level. A node that never greeted counts as an old one.
-    #[must_use]
     pub fn understands(&self, node: NodeId, level: FeatureLevel) -> bool {
         self.0.understands(node, level)
     }
@@ -150,20 +146,17 @@ impl Peers {
     }
 
     /// Returns how long ago anything arrived from a node; `None` if nothing ever did.
-    #[must_use]
     pub fn heard(&self, node: NodeId) -> Option<Duration> {
         let at = lock(&self.0.heard).get(&node).copied()?;
         Some(self.0.clock.instant().saturating_duration_since(at))
     }
 
     /// Returns whether this node is connected to another one at the moment.
-    #[must_use]
     pub fn is_connected(&self, node: NodeId) -> bool {
         self.state_of(node).is_some_and(|state| state.borrow().is_up())
     }
 
     /// Returns whether this node and another one both have a working link to each other at the moment.
-    #[must_use]
     pub fn is_connected_both_ways(&self, node: NodeId) -> bool {
         let at = lock(&self.0.dialed_by).get(&node).copied();
         let is_dialed = at.is_some_and(|at| self.0.clock.instant().saturating_duration_since(at) < SILENCE_MAX);
@@ -171,13 +164,11 @@ impl Peers {
     }
 
     /// Returns whether the link to a node leads through other nodes.
-    #[must_use]
     pub fn is_relayed(&self, node: NodeId) -> bool {
         self.state_of(node).is_some_and(|state| matches!(&*state.borrow(), State::Up(_, path) if !path.via.is_empty()))
     }
 
     /// Returns the nodes whose links have led through other nodes for at least this time, each with the first relay.
-    #[must_use]
     pub fn relays(&self, age_min: Duration) -> BTreeMap<NodeId, NodeId> {
         let now = self.0.clock.instant();
         let old =
@@ -186,7 +177,6 @@ impl Peers {
     }
 
     /// Returns a node that refuses this one as removed from the cluster.
-    #[must_use]
     pub fn witness_of_removal(&self) -> Option<NodeId> {
         let removed = Refusal::Removed { node: self.me().node? }.to_string();
         let says_so = |dialer: &Dialer| match &*dialer.state.borrow() {
@@ -197,7 +187,6 @@ impl Peers {
     }
 
     /// Returns the contact of this node with its cluster.
-    #[must_use]
     pub fn contact(&self) -> Contact {
         *self.0.contact.borrow()
     }
@@ -223,7 +212,6 @@ impl Peers {
 
     /// Returns the connections to the client API that other nodes open. They are refused before this call, and once the
     /// receiver is dropped. A second call gets none.
-    #[must_use]
     pub fn accept_tunnels(&self) -> mpsc::Receiver<DuplexStream> {
         let (sender, tunnels) = mpsc::channel(TUNNELS_WAITING_MAX);
         let _ = self.0.tunnels.set(sender);
@@ -231,7 +219,6 @@ impl Peers {
     }
 
     /// Returns the traffic to all other nodes.
-    #[must_use]
     pub fn sent(&self) -> Traffic {
         self.0.sent.read()
     }

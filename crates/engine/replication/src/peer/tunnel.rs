@@ -19,7 +19,6 @@ use super::{DIAL_TIMEOUT, PING_INTERVAL, SILENCE_MAX, relay};
 /// The bytes that wait between a tunnel and its user, in each direction.
 const BUFFER_BYTES: usize = 256 << 10;
 
-/// Opens a tunnel to a node.
 pub(super) async fn open(shared: &Shared, node: NodeId) -> Result<DuplexStream, PeerError> {
     let path = shared.path_to(node).filter(|_| shared.understands(node, FeatureLevel::SEVEN));
     let path = path.ok_or_else(|| PeerError::unreachable(&format!("node {node}"), "there is no link to it"))?;

@@ -33,7 +33,6 @@ pub enum CheckpointError {
         /// The last entry that the log has dropped.
         purged: EntryId,
     },
-    /// The checkpoint covers an entry that the log does not hold.
     #[error(
         "{} covers entry {applied}, which the log beside it does not hold (it ends at {}): the log lost entries; \
          {REPLACE_THE_NODE}",
@@ -94,7 +93,6 @@ impl CheckpointError {
 
     /// Returns whether the checkpoint or the log is damaged, as opposed to unreadable for the moment or written by a
     /// newer version.
-    #[must_use]
     pub const fn is_damage(&self) -> bool {
         match self {
             Self::Missing { .. } | Self::DoesNotFitLog { .. } | Self::PurgedTooFar { .. } | Self::BadState { .. } => {

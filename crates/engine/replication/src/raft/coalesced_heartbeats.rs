@@ -142,7 +142,6 @@ fn note(groups: &RaftGroups, answered: &Answered) {
     }
 }
 
-/// Answers a coalesced heartbeat.
 pub(super) fn answer(groups: &RaftGroups, from: NodeId, reported: &[(LogKey, IdleState)]) -> Reply {
     let agrees = |key: LogKey, idle| groups.get(key).is_some_and(|group| group.heartbeat_received(from, idle));
     let refused = (0..).zip(reported).filter(|(_, (key, idle))| !agrees(*key, *idle)).map(|(index, _)| index).collect();

@@ -44,7 +44,6 @@ mod tests;
 const VERSION: u8 = 1;
 const RESET: u8 = 1;
 
-/// An error of decoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// The data was written by a newer version of Highwater.

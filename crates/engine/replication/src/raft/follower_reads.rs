@@ -45,7 +45,6 @@ impl Readers {
 impl Replica {
     /// Notes that a client reads at this follower, and returns whether the follower is in sync. A reader that waits has
     /// to repeat this every few seconds.
-    #[must_use]
     pub fn admit_reader(&self) -> bool {
         // An older leader does not understand the answers of a follower with readers.
         if self.feature_level() < FeatureLevel::TEN || self.is_recovering() {
@@ -58,14 +57,12 @@ impl Replica {
     }
 
     /// Returns the leader of this follower, if it has made contact recently.
-    #[must_use]
     pub fn heard_leader(&self) -> Option<NodeId> {
         let (timer, led) = (&self.raft_group().timer, self.current_leadership());
         led.other_leader().filter(|_| timer.lock().hears_leader(led.term, timer.now()))
     }
 
     /// Returns whether this replica leads, and may send readers to the follower on a node.
-    #[must_use]
     pub fn may_send_readers_to(&self, node: NodeId) -> bool {
         let group = self.raft_group();
         let (now, agreed_at) = (group.timer.now(), group.timer.lock().agreed_at(node));

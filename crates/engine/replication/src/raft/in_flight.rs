@@ -47,20 +47,16 @@ impl<T> InFlightProposals<T> {
         self.proposals.push_back(InFlight { ticket, value, bytes, since });
     }
 
-    /// Returns the number of proposals.
-    #[must_use]
     pub fn len(&self) -> usize {
         self.proposals.len()
     }
 
     /// Returns whether there are none.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.proposals.is_empty()
     }
 
     /// Returns the number of bytes that the undecided proposals take in the log.
-    #[must_use]
     pub const fn bytes(&self) -> u64 {
         self.bytes
     }
@@ -72,7 +68,6 @@ impl<T> InFlightProposals<T> {
 
     /// Returns how long proposal number `nth`, counted from the oldest, has waited, if it has timed out. It may still be
     /// decided later.
-    #[must_use]
     pub fn timed_out(&self, nth: usize, now: Instant, is_in_touch: bool) -> Option<Duration> {
         let waited = now.duration_since(self.proposals.get(nth)?.since);
         let timeout = if is_in_touch { DECISION_TIMEOUT } else { NO_QUORUM_TIMEOUT };

@@ -16,7 +16,6 @@ use super::types::{Command, RaftEntry, log_id};
 /// The memory that one entry of an expanded run takes.
 pub(super) const EXPANDED_ENTRY_BYTES: usize = size_of::<RaftEntry>();
 
-/// Returns one entry of a run.
 pub(super) fn entry(id: EntryId, run: Joined) -> RaftEntry {
     RaftEntry::new(log_id(id), EntryPayload::Normal(Command::Joined(run)))
 }

@@ -55,7 +55,6 @@ pub enum TransferError {
         /// The target.
         to: NodeId,
     },
-    /// The replica has stopped.
     #[error("the replica has stopped")]
     Stopped,
 }

@@ -72,7 +72,6 @@ pub enum MembershipError {
         /// Its last answer, or why there was none.
         reason: String,
     },
-    /// Another membership change is in progress.
     #[error("another membership change is in progress")]
     InProgress,
     /// The change was not committed in time, because a majority of the old or the new voters did not answer. It may
@@ -91,7 +90,6 @@ pub enum MembershipError {
         /// The reason, which names the disk.
         reason: String,
     },
-    /// The replica has stopped.
     #[error("the replica has stopped")]
     Stopped,
 }

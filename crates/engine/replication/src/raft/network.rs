@@ -33,7 +33,6 @@ pub struct PeerNetwork {
 
 impl PeerNetwork {
     /// Creates the network over the given peers, and answers their requests from now on.
-    #[must_use]
     pub fn new(peers: Peers) -> Self {
         let network = Self { peers: Some(peers.clone()), ..Self::alone() };
         peers.on_raft(Arc::new(network.groups.downgrade()));
@@ -41,7 +40,6 @@ impl PeerNetwork {
     }
 
     /// Creates the network of a node without peers.
-    #[must_use]
     pub fn alone() -> Self {
         let (disk_gate, voting) = (DiskGate::without_floor(), Voting::default());
         Self {
@@ -78,7 +76,6 @@ impl PeerNetwork {
     }
 
     /// Returns the feature level that every node supports. Entries that need a higher one must not be proposed.
-    #[must_use]
     pub fn feature_level(&self) -> FeatureLevel {
         // Without other nodes, only this one reads the entry.
         self.peers.as_ref().map_or(FeatureLevel::NEWEST, |peers| peers.cluster_level().get())
@@ -90,7 +87,6 @@ impl PeerNetwork {
     }
 
     /// Returns the gate that admits records only while the disk has room.
-    #[must_use]
     pub const fn disk_gate(&self) -> &DiskGate {
         &self.disk_gate
     }
@@ -105,7 +101,6 @@ impl PeerNetwork {
         &self.groups
     }
 
-    /// Returns the network of one Raft group.
     pub(super) fn of_group(&self, key: LogKey) -> GroupNetwork {
         GroupNetwork::new(self.peers.clone(), key, self.catch_up.clone(), self.groups.downgrade())
     }

@@ -66,7 +66,6 @@ pub fn write_checkpoint(log: &Log, boundary: Option<Boundary>, state: Bytes) -> 
 }
 
 /// Returns the payload of a membership entry with one voter.
-#[must_use]
 pub fn sole_membership(voter: NodeId, learners: &[NodeId]) -> Bytes {
     let voters = vec![BTreeSet::from([raft_node(voter)])];
     let learners: BTreeSet<u64> = learners.iter().copied().map(raft_node).collect();

@@ -58,7 +58,6 @@ pub enum ProposeError {
 
 impl ProposeError {
     /// Returns whether it is certain that nothing was appended.
-    #[must_use]
     pub const fn is_definite(&self) -> bool {
         !matches!(self, Self::OutcomeUnknown)
     }

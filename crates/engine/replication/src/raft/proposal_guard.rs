@@ -23,7 +23,6 @@ pub struct ProposalGuard(Arc<AtomicBool>);
 
 impl ProposalGuard {
     /// Returns whether a proposal with this guard was refused. Then no later one is stored.
-    #[must_use]
     pub fn is_closed(&self) -> bool {
         self.0.load(Ordering::Acquire)
     }

@@ -25,7 +25,6 @@ pub enum ReadBarrierError {
     /// A majority did not confirm the leadership in time.
     #[error("a majority of the replicas did not answer in time, so this node may no longer be the leader")]
     NoQuorum,
-    /// The replica has stopped.
     #[error("the replica has stopped")]
     Stopped,
 }

@@ -87,44 +87,35 @@ impl Replica {
         }
     }
 
-    /// Returns the node that this replica is on.
-    #[must_use]
     pub fn node(&self) -> NodeId {
         self.0.node
     }
 
     /// Returns the name of the Raft group in messages.
-    #[must_use]
     pub fn group(&self) -> &str {
         &self.0.group
     }
 
     /// Returns the feature level that every node supports. Entries that need a higher one must not be proposed.
-    #[must_use]
     pub fn feature_level(&self) -> FeatureLevel {
         self.0.network.feature_level()
     }
 
     /// Returns whether this replica is being rebuilt from its peers. Until that is done, it takes no part in elections.
-    #[must_use]
     pub fn is_recovering(&self) -> bool {
         self.raft_group().recovery.is_active()
     }
 
-    /// Returns a watch of the leadership.
-    #[must_use]
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.0.leadership.clone()
     }
 
     /// Returns the leadership at this moment.
-    #[must_use]
     pub fn current_leadership(&self) -> Leadership {
         *self.0.leadership.borrow()
     }
 
     /// Returns a watch of the high watermark: the first offset that is not committed and applied here.
-    #[must_use]
     pub fn committed(&self) -> watch::Receiver<Offset> {
         self.0.committed.clone()
     }
@@ -152,7 +143,6 @@ impl Replica {
     }
 
     /// Returns the log, for work that changes none of its entries.
-    #[must_use]
     pub fn log(&self) -> &highwater_storage::Log {
         &self.raft_group().log
     }

@@ -79,7 +79,6 @@ pub trait GroupState: Send + Sync + 'static {
 #[derive(Debug, thiserror::Error)]
 #[error("committed entry {id} cannot be applied: {reason}")]
 pub struct ApplyError {
-    /// The entry.
     pub id: EntryId,
     pub reason: String,
 }

@@ -28,7 +28,6 @@ pub struct Members {
 /// The progress of a peer, as its leader knows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PeerProgress {
-    /// The peer.
     pub node: NodeId,
     /// Set if its acknowledgement counts for a majority.
     pub is_voter: bool,
@@ -64,13 +63,11 @@ pub struct ReplicaStatus {
 
 impl Members {
     /// Returns all nodes that receive entries.
-    #[must_use]
     pub fn all(&self) -> BTreeSet<NodeId> {
         self.voters.iter().chain(self.incoming.iter().flatten()).chain(&self.learners).copied().collect()
     }
 
     /// Returns all nodes that have a vote, including the future voters during a change.
-    #[must_use]
     pub fn all_voters(&self) -> BTreeSet<NodeId> {
         self.voters.iter().chain(self.incoming.iter().flatten()).copied().collect()
     }
@@ -88,7 +85,6 @@ impl Members {
 
 impl ReplicaStatus {
     /// Returns how many entries a peer lacks compared with the leader; `None` for one that never answered.
-    #[must_use]
     pub fn lag_of(&self, peer: &PeerProgress) -> Option<u64> {
         let end = |index: Option<LogIndex>| index.map_or(0, |index| index.next().get());
         peer.matched.map(|_| end(self.last_index).saturating_sub(end(peer.matched)))
@@ -112,7 +108,6 @@ impl Replica {
     }
 
     /// Returns the current status of this replica.
-    #[must_use]
     pub fn status(&self) -> ReplicaStatus {
         let view = self.raft_group().view.get();
         ReplicaStatus {
@@ -130,7 +125,6 @@ impl Replica {
 
     /// Returns whether a majority of the voters has answered this leader within the last election timeout. If this
     /// replica does not lead, returns whether it knows the leader.
-    #[must_use]
     pub fn is_in_touch(&self) -> bool {
         let group = self.raft_group();
         group.view.read(|view| !view.is_leader && view.leader.is_some_and(|leader| leader != view.node))
@@ -138,7 +132,6 @@ impl Replica {
     }
 
     /// Returns whether the replica is in its steady state, in which it works without openraft's core.
-    #[must_use]
     pub fn is_steady(&self) -> bool {
         self.raft_group().view.is_steady()
     }

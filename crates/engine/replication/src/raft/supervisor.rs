@@ -28,7 +28,6 @@ pub struct Leadership {
 
 impl Leadership {
     /// Returns the leader to contact instead of this node. `None` while this node leads, even if it does not serve yet.
-    #[must_use]
     pub fn other_leader(&self) -> Option<NodeId> {
         self.leader.filter(|_| !self.is_leader)
     }

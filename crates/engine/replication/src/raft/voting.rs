@@ -21,7 +21,6 @@ impl Default for Voting {
 
 impl Voting {
     /// Creates a permission that is not given before [`Voting::allow`].
-    #[must_use]
     pub fn not_yet() -> Self {
         Self(Arc::new(watch::Sender::new(false)))
     }
@@ -37,7 +36,6 @@ impl Voting {
     }
 
     /// Returns whether the replicas may vote.
-    #[must_use]
     pub fn is_allowed(&self) -> bool {
         *self.0.borrow()
     }

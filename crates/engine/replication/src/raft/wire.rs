@@ -66,7 +66,6 @@ pub(crate) enum Request {
 pub(crate) struct SnapshotPart {
     pub(crate) vote: Vote,
     pub(crate) meta: SnapshotMeta,
-    /// The position of this part in the snapshot.
     pub(crate) position: u64,
     /// The length of the whole snapshot.
     pub(crate) total_bytes: u64,

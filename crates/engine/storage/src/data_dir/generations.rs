@@ -37,7 +37,6 @@ pub struct Generation {
 
 impl Generation {
     /// Returns whether the replica still has to be admitted to its group.
-    #[must_use]
     pub const fn awaits_admission(self) -> bool {
         self.number != 0 && self.admitted_at.is_none()
     }
@@ -112,13 +111,11 @@ impl Generations {
 
 impl DataDir {
     /// Returns the generation of a log, which need not exist.
-    #[must_use]
     pub fn generation(&self, key: LogKey) -> Generation {
         self.marks.generations.get(key)
     }
 
     /// Returns the keys that have a generation above 0. After a crash, some of them may have no log.
-    #[must_use]
     pub fn keys_with_generations(&self) -> Vec<LogKey> {
         lock(&self.marks.generations.present).keys().copied().collect()
     }

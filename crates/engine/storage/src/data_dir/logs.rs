@@ -78,7 +78,6 @@ impl DataDir {
     }
 
     /// Returns the folder of a log, which need not exist.
-    #[must_use]
     pub fn log_path(&self, key: LogKey) -> PathBuf {
         log_path(&self.path, key)
     }

@@ -113,13 +113,11 @@ impl Marks {
 
 impl DataDir {
     /// Returns whether the replica of this log was recreated after damage and has not caught up since.
-    #[must_use]
     pub fn is_recovering(&self, key: LogKey) -> bool {
         self.marks.has(Mark::Recovering, key)
     }
 
     /// Returns whether damage was found in this log while it was open.
-    #[must_use]
     pub fn is_marked_damaged(&self, key: LogKey) -> bool {
         self.marks.has(Mark::Damaged, key)
     }

@@ -44,7 +44,6 @@ impl Value for LogKey {
 
 impl ScrubProgress {
     /// Returns the progress in a data directory, if it can be read. Blocks.
-    #[must_use]
     pub fn read(disk: &dyn Disk, data: &Path) -> Option<Self> {
         let sealed = sealed_file::read(disk, &data.join(SCRUB), FileKind::Scrub).ok()??;
         wire::decode(FORMAT, &sealed.payload).ok()

@@ -40,7 +40,6 @@ pub struct OsDisk {
 
 impl OsDisk {
     /// Creates the disk of this machine.
-    #[must_use]
     pub fn new() -> Self {
         Self::default()
     }

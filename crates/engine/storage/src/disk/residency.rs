@@ -77,7 +77,6 @@ impl Touched {
 }
 
 impl Residency {
-    /// Registers a new map.
     pub(super) fn register(&self, map: &Arc<Touched>) {
         let mut maps = self.maps.lock().unwrap_or_else(PoisonError::into_inner);
         // Remove dropped maps only when the list would grow, which keeps the average cost of a registration constant.

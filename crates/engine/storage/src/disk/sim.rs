@@ -43,7 +43,6 @@ fn crashed() -> io::Error {
 }
 
 /// Returns whether `error` was caused by a crash of the simulated machine.
-#[must_use]
 pub fn is_crash(error: &io::Error) -> bool {
     error.get_ref().is_some_and(|inner| inner.is::<Crashed>())
 }
@@ -61,7 +60,6 @@ pub struct SimDisk {
 
 impl SimDisk {
     /// Creates an empty disk. All random choices derive from `seed`.
-    #[must_use]
     pub fn new(seed: u64) -> Self {
         let state = State {
             names: Names::new(),
@@ -90,7 +88,6 @@ impl SimDisk {
     }
 
     /// Returns whether the power of this boot was cut.
-    #[must_use]
     pub fn is_crashed(&self) -> bool {
         let state = lock(&self.state);
         state.boot != self.boot || !state.has_power
@@ -112,7 +109,6 @@ impl SimDisk {
 
     /// Returns the number of calls so far that can change what a crash leaves. [`SimDisk::crash_at`] counts the same
     /// calls.
-    #[must_use]
     pub fn operations(&self) -> u64 {
         lock(&self.state).plan.operations
     }

@@ -54,7 +54,6 @@ pub struct JournalOptions {
 
 impl JournalOptions {
     /// Returns the options of a node.
-    #[must_use]
     pub const fn new(nonce: u64) -> Self {
         Self { nonce, file_bytes_max: 64 << 20 }
     }

@@ -46,7 +46,6 @@ impl FilesystemSyncs {
 
 impl Flusher {
     /// Returns whether the regular syncs of this many logs are better done by syncing the filesystem.
-    #[must_use]
     pub fn shares_maintenance_of(&self, logs: usize) -> bool {
         logs > UNHURRIED_FILES_MAX && self.shared.may_sync_filesystem.load(Ordering::Relaxed)
     }

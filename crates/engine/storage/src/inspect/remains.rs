@@ -108,7 +108,6 @@ impl Remains {
     }
 
     /// Reads the log from [`Remains::start`] on.
-    #[must_use]
     pub fn pieces(&self) -> Pieces<'_> {
         Pieces {
             disk: &*self.disk,

@@ -270,7 +270,6 @@ fn plan_entry(entry: &NewEntry, base_offset: Offset, position: u64) -> Result<Pl
 }
 
 /// Returns how many bytes an entry with a payload of this length takes in a segment.
-#[must_use]
 pub fn framed_bytes(payload_bytes: usize) -> u64 {
     crate::frame::align((FRAME_HEADER_BYTES + payload_bytes) as u64)
 }

@@ -68,7 +68,6 @@ pub struct DamagedSegment {
 
 impl Log {
     /// Returns the last entry of the sealed segments.
-    #[must_use]
     pub fn last_sealed(&self) -> Option<LogIndex> {
         self.inner.view().segments.iter().rfind(|segment| segment.is_sealed()).map(|last| last.end().last.index)
     }
@@ -158,7 +157,6 @@ impl Log {
     }
 
     /// Returns the segments in which damage was noted, oldest first.
-    #[must_use]
     pub fn damaged_segments(&self) -> Vec<DamagedSegment> {
         self.inner.view().segments.iter().filter_map(|segment| Some(read(segment.damage.get()?).clone())).collect()
     }

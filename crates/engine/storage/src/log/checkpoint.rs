@@ -36,7 +36,6 @@ impl Log {
     }
 
     /// Returns the path of the checkpoint, which need not exist, for error messages.
-    #[must_use]
     pub fn checkpoint_path(&self) -> PathBuf {
         self.inner.dir.join(CHECKPOINT)
     }

@@ -53,14 +53,12 @@ impl Log {
 
     /// Returns the offset below which appends that were released may be missing, because the machine lost power before
     /// their sync. [`Log::end_recovery`] ends that.
-    #[must_use]
     pub fn lost_below(&self) -> Option<Offset> {
         self.inner.lost_below()
     }
 
     /// Returns whether the log has dropped a torn tail after a power loss, and has lost nothing else.
     /// [`Log::end_recovery`] ends that.
-    #[must_use]
     pub fn has_dropped_tail(&self) -> bool {
         self.lost_below() == Some(Offset::ZERO)
     }

@@ -53,7 +53,6 @@ pub enum CorruptCause {
     /// The index of an entry does not follow the previous one.
     #[error("the entry there has index {found}, not {expected}")]
     Gap {
-        /// Expected index.
         expected: LogIndex,
         /// Actual index.
         found: LogIndex,
@@ -138,7 +137,6 @@ pub enum OpenLogError {
 
 impl OpenLogError {
     /// Returns true if the contents of the files are invalid, but not if reading them failed or their format is newer.
-    #[must_use]
     pub const fn is_damage(&self) -> bool {
         match self {
             Self::File(error) => error.is_damage(),
@@ -166,7 +164,6 @@ pub enum AppendError {
     /// An index does not follow the previous one.
     #[error("entry {found} cannot be appended: the next index is {expected}")]
     OutOfOrder {
-        /// Expected index.
         expected: LogIndex,
         /// The refused entry.
         found: EntryId,
@@ -182,7 +179,6 @@ pub enum AppendError {
     /// The payload of a data entry is not a batch.
     #[error("entry {id} is not a record batch: {cause}")]
     NotABatch {
-        /// The entry.
         id: EntryId,
         /// Problem with the batch.
         cause: BatchError,
@@ -190,7 +186,6 @@ pub enum AppendError {
     /// A batch is longer or shorter than its header says.
     #[error("entry {id} has {found} bytes, but its batch header says {expected}")]
     BatchLength {
-        /// The entry.
         id: EntryId,
         /// Length according to the header of the batch.
         expected: usize,
@@ -200,7 +195,6 @@ pub enum AppendError {
     /// The leader assigned another offset to a batch than this log would, so the two logs differ in earlier entries.
     #[error("entry {id} would get offset {derived}, but the leader assigned {expected}: the logs have diverged")]
     OffsetDiverged {
-        /// The entry.
         id: EntryId,
         /// Offset assigned by the leader.
         expected: Offset,
@@ -303,7 +297,6 @@ pub enum ReadError {
         /// Offsets in the log. A read at the end of the range is valid and returns nothing yet.
         valid: OffsetRange,
     },
-    /// The index was purged.
     #[error("index {index} was purged, the log holds entries after {purged}")]
     IndexPurged {
         /// Requested index.

@@ -10,7 +10,6 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-/// Name of the manifest.
 pub(super) const MANIFEST: &str = "manifest";
 /// Name of the state machine's checkpoint.
 pub(super) const CHECKPOINT: &str = "checkpoint";
@@ -28,13 +27,11 @@ impl SegmentNumber {
     pub const FIRST: Self = Self(1);
 
     /// Wraps the plain number.
-    #[must_use]
     pub const fn new(number: u64) -> Self {
         Self(number)
     }
 
     /// Returns the plain number.
-    #[must_use]
     pub const fn get(self) -> u64 {
         self.0
     }
@@ -44,14 +41,10 @@ impl SegmentNumber {
         Self(self.0.saturating_add(1))
     }
 
-    /// Returns the path of the segment with this number.
-    #[must_use]
     pub fn segment_path(self, dir: &Path) -> PathBuf {
         dir.join(FileName::Segment(self).to_string())
     }
 
-    /// Returns the path of the index of the segment with this number.
-    #[must_use]
     pub fn index_path(self, dir: &Path) -> PathBuf {
         dir.join(FileName::Index(self).to_string())
     }
@@ -70,13 +63,11 @@ pub enum FileName {
     /// The checkpoint of the state machine.
     Checkpoint,
     Segment(SegmentNumber),
-    /// The index of a segment.
     Index(SegmentNumber),
 }
 
 impl FileName {
     /// Parses a name; returns `None` if the file does not belong to a log.
-    #[must_use]
     pub fn parse(name: &str) -> Option<Self> {
         match name {
             MANIFEST => Some(Self::Manifest),

@@ -21,7 +21,6 @@ use crate::poison::Poisoned;
 
 impl Log {
     /// Holds the next flush round of all logs back, if that pays off and nobody else does. Call it before an append.
-    #[must_use]
     pub fn hold_round(&self) -> Option<Hold> {
         self.inner.flusher.hold()
     }

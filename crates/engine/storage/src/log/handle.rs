@@ -111,7 +111,6 @@ impl Log {
     }
 
     /// Returns whether this log was recreated after damage and its replica has not caught up since.
-    #[must_use]
     pub fn is_recovering(&self) -> bool {
         self.inner.marks.get().is_some_and(|marks| marks.has(Mark::Recovering, self.inner.key))
     }
@@ -135,7 +134,6 @@ impl Log {
         self.inner.marks.get().map_or(Ok(()), |marks| marks.set(Mark::Damaged, self.inner.key, reason))
     }
 
-    #[must_use]
     pub fn generation(&self) -> Generation {
         self.inner.marks.get().map(|marks| marks.generations.get(self.inner.key)).unwrap_or_default()
     }
@@ -157,31 +155,26 @@ impl Log {
         LogWatch(Arc::downgrade(&self.inner))
     }
 
-    #[must_use]
     pub fn key(&self) -> LogKey {
         self.inner.key
     }
 
     /// Returns the current state.
-    #[must_use]
     pub fn state(&self) -> LogState {
         *read(&self.inner.state)
     }
 
     /// Returns the latest membership entry, which may have been purged.
-    #[must_use]
     pub fn membership(&self) -> Option<crate::MembershipEntry> {
         lock(&self.inner.writer).membership.clone()
     }
 
     /// Returns how far the log is durable on this node; `None` if nothing is.
-    #[must_use]
     pub fn flushed(&self) -> Option<Flushed> {
         self.state().flushed
     }
 
     /// Returns why the log accepts no more writes, or `None` if it still does.
-    #[must_use]
     pub fn poisoned(&self) -> Option<Poisoned> {
         self.inner.flusher.poisoned()
     }
@@ -229,7 +222,6 @@ impl Log {
 
     /// Returns the newest end of a sealed segment up to which `policy` allows everything to be deleted. Keeps all
     /// records from `below` on. The caller must not purge through an uncommitted entry, even if it has no records.
-    #[must_use]
     pub fn retention_boundary(&self, policy: &RetentionPolicy, now: Timestamp, below: Offset) -> Option<Boundary> {
         // The lock keeps the segments consistent with the membership at their end.
         let writer = lock(&self.inner.writer);
@@ -249,7 +241,6 @@ impl Log {
 
     /// Returns the end of the records that were already older than `policy` allows when they arrived. They are deleted
     /// within [`STAY_MS_MIN`](super::STAY_MS_MIN), which gives the caller time to report them.
-    #[must_use]
     pub fn came_too_old(&self, policy: &RetentionPolicy, now: Timestamp) -> Option<Offset> {
         came_too_old(policy, &self.inner.sealed(&self.inner.view(), now), now)
     }

@@ -56,7 +56,6 @@ pub struct Point {
 /// Identity of the segment that an index file belongs to. The file is ignored unless all fields match.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IndexOwner {
-    /// Number of the segment.
     pub number: SegmentNumber,
     /// Checksum of its header.
     pub salt: u32,
@@ -71,7 +70,6 @@ pub enum Index {
     Memory(Vec<Point>),
     /// Index of a sealed segment. The points stay in the map of the file, so they need no memory of the process.
     Mapped {
-        /// The bytes of the points.
         points: Bytes,
         /// Index to which the stored indexes are relative.
         base_index: LogIndex,
@@ -116,7 +114,6 @@ impl Index {
     }
 
     /// Returns the last point for which `at_or_before` is true; it must be true for a prefix of the points.
-    #[must_use]
     pub fn last_where(&self, at_or_before: impl Fn(&Point) -> bool) -> Option<Point> {
         self.get(self.partition_point(at_or_before).checked_sub(1)?)
     }
@@ -149,7 +146,6 @@ impl Index {
     }
 
     /// Encodes the index file of a segment that ends at `end_position`.
-    #[must_use]
     pub fn encode(&self, owner: IndexOwner, end_position: u64) -> Bytes {
         let mut file = header(owner, end_position);
         file.reserve(self.len() * POINT_BYTES);
@@ -165,7 +161,6 @@ impl Index {
 
     /// Decodes an index file if it is valid and belongs to `owner` with the end `end_position`. Otherwise returns
     /// `None`, and the caller rebuilds the index.
-    #[must_use]
     pub fn decode(file: &Bytes, owner: IndexOwner, end_position: u64) -> Option<Self> {
         verified_checksum(file, CHECKSUM_AT)?;
         let wanted = header(owner, end_position);

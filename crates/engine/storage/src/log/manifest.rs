@@ -53,7 +53,6 @@ const SEGMENT_BYTES: usize = 80;
 pub struct SegmentEnd {
     /// Position after the last frame.
     pub position: u64,
-    /// Last entry.
     pub last: EntryId,
     /// First offset after the last record.
     pub next_offset: Offset,
@@ -89,7 +88,6 @@ pub enum Tail {
 /// Contents of the manifest.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Manifest {
-    /// Key of the log.
     pub key: LogKey,
     /// One more than the largest number of any segment that was ever listed.
     pub next_segment: SegmentNumber,
@@ -112,7 +110,6 @@ pub struct BadManifest(pub &'static str);
 
 impl Manifest {
     /// Returns the manifest of a log without entries.
-    #[must_use]
     pub const fn empty(key: LogKey) -> Self {
         Self {
             key,
@@ -126,7 +123,6 @@ impl Manifest {
     }
 
     /// Encodes the payload of the sealed file.
-    #[must_use]
     pub fn encode(&self) -> Bytes {
         let (membership_id, membership) = self.membership.clone().unwrap_or_default();
         let mut out = BytesMut::with_capacity(FIXED_BYTES + membership.len() + self.segments.len() * SEGMENT_BYTES);
@@ -149,7 +145,6 @@ impl Manifest {
     }
 
     /// Returns the version of the payload: the oldest one that can represent this manifest.
-    #[must_use]
     pub fn version(&self) -> u16 {
         if self.segments.is_sorted_by_key(|segment| segment.number) { 1 } else { 2 }
     }

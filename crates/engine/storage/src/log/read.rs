@@ -249,7 +249,6 @@ impl Log {
     }
 
     /// Returns about how many bytes the entries in a range of offsets take. May wait for the disk.
-    #[must_use]
     pub fn bytes_within(&self, range: OffsetRange) -> u64 {
         let view = self.inner.view();
         let segments = view.from(view.holder_of_offset(range.start).unwrap_or(0));
@@ -268,7 +267,6 @@ impl Log {
 
     /// Returns whether a read at `from` may have to wait for the disk. Only the two newest segments count as warm, and
     /// only if this process created them.
-    #[must_use]
     pub fn is_cold(&self, from: Offset) -> bool {
         let view = self.inner.view();
         let place = view.holder_of_offset(from);
@@ -293,7 +291,6 @@ fn cursor_near(segment: &Segment, at_or_before: impl Fn(&Point) -> bool) -> Resu
 
 /// Returns the first record of a batch at or after `from` whose timestamp lies in `times`. Returns `None` for a batch
 /// that cannot be decoded: the broker does not check what clients compress, and the search skips such a batch.
-#[must_use]
 pub fn first_record(payload: Bytes, times: &RangeInclusive<Timestamp>, from: Offset) -> Option<(Offset, Timestamp)> {
     if BatchHeader::read(&payload).ok()?.is_control {
         return None;

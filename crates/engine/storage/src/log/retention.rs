@@ -53,7 +53,6 @@ impl SealedSegment {
 
 /// Returns how many of the `sealed` segments, oldest first, the policy allows to be deleted. Keeps all records from
 /// `below` on. `log_bytes` is the size of the log including its active segment.
-#[must_use]
 pub fn segments_to_drop(
     policy: &RetentionPolicy,
     sealed: &[SealedSegment],
@@ -80,7 +79,6 @@ pub fn segments_to_drop(
 
 /// Returns the end of the records that were already older than the policy allows when they arrived. They are deleted
 /// once their minimum stay is over.
-#[must_use]
 pub fn came_too_old(policy: &RetentionPolicy, sealed: &[SealedSegment], now: Timestamp) -> Option<Offset> {
     let age_ms_max = policy.age_ms_max?;
     let is_late = |segment: &&SealedSegment| {

@@ -57,7 +57,6 @@ pub enum Fate {
 
 impl Log {
     /// Returns the sealed segments, oldest first.
-    #[must_use]
     pub fn rewritable(&self, now: Timestamp) -> Vec<Rewritable> {
         let view = self.inner.view();
         let describe = |(segment, sealed): (&Arc<Segment>, _)| {

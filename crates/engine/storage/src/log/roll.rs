@@ -109,7 +109,6 @@ impl Log {
     }
 
     /// Returns the disk space that is allocated for later appends.
-    #[must_use]
     pub fn preallocated_bytes(&self) -> u64 {
         let writer = lock(&self.inner.writer);
         writer.spaces().map(|space| space.allocated()).sum::<u64>().saturating_sub(writer.active_bytes())
@@ -117,7 +116,6 @@ impl Log {
 
     /// Returns whether [`Log::maintain`] has nothing left to release: no open file, no recycled file and no mark. Until
     /// the next append, it can only find the active segment too old.
-    #[must_use]
     pub fn is_at_rest(&self) -> bool {
         let writer = lock(&self.inner.writer);
         let holds_files = writer.spaces().any(|space| space.is_recycled() || space.file.is_open());

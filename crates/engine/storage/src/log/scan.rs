@@ -104,7 +104,6 @@ impl Window {
     }
 }
 
-/// Reads the header of a segment.
 pub(crate) fn read_header(window: &mut Window) -> Result<Result<FoundHeader, SegmentHeaderError>, FileError> {
     match SegmentHeader::header_bytes(window.get(0, SEGMENT_HEADER_BYTES_MIN)?) {
         Ok(length) => Ok(SegmentHeader::decode(window.get(0, length)?)),
@@ -118,9 +117,13 @@ pub(super) enum Rest {
     /// Zeros to the end of the file: nothing more was written.
     Zeros,
     /// An incomplete append that was never acknowledged, with its length.
-    Torn { bytes: u64 },
-    /// Damage at this position.
-    Damaged { position: u64, cause: CorruptCause },
+    Torn {
+        bytes: u64,
+    },
+    Damaged {
+        position: u64,
+        cause: CorruptCause,
+    },
     /// A valid frame that a newer version wrote.
     Newer(NewerFrame),
 }

@@ -52,7 +52,6 @@ const HAS_MEMBERSHIP: u32 = 2;
 pub struct SegmentHeader {
     /// Key of the log that the segment belongs to.
     pub key: LogKey,
-    /// Number of the segment in that log.
     pub number: SegmentNumber,
     /// Index of its first entry.
     pub base_index: LogIndex,
@@ -78,7 +77,6 @@ pub enum SegmentHeaderError {
     /// The length is outside the valid range.
     #[error("the length of the segment's header is invalid")]
     BadLength,
-    /// The checksum does not match.
     #[error("the checksum of the segment's header does not match")]
     BadChecksum,
     /// The checksum matches but the fields are invalid.
@@ -109,7 +107,6 @@ pub struct FoundHeader {
 }
 
 impl SegmentHeader {
-    #[must_use]
     pub fn encode(&self) -> EncodedHeader {
         let (membership_id, membership) = self.membership.clone().unwrap_or_default();
         let header_bytes = (SEGMENT_HEADER_BYTES_MIN + membership.len()).next_multiple_of(FRAME_ALIGN);

@@ -50,7 +50,6 @@ struct Writer {
     file: Arc<dyn DiskFile>,
     slot_bytes: usize,
     writes: u64,
-    /// The starts in the file.
     saved: Starts,
 }
 
@@ -104,14 +103,12 @@ impl StartFile {
 
     /// Returns whether the file has a mark of each start that is remembered of other nodes. Waits for a write that is under
     /// way.
-    #[must_use]
     pub fn has_all_starts(&self) -> bool {
         let writer = lock(&self.writer);
         self.with(|latest| writer.saved.remembers_starts_in(latest))
     }
 
     /// Returns how many flush rounds the data directory has had.
-    #[must_use]
     pub fn flush_rounds(&self) -> u64 {
         self.flusher.counts().rounds
     }

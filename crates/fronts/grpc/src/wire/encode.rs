@@ -59,7 +59,6 @@ pub(crate) fn encode_acks(answer: Answer<Vec<v1::ProduceResponse>>) -> Encoded {
     })
 }
 
-/// Encodes the answer to a read.
 pub(crate) fn encode_read(answer: Answer<v1::ReadResponse>) -> Encoded {
     encode_with(answer, pieces_of_read)
 }
@@ -94,7 +93,6 @@ fn put_message(message: &impl Message, buffer: &mut BytesMut) {
     assert!(encoded.is_ok(), "a growing buffer has room");
 }
 
-/// Encodes a message as one piece.
 fn pieces_of_message(message: &impl Message) -> Vec<Bytes> {
     let mut buffer = BytesMut::new();
     put_message(message, &mut buffer);

@@ -43,7 +43,6 @@ pub(crate) struct MessageLimits {
 pub(crate) struct Message {
     /// The bytes, without the frame.
     pub(crate) bytes: Bytes,
-    /// The permit for the bytes.
     pub(crate) permit: BytePermit,
 }
 

@@ -24,7 +24,6 @@ pub(crate) struct Site {
 }
 
 /// Returns a prefix without the slash at its end; `None` unless it is a plain path.
-#[must_use]
 pub fn path_prefix(text: &str) -> Option<&str> {
     let prefix = text.strip_suffix('/').unwrap_or(text);
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-._~".contains(c);

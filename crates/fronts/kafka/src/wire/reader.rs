@@ -22,7 +22,6 @@ pub(crate) enum Malformed {
     /// A field extends beyond the end.
     #[error("a field is longer than the rest of the request")]
     Truncated,
-    /// A length is invalid.
     #[error("invalid length {0}")]
     Length(i64),
     /// An integer of too many bytes.

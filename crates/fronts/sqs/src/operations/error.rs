@@ -36,15 +36,12 @@ pub(crate) enum ErrorKind {
     InvalidAction,
     /// There is no such attribute.
     InvalidAttributeName,
-    /// The value of an attribute is invalid.
     InvalidAttributeValue,
-    /// The id of an entry is invalid.
     InvalidBatchEntryId,
     /// The access key is unknown or withdrawn.
     InvalidClientTokenId,
     /// A message has a character that XML does not allow.
     InvalidMessageContents,
-    /// A parameter is invalid.
     InvalidParameterValue,
     /// The parameters of the Query protocol cannot be parsed.
     MalformedQueryString,
@@ -101,14 +98,11 @@ impl SqsError {
         Self::invalid(format!("Value {value} for parameter {parameter} is invalid. Reason: {reason}."))
     }
 
-    /// Returns the error for a missing parameter.
-    #[must_use]
     pub(crate) fn missing(parameter: &str) -> Self {
         Self::new(ErrorKind::MissingParameter, format!("The request must contain the parameter {parameter}."))
     }
 
     /// Returns the error for an unknown queue.
-    #[must_use]
     pub(crate) fn no_queue() -> Self {
         Self::new(ErrorKind::QueueDoesNotExist, "The specified queue does not exist.")
     }

@@ -9,7 +9,6 @@ use uuid::Uuid;
 /// The attributes of a message, by name.
 pub(crate) type Attributes = BTreeMap<String, Attribute>;
 
-/// An attribute of a message.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Attribute {
     /// `String`, `Number` or `Binary`, which a dot and a label may follow.
@@ -20,13 +19,11 @@ pub(crate) struct Attribute {
 
 impl Attribute {
     /// Returns the type without its label.
-    #[must_use]
     pub(crate) fn base_type(&self) -> &str {
         self.data_type.split('.').next().unwrap_or_default()
     }
 
     /// Returns whether the value is a `BinaryValue`.
-    #[must_use]
     pub(crate) fn is_binary(&self) -> bool {
         self.base_type() == "Binary"
     }
@@ -49,7 +46,6 @@ pub(crate) struct Message {
 
 impl Message {
     /// Returns the size that counts against Amazon's limits.
-    #[must_use]
     pub(crate) fn size(&self) -> usize {
         let of_attribute = |(name, it): (&String, &Attribute)| name.len() + it.data_type.len() + it.value.len();
         self.body.len() + self.attributes.iter().map(of_attribute).sum::<usize>()

@@ -71,7 +71,6 @@ fn no_topic() -> SqsError {
 }
 
 /// Returns the error for an invalid parameter, in the words of SNS.
-#[must_use]
 pub(crate) fn invalid(what: &str) -> SqsError {
     SqsError::invalid(format!("Invalid parameter: {what}"))
 }

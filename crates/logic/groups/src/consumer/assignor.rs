@@ -58,7 +58,6 @@ names! { Assignor {
 impl Assignor {
     /// Returns the sorted partitions of each reader, in the order of the readers. A topic that is missing in
     /// `partitions` has none.
-    #[must_use]
     pub fn assign(self, readers: &[Reader<'_>], partitions: &BTreeMap<TopicId, u32>) -> Vec<Vec<TopicPartition>> {
         let mut given = self.target(readers, partitions);
         if !is_planted(Bug::GivenBeforeReleased) {
@@ -119,7 +118,6 @@ fn withhold(given: &mut [Vec<TopicPartition>], readers: &[Reader<'_>]) {
     }
 }
 
-/// Returns the partitions of one topic.
 fn partitions_of(topic: TopicId, count: u32) -> impl Iterator<Item = TopicPartition> {
     (0..count).map(move |number| TopicPartition { topic, partition: PartitionId::new(number) })
 }

@@ -46,7 +46,6 @@ pub enum Command {
     Sync(SyncGroup),
     /// Keeps a member alive.
     Heartbeat {
-        /// The consumer group.
         group: GroupId,
         /// The member.
         by: Identity,
@@ -55,14 +54,12 @@ pub enum Command {
     ConsumerHeartbeat(ConsumerHeartbeat),
     /// Checks that a member of an incremental group knows its epoch.
     CheckEpoch {
-        /// The consumer group.
         group: GroupId,
         /// The member.
         by: Identity,
     },
     /// Removes members for good.
     Leave {
-        /// The consumer group.
         group: GroupId,
         members: Vec<Leaver>,
     },
@@ -77,29 +74,23 @@ pub enum Command {
     },
     /// Fetches committed offsets.
     FetchOffsets {
-        /// The consumer group.
         group: GroupId,
         /// The partitions; `None` selects all that have an offset.
         partitions: Option<Vec<TopicPartition>>,
     },
-    /// Describes a consumer group.
     DescribeGroup {
-        /// The consumer group.
         group: GroupId,
     },
-    /// Lists the consumer groups.
     ListGroups {
         /// The states to include, in classic terms; empty selects all.
         states: Vec<GroupState>,
     },
     /// Deletes a consumer group without members, and its offsets.
     DeleteGroup {
-        /// The consumer group.
         group: GroupId,
     },
     /// Deletes offsets in topics that no member reads.
     DeleteOffsets {
-        /// The consumer group.
         group: GroupId,
         partitions: Vec<TopicPartition>,
     },
@@ -118,7 +109,6 @@ pub enum Command {
     },
     /// Removes a member. It may join again as a new member.
     FenceMember {
-        /// The consumer group.
         group: GroupId,
         member: MemberId,
     },
@@ -127,7 +117,6 @@ pub enum Command {
 /// The sender of a request and the generation that it believes to be in.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
-    /// The id of the member.
     pub member: MemberId,
     /// The instance id, when it is a static member.
     pub instance: Option<InstanceId>,
@@ -137,7 +126,6 @@ pub struct Identity {
 /// See [`Command::Join`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JoinGroup {
-    /// The consumer group.
     pub group: GroupId,
     /// The id of the member, when it has one already.
     pub member: Option<MemberId>,
@@ -167,7 +155,6 @@ pub struct JoinGroup {
 /// See [`Command::Sync`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SyncGroup {
-    /// The consumer group.
     pub group: GroupId,
     /// The member.
     pub by: Identity,
@@ -182,16 +169,13 @@ pub struct SyncGroup {
 /// A member that leaves, identified by its id, its instance id, or both.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Leaver {
-    /// Its id.
     pub member: Option<MemberId>,
-    /// Its instance id.
     pub instance: Option<InstanceId>,
 }
 
 /// See [`Command::CommitOffsets`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommitOffsets {
-    /// The consumer group.
     pub group: GroupId,
     /// The member. `None` is a reader that is not a member, which may commit while the consumer group has no members.
     pub by: Option<Identity>,
@@ -218,7 +202,6 @@ pub struct NewOffset {
 /// See [`Command::SeekOffsets`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SeekOffsets {
-    /// The consumer group.
     pub group: GroupId,
     /// The offsets at which it continues.
     pub offsets: Vec<(TopicPartition, Offset)>,

@@ -20,7 +20,6 @@ pub type ByName = Vec<(String, Vec<i32>)>;
 
 /// Returns the topics of a member, and the partitions that it still reads, which the first version does not list. `None` if
 /// the bytes have another format.
-#[must_use]
 pub fn read_subscription(metadata: &[u8]) -> Option<(Vec<String>, ByName)> {
     let mut fields = Fields(metadata);
     let (version, topics) = (fields.i16()?, fields.array(Fields::text)?);
@@ -30,7 +29,6 @@ pub fn read_subscription(metadata: &[u8]) -> Option<(Vec<String>, ByName)> {
 
 /// Returns the partitions assigned to a member, and whether the assignor attached data of its own. `None` if the bytes have
 /// another format.
-#[must_use]
 pub fn read_assignment(assignment: &[u8]) -> Option<(ByName, bool)> {
     let mut fields = Fields(assignment);
     let _version = fields.i16()?;
@@ -38,7 +36,6 @@ pub fn read_assignment(assignment: &[u8]) -> Option<(ByName, bool)> {
 }
 
 /// Encodes the topics that a member reads.
-#[must_use]
 pub fn write_subscription(topics: &[String]) -> Vec<u8> {
     let mut bytes = FIRST_VERSION.to_be_bytes().to_vec();
     write_length(&mut bytes, topics.len());
@@ -48,7 +45,6 @@ pub fn write_subscription(topics: &[String]) -> Vec<u8> {
 }
 
 /// Encodes the partitions assigned to a member.
-#[must_use]
 pub fn write_assignment(partitions: &BTreeMap<String, Vec<i32>>) -> Vec<u8> {
     let mut bytes = FIRST_VERSION.to_be_bytes().to_vec();
     write_length(&mut bytes, partitions.len());

@@ -27,7 +27,6 @@ pub enum IdError {
         /// The maximum length in bytes.
         max: usize,
     },
-    /// It contains a control character.
     #[error("{what} must not contain control characters; found {character:?}")]
     ControlCharacter {
         /// The kind of id or name.
@@ -125,7 +124,6 @@ checked_text! {
 
 impl MemberId {
     /// Creates the id of a new member: the name that it gives itself, and 128 random bits that cannot be guessed.
-    #[must_use]
     pub fn fresh(name: &str, nonce: u128) -> Self {
         // The maximum length of a member id has room for both parts: see `limits`.
         Self(Arc::from(format!("{name}-{nonce:032x}")))
@@ -137,32 +135,26 @@ impl ProtocolType {
     const INCREMENTAL: &'static str = "consumer-incremental";
 
     /// Returns the type of consumer groups of Kafka's consumers that all speak the classic protocol.
-    #[must_use]
     pub fn consumers() -> Self {
         Self(Arc::from(super::consumer_protocol::CONSUMERS))
     }
 
     /// Returns the type of consumer groups with members of Kafka's consumer protocol. No request may name it.
-    #[must_use]
     pub fn incremental() -> Self {
         Self(Arc::from(Self::INCREMENTAL))
     }
 
-    /// Returns whether this is [`ProtocolType::incremental`].
-    #[must_use]
     pub fn is_incremental(&self) -> bool {
         &*self.0 == Self::INCREMENTAL
     }
 
     /// Returns the type of consumer groups whose partitions the server assigns. Their protocols are the names of
     /// assignors.
-    #[must_use]
     pub fn session() -> Self {
         Self(Arc::from(Self::SESSION))
     }
 
     /// Returns whether the server assigns the partitions of consumer groups of this type.
-    #[must_use]
     pub fn is_session(&self) -> bool {
         &*self.0 == Self::SESSION
     }

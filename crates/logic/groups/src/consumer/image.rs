@@ -49,7 +49,6 @@ pub struct Group {
 
 impl Group {
     /// Returns since when it has been without members; `None` while it has members, and when it never had any.
-    #[must_use]
     pub fn empty_since(&self) -> Option<Timestamp> {
         self.started_at.filter(|_| self.members.is_empty())
     }
@@ -115,13 +114,10 @@ pub struct GroupsImage {
 
 impl GroupsImage {
     /// Returns the index of the last log entry that the image includes.
-    #[must_use]
     pub fn revision(&self) -> Option<LogIndex> {
         self.revision
     }
 
-    /// Returns a consumer group.
-    #[must_use]
     pub fn group(&self, group: &GroupId) -> Option<&Group> {
         self.groups.get(group).map(|group| &**group)
     }
@@ -138,20 +134,16 @@ impl GroupsImage {
         self.groups.range::<GroupId, _>((from, Unbounded)).map(|(id, group)| (id, &**group))
     }
 
-    /// Returns the number of consumer groups.
-    #[must_use]
     pub fn len(&self) -> usize {
         self.groups.len()
     }
 
     /// Returns whether the image has no consumer groups.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.groups.is_empty()
     }
 
     /// Returns the generation of a consumer group, or the one above which its first generation would begin.
-    #[must_use]
     pub fn generation(&self, group: &GroupId) -> GenerationId {
         let known = self.group(group).map(|group| group.generation);
         known.filter(|generation| *generation > GenerationId::default()).unwrap_or(self.deleted_generation)

@@ -35,7 +35,6 @@ pub struct Client {
 
 message! { Client { id = 3, host = 4 } }
 
-/// The assignment of a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Assignment {
     /// An assignment by the leader of the consumer group; opaque to the server.
@@ -69,7 +68,6 @@ impl Default for Assignment {
 
 impl Assignment {
     /// Returns the partitions when the server assigned them, otherwise nothing.
-    #[must_use]
     pub fn partitions(&self) -> &[TopicPartition] {
         match self {
             Self::Opaque(_) => &[],
@@ -113,7 +111,6 @@ message! {
 
 impl Member {
     /// Returns a member that has said nothing about itself but who it is.
-    #[must_use]
     pub fn new(id: MemberId, instance: Option<InstanceId>, client: Client) -> Self {
         Self {
             id,
@@ -131,13 +128,11 @@ impl Member {
     }
 
     /// Returns about how many bytes it takes in a record.
-    #[must_use]
     pub fn record_bytes(&self) -> usize {
         self.weight_bytes() + self.progress.held_since.len() * 32
     }
 
     /// Returns the size in bytes that counts towards the caps on members.
-    #[must_use]
     pub fn weight_bytes(&self) -> usize {
         let protocols = self.protocols.iter().map(|protocol| protocol.name.as_str().len() + protocol.metadata.len());
         let topics = self.subscription.as_ref().map_or(0, Vec::len) * size_of::<TopicId>();
@@ -151,20 +146,16 @@ impl Member {
     }
 
     /// Returns whether it reads a topic, as far as the server can tell.
-    #[must_use]
     pub fn may_read(&self, topic: TopicId) -> bool {
         self.subscription.as_ref().is_none_or(|topics| topics.binary_search(&topic).is_ok())
     }
 
     /// Returns its metadata for a protocol; empty when it does not offer the protocol.
-    #[must_use]
     pub fn metadata(&self, name: &ProtocolName) -> Bytes {
         let offered = self.protocols.iter().find(|protocol| protocol.name == *name);
         offered.map_or_else(Bytes::new, |protocol| protocol.metadata.clone())
     }
 
-    /// Returns whether it offers a protocol.
-    #[must_use]
     pub fn offers(&self, name: &ProtocolName) -> bool {
         self.protocols.iter().any(|protocol| protocol.name == *name)
     }

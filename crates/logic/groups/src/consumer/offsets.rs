@@ -78,33 +78,26 @@ pub struct OffsetTable {
 
 impl OffsetTable {
     /// Returns the number of partitions that have an offset.
-    #[must_use]
     pub fn len(&self) -> usize {
         self.topics.values().map(Vec::len).sum()
     }
 
     /// Returns whether no partition has an offset.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.topics.is_empty()
     }
 
     /// Returns the total length of the texts in bytes.
-    #[must_use]
     pub fn metadata_bytes(&self) -> usize {
         self.metadata_bytes
     }
 
-    /// Returns the offset of one partition.
-    #[must_use]
     pub fn get(&self, at: TopicPartition) -> Option<CommittedOffset> {
         let slots = self.topics.get(&at.topic)?;
         let found = slots.binary_search_by_key(&at.partition, |slot| slot.partition).ok()?;
         slots.get(found).map(Slot::committed)
     }
 
-    /// Returns whether a partition has an offset.
-    #[must_use]
     pub fn contains(&self, at: TopicPartition) -> bool {
         let slots = self.topics.get(&at.topic);
         slots.is_some_and(|slots| slots.binary_search_by_key(&at.partition, |slot| slot.partition).is_ok())
@@ -138,7 +131,6 @@ impl OffsetTable {
         self.slots().filter(move |(_, slot)| is_expired(slot)).map(|(at, slot)| (at, slot.committed_at))
     }
 
-    /// Sets the offset of one partition.
     pub(crate) fn set(&mut self, at: TopicPartition, committed: &CommittedOffset) {
         let slot = Slot::new(at.partition, committed);
         self.metadata_bytes += slot.metadata().len();

@@ -30,7 +30,6 @@ pub enum GroupRecord {
     GenerationStarted(Generation),
     /// The leader assigned these partitions to the members of a generation. Members that are not listed got nothing.
     Assigned {
-        /// The consumer group.
         group: GroupId,
         /// The generation. If the consumer group is in another one, the record has no effect.
         generation: GenerationId,
@@ -39,14 +38,12 @@ pub enum GroupRecord {
     },
     /// Members are gone. The remaining ones stay in the same generation until they have rebalanced.
     MembersRemoved {
-        /// The consumer group.
         group: GroupId,
         /// The removed members.
         members: Vec<MemberId>,
     },
     /// A static member returned under a new id, or changed its metadata, and continues in the same generation.
     MemberReplaced {
-        /// The consumer group.
         group: GroupId,
         /// Its previous id.
         old: MemberId,
@@ -55,7 +52,6 @@ pub enum GroupRecord {
     },
     /// An incremental group starts a new generation. Its members stay in their epochs.
     GenerationRaised {
-        /// The consumer group.
         group: GroupId,
         generation: GenerationId,
         /// The assignor that computed its targets.
@@ -63,7 +59,6 @@ pub enum GroupRecord {
     },
     /// A member joined an incremental group, or changed.
     MemberChanged {
-        /// The consumer group.
         group: GroupId,
         /// The member as it is now.
         member: Member,
@@ -71,16 +66,13 @@ pub enum GroupRecord {
     /// The consumer group starts reading at these offsets, except where it has a committed offset at this place in the
     /// log.
     OffsetsBegun {
-        /// The consumer group.
         group: GroupId,
         /// The time of the decision; the same for all offsets.
         committed_at: Timestamp,
         /// The offsets; their `committed_at` equals the field above.
         offsets: Vec<(TopicPartition, CommittedOffset)>,
     },
-    /// The consumer group committed these offsets.
     OffsetsCommitted {
-        /// The consumer group.
         group: GroupId,
         /// The time of the decision; the same for all offsets.
         committed_at: Timestamp,
@@ -88,29 +80,18 @@ pub enum GroupRecord {
         offsets: Vec<(TopicPartition, CommittedOffset)>,
     },
     /// Committed offsets are deleted.
-    OffsetsDeleted {
-        /// The consumer group.
-        group: GroupId,
-        partitions: Vec<TopicPartition>,
-    },
+    OffsetsDeleted { group: GroupId, partitions: Vec<TopicPartition> },
     /// Committed offsets are expired. One that was committed again after `committed_until` stays.
     OffsetsExpired {
-        /// The consumer group.
         group: GroupId,
         /// The commit time of the newest of these offsets.
         committed_until: Timestamp,
         partitions: Vec<TopicPartition>,
     },
     /// The consumer group is deleted, with its offsets.
-    GroupDeleted {
-        /// The consumer group.
-        group: GroupId,
-    },
+    GroupDeleted { group: GroupId },
     /// The consumer group is deleted unless it has members or offsets at this place in the log.
-    GroupExpired {
-        /// The consumer group.
-        group: GroupId,
-    },
+    GroupExpired { group: GroupId },
     /// A consumer group or a share group counts against the share of a user, unless it is gone or has a creator.
     CreatorSet { group: GroupId, user: UserName },
     /// A share group changes.
@@ -123,7 +104,6 @@ pub enum GroupRecord {
     },
     /// Offsets were committed in a transaction, and count once that is committed.
     OffsetsPending {
-        /// The consumer group.
         group: GroupId,
         /// The time of the commit.
         committed_at: Timestamp,
@@ -143,9 +123,7 @@ pub enum GroupRecord {
 /// The start of a generation of a consumer group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Generation {
-    /// The consumer group.
     pub group: GroupId,
-    /// Its number.
     pub generation: GenerationId,
     /// The type of its members; `None` when it never had any.
     pub protocol_type: Option<ProtocolType>,
@@ -195,7 +173,6 @@ message! {
 pub(super) const FORMAT: u8 = 1;
 
 /// Encodes records as one payload for the log. Records of several decisions may share a payload, in their order.
-#[must_use]
 pub fn encode(records: &[GroupRecord]) -> Bytes {
     wire::encode_entry(FORMAT, records)
 }

@@ -63,7 +63,6 @@ pub struct Sessions {
 impl Sessions {
     /// Creates sessions for all members in the image. The image must include everything that was committed before this
     /// leader took over.
-    #[must_use]
     pub fn new(config: Config, image: &GroupsImage, context: &Context<'_>) -> Self {
         let now = context.now;
         let config = config.bounded();
@@ -167,7 +166,6 @@ impl Sessions {
     }
 
     /// Returns when [`Sessions::tick`] is due. A command may bring it forward.
-    #[must_use]
     pub fn next_deadline(&self) -> Moment {
         let timers =
             [self.timers.first().map(|(due, _)| *due), self.share.next_deadline(), self.accounts.next_deadline()];

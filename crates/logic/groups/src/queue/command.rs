@@ -249,10 +249,8 @@ pub struct Moved {
     pub has_more: bool,
 }
 
-/// An answer to a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// To [`Command::Acquire`].
     Acquire(Acquired),
     /// To [`Command::Settle`], in the order of the outcomes.
     Settle(Result<Vec<Result<Settled, SettleError>>, TooLarge>),
@@ -266,7 +264,6 @@ pub enum Answer {
     Dead(Result<Moved, TooLarge>),
     /// To [`Command::Purge`] and [`Command::PurgeLeased`].
     Purge(Moved),
-    /// To [`Command::Configure`].
     Configure(Result<(), ConfigError>),
     /// To all other commands.
     Done,

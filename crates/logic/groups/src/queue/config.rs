@@ -64,7 +64,6 @@ impl Value for Backoff {
 
 impl Backoff {
     /// Returns how long a message waits after its failure number `failures`, counted from 1.
-    #[must_use]
     pub fn after_ms(self, failures: u32) -> u64 {
         let before = failures.saturating_sub(1);
         let ms = match self {
@@ -81,7 +80,6 @@ impl Backoff {
     /// Returns how long a message waits after workers released it `releases` times in a row. The first release costs no
     /// wait; later waits double, up to the longest back-off but never below 100 ms. Without this minimum, a worker that
     /// releases everything would get the same message hundreds of times a second.
-    #[must_use]
     pub fn after_releases_ms(self, releases: u8) -> u64 {
         const FIRST_MS: u64 = 100;
         let Some(doublings) = releases.checked_sub(2) else { return 0 };
@@ -261,7 +259,6 @@ impl Default for BreakerConfig {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{setting} must be between {min} and {max}, not {value}")]
 pub struct ConfigError {
-    /// The setting.
     pub setting: &'static str,
     /// The refused value.
     pub value: u64,
@@ -274,13 +271,11 @@ pub struct ConfigError {
 impl QueueConfig {
     /// Returns whether one of Kafka's clients has created the queue group. As their users expect, it then neither stops
     /// at its limit of dead messages, nor keeps segments beyond the topic's retention.
-    #[must_use]
     pub fn is_share_group(&self) -> bool {
         self.share.is_some_and(|share| share.first_partitions.is_some())
     }
 
     /// Returns whether the records of open and aborted transactions are messages too.
-    #[must_use]
     pub fn reads_uncommitted(&self) -> bool {
         self.share.is_some_and(|share| share.reads_uncommitted)
     }

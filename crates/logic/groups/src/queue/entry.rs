@@ -13,7 +13,6 @@ pub struct Attempt {
     pub number: u32,
     /// The worker that had the message.
     pub worker: WorkerId,
-    /// The start of the attempt.
     pub started_at: Timestamp,
     /// Its duration, in milliseconds.
     pub duration_ms: u64,
@@ -77,7 +76,6 @@ pub enum EntryState {
     Retry(Timestamp),
     /// It was rescheduled to this time, which overrides the one in its headers.
     Scheduled(Timestamp),
-    /// It is dead.
     Dead {
         cause: DeathCause,
         /// The time of its death.
@@ -135,7 +133,6 @@ impl Entry {
     }
 
     /// Returns whether the message is dead.
-    #[must_use]
     pub const fn is_dead(&self) -> bool {
         matches!(self.state, EntryState::Dead { .. })
     }

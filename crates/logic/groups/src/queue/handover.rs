@@ -34,7 +34,6 @@ impl Handover {
     pub(super) const LEASE_BYTES_MAX: usize = 80;
 
     /// Returns an upper bound of the encoded size.
-    #[must_use]
     pub fn weight_bytes(&self) -> usize {
         let of_worker = |(worker, leases): &(WorkerId, Vec<HandedLease>)| {
             worker.as_str().len() + (leases.len() + 1) * Self::LEASE_BYTES_MAX

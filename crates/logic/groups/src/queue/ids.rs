@@ -32,7 +32,6 @@ text! {
 
 impl Reason {
     /// Wraps a text, cut to the maximum length.
-    #[must_use]
     pub fn new(text: &str) -> Self {
         Self(Arc::from(&text[..text.floor_char_boundary(limits::REASON_BYTES_MAX)]))
     }
@@ -59,13 +58,11 @@ impl Priority {
     pub const MAX: Self = Self(PRIORITY_MAX);
 
     /// Returns a priority. A value above the highest becomes the highest.
-    #[must_use]
     pub const fn new(value: u8) -> Self {
         if value > Self::MAX.0 { Self::MAX } else { Self(value) }
     }
 
     /// Does the same on the wider scale of named queues.
-    #[must_use]
     pub fn of_level(value: u8) -> Self {
         Self(value.min(PRIORITY_LEVEL_MAX))
     }
@@ -75,8 +72,6 @@ impl Priority {
         (0..=PRIORITY_LEVEL_MAX).rev().map(Self)
     }
 
-    /// Returns the number.
-    #[must_use]
     pub const fn get(self) -> u8 {
         self.0
     }
@@ -98,7 +93,6 @@ impl KeyHash {
     pub(super) const PARTITION: Self = Self(NonZeroU64::MIN);
 
     /// Wraps a hash. 0 becomes another value, so that an `Option` of a hash takes no extra memory.
-    #[must_use]
     pub const fn new(hash: u64) -> Self {
         match NonZeroU64::new(hash) {
             Some(hash) => Self(hash),
@@ -161,7 +155,6 @@ impl AckToken {
     pub const BYTES: usize = 24;
 
     /// Encodes the token for a worker, which treats it as opaque.
-    #[must_use]
     pub fn to_bytes(self) -> [u8; Self::BYTES] {
         let mut bytes = [0; Self::BYTES];
         let numbers = [self.offset.get(), self.nonce.get(), self.serial.get()];
@@ -172,7 +165,6 @@ impl AckToken {
     }
 
     /// Decodes a token; returns `None` when the bytes are not a valid one.
-    #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let bytes: &[u8; Self::BYTES] = bytes.try_into().ok()?;
         let (numbers, _) = bytes.as_chunks::<8>();

@@ -62,26 +62,22 @@ impl Queue {
     }
 
     /// Returns the settings.
-    #[must_use]
     pub fn config(&self) -> &QueueConfig {
         &self.config
     }
 
     /// Returns the offset of the first message that is not done. A dead message is not done.
-    #[must_use]
     pub fn start(&self) -> Offset {
         self.start
     }
 
     /// Returns the offset of the first message that is neither done nor dead. Retention by acks may delete the log up
     /// to it once the records of the dead messages before it are retained here.
-    #[must_use]
     pub fn first_open(&self) -> Offset {
         self.first_without(|offset| self.entry(offset).is_some_and(Entry::is_dead))
     }
 
     /// Returns the first message that still needs the log: it is not done, and the image does not retain its record.
-    #[must_use]
     pub fn first_in_log(&self) -> Offset {
         self.first_without(|offset| self.retained.contains_key(&offset))
     }
@@ -100,7 +96,6 @@ impl Queue {
     }
 
     /// Returns the retained record of a message that the log has lost, or is about to lose.
-    #[must_use]
     pub fn retained(&self, offset: Offset) -> Option<&Bytes> {
         self.retained.get(&offset)
     }
@@ -111,7 +106,6 @@ impl Queue {
     }
 
     /// Returns the total size of the retained records in bytes.
-    #[must_use]
     pub fn retained_bytes(&self) -> usize {
         self.retained.values().map(Bytes::len).sum()
     }
@@ -156,19 +150,16 @@ impl Queue {
     }
 
     /// Returns the done messages above [`Queue::start`].
-    #[must_use]
     pub fn done(&self) -> &RangeSet {
         &self.done
     }
 
     /// Returns whether a message is done, or gone with the start of the log.
-    #[must_use]
     pub fn is_done(&self, offset: Offset) -> bool {
         offset < self.start || self.done.range_of(offset).is_some()
     }
 
     /// Returns how a message ended; `None` if it is not done.
-    #[must_use]
     pub fn ending(&self, offset: Offset) -> Option<Ending> {
         self.is_done(offset).then(|| self.endings.of(offset))
     }
@@ -182,12 +173,10 @@ impl Queue {
     }
 
     /// Returns the entry of a message.
-    #[must_use]
     pub fn entry(&self, offset: Offset) -> Option<&Entry> {
         self.entries.get(offset)
     }
 
-    /// Returns the entries in a range.
     pub fn entries(&self, range: OffsetRange) -> impl Iterator<Item = (Offset, &Entry)> {
         self.entries.range(range)
     }
@@ -199,20 +188,17 @@ impl Queue {
     }
 
     /// Returns the number of dead messages.
-    #[must_use]
     pub fn dead_count(&self) -> usize {
         self.entries.dead
     }
 
     /// Returns how many messages before the end of the log are neither done nor dead. The `holes` of the partition are not
     /// messages.
-    #[must_use]
     pub fn open_count(&self, log_end: Offset, holes: &Holes) -> u64 {
         self.open_between(self.start, log_end, holes)
     }
 
     /// Returns how many messages between two offsets are neither done nor dead.
-    #[must_use]
     pub fn open_between(&self, from: Offset, end: Offset, holes: &Holes) -> u64 {
         let range = OffsetRange::new(from.max(self.start), end);
         let inside = self.done.from(range.start.saturating_add(1)).take_while(|done| done.start < range.end);
@@ -238,19 +224,16 @@ impl Queue {
     }
 
     /// Returns the number of entries, including the dead ones.
-    #[must_use]
     pub fn entries_count(&self) -> usize {
         self.entries.by_offset.len()
     }
 
     /// Returns the pause while the queue group is paused.
-    #[must_use]
     pub fn pause(&self) -> Option<&Pause> {
         self.pause.as_ref()
     }
 
     /// Returns how many messages were acked, how many were dropped, and how many retention deleted before either.
-    #[must_use]
     pub fn counts(&self) -> (u64, u64, u64) {
         (self.acked, self.dropped, self.trimmed)
     }
@@ -363,13 +346,10 @@ pub struct QueuesImage {
 
 impl QueuesImage {
     /// Returns the index of the last log entry that the image includes.
-    #[must_use]
     pub fn revision(&self) -> Option<LogIndex> {
         self.revision
     }
 
-    /// Returns the queue of a queue group.
-    #[must_use]
     pub fn queue(&self, group: &GroupId) -> Option<&Queue> {
         self.queues.get(group).map(|queue| &**queue)
     }
@@ -380,19 +360,16 @@ impl QueuesImage {
     }
 
     /// Returns the retained record of a message. All queues that retain it have the same one.
-    #[must_use]
     pub fn retained(&self, offset: Offset) -> Option<&Bytes> {
         self.queues.values().find_map(|queue| queue.retained(offset))
     }
 
     /// Returns whether a queue took the ack on which a transaction depends.
-    #[must_use]
     pub fn has_ack_of(&self, transaction: &Transaction) -> bool {
         self.acked_in.get(&transaction.id) == Some(transaction)
     }
 
     /// Returns the result that a worker left with the ack of a message, until it expires.
-    #[must_use]
     pub fn result(&self, group: &GroupId, offset: Offset, now: Timestamp) -> Option<&MessageResult> {
         self.results.get(&(group.clone(), offset), now)
     }

@@ -108,7 +108,6 @@ impl LeaseTable {
     /// Creates a lease table for a queue, with the leases that were handed over. The image must include everything that
     /// was committed before this leader took over. The nonce must be unique among the lease tables of all queues: use
     /// 64 random bits.
-    #[must_use]
     pub fn new(group: GroupId, nonce: Nonce, queue: &Queue, context: &Context) -> Self {
         let mut table = Self {
             group,

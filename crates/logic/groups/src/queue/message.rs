@@ -14,7 +14,6 @@ use super::ids::{KeyHash, Priority, Reason, Tenant};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Message {
     pub offset: Offset,
-    /// The hash of its key.
     pub key: Option<KeyHash>,
     pub priority: Priority,
     /// The tenant that it belongs to.
@@ -27,7 +26,6 @@ pub struct Message {
 
 impl Message {
     /// Returns a message without any of these headers.
-    #[must_use]
     pub fn plain(offset: Offset) -> Self {
         Self {
             offset,

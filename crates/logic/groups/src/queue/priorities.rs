@@ -29,7 +29,6 @@ message! { PriorityIndex { end = 1, ranges = 2 } }
 
 impl PriorityIndex {
     /// Returns the index of a part of the log that was scanned.
-    #[must_use]
     pub fn of_scan(scan: &Scan) -> Self {
         let mut index = Self { end: scan.range.end, ..Self::default() };
         scan.messages.iter().for_each(|message| index.add_one(message.priority, message.offset));
@@ -37,7 +36,6 @@ impl PriorityIndex {
     }
 
     /// Returns the offset up to which the log is indexed.
-    #[must_use]
     pub const fn end(&self) -> Offset {
         self.end
     }
@@ -61,7 +59,6 @@ impl PriorityIndex {
     }
 
     /// Returns the number of ranges, which determines the size of the index.
-    #[must_use]
     pub fn range_count(&self) -> usize {
         self.ranges.values().map(RangeSet::len).sum()
     }

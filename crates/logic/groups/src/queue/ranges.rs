@@ -18,13 +18,10 @@ pub struct RangeSet {
 
 impl RangeSet {
     /// Returns the number of ranges, which determines the memory that the set takes.
-    #[must_use]
     pub fn len(&self) -> usize {
         self.ranges.len()
     }
 
-    /// Returns whether the set is empty.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.ranges.is_empty()
     }
@@ -34,12 +31,10 @@ impl RangeSet {
         self.ranges.iter().map(|(start, end)| OffsetRange { start: *start, end: *end })
     }
 
-    #[must_use]
     pub fn first(&self) -> Option<OffsetRange> {
         self.ranges.first_key_value().map(|(start, end)| OffsetRange { start: *start, end: *end })
     }
 
-    #[must_use]
     pub fn last(&self) -> Option<OffsetRange> {
         self.ranges.last_key_value().map(|(start, end)| OffsetRange { start: *start, end: *end })
     }
@@ -59,7 +54,6 @@ impl RangeSet {
     }
 
     /// Returns the range that contains an offset.
-    #[must_use]
     pub fn range_of(&self, offset: Offset) -> Option<OffsetRange> {
         let (start, end) = self.ranges.range(..=offset).next_back()?;
         (offset < *end).then_some(OffsetRange { start: *start, end: *end })
@@ -71,7 +65,6 @@ impl RangeSet {
     }
 
     /// Returns the first range that starts at or after an offset.
-    #[must_use]
     pub fn next_after(&self, offset: Offset) -> Option<OffsetRange> {
         self.from(offset).next()
     }
@@ -165,7 +158,6 @@ pub(super) mod columns {
 }
 
 /// Groups ascending offsets into ranges.
-#[must_use]
 pub fn from_sorted(offsets: impl IntoIterator<Item = Offset>) -> Vec<OffsetRange> {
     let mut ranges: Vec<OffsetRange> = Vec::new();
     for offset in offsets {

@@ -45,16 +45,9 @@ pub enum Change {
         start: Offset,
     },
     /// Messages were acked.
-    Acked {
-        /// Their offsets.
-        ranges: Vec<OffsetRange>,
-    },
+    Acked { ranges: Vec<OffsetRange> },
     /// Messages are done without an ack.
-    Dropped {
-        cause: DropCause,
-        /// Their offsets.
-        ranges: Vec<OffsetRange>,
-    },
+    Dropped { cause: DropCause, ranges: Vec<OffsetRange> },
     /// An attempt failed, and the message will be retried.
     Failed {
         /// The message.
@@ -86,7 +79,6 @@ pub enum Change {
     },
     /// Dead messages may be delivered again. They get a new budget of attempts and keep their journal.
     Redriven {
-        /// Their offsets.
         ranges: Vec<OffsetRange>,
         /// The time of the redrive.
         at: Timestamp,
@@ -183,7 +175,6 @@ codes! { PausedBy { Operator = 0, Breaker = 1 } }
 pub(super) const FORMAT: u8 = 1;
 
 /// Encodes records as one payload for the log. Records of several decisions may share a payload, in their order.
-#[must_use]
 pub fn encode(records: &[QueueRecord]) -> Bytes {
     wire::encode_entry(FORMAT, records)
 }
@@ -198,7 +189,6 @@ pub fn decode(payload: &[u8]) -> Result<Vec<QueueRecord>, DecodeError> {
 
 /// Merges consecutive acks of one queue group into one record. The caller uses it for the records of a few milliseconds
 /// that share a log entry.
-#[must_use]
 pub fn merge(records: Vec<QueueRecord>) -> Vec<QueueRecord> {
     let mut merged: Vec<QueueRecord> = Vec::with_capacity(records.len());
     for record in records {

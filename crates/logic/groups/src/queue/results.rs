@@ -19,7 +19,6 @@ const OVERHEAD_BYTES: usize = 256;
 /// What a worker made of a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MessageResult {
-    /// The result.
     pub value: Bytes,
     /// Its media type; empty if the worker named none.
     pub content_type: String,

@@ -20,7 +20,6 @@ message! { Terms { lease_ms = 1, batching = 2, settles_by_offset = 3, tells_firs
 
 impl Terms {
     /// Returns the terms of leases that do not expire. These are not handed over to the next leader.
-    #[must_use]
     pub fn held() -> Self {
         Self { lease_ms: Some(u64::MAX), ..Self::default() }
     }

@@ -62,7 +62,6 @@ impl Heartbeat {
 
 impl Command {
     /// Returns whether the command has to be refused when the disk is full. Members stay alive then.
-    #[must_use]
     pub const fn needs_space(&self) -> bool {
         match self {
             Self::List | Self::Group(_, Request::Describe | Request::Topics { .. }) => false,
@@ -93,7 +92,6 @@ impl Request {
     }
 }
 
-/// The answer to a [`Command`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
     /// The groups, sorted by id.
@@ -137,7 +135,6 @@ pub enum ShareError {
     /// The group does not exist.
     #[error("there is no share group '{0}'")]
     NotFound(GroupId),
-    /// A consumer group has the name.
     #[error("'{0}' is a consumer group, not a share group; use another name")]
     IsConsumerGroup(GroupId),
     /// A command for a consumer group names a share group.
@@ -146,7 +143,6 @@ pub enum ShareError {
     /// A member of a consumer group tries to join a share group.
     #[error("'{0}' is a share group, which only share consumers can join; use another name")]
     NotForConsumers(GroupId),
-    /// The group has members.
     #[error("share group '{0}' has members; stop them first")]
     NotEmpty(GroupId),
     /// The member has left, or its session has ended.
@@ -164,7 +160,6 @@ pub enum ShareError {
     /// A request names too many topics.
     #[error("{0} topics exceed the limit of {TOPICS_MAX} in one request")]
     TooManyTopics(usize),
-    /// The member id is too long.
     #[error("the member id exceeds the limit of {MEMBER_ID_BYTES_MAX} bytes")]
     MemberIdTooLong,
     /// The epoch is below that for leaving.
@@ -177,7 +172,6 @@ pub enum ShareError {
 
 impl ShareError {
     /// Returns the error code for clients.
-    #[must_use]
     pub const fn code(&self) -> ErrorCode {
         match self {
             Self::NotFound(_) | Self::IsConsumerGroup(_) | Self::IsShareGroup(_) => ErrorCode::UnknownGroup,

@@ -67,7 +67,6 @@ oneof! {
 
 impl Record {
     /// Returns the size of the encoded record, in bytes.
-    #[must_use]
     pub fn weight_bytes(&self) -> usize {
         let mut bytes = Vec::new();
         highwater_types::wire::Value::encode(self, &mut bytes);

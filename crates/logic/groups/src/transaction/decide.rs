@@ -16,7 +16,6 @@ const RENEWAL_EPOCH: i16 = 32_000;
 pub enum Command {
     /// Starts an instance of the producer, fences the earlier one, and aborts its transaction.
     Init {
-        /// The timeout of its transactions.
         timeout_ms: u32,
         /// Set by a running instance that wants a new epoch.
         current: Option<Producer>,
@@ -98,7 +97,6 @@ pub enum TransactionError {
     /// The sender is not the current instance.
     #[error("the producer was fenced by a newer one, or its transaction was aborted; start the producer again")]
     Fenced,
-    /// The last transaction is still ending.
     #[error("its last transaction is still ending; try again")]
     Concurrent,
     /// No transaction is open, or it lacks a participant.
@@ -111,7 +109,6 @@ pub enum TransactionError {
 
 impl TransactionError {
     /// Returns the error code that clients act on.
-    #[must_use]
     pub const fn code(self) -> ErrorCode {
         match self {
             Self::Unknown => ErrorCode::UnknownTransactionalId,
@@ -140,7 +137,6 @@ enum Stop {
 use Stop::Refused;
 
 /// Decides a command by the newest status of its id.
-#[must_use]
 pub fn decide(id: &TransactionalId, known: Option<&Status>, command: &Command, now: Timestamp) -> Decision {
     let Some(mut status) = known.cloned() else { return first(id, command, now) };
     let result = match command {

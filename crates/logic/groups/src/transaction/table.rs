@@ -27,21 +27,17 @@ pub struct StatusTable {
 
 impl StatusTable {
     /// Creates a table with the ids of an image.
-    #[must_use]
     pub fn of(statuses: &BTreeMap<TransactionalId, Arc<Status>>) -> Self {
         let mut table = Self::default();
         statuses.iter().for_each(|(id, status)| table.set(id, Some(status)));
         table
     }
 
-    /// Returns all ids.
-    #[must_use]
     pub const fn all(&self) -> &BTreeMap<TransactionalId, Arc<Status>> {
         &self.statuses
     }
 
     /// Decides a command, unless it takes the creator of its id beyond its share.
-    #[must_use]
     pub fn decide(&self, id: &TransactionalId, command: &Command, now: Timestamp) -> Decision {
         let known = self.statuses.get(id);
         let decision = decide(id, known.map(Arc::as_ref), command, now);
@@ -66,7 +62,6 @@ impl StatusTable {
     }
 
     /// Returns up to `max` ids to forget: of the user with the most ids, those that were unused for longest.
-    #[must_use]
     pub fn surplus(&self, max: usize) -> Vec<TransactionalId> {
         let count = self.statuses.len().saturating_sub(KEPT_MAX).min(max);
         if count == 0 {

@@ -16,13 +16,8 @@ use crate::webhook::WEBHOOKS_MAX;
 /// The reason for refusing a command. A refused command changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CommandError {
-    /// The cluster is formed already.
     #[error("the cluster is already formed; its id is {cluster}")]
-    AlreadyFormed {
-        /// Its id.
-        cluster: ClusterId,
-    },
-    /// The cluster is not formed yet.
+    AlreadyFormed { cluster: ClusterId },
     #[error("the cluster is not formed yet")]
     NotFormed,
     /// The node with this number has another data directory.
@@ -31,13 +26,8 @@ pub enum CommandError {
          new id"
     )]
     NodeIdTaken { node: NodeId },
-    /// No node has this number.
     #[error("the cluster has no node {node}")]
-    UnknownNode {
-        /// The number.
-        node: NodeId,
-    },
-    /// The node was removed from the cluster.
+    UnknownNode { node: NodeId },
     #[error(
         "node {node} was removed from the cluster; to rejoin under a new id, start it with an empty data directory"
     )]
@@ -45,10 +35,8 @@ pub enum CommandError {
     /// The registration of the node is invalid.
     #[error("the node cannot be registered: {reason}")]
     InvalidNode { reason: &'static str },
-    /// The cluster has its maximum number of nodes.
     #[error("the cluster already has its maximum of {} nodes", limits::CLUSTER_NODES_MAX)]
     TooManyNodes,
-    /// The node is the last one of the cluster.
     #[error("node {node} is the last node; a cluster must have at least one node")]
     LastNode { node: NodeId },
     /// Without the node a topic cannot have all its replicas.
@@ -65,7 +53,6 @@ pub enum CommandError {
         /// The number of nodes that would be left.
         others: usize,
     },
-    /// The node still holds replicas.
     #[error("node {node} still holds {replicas} replicas; decommission it, and it is removed when they are moved")]
     NodeHoldsReplicas {
         node: NodeId,
@@ -81,7 +68,6 @@ pub enum CommandError {
     /// The node cannot take replicas now.
     #[error("node {node} cannot take replicas: it {reason}")]
     NodeNotReady { node: NodeId, reason: &'static str },
-    /// The node holds its maximum number of replicas.
     #[error("node {node} already holds its maximum of {per_node_max} replicas")]
     NodeFull {
         node: NodeId,
@@ -106,7 +92,6 @@ pub enum CommandError {
     /// The nodes that were chosen for a new partition cannot hold it.
     #[error("partition {partition} cannot be placed on the nodes [{named}]: {reason}")]
     InvalidAssignment {
-        /// The number of the partition.
         partition: u32,
         /// The named nodes.
         named: String,
@@ -120,7 +105,6 @@ pub enum CommandError {
         /// The number of lists of nodes.
         named: usize,
     },
-    /// The partition is moving already.
     #[error("the partition is already moving to [{target}]; wait until it is done, or cancel it first")]
     MoveInProgress {
         /// The target of the current move.
@@ -132,7 +116,6 @@ pub enum CommandError {
         /// The named nodes.
         named: String,
     },
-    /// The partition is not moving.
     #[error("the partition is not moving")]
     NotMoving,
     /// The move adds no replicas, so it cannot be cancelled.
@@ -145,19 +128,16 @@ pub enum CommandError {
         /// The nodes that hold it.
         replicas: String,
     },
-    /// The number of replicas is invalid.
     #[error("the number of replicas must be between 1 and {}, not {asked}", limits::REPLICAS_MAX)]
     InvalidReplicas {
         /// The requested number.
         asked: u32,
     },
-    /// A topic with this name exists already.
     #[error("topic '{name}' already exists")]
     TopicExists { name: TopicName },
     /// The bucket has no such deleted topic.
     #[error("topic '{name}' cannot be restored: only a deleted topic with tiered storage can, within bucket.grace")]
     NotRestorable { name: TopicName },
-    /// No topic has this name.
     #[error("there is no topic '{name}'")]
     UnknownTopic { name: TopicName },
     /// The topic would have too many partitions.
@@ -169,7 +149,6 @@ pub enum CommandError {
     /// The topic would have fewer partitions than now.
     #[error("topic '{name}' has {now} partitions and cannot shrink to {asked}: their records would be lost")]
     FewerPartitions {
-        /// The topic.
         name: TopicName,
         /// The current number of partitions.
         now: u32,
@@ -191,7 +170,6 @@ pub enum CommandError {
     LevelTooLow {
         /// The feature that was requested.
         what: String,
-        /// The level that it needs.
         needed: FeatureLevel,
         /// The level of the cluster.
         level: FeatureLevel,
@@ -206,16 +184,12 @@ pub enum CommandError {
         /// The highest level that the node supports.
         known: FeatureLevel,
     },
-    /// The user exists already.
     #[error("there is already a user '{name}'")]
     UserExists { name: String },
-    /// No user has this name.
     #[error("there is no user '{name}'")]
     UnknownUser { name: String },
-    /// The name of a user is invalid.
     #[error("{name:?} is not a valid user or role name: {reason}")]
     InvalidUser { name: String, reason: &'static str },
-    /// Without its last administrator, nobody could manage the cluster.
     #[error("'{name}' is the last administrator; without one, nobody could manage the cluster and its users")]
     LastAdmin { name: String },
     /// The user would have too many roles.
@@ -227,28 +201,21 @@ pub enum CommandError {
     /// The cluster has its maximum number of rules.
     #[error("the cluster has reached the limit of {RULES_MAX} ACL rules; use prefixes")]
     TooManyRules,
-    /// The cluster has its maximum number of users.
     #[error("the cluster already has its maximum of {} users", USERS_MAX)]
     TooManyUsers,
-    /// There is an access key with this name already.
     #[error("there is already an access key '{name}'")]
     AccessKeyExists { name: String },
-    /// No access key has this name.
     #[error("there is no access key '{name}'")]
     UnknownAccessKey { name: String },
-    /// The name of an access key is invalid.
     #[error("{name:?} is not a valid name for an access key: {reason}")]
     InvalidAccessKey { name: String, reason: &'static str },
     /// The cluster has its maximum number of access keys.
     #[error("the cluster has reached the limit of {ACCESS_KEYS_MAX} access keys; delete unused ones")]
     TooManyAccessKeys,
-    /// There is a token with this name already.
     #[error("there is already a token '{name}'")]
     TokenExists { name: String },
-    /// No token has this name.
     #[error("there is no token '{name}'")]
     UnknownToken { name: String },
-    /// The name of a token is invalid.
     #[error("{name:?} is not a valid token name: {reason}")]
     InvalidToken { name: String, reason: &'static str },
     /// The cluster has its maximum number of tokens.
@@ -257,21 +224,16 @@ pub enum CommandError {
     /// The topic of an ordinary named queue cannot get a second partition.
     #[error("topic '{name}' holds the AMQP queue {queue:?}, which needs exactly one partition; use another topic")]
     TopicOfQueue {
-        /// The topic.
         name: TopicName,
         /// The name of the queue.
         queue: String,
     },
     /// The topic of an SQS queue cannot get a second partition.
     #[error("topic '{name}' holds an SQS queue, which needs exactly one partition; use another topic")]
-    TopicOfSqsQueue {
-        /// The topic.
-        name: TopicName,
-    },
+    TopicOfSqsQueue { name: TopicName },
     /// The topic with the name of a new SQS queue cannot hold it.
     #[error("cannot create the SQS queue '{name}': the topic of that name {reason}; choose another name")]
     TopicUnfitForSqs { name: TopicName, reason: &'static str },
-    /// A webhook is invalid.
     #[error("the webhook {name:?} is invalid: {reason}")]
     InvalidWebhook { name: String, reason: &'static str },
     /// There is no such webhook.
@@ -286,7 +248,6 @@ pub enum CommandError {
     /// The cluster has its maximum number of groups with settings.
     #[error("the cluster has reached the limit of {CONFIGURED_GROUPS_MAX} groups with settings; reset unused ones")]
     TooManyConfiguredGroups,
-    /// A user has its share of these.
     #[error("user '{user}' has its share of the {CONFIGURED_GROUPS_MAX} groups with settings; reset unused ones")]
     GroupSettingsShare { user: String },
     /// A user or a topic would exceed its share of the replicas.
@@ -300,7 +261,6 @@ pub enum CommandError {
         /// The most replicas of one node.
         per_node_max: usize,
     },
-    /// A quota is invalid.
     #[error("the quota of '{entity}' is invalid: {reason}")]
     InvalidQuota {
         /// The clients that would have it.
@@ -320,7 +280,6 @@ pub enum CommandError {
 
 impl CommandError {
     /// Returns the error code for clients.
-    #[must_use]
     pub const fn code(&self) -> ErrorCode {
         match self {
             Self::TopicExists { .. } => ErrorCode::TopicExists,

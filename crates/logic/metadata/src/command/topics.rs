@@ -3,7 +3,6 @@
 use highwater_types::wire::{DecodeError, Field, Fields, Raw, Value};
 use highwater_types::{NodeId, TopicName, message};
 
-/// The topic to create.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CreateTopic {
     pub name: TopicName,

@@ -13,7 +13,6 @@ use crate::record::MetadataRecord;
 impl MetadataImage {
     /// Returns the feature level to which the cluster may be raised, given the levels that its nodes support. A node
     /// without an entry counts as an old one.
-    #[must_use]
     pub fn level_known_by_all(&self, levels: &BTreeMap<NodeId, FeatureLevel>) -> FeatureLevel {
         let known = |member: &Member| levels.get(&member.node()).copied().unwrap_or_default();
         self.members().map(known).min().unwrap_or_default().min(FeatureLevel::NEWEST)

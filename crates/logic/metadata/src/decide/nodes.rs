@@ -112,7 +112,6 @@ pub(super) fn remove(image: &MetadataImage, node: NodeId) -> Result<Decision, Co
 }
 
 /// Returns the records that remove a node, without any check.
-#[must_use]
 pub fn removal(image: &MetadataImage, node: NodeId) -> Vec<MetadataRecord> {
     lost_with(image, node).chain([MetadataRecord::NodeRemoved { node }]).collect()
 }

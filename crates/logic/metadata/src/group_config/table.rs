@@ -51,7 +51,6 @@ pub enum ValueKind {
 /// The reason for refusing a group setting.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum GroupSettingError {
-    /// No setting has this name.
     #[error("there is no group setting {name:?}{}", meant.map(|name| format!("; did you mean '{name}'?")).unwrap_or_default())]
     Unknown {
         name: String,
@@ -65,14 +64,11 @@ pub enum GroupSettingError {
         /// The reason, or what to use instead.
         reason: &'static str,
     },
-    /// The value is invalid.
     #[error("'{name}' must be {expected}, not {value:?}")]
     Invalid {
-        /// The setting.
         name: &'static str,
         /// The valid values.
         expected: String,
-        /// The given value.
         value: String,
     },
 }
@@ -161,7 +157,6 @@ impl GroupSetting {
     }
 
     /// Returns the type of its values.
-    #[must_use]
     pub const fn kind(&self) -> ValueKind {
         match self.place {
             Place::Number(..) => ValueKind::Number,
@@ -171,7 +166,6 @@ impl GroupSetting {
     }
 
     /// Returns its default as text.
-    #[must_use]
     pub fn default_value(&self) -> String {
         match self.place {
             Place::Number(_, _, value) => value(&GroupConfig::default()).to_string(),

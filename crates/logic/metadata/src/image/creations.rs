@@ -44,7 +44,6 @@ impl Creations {
 impl MetadataImage {
     /// Returns the topics that were created after a revision. Returns `None` unless it is certain that all other topics and
     /// all nodes are unchanged since then.
-    #[must_use]
     pub fn only_created_since(&self, revision: Option<LogIndex>) -> Option<impl Iterator<Item = &Arc<Topic>>> {
         let revision = revision.filter(|revision| Some(*revision) <= self.revision)?;
         let newer = self.creations.topics.iter().skip_while(move |(index, _)| *index <= revision);

@@ -15,7 +15,6 @@ impl MetadataImage {
     }
 
     /// Returns the remains of a deleted topic.
-    #[must_use]
     pub fn remains_of(&self, topic: TopicId) -> Option<&Remains> {
         self.remains.get(&topic)
     }

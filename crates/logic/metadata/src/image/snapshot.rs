@@ -67,7 +67,6 @@ message! { NodeStatus { node = 1, state = 2, is_fenced = 3, successor = 4 } }
 
 impl MetadataImage {
     /// Encodes the image.
-    #[must_use]
     pub fn to_bytes(&self) -> Bytes {
         let snapshot = Snapshot {
             cluster: self.cluster,

@@ -8,14 +8,11 @@ use super::MetadataImage;
 use crate::{MoveProgress, SqsQueue};
 
 impl MetadataImage {
-    /// Returns the SQS queue with this name.
-    #[must_use]
     pub fn sqs_queue(&self, name: &str) -> Option<&Arc<SqsQueue>> {
         self.sqs_queues.get(name)
     }
 
     /// Returns the SQS queue whose messages are in this topic.
-    #[must_use]
     pub fn sqs_queue_of_topic(&self, topic: TopicId) -> Option<&Arc<SqsQueue>> {
         self.sqs_queue(self.topic_by_id(topic)?.name.as_str())
     }

@@ -21,7 +21,6 @@ pub struct Leading<'a> {
 
 /// Returns the node that should lead the partition instead of the current leader, if any: the preferred leader, or any
 /// node that can lead when the current leader should not.
-#[must_use]
 pub fn better_leader(image: &MetadataImage, assignment: &Assignment, leading: Leading<'_>) -> Option<NodeId> {
     let targets = assignment.target_replicas();
     let can_lead = |node: &NodeId| {

@@ -79,7 +79,6 @@ impl Loads {
         ready.into_iter().map(|(_, node)| node).collect()
     }
 
-    /// Returns the load of a node.
     pub(super) fn of(&self, node: NodeId) -> &Load {
         self.nodes.get(&node).unwrap_or(&ABSENT)
     }

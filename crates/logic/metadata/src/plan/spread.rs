@@ -10,7 +10,6 @@ use crate::image::MetadataImage;
 
 /// Returns the partitions that balancing would spread better over racks, each with the nodes that would do so.
 /// Partitions that move, or are about to be repaired, are judged when that is done.
-#[must_use]
 pub fn poorly_spread(image: &MetadataImage, policy: &Policy) -> Vec<(TopicPartition, Vec<NodeId>)> {
     let loads = Loads::new(image, policy.replicas_per_node_max);
     let settled =

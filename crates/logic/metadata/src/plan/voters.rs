@@ -13,7 +13,6 @@ use crate::racks::rack_mates;
 /// Three nodes vote, or five if five vote now and the cluster has as many. With two nodes the voters stay as they are:
 /// a second voter would make the cluster depend on both nodes. A voter that does not answer remains one, because it
 /// usually returns soon.
-#[must_use]
 pub fn metadata_voters(image: &MetadataImage, voters: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
     let may: Vec<&Member> = image.members().filter(|member| member.state != NodeState::Decommissioning).collect();
     let mut chosen: Vec<&Member> = may.iter().copied().filter(|member| voters.contains(&member.node())).collect();

@@ -20,13 +20,11 @@ pub struct CompactionPolicy {
 
 impl TopicSettings {
     /// Returns whether the newest record of each key is kept.
-    #[must_use]
     pub fn is_compacted(&self) -> bool {
         self.has_policy("compact")
     }
 
     /// Returns the policy of compaction; `None` if the topic is not compacted.
-    #[must_use]
     pub fn compaction(&self) -> Option<CompactionPolicy> {
         let number = |setting| self.get(setting).limit().unwrap_or(u64::MAX);
         self.is_compacted().then(|| CompactionPolicy {

@@ -82,7 +82,6 @@ macro_rules! settings {
             pub const ALL: &'static [Self] = &[$(Self::$setting,)+];
 
             /// Returns its row in the table.
-            #[must_use]
             pub const fn definition(self) -> &'static Definition {
                 match self {$(
                     Self::$setting => {

@@ -62,7 +62,6 @@ impl Setting {
 
 impl TopicSettings {
     /// Returns how the topic uses the bucket; `None` if tiered storage is off.
-    #[must_use]
     pub fn tiering(&self) -> Option<Tiering> {
         self.is_on(Setting::RemoteStorageEnable).then(|| {
             let [local_ms, local_bytes] = LIMITS.map(|(local, total)| self.local_limit(local, total));
@@ -71,14 +70,12 @@ impl TopicSettings {
     }
 
     /// Returns whether the records that the topic has in the bucket are to be deleted.
-    #[must_use]
     pub fn deletes_remote(&self) -> bool {
         !self.is_on(Setting::RemoteStorageEnable) && self.is_on(Setting::RemoteLogDeleteOnDisable)
     }
 
     /// Returns whether a cluster with a bucket keeps a copy of this compacted topic there. Kafka's applications create
     /// such topics for their state, and set nothing that would ask for it.
-    #[must_use]
     pub fn is_copied(&self) -> bool {
         self.is_compacted() && !self.is_on(Setting::RemoteLogCopyDisable)
     }

@@ -29,7 +29,6 @@ pub struct TimestampRules {
 
 impl TimestampRules {
     /// Returns the timestamps that are accepted at `now`.
-    #[must_use]
     pub fn accepted(&self, now: Timestamp) -> RangeInclusive<Timestamp> {
         let earliest = self.behind_ms_max.map_or(i64::MIN, |ms| now.as_ms().saturating_sub_unsigned(ms));
         let latest = self.ahead_ms_max.map_or(Timestamp::MAX, |ms| now.plus_ms(ms));

@@ -24,7 +24,6 @@ pub enum SettingValue {
 
 impl SettingValue {
     /// Returns the number; `None` means no limit.
-    #[must_use]
     pub const fn limit(&self) -> Option<u64> {
         match self {
             Self::Number(number) => Some(*number),

@@ -23,7 +23,6 @@ pub enum DeathReason {
 
 impl DeathReason {
     /// Returns the name that the headers use.
-    #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Rejected => "rejected",
@@ -78,7 +77,6 @@ impl Message {
 
     /// Returns whether this dead-lettered message has died in `queue` before, and no consumer has rejected it since.
     /// It would go round for ever if it entered that queue again.
-    #[must_use]
     pub fn would_cycle(&self, queue: &str) -> bool {
         self.deaths()
             .take_while(|death| !has(death, "reason", DeathReason::Rejected.as_str()))

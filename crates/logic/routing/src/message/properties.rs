@@ -94,7 +94,6 @@ properties! {
     content_type: Bytes = 15,
     /// The encoding or compression of the body.
     content_encoding: Bytes = 14,
-    /// The headers.
     headers: Table = 13,
     /// 1 for a transient message, and 2 for a persistent one.
     delivery_mode: u8 = 12,

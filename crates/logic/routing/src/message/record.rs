@@ -58,7 +58,6 @@ impl Message {
     /// Returns the message that a record of `queue` stores.
     ///
     /// A record of another protocol becomes a persistent message that was sent to the queue through the default exchange.
-    #[must_use]
     pub fn from_record(record: &Record, queue: &str) -> Self {
         let foreign = || Self { routing_key: queue.into(), properties: foreign_properties(record), ..Self::default() };
         let mut message = Self::from_record_headers(|name| header(record, name));
@@ -69,7 +68,6 @@ impl Message {
 
     /// Returns the message that the headers of a record describe, without its body; `None` for a record of another
     /// protocol. `header` returns the value of the first header with a name, in any letter case.
-    #[must_use]
     pub fn from_record_headers<'a>(header: impl Fn(&str) -> Option<&'a Bytes>) -> Option<Self> {
         let name = |name| std::str::from_utf8(header(name).filter(|value| value.len() <= NAME_BYTES_MAX)?).ok();
         Some(Self {

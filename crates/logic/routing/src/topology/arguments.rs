@@ -56,7 +56,6 @@ pub(super) fn known() -> impl Iterator<Item = &'static str> {
 /// The `x-queue-type` of a queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum QueueKind {
-    /// The default.
     #[default]
     Classic,
     /// A durable queue that counts deliveries.
@@ -69,7 +68,6 @@ codes! { QueueKind { Classic = 0, Quorum = 1, Stream = 2 } }
 
 impl QueueKind {
     /// Returns the value of `x-queue-type`.
-    #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
             Classic => "classic",
@@ -197,7 +195,6 @@ impl<'a> Arguments<'a> {
         })
     }
 
-    /// Returns an argument that names an exchange.
     pub(super) fn exchange(&self, name: &str) -> Result<Option<&'a str>, Refusal> {
         match self.table.get(name) {
             Some(value) if value.as_str().is_none() => {
@@ -277,7 +274,6 @@ impl<'a> Arguments<'a> {
 }
 
 /// Reads an age such as `7D`.
-#[must_use]
 pub fn age_ms(text: &str) -> Option<u64> {
     let units = [('Y', 365 * DAY_MS), ('M', 30 * DAY_MS), ('D', DAY_MS), ('h', 3_600_000), ('m', 60_000), ('s', 1_000)];
     let (count, unit_ms) = units.into_iter().find_map(|(unit, ms)| Some((text.strip_suffix(unit)?, ms)))?;

@@ -26,14 +26,12 @@ oneof! { Destination { Queue(name) = 1, Exchange(name) = 2, Topic(name) = 3 } }
 
 impl Destination {
     /// Returns the name of the queue, exchange or topic.
-    #[must_use]
     pub fn name(&self) -> &str {
         let (Self::Queue(name) | Self::Exchange(name) | Self::Topic(name)) = self;
         name
     }
 
     /// Returns `queue`, `exchange` or `topic`.
-    #[must_use]
     pub const fn kind(&self) -> &'static str {
         match self {
             Self::Queue(_) => "queue",

@@ -33,7 +33,6 @@ pub enum Change {
         /// All of its arguments.
         arguments: Table,
     },
-    /// An exchange is deleted.
     ExchangeDeleted {
         /// Its virtual host.
         vhost: String,
@@ -41,7 +40,6 @@ pub enum Change {
     },
     /// A queue exists.
     QueueDeclared(Arc<Queue>),
-    /// A queue is deleted.
     QueueDeleted(QueueId),
     /// A binding exists.
     Bound {
@@ -132,7 +130,6 @@ impl Topology {
     }
 
     /// Returns the changes that lead from the default topology to this one. Equal topologies return equal lists.
-    #[must_use]
     pub fn to_changes(&self) -> Vec<Change> {
         let mut changes = Vec::new();
         for name in self.vhosts() {

@@ -34,7 +34,6 @@ impl ExchangeKind {
     const OF_AMQP: [Self; 4] = [Self::Direct, Self::Fanout, Self::Topic, Self::Headers];
 
     /// Returns the name that clients declare.
-    #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
             Self::Direct => "direct",
@@ -91,19 +90,16 @@ impl Exchange {
     }
 
     /// Returns whether every virtual host has this exchange.
-    #[must_use]
     pub fn is_built_in(&self) -> bool {
         self.name.is_empty() || self.name.starts_with(RESERVED_PREFIX)
     }
 
     /// Returns the type with which it was declared.
-    #[must_use]
     pub const fn type_name(&self) -> &'static str {
         if self.is_delayed { DELAYED } else { self.kind.name() }
     }
 
     /// Returns the exchange that gets the messages which no binding of this one matches.
-    #[must_use]
     pub fn alternate(&self) -> Option<&str> {
         self.arguments.get(ALTERNATE)?.as_str()
     }

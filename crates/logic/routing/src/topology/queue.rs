@@ -17,13 +17,11 @@ pub struct QueueId([u8; 16]);
 
 impl QueueId {
     /// Creates the id from its stored form.
-    #[must_use]
     pub const fn from_bytes(bytes: [u8; 16]) -> Self {
         Self(bytes)
     }
 
     /// Returns the stored form.
-    #[must_use]
     pub const fn to_bytes(self) -> [u8; 16] {
         self.0
     }
@@ -116,7 +114,6 @@ impl fmt::Display for Queue {
 
 impl Queue {
     /// Returns the topic of a durable queue.
-    #[must_use]
     pub const fn topic(&self) -> Option<TopicId> {
         match self.home {
             Home::Topic(topic) => Some(topic),
@@ -125,7 +122,6 @@ impl Queue {
     }
 
     /// Returns whether its topic existed before the queue. Such a topic is not deleted with the queue.
-    #[must_use]
     pub fn is_adopted(&self) -> bool {
         self.topic().is_some_and(|topic| topic != self.id.own_topic())
     }

@@ -42,7 +42,6 @@ pub enum Request {
         may_adopt: bool,
     },
     DeleteQueues {
-        /// The queues.
         ids: Vec<QueueId>,
     },
     /// Creates or deletes a binding.
@@ -91,7 +90,6 @@ impl Request {
     }
 
     /// Returns the feature level from which all nodes know the request, and what needs that level.
-    #[must_use]
     pub const fn needed_level(&self) -> (FeatureLevel, &'static str) {
         match self {
             Self::DeclareExchange { exchange: Exchange { kind: ExchangeKind::Sns, .. }, .. }

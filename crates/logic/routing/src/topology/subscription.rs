@@ -58,8 +58,6 @@ impl Source {
 }
 
 impl Topology {
-    /// Returns the exchange of an SNS topic.
-    #[must_use]
     pub fn sns_topic(&self, name: &str) -> Option<&Arc<Exchange>> {
         self.sns_source(name).map(|source| &source.exchange)
     }
@@ -70,7 +68,6 @@ impl Topology {
     }
 
     /// Returns the subscription of a queue to an SNS topic.
-    #[must_use]
     pub fn subscription(&self, topic: &str, queue: &str) -> Option<&Arc<Binding>> {
         self.sns_source(topic)?.subscription(&Destination::Topic(queue.to_owned()))
     }
@@ -131,7 +128,6 @@ impl Topology {
 }
 
 /// Returns the refusal for a subscription that does not exist.
-#[must_use]
 pub fn no_subscription() -> Refusal {
     Refusal::new(RefusalKind::NotFound, "Subscription does not exist")
 }

@@ -2,10 +2,12 @@
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use highwater_groups::consumer::{GroupId, MemberId};
 use tokio_util::sync::CancellationToken;
+
+use crate::locked;
 
 type Table = HashMap<(GroupId, MemberId), (u64, CancellationToken)>;
 
@@ -40,7 +42,7 @@ impl MemberClaims {
 
     fn lock(&self) -> MutexGuard<'_, Table> {
         // Each change of the table is a single step, so it is consistent even after a panic.
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.table)
     }
 }
 

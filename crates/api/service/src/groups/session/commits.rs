@@ -31,7 +31,6 @@ pub(super) struct FinishedCommit {
     result: Result<Answer, CoordinatorError>,
 }
 
-/// The outcome of a commit.
 pub(super) enum Outcome {
     /// The client gets the answer, to which the offsets that the coordinator rejected have yet to be added.
     Answered(v1::SessionCommitted, Committed),

@@ -52,7 +52,6 @@ const ITEMS_WAITING_MAX: usize = 2;
 
 /// The ways in which a session ends, apart from errors of its group.
 enum End {
-    /// The member has left its group.
     Left,
     /// The client disconnected without leaving.
     Gone,

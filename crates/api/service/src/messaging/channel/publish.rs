@@ -53,7 +53,6 @@ impl Channel {
 
     /// Charges the next message to the client's quota, and returns the wait before it is published, if there is one. So
     /// the caller can go on using the channel meanwhile.
-    #[must_use]
     pub fn prepay(&mut self, message: &Message) -> Option<BoxFuture<'static, ()>> {
         self.is_prepaid = true;
         self.service.payment(QuotaKind::ProducerByteRate, &|| message.size())

@@ -26,7 +26,6 @@ struct Run {
 }
 
 impl LeasedMessages {
-    /// Returns the number of messages.
     pub(super) fn count(&self) -> u64 {
         self.count
     }

@@ -17,7 +17,6 @@ pub struct Links {
 
 impl Links {
     /// Returns the links in the description of a node.
-    #[must_use]
     pub fn of(node: &NodeDescription) -> Self {
         Self { is_isolated: node.is_isolated, relays: node.relays.clone().into_iter().collect() }
     }

@@ -9,7 +9,6 @@ use highwater_types::NodeId;
 use super::{Checks, Problem, Warning, node_list};
 
 /// Returns the partitions that balancing would spread better over racks, each as a warning.
-#[must_use]
 pub fn problems_of_racks(image: &MetadataImage, policy: &Policy) -> Vec<Problem> {
     let no_reports = BTreeMap::new();
     let mut checks = Checks::new(image, &no_reports, None);

@@ -14,7 +14,6 @@ use super::{Checks, Critical, METADATA_LOG, NodeReport, Problem, is_silent, lags
 const VOTERS_MIN: usize = 3;
 
 /// Returns the groups that would lose their majority if this node stopped now, each as a problem.
-#[must_use]
 pub fn problems_without(node: NodeId, image: &MetadataImage, reports: &BTreeMap<NodeId, NodeReport>) -> Vec<Problem> {
     let mut checks = Checks::new(image, reports, None);
     if image.members().len() >= VOTERS_MIN {

@@ -21,9 +21,7 @@ pub(in crate::node) struct FormationStatus {
 /// The offer of a place in a new cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::node) struct Offer {
-    /// The cluster.
     pub(in crate::node) cluster: ClusterId,
-    /// The place.
     pub(in crate::node) place: NodeId,
     /// The first voters as the founder has them.
     pub(in crate::node) first_voters: Vec<String>,

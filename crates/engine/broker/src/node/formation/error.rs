@@ -80,7 +80,6 @@ pub enum FormationError {
     /// A place was offered to a node that already has one.
     #[error("this data directory is {present}; it cannot become node {offered} of cluster {cluster}")]
     HasAnother {
-        /// The identity that it has.
         present: Identity,
         /// The place that was offered.
         offered: NodeId,

@@ -58,7 +58,6 @@ impl DiskSpace {
         self.own.refuses_some()
     }
 
-    /// Returns whether the disk of this node is full for a topic.
     pub(super) fn is_full_here(&self, topic: TopicId) -> bool {
         self.own.check_topic(topic).is_err() && !is_planted(Bug::FullLeaderStays)
     }

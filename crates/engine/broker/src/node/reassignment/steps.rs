@@ -27,7 +27,6 @@ pub(super) struct Step {
     pub(super) action: Action,
 }
 
-/// The action of a step.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Action {
     /// Hand the leadership to another node.

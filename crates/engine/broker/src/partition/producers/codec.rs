@@ -36,7 +36,6 @@ pub enum DecodeError {
         /// The version in the table.
         version: u8,
     },
-    /// The table ends early.
     #[error("producer table ends {missing_bytes} bytes early")]
     Truncated {
         /// The least number of missing bytes.
@@ -50,8 +49,6 @@ pub enum DecodeError {
     },
 }
 
-/// Encodes a table.
-#[must_use]
 pub fn encode(table: &Producers) -> Bytes {
     let mut out = BytesMut::with_capacity(14 + table.len() * (PRODUCER_BYTES + WINDOW * BATCH_BYTES));
     out.put_u8(VERSION);

@@ -42,7 +42,6 @@ pub struct Producer {
 
 impl Producer {
     /// Creates the state of a producer with one known batch.
-    #[must_use]
     pub fn starting(batch: Stamped, place: Place, now: Timestamp) -> Self {
         let mut producer = Self {
             epoch: batch.stamp.epoch,
@@ -76,21 +75,17 @@ impl Producer {
         }
     }
 
-    /// Returns the producer's epoch.
-    #[must_use]
     pub const fn epoch(&self) -> ProducerEpoch {
         self.epoch
     }
 
     /// Returns the sequence that follows the newest batch.
-    #[must_use]
     pub fn next(&self) -> Sequence {
         self.batches.back().map_or(Sequence::new(0), |newest| newest.last.wrapping_add(1))
     }
 
     /// Returns whether a batch begins at a sequence that the producer has used, other than in its remembered batches from
     /// `since` on. Without `since`, every used sequence counts.
-    #[must_use]
     pub fn has_used_before(&self, batch: Stamped, since: Option<Place>) -> bool {
         let oldest = since.and_then(|since| self.batches.iter().find(|recent| recent.place >= since));
         let end = oldest.map_or_else(|| self.next(), |oldest| oldest.first);

@@ -72,7 +72,6 @@ pub enum SequenceError {
 
 impl SequenceError {
     /// Returns whether records before this batch are missing; they may still arrive.
-    #[must_use]
     pub fn leaves_a_gap(&self) -> bool {
         match *self {
             Self::Unknown { .. } => true,
@@ -82,7 +81,6 @@ impl SequenceError {
     }
 
     /// Returns the error code that clients act on.
-    #[must_use]
     pub const fn code(&self) -> ErrorCode {
         match self {
             Self::Fenced { .. } => ErrorCode::ProducerFenced,
@@ -105,7 +103,6 @@ pub struct Stamped {
 
 impl Stamped {
     /// Extracts the parts from a batch's header; `None` when the batch is not from an idempotent producer.
-    #[must_use]
     pub fn of(header: &BatchHeader) -> Option<Self> {
         let stamp = header.producer.filter(|_| !header.is_control)?;
         Some(Self { stamp, last: stamp.first_sequence.wrapping_add(header.last_offset_delta) })
@@ -119,7 +116,6 @@ impl Stamped {
 /// Judges a batch by its producer's state, which must include everything before the batch.
 ///
 /// An unknown producer starts at sequence 0, and so does a known one in a new epoch.
-#[must_use]
 pub fn judge(known: Option<&Producer>, batch: Stamped) -> Verdict {
     let ProducerStamp { id: producer, epoch, first_sequence: first } = batch.stamp;
     let Some(known) = known else {
@@ -146,7 +142,6 @@ pub fn judge(known: Option<&Producer>, batch: Stamped) -> Verdict {
 
 /// Returns whether `one` comes before `other`. Sequences wrap, so a distance of more than half the range counts as
 /// behind.
-#[must_use]
 pub fn is_before(one: Sequence, other: Sequence) -> bool {
     (1..SEQUENCES.unsigned_abs() / 2).contains(&distance(one, other))
 }

@@ -29,7 +29,6 @@ pub struct GrpcTransport {
 
 impl GrpcTransport {
     /// Creates a transport that opens its connections like this.
-    #[must_use]
     pub fn new(connector: Connector) -> Self {
         Self { connector }
     }

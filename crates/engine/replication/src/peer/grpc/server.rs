@@ -74,20 +74,17 @@ impl PeerListener {
     }
 
     /// Returns the certificates for the connections in both directions.
-    #[must_use]
     pub const fn tls(&self) -> &Tls {
         &self.tls
     }
 
     /// Returns the address with the actual port.
-    #[must_use]
     pub const fn address(&self) -> SocketAddr {
         self.address
     }
 }
 
 /// Serves other nodes until `stop` is cancelled. Every connection is closed when this returns.
-#[must_use]
 pub fn serve(listener: PeerListener, accept: Arc<dyn Accept>, stop: CancellationToken) -> BoxFuture<'static, ()> {
     Box::pin(serve_until(listener, accept, stop))
 }

@@ -20,7 +20,6 @@ pub enum ReplicaError {
         #[source]
         reason: CheckpointError,
     },
-    /// Its log failed.
     #[error("group {group}: its log failed")]
     Log {
         /// The name of the Raft group.

@@ -17,7 +17,6 @@ impl Drop for WritePause {
 
 impl Replica {
     /// Returns a watch that is set while writes have to wait for a transfer of the leadership.
-    #[must_use]
     pub fn writes_paused(&self) -> watch::Receiver<bool> {
         self.0.writes_paused.subscribe()
     }

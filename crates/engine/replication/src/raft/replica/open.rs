@@ -35,7 +35,6 @@ pub struct ReplicaSpec {
     pub key: LogKey,
     /// Its log. From now on, only the replica writes to it and closes it.
     pub log: Log,
-    /// The file with the votes.
     pub votes: Arc<VoteFile>,
     pub node: NodeId,
     /// The network to the other replicas.
@@ -52,7 +51,6 @@ impl Replica {
     ///
     /// # Errors
     /// When the checkpoint does not fit the log (the error names the file), or openraft refuses the stored state.
-    #[must_use]
     pub fn open(spec: ReplicaSpec) -> BoxFuture<'static, Result<Self, ReplicaError>> {
         Box::pin(Self::start(spec))
     }

@@ -18,14 +18,12 @@ use crate::runtime::blocking;
 
 impl Replica {
     /// Returns whether the replica has applied entries that its durable checkpoint does not include.
-    #[must_use]
     pub fn is_ahead_of_checkpoint(&self) -> bool {
         let group = self.raft_group();
         group.view.read(|view| view.applied) > group.saved.get()
     }
 
     /// Returns whether the next checkpoint can be left to [`PeerNetwork::share_checkpoints`].
-    #[must_use]
     pub fn awaits_shared_checkpoint(&self) -> bool {
         self.0.network.shares_checkpoints.load(Ordering::Relaxed) && self.is_ahead_of_checkpoint()
     }

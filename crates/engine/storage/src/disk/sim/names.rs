@@ -92,7 +92,6 @@ impl Names {
         self.live(place.dir, &place.name)
     }
 
-    /// Returns the file at `path`.
     pub(super) fn file(&self, path: &Path) -> io::Result<Arc<Mutex<FileData>>> {
         match self.node(&self.place(path)?) {
             Some(Node::File(data)) => Ok(data),

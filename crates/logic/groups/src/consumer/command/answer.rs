@@ -38,16 +38,12 @@ pub struct Reply {
     pub answer: Answer,
 }
 
-/// The answer to a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
     /// To any command that would take a user beyond its share of the coordinator.
     NoRoom(NoRoom),
-    /// To a join.
     Join(Result<Joined, JoinError>),
-    /// To a sync.
     Sync(Result<Synced, SyncError>),
-    /// To a heartbeat.
     Heartbeat(Result<(), HeartbeatError>),
     /// To a heartbeat of the consumer protocol.
     Consumer(Result<ConsumerAnswer, ConsumerError>),
@@ -55,19 +51,15 @@ pub enum Answer {
     Epoch(Result<(), MemberError>),
     /// To a leave, with the result for each member.
     Leave(Result<Vec<Left>, LeaveError>),
-    /// To a commit.
     Commit(Result<Committed, CommitError>),
     /// To a fetch: the offset of each requested partition, or of each partition that has one.
     Fetch(Result<Vec<(TopicPartition, Option<CommittedOffset>)>, FetchError>),
-    /// To a description.
     Describe(Result<Description, DescribeError>),
-    /// To a listing.
     List(Vec<Listing>),
     /// To a deletion of a consumer group.
     DeleteGroup(Result<(), DeleteGroupError>),
     /// To a deletion of offsets: the partitions for which it was refused. All other offsets are deleted.
     DeleteOffsets(Result<Vec<Refused>, DeleteOffsetsError>),
-    /// To a seek.
     Seek(Result<(), SeekError>),
     /// To the removal of a member.
     Fence(Result<(), FenceError>),
@@ -87,7 +79,6 @@ pub struct Joined {
     pub protocol: Option<ProtocolName>,
     /// The member that assigns; `None` where the server does.
     pub leader: Option<MemberId>,
-    /// The id of the member that joined.
     pub member: MemberId,
     /// `true` if the member is the leader but must not assign, because the assignments of this generation stand.
     pub skip_assignment: bool,
@@ -99,7 +90,6 @@ pub struct Joined {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JoinedMember {
     pub id: MemberId,
-    /// Its instance id.
     pub instance: Option<InstanceId>,
     /// Its metadata for the selected protocol.
     pub metadata: Bytes,
@@ -130,7 +120,6 @@ pub struct Left {
 /// A partition for which a request was refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refused {
-    /// The partition.
     pub at: TopicPartition,
     /// The reason.
     pub error: OffsetError,
@@ -143,7 +132,6 @@ pub struct Committed {
     pub refused: Vec<Refused>,
 }
 
-/// The state of a consumer group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum GroupState {
     /// It has no members; it may have offsets.
@@ -182,7 +170,6 @@ impl GroupState {
 /// A consumer group in a listing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listing {
-    /// The consumer group.
     pub group: GroupId,
     pub state: GroupState,
     /// The type of its current or last members.
@@ -209,7 +196,6 @@ pub struct Description {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberDescription {
     pub id: MemberId,
-    /// Its instance id.
     pub instance: Option<InstanceId>,
     /// The client behind it.
     pub client: Client,

@@ -29,7 +29,6 @@ pub struct ConsumerHeartbeat {
 
 impl ConsumerHeartbeat {
     /// Returns whether the member neither joins nor leaves.
-    #[must_use]
     pub fn is_plain(&self) -> bool {
         self.epoch > GenerationId::JOINING
     }
@@ -63,7 +62,6 @@ impl ConsumerChanges {
 /// The answer to a [`ConsumerHeartbeat`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsumerAnswer {
-    /// The id of the member.
     pub member: MemberId,
     pub epoch: GenerationId,
     /// The time until its next heartbeat, in milliseconds.

@@ -14,7 +14,6 @@ pub enum MemberError {
     /// The consumer group has no such member: it was removed, it left, or it never joined.
     #[error("group '{group}' has no member {}; join again", name_of(.member.as_ref(), .instance.as_ref()))]
     UnknownMember {
-        /// The consumer group.
         group: GroupId,
         /// The id in the request.
         member: Option<MemberId>,
@@ -26,17 +25,11 @@ pub enum MemberError {
         "instance '{instance}' of group '{group}' was fenced by a newer member; stop this one, or give it a unique \
          instance id"
     )]
-    FencedInstance {
-        /// The consumer group.
-        group: GroupId,
-        instance: InstanceId,
-    },
+    FencedInstance { group: GroupId, instance: InstanceId },
     /// The consumer group is in another generation.
     #[error("group '{group}' is in generation {current}, not in {given}; join again")]
     IllegalGeneration {
-        /// The consumer group.
         group: GroupId,
-        /// Its generation.
         current: GenerationId,
         /// The generation in the request.
         given: GenerationId,
@@ -44,7 +37,6 @@ pub enum MemberError {
     /// A member of the consumer protocol is in another epoch.
     #[error("the member of group '{group}' is in epoch {current}, not in {given}; try again after its next heartbeat")]
     StaleEpoch {
-        /// The consumer group.
         group: GroupId,
         /// The epoch of the member.
         current: GenerationId,
@@ -92,17 +84,11 @@ pub enum JoinError {
     /// The sender is not accepted as a member.
     #[error(transparent)]
     Member(#[from] MemberError),
-    /// The request is invalid.
     #[error("invalid request to join group '{group}': {reason}")]
-    Invalid {
-        /// The consumer group.
-        group: GroupId,
-        reason: InvalidJoin,
-    },
+    Invalid { group: GroupId, reason: InvalidJoin },
     /// The client has to repeat the request with this id.
     #[error("join group '{group}' again as member '{member}'")]
     MemberIdRequired {
-        /// The consumer group.
         group: GroupId,
         /// The id, reserved for one session timeout.
         member: MemberId,
@@ -126,7 +112,6 @@ pub enum JoinError {
     /// The consumer group has its maximum number of members.
     #[error("group '{group}' is full: it has reached the limit of {max} members")]
     GroupFull {
-        /// The consumer group.
         group: GroupId,
         /// The maximum.
         max: usize,
@@ -143,7 +128,6 @@ pub enum JoinError {
         limits::GROUP_PARTITIONS_MAX
     )]
     TooManyPartitions {
-        /// The consumer group.
         group: GroupId,
         /// The number of partitions.
         count: usize,
@@ -151,7 +135,6 @@ pub enum JoinError {
     /// The coordinator has its maximum number of consumer groups.
     #[error("the coordinator has reached the limit of {} groups; delete unused ones", limits::COORDINATOR_GROUPS_MAX)]
     TooManyGroups,
-    /// A newer request of the same member replaced this one.
     #[error("a newer request from the same member to join group '{0}' replaced this one")]
     Superseded(GroupId),
 }
@@ -162,7 +145,6 @@ pub enum SyncError {
     /// The sender is not accepted as a member.
     #[error(transparent)]
     Member(#[from] MemberError),
-    /// A rebalance is in progress.
     #[error("group '{0}' is rebalancing; join again")]
     RebalanceInProgress(GroupId),
     /// The sender expects another type or protocol.
@@ -174,7 +156,6 @@ pub enum SyncError {
         limits::GROUP_ASSIGNMENTS_BYTES_MAX
     )]
     AssignmentsTooLarge {
-        /// The consumer group.
         group: GroupId,
         /// Their size in bytes.
         bytes: usize,
@@ -187,7 +168,6 @@ pub enum HeartbeatError {
     /// The sender is not accepted as a member.
     #[error(transparent)]
     Member(#[from] MemberError),
-    /// A rebalance is in progress.
     #[error("group '{0}' is rebalancing; join again")]
     RebalanceInProgress(GroupId),
 }
@@ -241,7 +221,6 @@ pub enum OffsetError {
         /// The maximum length.
         max: usize,
     },
-    /// Members of the consumer group read the topic.
     #[error("members of the group read topic {0}; stop them first")]
     Subscribed(TopicId),
 }
@@ -268,7 +247,6 @@ pub enum DeleteGroupError {
     /// The consumer group does not exist.
     #[error("there is no group '{0}'")]
     GroupNotFound(GroupId),
-    /// The consumer group has members.
     #[error("group '{0}' has members; stop them first")]
     NotEmpty(GroupId),
 }
@@ -287,7 +265,6 @@ pub enum DeleteOffsetsError {
 /// The reason for refusing a seek.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SeekError {
-    /// The consumer group has members.
     #[error("group '{0}' has members; stop them first, or force the seek, which makes them rejoin")]
     NotEmpty(GroupId),
     /// The request names too many partitions.
@@ -314,7 +291,6 @@ pub enum FenceError {
 pub enum NoRoom {
     #[error("group '{0}' cannot be created: user '{1}' has its share of the coordinator's groups; delete unused ones")]
     Groups(GroupId, UserName),
-    /// Of its memory.
     #[error(
         "group '{0}' cannot grow: the groups of user '{1}' have their share of the coordinator's memory; delete unused \
          groups, or raise limits.memory_bytes"

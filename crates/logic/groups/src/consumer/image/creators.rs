@@ -17,7 +17,6 @@ message! { Creators { by_group = 1 } }
 
 impl GroupsImage {
     /// Returns the creator of a consumer group or a share group, if it has one.
-    #[must_use]
     pub fn creator(&self, group: &GroupId) -> Option<&UserName> {
         self.creators.by_group.get(group)
     }

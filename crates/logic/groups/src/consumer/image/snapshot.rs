@@ -26,7 +26,6 @@ message! { GroupState { generation = 1, had_members = 2, offsets = 3 with timed_
 
 impl GroupsImage {
     /// Encodes the image.
-    #[must_use]
     pub fn to_bytes(&self) -> Bytes {
         wire::encode(FORMAT, self)
     }

@@ -27,7 +27,6 @@ message! { PendingOffsets { offsets = 1 with timed_offsets } }
 
 impl GroupsImage {
     /// Returns the status of each transactional id that this coordinator has.
-    #[must_use]
     pub fn transactional_ids(&self) -> &BTreeMap<TransactionalId, Arc<Status>> {
         &self.transactions.statuses
     }

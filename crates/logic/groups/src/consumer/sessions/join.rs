@@ -100,7 +100,6 @@ fn join(group: &mut LiveGroup, step: &mut Step<'_>, ticket: Ticket, command: Joi
     }
 }
 
-/// Adds a new member.
 fn add_member(
     group: &mut LiveGroup,
     step: &mut Step<'_>,

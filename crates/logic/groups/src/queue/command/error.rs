@@ -7,13 +7,10 @@ pub enum SettleError {
     /// message.
     #[error("the lease has ended; another worker may have the message")]
     Stale,
-    /// The lease belongs to another worker.
     #[error("the lease belongs to another worker")]
     Foreign,
-    /// The message is done.
     #[error("the message is done")]
     Done,
-    /// The message is dead.
     #[error("the message is dead; redrive it, or drop it")]
     Dead,
     /// The lease would exceed its maximum length.
@@ -29,16 +26,13 @@ pub enum SettleError {
 /// The reason for refusing to reschedule or cancel a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MoveError {
-    /// A worker has it.
     #[error("a worker has the message")]
     Leased,
     /// A record about it is in flight.
     #[error("the message is being settled or moved; try again")]
     Busy,
-    /// It is done, or no longer in the log.
     #[error("the message is done, or no longer in the log")]
     Done,
-    /// It is dead.
     #[error("the message is dead; redrive it, or drop it")]
     Dead,
     /// The log has not reached this offset.

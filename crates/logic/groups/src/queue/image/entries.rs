@@ -33,7 +33,6 @@ impl Entries {
         self.dead = self.dead + usize::from(entry.is_dead()) - usize::from(was_dead);
     }
 
-    /// Removes the first entry in a range.
     pub(super) fn remove_first(&mut self, range: OffsetRange) -> Option<Offset> {
         let (offset, is_dead) = self.range(range).next().map(|(offset, entry)| (offset, entry.is_dead()))?;
         self.by_offset.remove(&offset);

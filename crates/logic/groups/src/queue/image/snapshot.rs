@@ -21,7 +21,6 @@ message! {
 
 impl QueuesImage {
     /// Encodes the image.
-    #[must_use]
     pub fn to_bytes(&self) -> Bytes {
         wire::encode(FORMAT, self)
     }

@@ -16,7 +16,6 @@ use crate::queue::{Answer, Batching, Moment, Terms, Ticket};
 
 impl LeaseTable {
     /// Returns the number of deliverable messages among those scanned.
-    #[must_use]
     pub fn ready_count(&self) -> usize {
         let [ready, ..] = self.slots.counts;
         ready
@@ -24,13 +23,11 @@ impl LeaseTable {
 
     /// Returns whether a worker would get a message now. The caller uses it to wake a waiting worker only when it gets
     /// one.
-    #[must_use]
     pub fn has_message_for(&self, queue: &Queue, worker: &WorkerId, context: &Context) -> bool {
         self.has_message_with(View { queue, context }, self.workers.in_flight(worker))
     }
 
     /// Does the same for any worker that has no messages.
-    #[must_use]
     pub fn has_message(&self, queue: &Queue, context: &Context) -> bool {
         self.has_message_with(View { queue, context }, 0)
     }

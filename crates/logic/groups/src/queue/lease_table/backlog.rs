@@ -38,7 +38,6 @@ impl Backlog {
 
 impl LeaseTable {
     /// Returns the part of the log to index next; `None` while scanning in order keeps up with the log.
-    #[must_use]
     pub fn next_to_index(&self, queue: &Queue, context: &Context) -> Option<OffsetRange> {
         let start = queue.first_unfinished(self.backlog.unscanned.end().max(self.cursor));
         let is_needed = start < context.log_end && self.has_backlog(View { queue, context });
@@ -55,7 +54,6 @@ impl LeaseTable {
 
     /// Returns the highest priority that has few deliverable messages and more in the backlog, with the part of the log
     /// to scan for it.
-    #[must_use]
     pub fn next_scan_ahead(&self, queue: &Queue, context: &Context) -> Option<(Priority, OffsetRange)> {
         let view = View { queue, context };
         if self.backlog.unscanned.end() <= self.cursor || !self.has_backlog(view) {

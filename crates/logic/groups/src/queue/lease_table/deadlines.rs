@@ -18,7 +18,6 @@ use crate::queue::record::Change;
 impl LeaseTable {
     /// Returns when [`LeaseTable::tick`] is due, or when a paused queue group may deliver a probe; `None` when nothing
     /// is scheduled. A command may bring it forward. Times of the wall clock are converted by their distance from now.
-    #[must_use]
     pub fn next_deadline(&self, queue: &Queue, context: &Context) -> Option<Moment> {
         let view = View { queue, context };
         let dates = self.delivery_times.first().into_iter();

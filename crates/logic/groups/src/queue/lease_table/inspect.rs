@@ -16,7 +16,6 @@ use crate::queue::image::Queue;
 pub enum MessageState {
     /// It is finished.
     Done(Ending),
-    /// It is dead.
     Dead {
         cause: DeathCause,
         /// The time of its death.
@@ -84,8 +83,6 @@ pub struct Stats {
 }
 
 impl LeaseTable {
-    /// Returns the state of a message.
-    #[must_use]
     pub fn state_of(&self, queue: &Queue, offset: Offset, context: &Context) -> MessageState {
         if let Some(ending) = queue.ending(offset) {
             return MessageState::Done(ending);
@@ -97,14 +94,12 @@ impl LeaseTable {
     }
 
     /// Returns up to `max` scanned messages that are not done, starting at an offset.
-    #[must_use]
     pub fn peek(&self, from: Offset, max: usize, context: &Context) -> Vec<(Offset, Priority, MessageState)> {
         let slots = self.slots.range(OffsetRange::new(from, Offset::MAX)).take(max);
         slots.map(|slot| (slot.offset, slot.priority, self.describe(slot, context))).collect()
     }
 
     /// Returns the statistics of the queue. The `holes` of the partition are not counted as unseen messages.
-    #[must_use]
     pub fn stats(&self, queue: &Queue, context: &Context, holes: &Holes) -> Stats {
         let [ready, blocked, delayed, resting, leased, settling] = self.slots.counts;
         let (acked, dropped, trimmed) = queue.counts();

@@ -21,7 +21,6 @@ pub struct Load {
 
 impl LeaseTable {
     /// Returns the load, in constant time.
-    #[must_use]
     pub fn load(&self) -> Load {
         let [_, _, delayed, _, leased, settling] = self.slots.counts;
         Load { delayed, leased: leased + settling, holders: self.workers.indexes.len() }
@@ -29,7 +28,6 @@ impl LeaseTable {
 
     /// Returns up to `max` scanned messages from an offset on, ordered by offset: either the delayed ones that are due
     /// next, or the first ones that are not delayed.
-    #[must_use]
     pub fn peek_by_delay(
         &self,
         queue: &Queue,

@@ -14,7 +14,6 @@ const fn split(offset: Offset) -> (u64, u64) {
     (offset.get() / PAGE_OFFSETS, 1 << (offset.get() % PAGE_OFFSETS))
 }
 
-/// Returns the offset of the lowest bit.
 fn lowest(page: u64, bits: u64) -> Offset {
     Offset::ZERO.saturating_add(page * PAGE_OFFSETS + u64::from(bits.trailing_zeros()))
 }

@@ -15,7 +15,6 @@ use crate::queue::record::Change;
 
 impl LeaseTable {
     /// Returns how many messages before `end` a purge would cancel.
-    #[must_use]
     pub fn waiting_count(&self, queue: &Queue, end: Offset, holes: &Holes) -> u64 {
         self.waiting(queue, end).iter().map(|range| holes.records(range)).sum()
     }

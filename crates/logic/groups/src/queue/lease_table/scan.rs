@@ -18,7 +18,6 @@ use crate::queue::record::Change;
 impl LeaseTable {
     /// Returns the part of the log to read next; `None` while enough messages are deliverable, the window is full, or
     /// the log has no more. Done messages are skipped, however many they are.
-    #[must_use]
     pub fn next_scan(&self, queue: &Queue, context: &Context) -> Option<OffsetRange> {
         let view = View { queue, context };
         if let Some(first) = self.rescans.first() {
@@ -38,7 +37,6 @@ impl LeaseTable {
     }
 
     /// Returns whether all messages before `end` are scanned.
-    #[must_use]
     pub fn has_scanned_to(&self, queue: &Queue, end: Offset) -> bool {
         self.rescans.is_empty() && self.next_unscanned(queue) >= end
     }

@@ -10,7 +10,6 @@ use super::pages::OffsetMap;
 use crate::consumer::ids::Moment;
 use crate::queue::ids::{KeyHash, Priority, Serial};
 
-/// The index of a worker in [`Workers`](super::workers::Workers).
 pub(super) type WorkerIndex = u32;
 
 /// The state of a scanned message.
@@ -21,14 +20,26 @@ pub(super) enum State {
     /// Another message holds its key.
     Blocked,
     /// Its delivery time has not come.
-    Delayed { until: Timestamp },
+    Delayed {
+        until: Timestamp,
+    },
     /// It waits out a back-off, and holds its key meanwhile.
-    BackingOff { until: Moment },
-    /// A worker has it.
-    Leased { serial: Serial, worker: WorkerIndex, since: Moment, deadline: Moment },
+    BackingOff {
+        until: Moment,
+    },
+    Leased {
+        serial: Serial,
+        worker: WorkerIndex,
+        since: Moment,
+        deadline: Moment,
+    },
     /// A record about it is in flight. `serial` is that of the lease that ended; `backoff_until` is the end of the
     /// back-off that follows.
-    Settling { serial: Serial, is_ack: bool, backoff_until: Moment },
+    Settling {
+        serial: Serial,
+        is_ack: bool,
+        backoff_until: Moment,
+    },
 }
 
 impl State {
@@ -148,7 +159,6 @@ impl Slots {
         Some(slot)
     }
 
-    /// Returns the slots in a range, by offset.
     pub(super) fn range(&self, range: OffsetRange) -> impl Iterator<Item = &Slot> {
         self.by_offset.range(range)
     }

@@ -174,7 +174,6 @@ impl Service {
         refused_of(&topic, partition, &not_assigned(&topic, partition))
     }
 
-    /// Returns the offset of the position that a member seeks to.
     async fn offset_to_seek(&self, topic: &str, partition: u32, to: Option<v1::Position>) -> Result<Offset> {
         let to = to.ok_or_else(|| ApiError::invalid("the seek must specify a position"))?;
         if let Some(v1::position::At::Offset(offset)) = to.at {
