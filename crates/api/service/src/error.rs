@@ -57,6 +57,12 @@ pub(crate) enum Cause {
 }
 
 impl ApiError {
+    /// Returns whether a write was refused for what is in its records, so that others may succeed.
+    pub(crate) const fn is_of_records(&self) -> bool {
+        use ErrorCode::{BatchTooLarge, InvalidBatch, InvalidRequest, InvalidTimestamp};
+        matches!(self.code, BatchTooLarge | InvalidBatch | InvalidRequest | InvalidTimestamp)
+    }
+
     /// Returns a failure without details.
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Self {

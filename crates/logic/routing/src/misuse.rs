@@ -1,7 +1,9 @@
 //! What a client of AMQP can do wrong with a channel or a queue, in the words that its programs expect.
 
+use highwater_types::Operation;
+
 use crate::refusal::{Refusal, RefusalKind};
-use crate::topology::Queue;
+use crate::topology::{Queue, named};
 
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 pub enum Misuse<'a> {
@@ -41,13 +43,24 @@ pub enum Misuse<'a> {
     GetOnStream(&'a Queue),
     #[error("queue.purge not supported by stream queues {0}")]
     PurgeOnStream(&'a Queue),
+    #[error("cannot publish to internal {}", named("exchange", .vhost, .name))]
+    InternalExchange { vhost: &'a str, name: &'a str },
+    #[error("reached maximum ({0}) of consumers per connection; cancel those that are not used")]
+    TooManyConsumers(usize),
+    #[error("vhost '{0}' is deleted")]
+    DeletedVhost(&'a str),
+    #[error("{} refused for user '{user}': {reason}", access(*.operation, .kind, .vhost, .name))]
+    Denied { operation: Operation, kind: &'a str, vhost: &'a str, name: &'a str, user: &'a str, reason: &'a str },
 }
 
 impl From<Misuse<'_>> for Refusal {
     fn from(misuse: Misuse<'_>) -> Self {
         let kind = match misuse {
-            Misuse::ReusedTag(_) => RefusalKind::NotAllowed,
-            Misuse::InExclusiveUse(_) => RefusalKind::AccessRefused,
+            Misuse::DeletedVhost(_) => RefusalKind::Unavailable,
+            Misuse::ReusedTag(_) | Misuse::TooManyConsumers(_) => RefusalKind::NotAllowed,
+            Misuse::InExclusiveUse(_) | Misuse::InternalExchange { .. } | Misuse::Denied { .. } => {
+                RefusalKind::AccessRefused
+            }
             Misuse::StreamWithoutAcks(_)
             | Misuse::ExclusiveOnStream(_)
             | Misuse::GetOnStream(_)
@@ -55,5 +68,14 @@ impl From<Misuse<'_>> for Refusal {
             _ => RefusalKind::PreconditionFailed,
         };
         Self::new(kind, misuse.to_string())
+    }
+}
+
+fn access(operation: Operation, kind: &str, vhost: &str, name: &str) -> String {
+    let of = named(kind, vhost, if name.is_empty() && kind == "exchange" { "amq.default" } else { name });
+    match operation {
+        _ if kind == "vhost" => format!("access to vhost '{name}'"),
+        Operation::Read | Operation::Write => format!("{operation} access to {of}"),
+        _ => format!("configure access to {of}"),
     }
 }

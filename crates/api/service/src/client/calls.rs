@@ -14,9 +14,9 @@ use crate::{Answer, Result};
 /// Defines operations that run to their end, even if a permission is withdrawn meanwhile: a change that was interrupted
 /// would have an unknown outcome, and nothing here waits for long, unless the node is cut off from its cluster.
 macro_rules! calls {
-    ($($(#[$doc:meta])+ $name:ident($Request:ident) -> $Response:ident;)+) => {
+    ($($(#[$doc:meta])* $name:ident($Request:ident) -> $Response:ident;)+) => {
         impl Client {$(
-            $(#[$doc])+
+            $(#[$doc])*
             pub fn $name(&self, request: v1::$Request) -> BoxFuture<'_, Result<v1::$Response>> {
                 Box::pin(async move {
                     let action = match request.is_validate_only() {
@@ -39,9 +39,9 @@ macro_rules! calls {
 /// Defines operations whose answers carry records, which count against the quota of consumers. They change nothing that
 /// lasts, and some of them wait, so they end as soon as a permission is withdrawn.
 macro_rules! deliveries {
-    ($($(#[$doc:meta])+ $name:ident($Request:ident $(, $size:ident)?) -> $Response:ty, $bytes:expr;)+) => {
+    ($($(#[$doc:meta])* $name:ident($Request:ident $(, $size:ident)?) -> $Response:ty, $bytes:expr;)+) => {
         impl Client {$(
-            $(#[$doc])+
+            $(#[$doc])*
             pub fn $name(&self, request: v1::$Request) -> BoxFuture<'_, Result<$Response>> {
                 Box::pin(async move {
                     self.0.hold(stringify!($name), &request)?;

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use futures_util::future::BoxFuture;
 use highwater_routing::extensions::REPLY_TO;
+use highwater_routing::misuse::Misuse;
 use highwater_routing::refusal::{Refusal, RefusalKind};
 use highwater_routing::topology::ConnectionId;
 use highwater_runtime::admission::BytePermit;
@@ -143,12 +144,7 @@ impl Connection {
     pub(super) fn add_consumer(&self, consumer: ConsumerInfo) -> Result<()> {
         let added =
             self.with_info(|info| (info.consumers.len() < CONSUMERS_MAX).then(|| info.consumers.push(consumer)));
-        added.flatten().ok_or_else(|| {
-            let text = format!(
-                "reached maximum ({CONSUMERS_MAX}) of consumers per connection; cancel those that are not used"
-            );
-            Refusal::new(RefusalKind::NotAllowed, text)
-        })
+        Ok(added.flatten().ok_or(Misuse::TooManyConsumers(CONSUMERS_MAX))?)
     }
 
     pub(super) fn with_info<T>(&self, change: impl FnOnce(&mut ConnectionInfo) -> T) -> Option<T> {
@@ -178,7 +174,7 @@ async fn until_refused(vhost: &VirtualHost, id: ConnectionId) -> Refusal {
             return ApiError::shutting_down().into();
         }
     }
-    Refusal::new(RefusalKind::Unavailable, format!("vhost '{}' is deleted", vhost.name))
+    Misuse::DeletedVhost(&vhost.name).into()
 }
 
 impl Drop for Open {

@@ -257,7 +257,7 @@ impl Links {
             if link.is_settling() {
                 self.unsettled = Some(refusal.clone());
             }
-            self.give_up(address, Stored::Failed { reason }, Err(refusal));
+            self.give_up(address, Stored::failed(reason), Err(refusal));
         }
     }
 
@@ -270,7 +270,7 @@ impl Links {
     fn give_up(&mut self, address: Address, outcome: Stored, answer: Result<Option<Answer>>) {
         let Some((mut publications, call)) = self.links.get_mut(&address).map(Link::give_up) else { return };
         // What has reached a host may be committed when its replicas are back, so it gets no nack.
-        if let Stored::Failed { reason } = &outcome
+        if let Stored::Failed { reason, .. } = &outcome
             && publications.extract_if(.., |one| one.stamp.is_repeated).count() > 0
         {
             let text = format!("unconfirmed messages may or may not be stored: {reason}");

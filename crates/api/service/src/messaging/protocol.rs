@@ -293,10 +293,18 @@ pub(crate) enum Stored {
     Full {},
     Failed {
         reason: String,
+        /// True if the cause lies in this message, so that others may succeed.
+        is_of_message: bool,
     },
 }
 
-oneof! { Stored { Yes {} = 1, Gone {} = 2, Full {} = 3, Failed { reason = 1 } = 4 } }
+impl Stored {
+    pub(crate) fn failed(reason: impl Into<String>) -> Self {
+        Self::Failed { reason: reason.into(), is_of_message: false }
+    }
+}
+
+oneof! { Stored { Yes {} = 1, Gone {} = 2, Full {} = 3, Failed { reason = 1, is_of_message = 2 } = 4 } }
 
 /// A message on its way to a consumer.
 #[derive(Clone, Debug)]

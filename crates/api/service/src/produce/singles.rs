@@ -83,7 +83,7 @@ impl Service {
         while let Some(singles) = self.singles.take(&place) {
             let (outcomes, is_shared) = (self.store_together(&place, &singles).await, singles.len() > 1);
             for (single, mut outcome) in singles.into_iter().zip(outcomes) {
-                if is_shared && outcome.as_ref().is_err_and(is_about_content) {
+                if is_shared && outcome.as_ref().is_err_and(ApiError::is_of_records) {
                     let mut alone = self.store_together(&place, std::slice::from_ref(&single)).await;
                     outcome = alone.pop().unwrap_or(outcome);
                 }
@@ -101,10 +101,4 @@ impl Service {
         };
         outcomes.await.unwrap_or_else(|error| vec![Err(error); singles.len()])
     }
-}
-
-/// Returns whether a batch was refused for something that one of its records may have.
-fn is_about_content(error: &ApiError) -> bool {
-    use ErrorCode::{BatchTooLarge, InvalidBatch, InvalidRequest, InvalidTimestamp};
-    matches!(error.code, BatchTooLarge | InvalidBatch | InvalidRequest | InvalidTimestamp)
 }

@@ -4,19 +4,38 @@
 //! a description has to do without it.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt, TryStreamExt};
+use highwater_metadata::Topic;
 use highwater_proto::v1;
 use highwater_types::{TopicName, TopicPartition};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
-use super::CALLS_MAX;
+use super::{CALLS_MAX, Worker};
 use crate::convert::END;
 use crate::{Result, Service};
 
 /// The longest time by which the answer to the change of a topic is delayed.
 const EXTENSION_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The time that the node which has added partitions gets to extend the groups itself.
+const EXTENSION_DELAY: Duration = Duration::from_millis(100);
+
+impl Worker {
+    /// Returns the topic when it has more partitions, and the group of this worker is in them.
+    pub(super) async fn until_grown(&self) -> Arc<Topic> {
+        let (router, id, known) = (&self.service.router, self.topic.id, self.topic.partition_count());
+        router.until(|image| image.topic_by_id(id).is_some_and(|it| it.partition_count() > known)).await;
+        sleep(EXTENSION_DELAY).await;
+        let grown = Arc::clone(router.image().topic_by_id(id).unwrap_or(&self.topic));
+        let queue = v1::QueueListing { topic: grown.name.to_string(), group: self.group.to_string() };
+        let extension = Box::pin(self.service.extend_queue(queue, (known..grown.partition_count()).collect()));
+        let _or_workers_meet_the_error = timeout(EXTENSION_TIMEOUT, extension).await;
+        grown
+    }
+}
 
 impl Service {
     /// Creates the queue groups of a topic in its new partitions, so that retention, purges and pauses cover their messages.

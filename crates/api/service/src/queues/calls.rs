@@ -127,6 +127,17 @@ message! {
     }
 }
 
+impl Reply {
+    /// Stands for the reply of a partition in an election. No leader sets both flags.
+    pub(super) fn without_leader() -> Self {
+        Self { is_drained: true, is_held_back: true, ..Self::default() }
+    }
+
+    pub(super) const fn lacks_leader(&self) -> bool {
+        self.is_drained && self.is_held_back
+    }
+}
+
 /// A leased message.
 #[derive(Debug)]
 pub struct Delivery {

@@ -133,6 +133,10 @@ impl Service {
                 "the setting '{setting}' belongs to the {protocol} queue '{topic}'; {advice}"
             )));
         }
+        if matches!(declared, Declared::Amqp(_)) && (now.attempts_max, now.backoff) != (next.attempts_max, next.backoff)
+        {
+            self.require(FeatureLevel::THIRTEEN, "a limit of attempts or a back-off for an AMQP queue")?;
+        }
         // Nodes below this level forward all settings, whichever the operator has named.
         next.counts_requeues |= matches!(declared, Declared::Amqp(_))
             && self.router.image().feature_level() >= FeatureLevel::THIRTEEN

@@ -31,12 +31,17 @@ async fn read_within(
         return Ok((found.into_iter().map(message_of).collect(), searched));
     }
     let mut found: BTreeMap<Offset, Record> = found.into_iter().map(|record| (record.offset, record)).collect();
-    let image = handle.queues().image();
     for offset in wanted.iter().take(searched) {
-        let kept = image.retained(*offset).filter(|_| !found.contains_key(offset));
-        found.extend(kept.map(retained_record).transpose()?.flatten().map(|record| (*offset, record)));
+        if !found.contains_key(offset) {
+            found.extend(retained(handle, *offset)?.map(|record| (*offset, record)));
+        }
     }
     Ok((found.into_values().map(message_of).collect(), searched))
+}
+
+/// Returns the copy that the queues keep of a record which retention has deleted.
+pub(super) fn retained(handle: &PartitionHandle, offset: Offset) -> Result<Option<Record>> {
+    Ok(handle.queues().image().retained(offset).map(retained_record).transpose()?.flatten())
 }
 
 /// Returns as many records as fit into an answer, by offset, and how many of the offsets were read.

@@ -16,7 +16,7 @@ use futures_util::future::join_all;
 use highwater_groups::queue::{GroupId, WorkerId};
 use highwater_runtime::admission::{BytePermit, Holder};
 use highwater_runtime::clock::Clock;
-use highwater_types::{ErrorCode, PartitionId, TopicId, TopicPartition};
+use highwater_types::{ErrorCode, TopicId};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout_at};
 
@@ -158,26 +158,20 @@ impl Drop for Seat {
 }
 
 impl Watch {
-    async fn run(self: Arc<Self>, mut watcher: Worker, key: Key, _places: BytePermit) {
+    async fn run(self: Arc<Self>, mut watcher: Worker, key: Key, mut places: BytePermit) {
         loop {
-            let (service, topic) = (&watcher.service, &watcher.topic);
-            let grown = service.router.until(|image| {
-                image.topic_by_id(topic.id).is_some_and(|it| it.partition_count() > topic.partition_count())
-            });
-            tokio::select! {
+            let grown = tokio::select! {
                 biased;
-                () = self.announce(&watcher) => {}
-                _ = join_all(watcher.partitions().map(|partition| self.follow(&watcher, partition))) => {}
-                () = self.until_unused(&service.watches, &key) => return,
-                () = grown => {}
-            }
-            sleep(PAUSE).await;
-            let grown = Arc::clone(service.router.image().topic_by_id(topic.id).unwrap_or(topic));
-            let added = (topic.partition_count()..grown.partition_count())
-                .map(|number| TopicPartition { topic: topic.id, partition: PartitionId::new(number) });
-            // The node that has added the partitions may not have done this yet.
-            Box::pin(service.extend_queues(&added.collect::<Vec<_>>())).await;
+                () = self.announce(&watcher) => continue,
+                _ = join_all(watcher.partitions().map(|partition| self.follow(&watcher, partition))) => continue,
+                () = self.until_unused(&watcher.service.watches, &key) => return,
+                grown = watcher.until_grown(), if watcher.partition.is_none() => grown,
+            };
             watcher.topic = grown;
+            // A full share refuses further watches, but hides no partition from workers that wait already.
+            let share = watcher.service.budgets.share(Budget::WatchedPartitions, key.3.as_ref());
+            let added = watcher.partitions().len().saturating_sub(places.bytes()).min(share.available());
+            share.try_acquire(added).into_iter().for_each(|more| places.merge(more));
         }
     }
 

@@ -87,6 +87,11 @@ impl Worker {
         })
     }
 
+    /// Returns a worker that gets messages only while this node leads, and whose leases are not handed over.
+    pub(crate) fn beside_leader(self, name: &str, terms: Terms) -> Result<Self> {
+        Ok(Self { name: WorkerId::new(name)?, terms: Terms { settles_by_offset: true, ..terms }, ..self })
+    }
+
     /// Returns the messages that are deliverable now, or the first ones that become so.
     pub fn receive(&self, max: usize, wait: Duration) -> BoxFuture<'_, Result<Deliveries>> {
         Box::pin(async move {
@@ -165,9 +170,7 @@ impl Worker {
             let (terms, lease_ms) = (self.terms.clone(), self.terms.lease_ms.unwrap_or(0));
             let reply = match self.call(partition, Call::Take(Take { max, lease_ms, terms, bytes_max, is_first })).await
             {
-                Err(error) if is_elsewhere(&error) => {
-                    Reply { is_drained: true, is_held_back: true, ..Reply::default() }
-                }
+                Err(error) if is_elsewhere(&error) => Reply::without_leader(),
                 reply => reply?,
             };
             if reply.deliveries.is_empty()
@@ -177,12 +180,16 @@ impl Worker {
                 bytes_max = reply.next_bytes;
                 continue;
             }
-            for Delivery { record, .. } in &reply.deliveries {
-                let place = (self.topic.name.as_str(), partition);
-                self.service.tracer().deliver(place, Some(self.group.as_str()), Delivered::Record(&record.0));
-            }
             permit.shrink_to(reply.bytes);
             return Ok((reply, Some(permit)));
+        }
+    }
+
+    /// Makes the spans of messages that go to the client.
+    pub(super) fn trace(&self, deliveries: &[Delivery]) {
+        for Delivery { record, partition, .. } in deliveries {
+            let place = (self.topic.name.as_str(), partition.get());
+            self.service.tracer().deliver(place, Some(self.group.as_str()), Delivered::Record(&record.0));
         }
     }
 

@@ -106,8 +106,9 @@ impl Service {
 
     /// Returns the number of moved messages. Each leaves its queue only after its copy is committed.
     async fn move_some(&self, source: &SqsQueue, task: &MoveTask, max: usize) -> Result<usize> {
-        let mut worker = self.sqs_worker(source)?;
-        worker.terms = Terms { lease_ms: Some(LEASE_MS), batching: Batching::WithFollowers, ..Terms::default() };
+        let terms = Terms { lease_ms: Some(LEASE_MS), batching: Batching::WithFollowers, ..Terms::default() };
+        // The next leader continues the task, and would end it without the messages that this one has leased.
+        let worker = self.sqs_worker(source)?.beside_leader("move-task", terms)?;
         let (taken, mut moved) = (worker.gather(max, Duration::ZERO).await?, 0);
         let target_of = |delivery: &Delivery| {
             let named = task.destination.as_deref().or_else(|| record::text_of(&delivery.record.0, SQS_SOURCE))?;

@@ -7,10 +7,11 @@
 use std::sync::Arc;
 
 use highwater_metadata::{Access, MetadataImage, queue_names};
+use highwater_routing::misuse::Misuse;
 use highwater_routing::refusal::{Refusal, RefusalKind};
 use highwater_routing::table::Table;
 use highwater_routing::topology::{
-    Binding, DEFAULT_VHOST, Destination, Queue, QueueKind, RESERVED_PREFIX, Request, named, routing_keys,
+    Binding, DEFAULT_VHOST, Destination, Queue, QueueKind, RESERVED_PREFIX, Request, routing_keys,
 };
 use highwater_types::Operation::{self, Alter, AlterConfigs, Create, Delete, Describe, Read, Write};
 use highwater_types::{ErrorCode, TopicName};
@@ -54,8 +55,7 @@ impl VirtualHost {
         }
         if self.service.router.image().topology().exchange(&self.name, exchange).is_some_and(|found| found.is_internal)
         {
-            let text = format!("cannot publish to internal {}", named("exchange", &self.name, exchange));
-            return Err(Refusal::new(RefusalKind::AccessRefused, text));
+            return Err(Misuse::InternalExchange { vhost: &self.name, name: exchange }.into());
         }
         Ok(())
     }
@@ -83,14 +83,8 @@ impl VirtualHost {
             if error.code != ErrorCode::PermissionDenied {
                 return error.into();
             }
-            let of = named(kind, &self.name, name);
-            let what = match access.operation {
-                _ if *kind == "vhost" => format!("access to vhost '{name}'"),
-                Read | Write => format!("{} access to {of}", access.operation),
-                _ => format!("configure access to {of}"),
-            };
-            let user = self.service.login().name().unwrap_or_default();
-            Refusal::new(RefusalKind::AccessRefused, format!("{what} refused for user '{user}': {error}"))
+            let (user, reason) = (self.service.login().name().unwrap_or_default(), &error.to_string());
+            Misuse::Denied { operation: access.operation, kind, vhost: &self.name, name, user, reason }.into()
         })
     }
 
@@ -157,7 +151,7 @@ impl VirtualHost {
         match (exchange, key) {
             ("", Some(queue)) => self.of_queue(Write, queue),
             ("", None) => {
-                let mut need = Need::new(Write, "exchange", "amq.default", queue_names::of_vhost(&self.name));
+                let mut need = Need::new(Write, "exchange", "", queue_names::of_vhost(&self.name));
                 need.access.is_prefix = true;
                 Some(need)
             }

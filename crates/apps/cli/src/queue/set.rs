@@ -34,12 +34,31 @@ pub(crate) struct SetArgs {
 /// Creates or changes the queue group, and prints its settings.
 pub(super) async fn run(admin: &Admin, args: SetArgs) -> Result<(), CliError> {
     let (settings, start) = (args.settings.0, args.from.unwrap_or_default());
+    let limits = limits_of(&args.queue.group, &settings);
     let set = admin.set_queue(args.queue.topic.as_str(), &args.queue.group, settings, start).await;
     let (settings, is_new) = set.about(&args.queue)?;
+    limits.into_iter().for_each(remark);
     if !is_new && args.from.is_some() {
         remark("the group already existed and keeps its position; --from is only for new groups");
     }
     args.output.print(&Set::new(args.queue, is_new, settings))
+}
+
+/// Returns what to say about settings that the clients of a queue's own protocol do not notice.
+fn limits_of(group: &str, given: &QueueSettings) -> Vec<&'static str> {
+    let (has_max_lease, has_breaker) = (given.lease_total_max.is_some(), given.breaker.is_some());
+    let limits = match group {
+        "amqp" => [
+            (given.lease.is_some() || has_max_lease, "--lease and --max-lease do not apply to AMQP consumers"),
+            (has_breaker, "--breaker counts AMQP's requeues only once --max-attempts or --backoff is set"),
+        ],
+        "sqs" => [
+            (given.backoff.is_some() || has_breaker, "--backoff and --breaker do not apply to SQS clients"),
+            (has_max_lease, "for SQS clients, --max-lease limits only ChangeMessageVisibility"),
+        ],
+        _ => return Vec::new(),
+    };
+    limits.into_iter().filter_map(|(is_given, text)| is_given.then_some(text)).collect()
 }
 
 row! {
@@ -108,6 +127,12 @@ mod tests {
         ] {
             assert_eq!(parse(arguments).unwrap_err(), kind, "{arguments:?}");
         }
+    }
+
+    #[test]
+    fn a_setting_without_effect_on_a_protocol_is_pointed_out() {
+        let given = parse(&["-g", "sqs", "--backoff", "fixed:8s"]).unwrap().settings.0;
+        assert_eq!(["sqs", "amqp", "billing"].map(|group| limits_of(group, &given).len()), [1, 0, 0]);
     }
 
     #[test]

@@ -220,3 +220,31 @@ fn a_held_message_that_expires_at_a_new_leader_does_not_close_the_connection() {
         }
     });
 }
+
+#[test]
+fn later_dead_letters_pass_one_that_is_too_large() {
+    simulate(3, async |cluster| {
+        let scene = Scene::new(cluster, |cluster, node, _| publishing_to(DELAY, cluster, node)).await;
+        declare_with(cluster, DELAY, delaying("")).await;
+        cluster.limit_messages(QUEUE, 2_000).await;
+        let mut client = scene.client("one");
+        client.publish_all(&[&"x".repeat(3_000)]).await;
+        pass_seconds(3).await;
+        client.publish_all(&["a"]).await;
+        assert_eq!(client.ack_next().await, "a");
+        cluster.limit_messages(QUEUE, 100_000).await;
+        assert_eq!(client.ack_next().await.len(), 3_000);
+    });
+}
+
+#[test]
+fn a_queue_expires_only_after_another_group_has_finished() {
+    simulate(1, async |cluster| {
+        declare_with(cluster, QUEUE, Table::from([("x-expires", Value::I32(2_000))])).await;
+        cluster.set_queue(QUEUE, "audit", v1::QueueSettings::default()).await.unwrap();
+        amqp::new(cluster.clone(), 0, "one").publish_all(&["a"]).await;
+        pass_seconds(10).await;
+        assert_eq!(cluster.ask("POST /v1/queues/jobs/audit/purge", serde_json::Value::Null).await["messages"], 1);
+        until("the queue expires", async || cluster.replica(0, QUEUE).is_none()).await;
+    });
+}

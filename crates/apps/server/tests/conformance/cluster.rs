@@ -156,6 +156,11 @@ impl Cluster {
         self.admin(self.size() - 1, async move |admin| admin.alter_topic(request).await).await.unwrap();
     }
 
+    pub(super) async fn limit_messages(&self, topic: &str, bytes: usize) {
+        let set = [("max.message.bytes".into(), bytes.to_string())].into();
+        self.alter(v1::AlterTopicRequest { name: topic.into(), set, ..Default::default() }).await;
+    }
+
     pub(super) async fn configure(&self, topic: &str, settings: &[(&str, &str)]) {
         let set = settings.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
         self.alter(v1::AlterTopicRequest { name: topic.into(), set, ..Default::default() }).await;

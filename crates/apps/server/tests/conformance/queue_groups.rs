@@ -59,3 +59,17 @@ fn workers_that_wait_on_many_partitions_get_their_messages_and_crowd_out_no_othe
         assert!(answers.iter().all(|answer| answer["messages"][0]["value"] == "a"), "{answers:?}");
     });
 }
+
+#[test]
+fn a_waiting_worker_follows_added_partitions_and_is_charged_for_them() {
+    simulate(3, async |cluster| {
+        Scene::new(cluster, http::new).await;
+        let request = format!("POST {GROUP}/receive");
+        let (answer, ()) = tokio::join!(cluster.ask(&request, json!({"wait": "20s"})), async {
+            pass_seconds(1).await;
+            add_partitions(cluster).await;
+        });
+        assert_eq!(answer["messages"][0]["value"], "new");
+        assert_eq!(cluster.machine(2).serving().unwrap().budgets.whole(Budget::WatchedPartitions).held(), 3);
+    });
+}

@@ -114,3 +114,46 @@ fn an_operator_configures_and_purges_a_queue_as_sqs_does() {
         assert!(status == 400 && problem.to_string().contains("other queue groups"), "{problem}");
     });
 }
+
+#[test]
+fn later_dead_letters_pass_one_that_is_too_large() {
+    simulate(3, async |cluster| {
+        let client = create(cluster, "source", QUEUE).await;
+        cluster.limit_messages(QUEUE, 10_000).await;
+        for body in ["x".repeat(50_000).as_str(), "a"] {
+            client.call("SendMessage", json!({"QueueUrl": "source", "MessageBody": body})).await;
+        }
+        fail_all(&client, "source").await;
+        pass_seconds(3).await;
+        send_and_fail(&client, "source", "b").await;
+        let mut worker = sqs::new(cluster.clone(), 0, "");
+        assert_eq!([worker.ack_next().await, worker.ack_next().await], ["a", "b"]);
+        cluster.limit_messages(QUEUE, 100_000).await;
+        assert_eq!(worker.ack_next().await.len(), 50_000);
+    });
+}
+
+#[test]
+fn the_next_leader_completes_a_move_task_with_the_messages_that_were_on_their_way() {
+    simulate(3, async |cluster| {
+        let client = create(cluster, "source", QUEUE).await;
+        send_and_fail(&client, "source", "a").await;
+        cluster.keep_on_two("source").await;
+        cluster.lead(QUEUE, 2).await;
+        cluster.lead("source", 0).await;
+        pass_seconds(2).await;
+        cluster.set(1, Power::Off);
+        pass_seconds(3).await;
+        let task = json!({"SourceArn": format!("arn:aws:sqs:us-east-1:123456789012:{QUEUE}")});
+        assert_eq!(client.call("StartMessageMoveTask", task.clone()).await.0, Outcome::Done);
+        pass_seconds(1).await;
+        cluster.lead(QUEUE, 0).await;
+        pass_seconds(1).await;
+        cluster.set(2, Power::Off);
+        cluster.mend().await;
+        pass_seconds(20).await;
+        let result = &client.call("ListMessageMoveTasks", task).await.1["Results"][0];
+        assert!(result["Status"] == "COMPLETED" && result["ApproximateNumberOfMessagesMoved"] == 1, "{result}");
+        assert_eq!(cluster.replica(0, "source").unwrap().record_count(), 2);
+    });
+}

@@ -53,7 +53,7 @@ impl Confirms {
                 waiting.copies = waiting.copies.saturating_sub(1);
                 waiting.is_stored &= is_stored;
             }
-            if let Stored::Failed { reason } = outcome
+            if let Stored::Failed { reason, .. } = outcome
                 && self.selected_from.is_none_or(|from| *sequence < from)
             {
                 self.failure.get_or_insert_with(|| reason.clone());
@@ -112,7 +112,7 @@ mod tests {
         let [a, b] = [1, 1].map(|copies| confirms.add(copies, Vec::new()));
         confirms.note(&[a], &Stored::Full {});
         assert!(reported(&mut confirms).is_empty());
-        confirms.note(&[b], &Stored::Failed { reason: "the disk is full".to_owned() });
+        confirms.note(&[b], &Stored::failed("the disk is full"));
         assert_eq!(reported(&mut confirms), ["the disk is full"]);
     }
 }

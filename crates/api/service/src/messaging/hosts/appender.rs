@@ -162,6 +162,7 @@ impl Appender {
         match is_elsewhere(&error) || error.code == ErrorCode::OutcomeUnknown {
             true => Err(error),
             false => Ok(Stored::Failed {
+                is_of_message: error.is_of_records(),
                 reason: format!("topic '{}' refused the message: {error}", self.replica.topic.name),
             }),
         }

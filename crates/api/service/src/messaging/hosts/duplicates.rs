@@ -71,7 +71,7 @@ impl Appender {
         });
         // Their senders try again, when the search can find the first of the two.
         for twin in twins {
-            links.confirm(&[twin.receipt()], &Stored::Failed { reason: "another node is moving them".to_owned() });
+            links.confirm(&[twin.receipt()], &Stored::failed("another node is moving them"));
         }
     }
 }

@@ -42,13 +42,22 @@ impl Worker {
             }
             // The node knows no limit of bytes, so its messages need an answer of their own.
             Call::Attend(_) | Call::Take(Take { is_first: false, .. }) => Ok(Reply::default()),
+            Call::Take(take) if take.bytes_max < ANSWER_BYTES => {
+                Ok(Reply { next_bytes: ANSWER_BYTES, ..Reply::default() })
+            }
             Call::Take(take) => {
                 let reply: Reply = match take.terms.tells_first_attempt {
                     true => encoded(Traffic::Other, SQS_RECEIVE).await?,
                     false => self.receive_at(leader, ask, take).await?,
                 };
                 let ready = reply.deliveries.len();
-                Ok(Reply { ready, is_drained: ready == 0, bytes: ready.min(1) * ANSWER_BYTES, ..reply })
+                let largest = reply.deliveries.iter().map(|it| prost::Message::encoded_len(&it.record.0)).max();
+                Ok(Reply {
+                    ready,
+                    is_drained: ready == 0,
+                    bytes: largest.map_or(0, |bytes| bytes.max(ANSWER_BYTES)),
+                    ..reply
+                })
             }
             Call::Settle { outcomes } => self.settle_at(leader, outcomes.iter().map(|it| it.0.clone()).collect()).await,
             Call::Abandon { tokens } => {

@@ -52,6 +52,9 @@ impl Worker {
     }
 
     async fn forward(&self, leader: &Leader, ask: &Ask) -> Result<Reply> {
+        if matches!(&ask.call, Call::Take(take) if take.terms.settles_by_offset) {
+            return Ok(Reply::default());
+        }
         if !self.service.peers.is_connected(leader.node) {
             return Err(leader.unavailable("cannot be reached from this node"));
         }

@@ -53,6 +53,14 @@ impl LocalQueue {
         self.partition().map_or(0, |partition| partition.queues().dead_count(&self.group))
     }
 
+    /// Returns whether another queue group of the partition has messages left.
+    pub(crate) fn others_have_messages(&self) -> bool {
+        self.partition().is_some_and(|partition| {
+            let image = partition.queues().image();
+            image.queues().any(|(group, queue)| *group != self.group && partition.open_messages(queue) > 0)
+        })
+    }
+
     pub(in crate::queues) fn is_done(&self, offset: Offset) -> bool {
         self.partition().is_some_and(|partition| partition.queues().is_done(&self.group, offset))
     }

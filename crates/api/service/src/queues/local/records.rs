@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_broker::partition::PartitionHandle;
-use highwater_broker::queues::retained_record;
 use highwater_groups::queue::{Lease, Reason};
 use highwater_proto::v1;
 use highwater_routing::message::Message;
@@ -16,6 +15,7 @@ use super::take::{Added, Contents};
 use super::{LocalQueue, Medium};
 use crate::Result;
 use crate::queues::limits::ANSWER_BYTES;
+use crate::queues::records::retained;
 use crate::read::message_of;
 
 /// The most records that are decoded before their turn.
@@ -97,14 +97,7 @@ impl Records {
         if let (None, Some(partition)) = (self.place_of(offset), queue.partition()) {
             self.decode(partition, offset, next).await?;
             if self.place_of(offset).is_none() {
-                return Ok(partition
-                    .queues()
-                    .image()
-                    .retained(offset)
-                    .map(retained_record)
-                    .transpose()?
-                    .flatten()
-                    .map(Body::Record));
+                return Ok(retained(partition, offset)?.map(Body::Record));
             }
         }
         Ok(self.at_hand(queue, offset))

@@ -44,6 +44,9 @@ pub(super) struct Backlog {
     rule: Rule,
     backoff: Backoff,
     letters: VecDeque<Letter>,
+    /// Those that the target has refused for their size or form. They are tried in turns while no others wait.
+    set_aside: VecDeque<Letter>,
+    has_warned: bool,
     /// `None` while an attempt has them.
     links: Option<Links>,
     /// Returns the outcomes of the first letters.
@@ -61,6 +64,8 @@ impl Backlog {
             rule,
             backoff: BACKOFF,
             letters: VecDeque::new(),
+            set_aside: VecDeque::new(),
+            has_warned: false,
             links,
             attempt: None,
             pause: None,
@@ -73,7 +78,7 @@ impl Backlog {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.letters.is_empty()
+        self.letters.is_empty() && self.set_aside.is_empty()
     }
 
     pub(super) const fn is_idle(&self) -> bool {
@@ -92,20 +97,25 @@ impl Backlog {
     }
 
     fn note(&mut self, outcomes: Vec<Stored>, stored: &mut Vec<Letter>) {
-        let mut left = Vec::new();
+        let (mut left, aside_before) = (Vec::new(), self.set_aside.len());
         for (mut letter, outcome) in self.letters.drain(..outcomes.len()).zip(outcomes) {
-            if let Stored::Failed { reason } = &outcome {
+            if let Stored::Failed { reason, .. } = &outcome {
                 letter.stamp.is_repeated = true;
-                if !self.is_held_up && left.is_empty() {
+                if !std::mem::replace(&mut self.has_warned, true) {
                     tracing::warn!(?reason, "dead letters stay in their queue until their destination takes them");
                 }
             }
-            if matches!(outcome, Stored::Yes {} | Stored::Gone {}) { stored.push(letter) } else { left.push(letter) }
+            match outcome {
+                Stored::Yes {} | Stored::Gone {} => stored.push(letter),
+                Stored::Failed { is_of_message: true, .. } => self.set_aside.push_back(letter),
+                _ => left.push(letter),
+            }
         }
         self.is_held_up = !left.is_empty();
-        self.pause = self.is_held_up.then(|| tokio::time::sleep(self.backoff.next_pause()).boxed());
-        if !self.is_held_up {
-            self.backoff = BACKOFF;
+        if self.is_held_up || (self.set_aside.len() > aside_before && self.letters.is_empty()) {
+            self.pause = Some(tokio::time::sleep(self.backoff.next_pause()).boxed());
+        } else if self.set_aside.is_empty() {
+            (self.backoff, self.has_warned) = (BACKOFF, false);
         }
         left.into_iter().rev().for_each(|letter| self.letters.push_front(letter));
     }
@@ -117,6 +127,9 @@ impl Backlog {
         records: &mut Records,
         bytes_max: usize,
     ) -> Result<Vec<Letter>> {
+        if self.letters.is_empty() {
+            self.letters.extend(self.set_aside.pop_front());
+        }
         let first: Vec<Letter> =
             self.letters.drain(..self.letters.len().min(if self.is_held_up { 1 } else { MOVED_MAX.0 })).collect();
         let sorted = queue.inspect(|_, queue, _| {

@@ -4,10 +4,12 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use highwater_metadata::{MetadataImage, SqsQueue};
+use highwater_proto::v1;
 use highwater_routing::message::Message;
 use highwater_routing::topology::Queue;
 
 use super::backlog::Letter;
+use crate::Service;
 use crate::messaging::folded;
 use crate::messaging::links::{Links, Report};
 use crate::messaging::protocol::{Address, Publication, Stored};
@@ -73,14 +75,11 @@ impl Rule {
                     Some(record::dead_lettered(&source, body.into_record()?, letter.attempts))
                 });
                 let service = links.service.clone();
-                let stored = async {
-                    // The keys of a successor's copies may have been forgotten by the time a frozen node goes on.
-                    leads.await?;
-                    service.store_copies(&source, &target, copies.collect()).await
-                };
-                let outcome =
-                    stored.await.map_or_else(|error| Stored::Failed { reason: error.message }, |()| Stored::Yes {});
-                (links, vec![outcome; count])
+                // The keys of a successor's copies may have been forgotten by the time a frozen node goes on.
+                match leads.await {
+                    Ok(()) => (links, store_each(&service, &source, &target, copies.collect()).await),
+                    Err(error) => (links, vec![Stored::failed(error.message); count]),
+                }
             }),
         }
     }
@@ -96,10 +95,24 @@ fn copy_of(queue: &Queue, letter: &Letter, body: Body) -> Message {
     copy
 }
 
+/// One copy that the target cannot take fails the whole call, so they are then stored one by one.
+async fn store_each(service: &Service, source: &SqsQueue, target: &SqsQueue, copies: Vec<v1::Record>) -> Vec<Stored> {
+    let (mut outcomes, mut step) = (Vec::new(), copies.len());
+    while let Some(next @ [_, ..]) = copies.get(outcomes.len()..outcomes.len() + step) {
+        match service.store_copies(source, target, next.to_vec()).await {
+            Ok(()) => outcomes.resize(outcomes.len() + step, Stored::Yes {}),
+            Err(error) if !error.is_of_records() => outcomes.resize(copies.len(), Stored::failed(error.message)),
+            Err(_) if step > 1 => step = 1,
+            Err(error) => outcomes.push(Stored::Failed { reason: error.message, is_of_message: true }),
+        }
+    }
+    outcomes
+}
+
 async fn publish(mut links: Links, address: Address, copies: Vec<Publication>, leads: Pending) -> (Links, Vec<Stored>) {
     // In this order, so that the copies of a successor can only have gone to the same host, which then expects these.
     let is_first = links.open(address).await && leads.await.is_ok();
-    let mut outcomes = vec![Stored::Failed { reason: "the destination does not answer".to_owned() }; copies.len()];
+    let mut outcomes = vec![Stored::failed("the destination does not answer"); copies.len()];
     for mut copy in copies {
         copy.stamp.is_repeated |= !is_first;
         links.publish(address, copy);

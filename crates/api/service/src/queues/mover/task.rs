@@ -71,12 +71,11 @@ impl Service {
 impl Mover {
     async fn run(mut self, topic: TopicId) -> Result<()> {
         while self.service.rule_of(topic).as_ref() == Some(&self.rule) {
+            self.has_deaths |= self.queue.dead_count() > self.routed.len();
             self.advance().await?;
             if self.is_busy() {
                 timeout(CHECK_INTERVAL, poll_fn(|context| self.poll_step(context))).await.unwrap_or(Ok(()))?;
-            } else if self.queue.dead_count() > self.routed.len() {
-                self.has_deaths = true;
-            } else {
+            } else if self.queue.dead_count() <= self.routed.len() {
                 break;
             }
         }

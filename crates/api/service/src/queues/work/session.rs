@@ -162,6 +162,7 @@ impl WorkStream {
         self.seat.report(partition, &reply);
         self.skipped.note(partition, &reply, self.worker.service.clock.instant());
         self.unsettled.sent(&reply);
+        self.worker.trace(&reply.deliveries);
         self.grant_max = (2 * if reply.next_bytes > 0 { count } else { self.grant_max }).clamp(1, MESSAGES_MAX);
         match &mut self.awaits_news {
             Some(awaits_news) => *awaits_news = count < asked,

@@ -78,7 +78,8 @@ impl Gathering<'_> {
         }
         while self.left > 0 {
             let (left, now) = (self.left, worker.service.clock.instant());
-            let mut claimed = seat.claim(&self.skipped, |_| left).filter(|_| now < self.deadline.max(self.looks_until));
+            let is_in_time = now < self.deadline.max(self.looks_until);
+            let mut claimed = is_in_time.then(|| seat.claim(&self.skipped, |_| left)).flatten();
             if claimed.is_none() {
                 let is_brief = self.taken.messages.is_empty() && self.deadline < self.looks_until;
                 if std::mem::take(&mut may_look)
@@ -112,7 +113,7 @@ impl Gathering<'_> {
     /// Waits through an election, and fails if the partition gets no leader.
     async fn take_from_leader(&mut self, partition: u32) -> Result<()> {
         let mut backoff = Backoff::from_millis(2, 100);
-        while let Reply { is_drained: true, is_held_back: true, .. } = self.take(partition).await? {
+        while self.take(partition).await?.lacks_leader() {
             backoff.wait().await;
             self.skipped.remove(partition);
             if self.worker.call(partition, LOOK).await?.ready == 0
@@ -142,6 +143,7 @@ impl Gathering<'_> {
         (self.deadline, self.looks_until, taken.bytes) = (now, now + OTHERS_TIMEOUT, taken.bytes + reply.bytes);
         let is_full = reply.next_bytes > 0 || taken.bytes >= ANSWER_BYTES;
         self.left = if is_full { 0 } else { self.left.saturating_sub(reply.deliveries.len()) };
+        self.worker.trace(&reply.deliveries);
         taken.messages.append(&mut reply.deliveries);
         match (&mut taken.permit, permit) {
             (Some(held), Some(more)) => held.merge(more),

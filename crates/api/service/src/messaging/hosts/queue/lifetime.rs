@@ -47,6 +47,9 @@ impl QueueHost<'_> {
 
     /// Returns whether it has deleted the queue.
     async fn delete(&mut self) -> Result<bool> {
+        if !self.queue.is_adopted() && self.store.queue.others_have_messages() {
+            return Ok(false);
+        }
         if self.queue.options.dead_letter_exchange.is_some() {
             self.store_settlements().await?;
             if self.dead_letters.are_owed().await? {

@@ -38,7 +38,7 @@ impl MemoryStore {
             let permit = match self.reserve(kept.bytes, incoming.publication.message.size() + OVERHEAD_BYTES) {
                 Ok(permit) => permit,
                 Err(reason) => {
-                    links.confirm(&[incoming.receipt()], &Stored::Failed { reason });
+                    links.confirm(&[incoming.receipt()], &Stored::failed(reason));
                     continue;
                 }
             };
