@@ -16,7 +16,7 @@
 //! | 11 | SQS queues, SNS topics, access keys |
 //! | 12 | tiered storage, restores from a bucket |
 //! | 13 | the creators of topics, groups and transactional ids |
-//! | 14 | the calls to queues on the stream between two nodes |
+//! | 14 | the calls to queues on the stream between two nodes, and the copies of dead letters |
 //!
 //! The level of a cluster is the highest one that all of its nodes support. It never decreases, because data of that
 //! level may already be stored. Code that writes or sends something new must check the level first, and use the old
@@ -59,7 +59,7 @@ impl FeatureLevel {
     pub const TWELVE: Self = Self::new(12);
     /// Level with the creators of topics, groups and transactional ids.
     pub const THIRTEEN: Self = Self::new(13);
-    /// The calls to queues on the stream between two nodes.
+    /// The calls to queues on the stream between two nodes, and the copies of dead letters.
     pub const FOURTEEN: Self = Self::new(14);
 
     /// Highest level that this version supports.

@@ -82,7 +82,7 @@ impl VirtualHost {
             let status = self.status(links, &queue, false).await?;
             let obstacles = [
                 (if_unused && status.consumers > 0, Misuse::InUse(&queue)),
-                (if_empty && status.ready > 0, Misuse::NotEmpty(&queue)),
+                (if_empty && (status.ready > 0 || status.owes_dead_letters), Misuse::NotEmpty(&queue)),
             ];
             if let Some((_, obstacle)) = obstacles.into_iter().find(|(applies, _)| *applies) {
                 return Err(obstacle.into());

@@ -216,12 +216,14 @@ pub struct QueueStatus {
     pub publish_rate: u64,
     /// Messages that channels got in a second, lately.
     pub deliver_rate: u64,
+    /// True while dead letters wait for a target.
+    pub owes_dead_letters: bool,
 }
 
 message! {
     QueueStatus {
         ready = 1, unacked = 2, dead = 3, consumers = 4, published = 5, delivered = 6, acked = 7, publish_rate = 8,
-        deliver_rate = 9,
+        deliver_rate = 9, owes_dead_letters = 10,
     }
 }
 

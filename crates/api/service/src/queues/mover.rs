@@ -17,7 +17,7 @@ use std::task::{Context, Poll};
 use highwater_groups::queue::{DeathCause, Entry, EntryState};
 use highwater_routing::message::{DeathReason, Message};
 use highwater_runtime::admission::ByteBudget;
-use highwater_types::{Holes, Offset, Timestamp};
+use highwater_types::{FeatureLevel, Holes, Offset, Timestamp};
 
 use self::backlog::{Backlog, Letter, Source};
 pub(crate) use self::rule::Rule;
@@ -25,6 +25,7 @@ pub(crate) use self::task::Movers;
 use super::local::from;
 use super::{Body, Download, LocalQueue, Pending, Records};
 use crate::Result;
+use crate::messaging::folded;
 use crate::messaging::protocol::{Address, Stamp};
 use crate::service::Service;
 
@@ -66,6 +67,8 @@ pub(crate) struct Mover {
     search_from: Option<Offset>,
     /// What that search waits for.
     download: Option<Download>,
+    /// The copies to record next, by target.
+    copied: BTreeMap<u64, Vec<(Offset, Timestamp)>>,
     /// The messages to drop next.
     finished: Vec<Offset>,
     dropping: Option<(Pending, Vec<Offset>)>,
@@ -89,6 +92,7 @@ impl Mover {
             download,
             finished,
             dropping,
+            copied: BTreeMap::new(),
             is_resuming: true,
         }
     }
@@ -101,6 +105,10 @@ impl Mover {
             || self.dropping.is_some()
     }
 
+    pub(crate) fn has_backlog(&self) -> bool {
+        !self.backlogs.is_empty()
+    }
+
     /// Returns whether messages are dead, or about to be, that may still have to reach a target.
     pub(crate) async fn are_owed(&mut self) -> Result<bool> {
         let routed = Arc::clone(&self.routed);
@@ -109,7 +117,7 @@ impl Mover {
                 || leases.stats(queue, context, &Holes::default()).settling > 0
                 || leases.next_deadline(queue, context).is_some_and(|due| due <= context.now)
         });
-        Ok(!self.backlogs.is_empty() || has_more.await?)
+        Ok(self.has_backlog() || has_more.await?)
     }
 
     /// Dead-letters a message that was never stored, if the node has the memory. Its publisher is told of the refusal.
@@ -136,12 +144,14 @@ impl Mover {
             offsets.iter().for_each(|offset| _ = routed.remove(offset));
             (self.dropping, has_step) = (None, true);
         }
-        let mut stored = Vec::new();
-        for backlog in self.backlogs.values_mut() {
+        let mut copies = Vec::new();
+        for (address, backlog) in &mut self.backlogs {
+            let mut stored = Vec::new();
             has_step |= backlog.poll_idle(context, &mut stored).is_ready();
+            copies.extend(stored.into_iter().map(|letter| (*address, letter)));
         }
-        stored.iter().for_each(|letter| self.note_copy(letter));
-        if has_step || !stored.is_empty() { Poll::Ready(Ok(())) } else { Poll::Pending }
+        copies.iter().for_each(|(address, letter)| self.note_copy(*address, letter));
+        if has_step || !copies.is_empty() { Poll::Ready(Ok(())) } else { Poll::Pending }
     }
 
     /// Begins the next steps, if there are any.
@@ -167,6 +177,11 @@ impl Mover {
         if self.dropping.is_none() && !self.finished.is_empty() {
             let offsets: Vec<Offset> = self.finished.drain(..self.finished.len().min(MOVED_MAX.0)).collect();
             self.dropping = Some((self.queue.drop_dead(&offsets).await?, offsets));
+        }
+        for (target, deaths) in std::mem::take(&mut self.copied) {
+            if self.rule.is_durable() && self.service.router.image().feature_level() >= FeatureLevel::FOURTEEN {
+                self.queue.note_copies(target, deaths).await?;
+            }
         }
         self.backlogs.retain(|_, backlog| !backlog.is_empty());
         let (bytes_max, mut revived) = (MOVED_MAX.1 / self.backlogs.len().max(1), Vec::new());
@@ -220,34 +235,39 @@ impl Mover {
         let sender = self.rule.sender() ^ at.as_ms().cast_unsigned();
         let stamp = Stamp { id: (sender, offset.get()), since: at, is_repeated: self.is_resuming };
         let letter = Letter { source: Source::Stored(offset), reason, attempts, stamp, delay_ms: 0 };
-        let (size, missing_copies) =
-            message.map(|message| (message.size(), self.route(message, letter))).unwrap_or_default();
-        Arc::make_mut(&mut self.routed).insert(offset, Routed { at, missing_copies });
-        match self.rule.is_durable() {
-            _ if missing_copies > 0 => {}
-            true => drop(self.kept.insert(offset, size)),
-            false => self.finished.push(offset),
+        let (size, missing) = message.map(|message| (message.size(), self.route(message, letter))).unwrap_or_default();
+        Arc::make_mut(&mut self.routed).insert(offset, Routed { at, missing_copies: missing.unwrap_or(0) });
+        match missing {
+            Some(1..) => {}
+            None if self.rule.is_durable() => drop(self.kept.insert(offset, size)),
+            _ => self.finished.push(offset),
         }
         size
     }
 
-    /// Adds a letter to the backlogs of its targets, and returns their number.
-    fn route(&mut self, message: Body, mut letter: Letter) -> usize {
-        let addresses = self.rule.route(&self.service.router.image(), message, &mut letter);
+    /// Adds a letter to the backlogs of the targets that lack it, and returns their number; `None` if it has no route.
+    fn route(&mut self, message: Body, mut letter: Letter) -> Option<usize> {
+        let mut addresses = self.rule.route(&self.service.router.image(), message, &mut letter);
+        let has_route = !addresses.is_empty();
+        if let (true, Source::Stored(offset)) = (self.is_resuming, &letter.source) {
+            addresses.retain(|address| !self.queue.has_copy(target_of(*address), *offset));
+        }
         for address in &addresses {
             self.backlogs
                 .entry(*address)
                 .or_insert_with(|| Backlog::new(&self.service, self.rule.clone(), *address))
                 .push(letter.clone());
         }
-        addresses.len()
+        has_route.then_some(addresses.len())
     }
 
-    fn note_copy(&mut self, letter: &Letter) {
+    fn note_copy(&mut self, address: Address, letter: &Letter) {
         let Some((offset, routed)) = self.routed_as(letter) else { return };
         routed.missing_copies = routed.missing_copies.saturating_sub(1);
         if routed.missing_copies == 0 {
             self.finished.push(offset);
+        } else {
+            self.copied.entry(target_of(address)).or_default().push((offset, letter.stamp.since));
         }
     }
 
@@ -267,6 +287,14 @@ impl Mover {
             evicted.push(offset);
         }
         evicted
+    }
+}
+
+/// Returns the number under which the copies for a target are stored.
+fn target_of(address: Address) -> u64 {
+    match address {
+        Address::Queue { id } | Address::Replies { id, .. } => folded(id.to_bytes()),
+        Address::Partition { id } => folded(id.topic.to_bytes()),
     }
 }
 

@@ -54,6 +54,9 @@ impl Service {
         {
             return self.delete_declared(&declared, &request).await.map(|()| v1::DeleteQueueResponse::default());
         }
+        if self.may_ask_others() {
+            self.check_no_webhook(&request.topic, &request.group)?;
+        }
         self.delete_group_only(request).await
     }
 

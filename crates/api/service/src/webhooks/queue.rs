@@ -36,6 +36,16 @@ impl Service {
         Ok(CallPolicy { config: config.ok_or_else(|| no_group(&webhook))?, webhook })
     }
 
+    /// Refuses the deletion of a webhook's queue group.
+    pub(crate) fn check_no_webhook(&self, topic: &str, group: &str) -> Result<()> {
+        match self.router.image().webhooks().any(|it| it.topic.as_str() == topic && it.group == group) {
+            true => Err(ApiError::invalid(format!(
+                "a webhook uses the queue group '{group}', and would send its messages again; delete the webhook first"
+            ))),
+            false => Ok(()),
+        }
+    }
+
     /// Refuses settings of a queue group that would end the calls of one of its webhooks before their timeout.
     pub(crate) fn check_webhook_timeouts(&self, topic: &str, group: &GroupId, config: &QueueConfig) -> Result<()> {
         let image = self.router.image();

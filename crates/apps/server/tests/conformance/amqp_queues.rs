@@ -248,3 +248,30 @@ fn a_queue_expires_only_after_another_group_has_finished() {
         until("the queue expires", async || cluster.replica(0, QUEUE).is_none()).await;
     });
 }
+
+#[test]
+fn a_new_leader_knows_which_targets_have_a_dead_letter_that_waits_for_another() {
+    simulate(3, async |cluster| {
+        let mut client = declare_with(cluster, DELAY, delaying("amq.fanout")).await;
+        declare_with(cluster, QUEUE, bounded()).await;
+        // A queue in memory cannot recognize a repeated copy.
+        let mut transient = declare("other", Table::default());
+        if let Method::QueueDeclare { is_durable, .. } = &mut transient {
+            *is_durable = false;
+        }
+        client.call(transient.clone()).await;
+        for name in [QUEUE, "other"] {
+            let (queue, source, (key, no_wait, arguments)) = (name.into(), "amq.fanout".into(), Default::default());
+            client.call(Method::QueueBind { queue, source, key, no_wait, arguments }).await;
+        }
+        publishing_to(DELAY, cluster.clone(), 2).publish_all(&["a", "b", "c"]).await;
+        for leader in [0, 1, 2, 2] {
+            pass_seconds(3).await;
+            cluster.lead(DELAY, leader).await;
+        }
+        let answer = client.call(transient).await;
+        assert!(matches!(answer, Method::QueueDeclareOk { messages: 3, .. }), "{answer:?}");
+        let delete = Method::QueueDelete { queue: DELAY.into(), if_unused: false, if_empty: true, no_wait: false };
+        assert!(matches!(client.call(delete).await, Method::ChannelClose { .. }));
+    });
+}

@@ -456,9 +456,10 @@ impl Record for QueueRecord {
     fn weight_bytes(&self) -> usize {
         const HEAD: usize = 48;
         HEAD + match &self.change {
-            Change::Acked { ranges } | Change::Dropped { ranges, .. } | Change::Redriven { ranges, .. } => {
-                ranges.len() * 8
-            }
+            Change::Acked { ranges }
+            | Change::Dropped { ranges, .. }
+            | Change::Copied { ranges, .. }
+            | Change::Redriven { ranges, .. } => ranges.len() * 8,
             Change::ResultKept { result, .. } => HEAD + result.value.len() + result.content_type.len(),
             Change::Retained { record, .. } => record.len(),
             Change::HandedOver { handover } => handover.as_ref().map_or(0, Handover::weight_bytes),

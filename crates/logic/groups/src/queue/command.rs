@@ -98,6 +98,8 @@ pub enum Command {
         /// The ranges to search. Messages in them that are not dead are unaffected.
         ranges: Vec<OffsetRange>,
     },
+    /// Notes that dead messages, each given with the time of its death, have reached one of their targets.
+    NoteCopies { target: u64, deaths: Vec<(Offset, Timestamp)> },
     /// Stops delivery. Workers may still settle the messages that they have.
     Pause {
         /// The reason, for people.

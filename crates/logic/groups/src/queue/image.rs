@@ -13,6 +13,7 @@
 //! - No offset is both done and has an entry.
 //! - A cloned image never changes: queues are behind `Arc`s and are copied on the first write.
 
+mod copies;
 mod endings;
 mod entries;
 mod snapshot;
@@ -52,6 +53,7 @@ pub struct Queue {
     endings: Arc<Endings>,
     priorities: Arc<PriorityIndex>,
     handover: Option<Arc<Handover>>,
+    copies: BTreeMap<u64, RangeSet>,
 }
 
 impl Queue {
@@ -271,6 +273,7 @@ impl Queue {
             }
             Change::HandedOver { handover } => self.handover = handover.clone().map(Arc::new),
             Change::Indexed { index } => self.priorities = Arc::new(index.clone()),
+            Change::Copied { target, ranges } => self.note_copies(*target, ranges),
             Change::ResultKept { .. } | Change::AckedIn { .. } | Change::Deleted => {}
         }
     }
@@ -297,7 +300,11 @@ impl Queue {
 
     /// Removes the entries and the retained records in a range.
     fn forget(&mut self, range: OffsetRange) {
+        let dead_before = self.entries.dead;
         while self.entries.remove_first(range).is_some() {}
+        if self.entries.dead < dead_before {
+            self.forget_copies(range);
+        }
         while let Some((offset, _)) = { self.retained_in(range).next() } {
             self.retained.remove(&offset);
         }
@@ -324,6 +331,7 @@ impl Queue {
 
     fn redrive(&mut self, ranges: &[OffsetRange], at: Timestamp) {
         for range in ranges {
+            self.forget_copies(*range);
             let dead: Vec<_> = self.dead(*range).map(|(offset, _)| offset).collect();
             for offset in dead {
                 self.entries.set(offset, EntryState::Retry(at), |entry| {

@@ -156,6 +156,7 @@ impl LeaseTable {
             Command::HandOver => self.hand_over(&mut step, ticket),
             Command::Redrive { ranges } => self.redrive(&mut step, ticket, &ranges),
             Command::DropDead { ranges } => self.drop_dead(&mut step, ticket, &ranges),
+            Command::NoteCopies { target, deaths } => self.note_copies(&mut step, ticket, target, deaths),
             Command::Pause { reason } => operate::pause(&mut step, ticket, reason),
             Command::Resume => operate::change(&mut step, ticket, Change::Paused { pause: None }),
             Command::Configure { config } => operate::configure(&mut step, ticket, *config),

@@ -124,6 +124,8 @@ pub enum Change {
         /// The whole index.
         index: PriorityIndex,
     },
+    /// Dead messages have reached one of their targets, and wait for others. Needs feature level 14.
+    Copied { target: u64, ranges: Vec<OffsetRange> },
     /// The queue group is deleted.
     Deleted,
 }
@@ -145,6 +147,7 @@ oneof! {
         AckedIn { transaction = 1 } = 14,
         HandedOver { handover = 1 } = 16,
         Indexed { index = 1 } = 17,
+        Copied { target = 1, ranges = 2 with columns } = 18,
     }
 }
 
@@ -258,6 +261,7 @@ impl fmt::Display for QueueRecord {
                 write!(f, "handed-over group={group} leases={}", workers.map(|(_, leases)| leases.len()).sum::<usize>())
             }
             Change::Indexed { index } => write!(f, "indexed group={group} end={}", index.end()),
+            Change::Copied { target, ranges } => write!(f, "copied group={group} target={target}{}", Words(ranges)),
             Change::Trimmed { start } => write!(f, "trimmed group={group} start={start}"),
             Change::Deleted => write!(f, "deleted group={group}"),
         }

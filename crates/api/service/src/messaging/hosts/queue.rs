@@ -208,6 +208,7 @@ impl<'a> QueueHost<'a> {
     async fn status(&mut self) -> Result<QueueStatus> {
         Ok(QueueStatus {
             consumers: u32::try_from(self.consumers.len()).unwrap_or(u32::MAX),
+            owes_dead_letters: self.dead_letters.has_backlog(),
             publish_rate: self.published.per_second(self.now),
             deliver_rate: self.delivered.per_second(self.now),
             ..self.store.status().await?

@@ -61,6 +61,11 @@ impl LocalQueue {
         })
     }
 
+    pub(in crate::queues) fn has_copy(&self, target: u64, offset: Offset) -> bool {
+        let image = self.partition().map(|partition| partition.queues().image());
+        image.is_some_and(|image| image.queue(&self.group).is_some_and(|queue| queue.has_copy(target, offset)))
+    }
+
     pub(in crate::queues) fn is_done(&self, offset: Offset) -> bool {
         self.partition().is_some_and(|partition| partition.queues().is_done(&self.group, offset))
     }

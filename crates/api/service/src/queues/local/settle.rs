@@ -4,7 +4,7 @@ use futures_util::{FutureExt, TryFutureExt};
 use highwater_groups::queue::command::{MoveError, SettleError};
 use highwater_groups::queue::limits::REQUEST_OUTCOMES_MAX;
 use highwater_groups::queue::{AckToken, Answer, Command, Lease, Outcome, Settled};
-use highwater_types::{Offset, OffsetRange};
+use highwater_types::{Offset, OffsetRange, Timestamp};
 
 use super::{LocalQueue, Pending, mismatched};
 use crate::Result;
@@ -75,6 +75,11 @@ impl LocalQueue {
 
     pub(in crate::queues) async fn drop_dead(&self, offsets: &[Offset]) -> Result<Pending> {
         Ok(self.send(drop_of(offsets.iter().copied())).await?.map_ok(drop).boxed())
+    }
+
+    /// Does not wait for the record. Without it, the target itself recognizes a repeated copy.
+    pub(in crate::queues) async fn note_copies(&self, target: u64, deaths: Vec<(Offset, Timestamp)>) -> Result<()> {
+        self.send(Command::NoteCopies { target, deaths }).await.map(drop)
     }
 
     /// Requeues all messages whose leases do not expire.

@@ -44,6 +44,7 @@ impl LeaseTable {
             | Change::ResultKept { .. }
             | Change::AckedIn { .. }
             | Change::HandedOver { .. }
+            | Change::Copied { .. }
             | Change::Indexed { .. } => {}
             Change::Died { offset, .. } => {
                 self.locked.remove(offset);

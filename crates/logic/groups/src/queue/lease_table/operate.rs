@@ -11,7 +11,7 @@ use super::step::Step;
 use crate::consumer::ids::Ticket;
 use crate::queue::command::{Answer, MoveError, Moved, TooLarge};
 use crate::queue::config::QueueConfig;
-use crate::queue::entry::{DropCause, Entry};
+use crate::queue::entry::{DropCause, Entry, EntryState};
 use crate::queue::ids::Reason;
 use crate::queue::limits;
 use crate::queue::ranges::from_sorted;
@@ -43,6 +43,25 @@ impl LeaseTable {
 
     pub(super) fn drop_dead(&mut self, step: &mut Step<'_>, ticket: Ticket, ranges: &[OffsetRange]) {
         self.move_dead(step, ticket, ranges, |ranges| Change::Dropped { cause: DropCause::Discarded, ranges });
+    }
+
+    /// Skips messages that have been redriven since, or are about to be: their next death needs copies of its own.
+    pub(super) fn note_copies(
+        &self,
+        step: &mut Step<'_>,
+        ticket: Ticket,
+        target: u64,
+        deaths: Vec<(Offset, Timestamp)>,
+    ) {
+        let is_current = |(offset, died): &(Offset, Timestamp)| {
+            let state = step.view.queue.entry(*offset).map(|entry| entry.state);
+            matches!(state, Some(EntryState::Dead { at, .. }) if at == *died) && !self.locked.contains(offset)
+        };
+        let offsets: BTreeSet<_> = deaths.into_iter().filter(is_current).map(|(offset, _)| offset).collect();
+        if !offsets.is_empty() {
+            step.record(Change::Copied { target, ranges: from_sorted(offsets.iter().copied()) });
+        }
+        step.answer(ticket, Answer::Done);
     }
 
     /// Records a change of the dead messages in some ranges. It skips messages that have a record in flight: a redriven
