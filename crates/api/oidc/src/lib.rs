@@ -105,7 +105,6 @@ pub enum TokenError {
         "the keys of the identity provider are not available, so the token cannot be checked; retry later. The node's log has the reason"
     )]
     KeysUnavailable,
-    /// It does not name a user.
     #[error("the token has no claim '{claim}' with a name")]
     NoUser { claim: String },
     #[error("the identity provider has no key '{id}'")]

@@ -59,7 +59,6 @@ pub(crate) enum CliError {
     /// No such message or profile.
     #[error("{0}")]
     NotThere(String),
-    /// An invalid topic name.
     #[error(transparent)]
     TopicName(#[from] TopicNameError),
     /// A subcommand that removes something was called without `--yes`. The text describes its effect.
@@ -97,7 +96,6 @@ pub(crate) enum CliError {
         /// The number of records that were acknowledged, not stored, and perhaps stored.
         counts: Counts,
     },
-    /// The path does not contain a log.
     #[error("{} is not a segment, log or data directory", .0.display())]
     NoLog(PathBuf),
     /// A file could not be read.
@@ -114,7 +112,6 @@ pub(crate) enum CliError {
     /// The copy of a data directory is unusable.
     #[error(transparent)]
     Backup(#[from] BackupError),
-    /// A recovery stopped.
     #[error(transparent)]
     Recover(#[from] highwater_broker::recover::RecoverError),
     /// A restore from the bucket stopped.
@@ -123,7 +120,6 @@ pub(crate) enum CliError {
     /// The node did not start.
     #[error(transparent)]
     Start(Box<StartError>),
-    /// The node stopped because of an error.
     #[error("the node stopped: {0}; all acknowledged records are on disk")]
     NodeFailed(NodeFailure),
     /// A bug in Highwater: the subcommand panicked.

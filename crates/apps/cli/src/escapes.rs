@@ -12,10 +12,8 @@ pub(crate) enum EscapeError {
     /// An unknown letter after the `\`.
     #[error("'\\{0}' is not a valid escape; the escapes are \\n \\r \\t \\0 \\\\ and \\xFF")]
     Unknown(char),
-    /// `\x` without two hexadecimal digits.
     #[error("'\\x' must be followed by two hexadecimal digits")]
     Hex,
-    /// The text ends after the `\`.
     #[error("the format ends after '\\'; write '\\\\' for a literal backslash")]
     Unfinished,
 }

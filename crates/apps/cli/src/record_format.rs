@@ -37,10 +37,8 @@ enum Piece {
 /// An error: the text is not a valid format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum RecordFormatError {
-    /// An unknown letter after `%`.
     #[error("'%{0}' is not a valid placeholder; use %s %S %k %K %h %t %p %o %T and %%")]
     UnknownLetter(char),
-    /// The text ends after a `%`.
     #[error("the format ends after '%'; write '%%' for a percent sign")]
     Unfinished,
     /// An invalid escape sequence.

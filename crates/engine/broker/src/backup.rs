@@ -41,7 +41,6 @@ pub enum BackupError {
         /// The directory.
         path: PathBuf,
     },
-    /// A vote in the directory cannot be read.
     #[error("the votes in {} cannot be read: {cause}", path.display())]
     Vote {
         /// The directory.
@@ -49,7 +48,6 @@ pub enum BackupError {
         /// The reason.
         cause: DecodeError,
     },
-    /// The disk failed.
     #[error(transparent)]
     Disk(#[from] Poisoned),
 }

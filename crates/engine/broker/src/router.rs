@@ -76,16 +76,13 @@ pub struct Router {
 /// The reason why a partition was not found on this node. The request was not carried out.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RouteError {
-    /// No topic has this name.
     #[error("there is no topic '{topic}'")]
     UnknownTopic {
         /// The requested name.
         topic: TopicName,
     },
-    /// The topic is internal to the server.
     #[error("topic '{topic}' is internal: clients can neither write nor read it")]
     Internal { topic: TopicName },
-    /// The topic has fewer partitions.
     #[error("topic '{topic}' has no partition {partition}; it has {count}, numbered from 0")]
     UnknownPartition {
         topic: TopicName,

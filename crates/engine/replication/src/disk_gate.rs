@@ -47,7 +47,6 @@ pub enum NoRoom {
     /// It takes those of no topic.
     #[error(transparent)]
     BelowFloor(#[from] BelowFloor),
-    /// The rest is for other topics.
     #[error(
         "the topic, together with the others of its creator, has used up its share of the disk, which is 19/20 of the \
          space that other data leaves; free space, shorten a retention, or delete topics"

@@ -112,7 +112,6 @@ impl Default for DataDirOptions {
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum OpenError {
-    /// Another process holds the lock.
     #[error("the data directory {} is in use by another highwater process; stop that process or choose another directory", .0.display())]
     Locked(PathBuf),
     /// The directory holds no data and may not be created.

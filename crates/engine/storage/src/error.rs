@@ -126,7 +126,6 @@ pub enum FileError {
         /// Description of the damage.
         damage: Damage,
     },
-    /// A newer Highwater wrote the file.
     #[error("{} has format version {found}, this build reads up to {supported}; run a newer highwater", file.display())]
     NewerFormat {
         file: PathBuf,

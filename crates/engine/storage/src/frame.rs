@@ -75,7 +75,6 @@ pub struct FrameHeader {
 /// Reason why a position holds no valid frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
-    /// Zeros: nothing was written here.
     #[error("nothing was written here")]
     End,
     /// The data ends before the frame does.

@@ -94,7 +94,6 @@ pub(super) enum FrameError {
     /// The client closed the connection within a request.
     #[error("the client disconnected in the middle of a request")]
     Cut,
-    /// The length is impossible.
     #[error("invalid request length {0}")]
     Length(i32),
     /// The request is above the size limit.
@@ -104,7 +103,6 @@ pub(super) enum FrameError {
         bytes: usize,
         limit: usize,
     },
-    /// The client stopped sending within a request.
     #[error("the client stopped sending in the middle of a request")]
     Silent,
     /// The node is stopping.

@@ -233,13 +233,11 @@ impl Field for TopicSettings {
 /// The reason for refusing a setting.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SettingError {
-    /// No setting has this name.
     #[error("there is no topic setting '{name}'{}; the settings are {}", meant(name), known_names())]
     Unknown {
         /// The unknown name.
         name: String,
     },
-    /// The text is not a value of the setting.
     #[error("'{value}' is not a valid value for {setting}; {}", expected(*.setting))]
     Malformed {
         setting: Setting,

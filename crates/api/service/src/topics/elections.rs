@@ -36,7 +36,6 @@ pub enum ElectionError {
     /// The partition was deleted during the request.
     #[error("the partition was deleted")]
     UnknownPartition,
-    /// The preferred replica leads already.
     #[error("the preferred replica is already the leader")]
     NotNeeded,
     /// The preferred replica cannot lead.

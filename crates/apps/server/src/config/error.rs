@@ -20,7 +20,6 @@ pub enum ConfigError {
         /// The error of the operating system.
         source: io::Error,
     },
-    /// The text is not valid TOML.
     #[error("{source_name} is not valid TOML: {message}")]
     NotToml {
         /// The source of the text.
@@ -28,7 +27,6 @@ pub enum ConfigError {
         /// The parser's message, with the line.
         message: String,
     },
-    /// No setting has this name.
     #[error("unknown setting '{key}' from {source_name}; {hint}")]
     UnknownKey {
         /// The unknown name.
@@ -97,7 +95,6 @@ pub enum ConfigError {
         /// The address of the listener.
         listen: SocketAddr,
     },
-    /// A node that is configured both to form a cluster and to join one.
     #[error(
         "cluster.first_voters and cluster.join are both set: a new node either forms a cluster or joins one; unset \
          one of them"

@@ -25,10 +25,8 @@ pub enum StartError {
     /// The node got no place in a cluster.
     #[error(transparent)]
     Formation(#[from] FormationError),
-    /// The node failed during its start.
     #[error("the node failed while it started: {0}")]
     Failed(NodeFailure),
-    /// The process is ending.
     #[error("the start was interrupted: the process is shutting down")]
     Interrupted,
     /// The log of the metadata or of a partition cannot be opened, most often because it is damaged.
@@ -68,7 +66,6 @@ pub enum StartError {
         /// The reason.
         cause: Box<ReplicaError>,
     },
-    /// The metadata is empty, although logs of partitions exist.
     #[error(
         "the cluster's metadata is empty, although there are {logs} partition logs beside it: {} is empty; \
          {REPLACE_THE_NODE}",

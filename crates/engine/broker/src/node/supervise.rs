@@ -20,7 +20,6 @@ pub enum NodeFailure {
     /// A write or a sync failed: what the disk holds is only known after a restart.
     #[error(transparent)]
     Disk(#[from] Poisoned),
-    /// A Raft group failed.
     #[error("the Raft group of {group} stopped: {reason}")]
     GroupStopped {
         /// The owner of the Raft group.

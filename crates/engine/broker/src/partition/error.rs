@@ -58,7 +58,6 @@ pub enum AppendError {
     /// The batch was in flight when leadership was lost or the node stopped: it may or may not be stored.
     #[error("leadership changed or the node stopped before the batch was committed; it may or may not be stored")]
     OutcomeUnknown,
-    /// The disk failed; batches in flight may or may not be stored.
     #[error("the disk of this node failed ({reason}); the batch may or may not be stored")]
     StorageFailed {
         /// The operation that failed, and its error.

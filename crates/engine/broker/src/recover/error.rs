@@ -11,7 +11,6 @@ pub enum RecoverError {
     /// The directory is in use, newer or missing.
     #[error(transparent)]
     Open(OpenError),
-    /// A file that all logs share is damaged or missing.
     #[error(
         "{} is damaged or missing, and belongs to no single log, so this command cannot repair it; see operations.md, \
          \"A disk damaged something\"",

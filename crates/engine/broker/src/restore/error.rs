@@ -13,7 +13,6 @@ use crate::raft::CheckpointError;
 /// The reason why something was not restored, or not stored for a restore.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
-    /// The bucket failed.
     #[error(transparent)]
     Bucket(#[from] TierError),
     /// An object that describes the cluster or a partition cannot be used.

@@ -70,7 +70,6 @@ impl Hello {
 /// The reason why a node does not talk to another one. Both sides report it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// The nodes belong to different clusters.
     #[error("it belongs to cluster {theirs}, this node to cluster {ours}")]
     OtherCluster {
         /// The cluster of this node.
@@ -78,7 +77,6 @@ pub enum Refusal {
         /// The cluster of the other node.
         theirs: ClusterId,
     },
-    /// Another data directory has this node ID.
     #[error(
         "node {node} is registered with a different data directory ({known}, not {theirs}); a node that lost its \
          data must join under a new id"
@@ -119,7 +117,6 @@ pub enum Refusal {
         /// Its message.
         words: String,
     },
-    /// The two nodes have no feature level in common.
     #[error(
         "it supports feature levels {} to {}, this node {} to {}; upgrade one version at a time",
         theirs.start(), theirs.end(), ours.start(), ours.end()
@@ -130,7 +127,6 @@ pub enum Refusal {
         /// The levels of the other node.
         theirs: RangeInclusive<FeatureLevel>,
     },
-    /// The node does not support the cluster's feature level.
     #[error("the cluster is at feature level {level}, and node {node} supports levels up to {known}; upgrade it")]
     TooOld {
         node: NodeId,

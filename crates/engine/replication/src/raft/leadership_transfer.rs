@@ -38,7 +38,6 @@ pub enum TransferError {
         /// The target.
         to: NodeId,
     },
-    /// Another transfer is in progress.
     #[error("a leadership transfer is already in progress")]
     InProgress,
     /// The target lacks too many entries.

@@ -78,7 +78,6 @@ pub enum MembershipError {
     /// still be committed; try again.
     #[error("the change was not committed within {} s: too few voters answered", COMMIT_TIMEOUT.as_secs())]
     TimedOut,
-    /// openraft refused the change.
     #[error("the change was refused: {reason}")]
     Refused {
         /// openraft's message.

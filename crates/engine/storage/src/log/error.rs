@@ -79,7 +79,6 @@ pub enum CorruptCause {
     /// The payload of joined entries does not fit the index or the offsets of its frame, although its checksum matches.
     #[error("the joined entries there do not fit their place in the log")]
     NotJoined,
-    /// The frames do not end where the manifest says.
     #[error("its entries do not end where the manifest says, at {0}")]
     WrongEnd(u64),
     /// The frame is invalid, and a later frame proves that it had been made durable.
@@ -90,7 +89,6 @@ pub enum CorruptCause {
         /// Position of the later frame.
         witness: u64,
     },
-    /// The segment holds entries that were durable, but the manifest does not list it.
     #[error(
         "it holds entries that were durable, but the manifest does not list it; the manifest is older than the log"
     )]
@@ -116,10 +114,8 @@ pub enum OpenLogError {
     /// Segments exist, but the manifest that lists them is missing.
     #[error("{} is missing, although its directory contains segments; {REPLACE_THE_NODE}", .0.display())]
     NoManifest(PathBuf),
-    /// The manifest belongs to another log.
     #[error("{} belongs to another log; {REPLACE_THE_NODE}", .0.display())]
     WrongLog(PathBuf),
-    /// A newer Highwater wrote an entry.
     #[error("an entry in {}: the frame {newer}; run a newer highwater", file.display())]
     NewerEntry {
         /// The segment.
@@ -211,7 +207,6 @@ pub enum AppendError {
         /// Next offset of this log.
         log_end: Offset,
     },
-    /// All offsets are used.
     #[error("the log is full: no offset is left after {0}")]
     OffsetsUsedUp(Offset),
     /// An entry or a whole append is too large.
@@ -228,7 +223,6 @@ pub enum AppendError {
     /// The file of an idle log cannot be opened again. Nothing was written.
     #[error("{0}; check that file and the open file limit (LimitNOFILE, ulimit -n)")]
     NotOpened(#[source] FileError),
-    /// The log was closed.
     #[error("the log is closed")]
     Closed,
     /// The data directory accepts no more writes.
@@ -277,7 +271,6 @@ pub enum LogError {
     /// The disk is full. Nothing was changed.
     #[error(transparent)]
     NoSpace(#[from] NoSpace),
-    /// The log was closed.
     #[error("the log is closed")]
     Closed,
     /// The data directory accepts no more writes.

@@ -71,7 +71,6 @@ pub enum SegmentHeaderError {
     /// The data ends before the header does.
     #[error("the header of the segment is truncated")]
     Short,
-    /// The magic bytes are wrong.
     #[error("it does not begin with the magic bytes of a segment")]
     BadMagic,
     /// The length is outside the valid range.

@@ -24,16 +24,13 @@ pub(crate) enum Malformed {
     Truncated,
     #[error("invalid length {0}")]
     Length(i64),
-    /// An integer of too many bytes.
     #[error("an integer has too many bytes")]
     Varint,
-    /// A text that is not UTF-8.
     #[error("a string is not valid UTF-8")]
     Text,
     /// A field that must not be null is null.
     #[error("a required field is null")]
     Null,
-    /// The request has too many array elements.
     #[error("the request exceeds the limit of {ELEMENTS_MAX} elements")]
     TooMany,
 }

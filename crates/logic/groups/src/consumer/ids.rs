@@ -17,7 +17,6 @@ pub enum IdError {
         /// The kind of id or name.
         what: &'static str,
     },
-    /// It has too many bytes.
     #[error("{what} of {bytes} bytes exceeds the limit of {max} bytes")]
     TooLong {
         /// The kind of id or name.

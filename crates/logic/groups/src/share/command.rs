@@ -132,7 +132,6 @@ pub struct MemberDescription {
 /// The reason for refusing a command. A refused command has no effect.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ShareError {
-    /// The group does not exist.
     #[error("there is no share group '{0}'")]
     NotFound(GroupId),
     #[error("'{0}' is a consumer group, not a share group; use another name")]
@@ -148,16 +147,12 @@ pub enum ShareError {
     /// The member has left, or its session has ended.
     #[error("share group '{0}' has no member '{1}'; join again")]
     UnknownMember(GroupId, MemberId),
-    /// The group has not reached the epoch of a heartbeat.
     #[error("share group '{0}' has not reached epoch {1}; join again")]
     FencedEpoch(GroupId, i32),
-    /// The group has its maximum number of members.
     #[error("share group '{0}' has reached the limit of {MEMBERS_MAX} members")]
     GroupFull(GroupId),
-    /// The coordinator has its maximum number of share groups.
     #[error("the coordinator has reached the limit of {COORDINATOR_GROUPS_MAX} share groups; delete unused ones")]
     TooManyGroups,
-    /// A request names too many topics.
     #[error("{0} topics exceed the limit of {TOPICS_MAX} in one request")]
     TooManyTopics(usize),
     #[error("the member id exceeds the limit of {MEMBER_ID_BYTES_MAX} bytes")]
@@ -165,7 +160,6 @@ pub enum ShareError {
     /// The epoch is below that for leaving.
     #[error("{0} is not a valid member epoch")]
     InvalidEpoch(i32),
-    /// A member joins without topics.
     #[error("a member that joins must subscribe to at least one topic")]
     NoSubscription,
 }

@@ -102,7 +102,6 @@ pub enum TransactionError {
     /// No transaction is open, or it lacks a participant.
     #[error("it has no open transaction that matches this request")]
     NotOpen,
-    /// The creator of the id has its share of the coordinator.
     #[error("its user has its share of the coordinator's transactional ids; end open transactions, and try again")]
     NoRoom,
 }

@@ -20,7 +20,6 @@ pub enum CommandError {
     AlreadyFormed { cluster: ClusterId },
     #[error("the cluster is not formed yet")]
     NotFormed,
-    /// The node with this number has another data directory.
     #[error(
         "node {node} is registered with a different data directory; a node that lost its data must rejoin under a \
          new id"
@@ -32,7 +31,6 @@ pub enum CommandError {
         "node {node} was removed from the cluster; to rejoin under a new id, start it with an empty data directory"
     )]
     NodeRemoved { node: NodeId },
-    /// The registration of the node is invalid.
     #[error("the node cannot be registered: {reason}")]
     InvalidNode { reason: &'static str },
     #[error("the cluster already has its maximum of {} nodes", limits::CLUSTER_NODES_MAX)]
@@ -59,13 +57,10 @@ pub enum CommandError {
         /// The number of replicas.
         replicas: usize,
     },
-    /// The node is not being decommissioned.
     #[error("node {node} is {state}; decommission it, and it is removed when its replicas are moved")]
     NodeNotDecommissioned { node: NodeId, state: NodeState },
-    /// The node is a voter of the metadata group.
     #[error("node {node} is still a metadata voter; decommission it, and another node takes its place")]
     NodeVotes { node: NodeId },
-    /// The node cannot take replicas now.
     #[error("node {node} cannot take replicas: it {reason}")]
     NodeNotReady { node: NodeId, reason: &'static str },
     #[error("node {node} already holds its maximum of {per_node_max} replicas")]
@@ -121,7 +116,6 @@ pub enum CommandError {
     /// The move adds no replicas, so it cannot be cancelled.
     #[error("the move only removes replicas and cannot be cancelled; move the partition again when it is done")]
     MoveAddsNothing,
-    /// The node does not hold the partition.
     #[error("node {node} holds no replica of the partition; its replicas are on [{replicas}]")]
     NoReplica {
         node: NodeId,
@@ -140,13 +134,11 @@ pub enum CommandError {
     NotRestorable { name: TopicName },
     #[error("there is no topic '{name}'")]
     UnknownTopic { name: TopicName },
-    /// The topic would have too many partitions.
     #[error("{asked} partitions exceed the limit of {} per topic", limits::TOPIC_PARTITIONS_MAX)]
     TooManyPartitions {
         /// The requested number.
         asked: u32,
     },
-    /// The topic would have fewer partitions than now.
     #[error("topic '{name}' has {now} partitions and cannot shrink to {asked}: their records would be lost")]
     FewerPartitions {
         name: TopicName,
@@ -158,7 +150,6 @@ pub enum CommandError {
     /// The partitions cannot be placed.
     #[error(transparent)]
     Placement(#[from] PlacementError),
-    /// A setting is invalid.
     #[error(transparent)]
     Setting(#[from] SettingError),
     /// Some nodes of the cluster may not support the request yet.
@@ -176,7 +167,6 @@ pub enum CommandError {
         /// The nodes that do not support the level, or do not answer.
         behind: Vec<NodeId>,
     },
-    /// The node does not support the feature level of the cluster.
     #[error("the cluster is at feature level {level}, and the node supports levels up to {known}; upgrade it")]
     NodeTooOld {
         /// The level of the cluster.
@@ -192,13 +182,11 @@ pub enum CommandError {
     InvalidUser { name: String, reason: &'static str },
     #[error("'{name}' is the last administrator; without one, nobody could manage the cluster and its users")]
     LastAdmin { name: String },
-    /// The user would have too many roles.
     #[error("a user can have at most {ROLES_MAX} roles")]
     TooManyRoles,
     /// A rule about permissions is invalid.
     #[error("the rule '{rule}' is invalid: {reason}")]
     InvalidRule { rule: String, reason: &'static str },
-    /// The cluster has its maximum number of rules.
     #[error("the cluster has reached the limit of {RULES_MAX} ACL rules; use prefixes")]
     TooManyRules,
     #[error("the cluster already has its maximum of {} users", USERS_MAX)]
@@ -209,7 +197,6 @@ pub enum CommandError {
     UnknownAccessKey { name: String },
     #[error("{name:?} is not a valid name for an access key: {reason}")]
     InvalidAccessKey { name: String, reason: &'static str },
-    /// The cluster has its maximum number of access keys.
     #[error("the cluster has reached the limit of {ACCESS_KEYS_MAX} access keys; delete unused ones")]
     TooManyAccessKeys,
     #[error("there is already a token '{name}'")]
@@ -218,7 +205,6 @@ pub enum CommandError {
     UnknownToken { name: String },
     #[error("{name:?} is not a valid token name: {reason}")]
     InvalidToken { name: String, reason: &'static str },
-    /// The cluster has its maximum number of tokens.
     #[error("the cluster has reached the limit of {TOKENS_MAX} tokens; delete unused ones")]
     TooManyTokens,
     /// The topic of an ordinary named queue cannot get a second partition.
@@ -231,26 +217,20 @@ pub enum CommandError {
     /// The topic of an SQS queue cannot get a second partition.
     #[error("topic '{name}' holds an SQS queue, which needs exactly one partition; use another topic")]
     TopicOfSqsQueue { name: TopicName },
-    /// The topic with the name of a new SQS queue cannot hold it.
     #[error("cannot create the SQS queue '{name}': the topic of that name {reason}; choose another name")]
     TopicUnfitForSqs { name: TopicName, reason: &'static str },
     #[error("the webhook {name:?} is invalid: {reason}")]
     InvalidWebhook { name: String, reason: &'static str },
-    /// There is no such webhook.
     #[error("there is no webhook '{name}'")]
     UnknownWebhook { name: String },
-    /// The cluster has its maximum number of webhooks.
     #[error("the cluster has reached the limit of {WEBHOOKS_MAX} webhooks; delete unused ones")]
     TooManyWebhooks,
-    /// A setting of a group is invalid.
     #[error(transparent)]
     GroupSetting(#[from] GroupSettingError),
-    /// The cluster has its maximum number of groups with settings.
     #[error("the cluster has reached the limit of {CONFIGURED_GROUPS_MAX} groups with settings; reset unused ones")]
     TooManyConfiguredGroups,
     #[error("user '{user}' has its share of the {CONFIGURED_GROUPS_MAX} groups with settings; reset unused ones")]
     GroupSettingsShare { user: String },
-    /// A user or a topic would exceed its share of the replicas.
     #[error(
         "{holder} would exceed its share of the replicas, which is 19/20 of what others leave of {per_node_max} on each \
          node; delete topics or queues, use fewer partitions, or raise limits.replicas"
@@ -267,7 +247,6 @@ pub enum CommandError {
         entity: String,
         reason: &'static str,
     },
-    /// The cluster has its maximum number of quotas.
     #[error("the cluster has reached the limit of {QUOTAS_MAX} quotas; use defaults")]
     TooManyQuotas,
     /// Not enough producer ids are left.

@@ -28,13 +28,11 @@ pub struct Tiering {
 /// A rule of tiered storage that the settings of a topic break.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TieringError {
-    /// The controller has no bucket.
     #[error("remote.storage.enable=true needs a bucket: set bucket.url on every node")]
     NoBucket,
     /// The topic belongs to the cluster.
     #[error("remote.storage.enable=true is not possible for an internal topic")]
     Internal,
-    /// The topic is compacted.
     #[error("remote.storage.enable=true needs cleanup.policy=delete: compacted topics stay on the local disks")]
     Compacted,
     /// The disk would keep more than the topic.

@@ -17,16 +17,12 @@ pub enum Malformed {
     /// The bytes end within a field.
     #[error("a field is truncated")]
     Truncated,
-    /// The bytes go on after the last field.
     #[error("there are bytes after the last field")]
     TrailingBytes,
-    /// A name is not text.
     #[error("a name is not valid UTF-8")]
     NotUtf8,
-    /// The letter of a value's type is unknown.
     #[error("a table has a value of the unknown type {0:#04x}")]
     UnknownType(u8),
-    /// [`DEPTH_MAX`] is exceeded.
     #[error("tables and arrays are nested more than {DEPTH_MAX} levels deep")]
     TooDeep,
 }

@@ -7,7 +7,6 @@ use highwater_types::{ClusterId, NodeId};
 /// an offered place. Nothing changed.
 #[derive(Debug, thiserror::Error)]
 pub enum FormationError {
-    /// The list does not name this node.
     #[error(
         "cluster.first_voters is [{}], and this node is reached at {own}; name each node by its cluster.advertised, \
          including this one, or set cluster.join instead",
@@ -19,7 +18,6 @@ pub enum FormationError {
         /// The address of this node.
         own: String,
     },
-    /// The new addresses of a cluster lack that of this node.
     #[error(
         "cluster.addresses must contain {node}={own}, because this is node {node} and other nodes reach it there; correct \
          it or cluster.advertised, or unset it if the cluster has finished its move"
@@ -29,7 +27,6 @@ pub enum FormationError {
         /// Its address.
         own: String,
     },
-    /// The new addresses of a cluster are set on a node that has none.
     #[error(
         "cluster.addresses is set, but the data directory belongs to no cluster; put the node's directory in place, or \
          unset it for a new node"
@@ -92,7 +89,6 @@ pub enum FormationError {
         /// The role that it is configured for.
         instead: &'static str,
     },
-    /// Another node refused.
     #[error("the node at {address} refused: {reason}")]
     Refused {
         address: String,

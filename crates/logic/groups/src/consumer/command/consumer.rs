@@ -88,7 +88,6 @@ pub enum ConsumerError {
     /// The group belongs to members that cannot share it with the sender.
     #[error("group '{0}' is used by another kind of client, or with a custom assignor; use another group")]
     OtherKind(GroupId),
-    /// The member has missed an epoch.
     #[error("member '{member}' of group '{group}' is not in epoch {given}; give up all partitions and join again")]
     FencedEpoch {
         group: GroupId,

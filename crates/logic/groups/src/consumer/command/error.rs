@@ -56,13 +56,10 @@ fn name_of(member: Option<&MemberId>, instance: Option<&InstanceId>) -> String {
 /// A fault of a request to join that does not depend on the state of the consumer group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidJoin {
-    /// It offers no protocol.
     #[error("it names no protocol")]
     NoProtocol,
-    /// It offers too many protocols.
     #[error("its {0} protocols exceed the limit of {max}", max = limits::MEMBER_PROTOCOLS_MAX)]
     TooManyProtocols(usize),
-    /// Its metadata, subscription and partitions are too large.
     #[error(
         "its metadata, subscription and partitions ({0} bytes) exceed the limit of {max} bytes",
         max = limits::MEMBER_BYTES_MAX
@@ -150,7 +147,6 @@ pub enum SyncError {
     /// The sender expects another type or protocol.
     #[error("group '{0}' agreed on another protocol; join again")]
     InconsistentProtocol(GroupId),
-    /// The assignments of the leader are too large.
     #[error(
         "the assignments of group '{group}' ({bytes} bytes) exceed the limit of {} bytes",
         limits::GROUP_ASSIGNMENTS_BYTES_MAX
@@ -193,7 +189,6 @@ pub enum CommitError {
     /// The sender is not a member, and the consumer group has members.
     #[error("group '{0}' has members, and only they may commit; use another group, or stop them")]
     NotEmpty(GroupId),
-    /// The request names too many partitions.
     #[error("commit of {0} partitions exceeds the limit of {max}", max = limits::REQUEST_PARTITIONS_MAX)]
     TooManyPartitions(usize),
     /// The texts of all offsets together are too long.
@@ -228,7 +223,6 @@ pub enum OffsetError {
 /// The reason for refusing a fetch.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FetchError {
-    /// The request names too many partitions.
     #[error("offset fetch of {0} partitions exceeds the limit of {max}", max = limits::REQUEST_PARTITIONS_MAX)]
     TooManyPartitions(usize),
 }
@@ -257,7 +251,6 @@ pub enum DeleteOffsetsError {
     /// The consumer group does not exist.
     #[error("there is no group '{0}'")]
     GroupNotFound(GroupId),
-    /// The request names too many partitions.
     #[error("offset deletion of {0} partitions exceeds the limit of {max}", max = limits::REQUEST_PARTITIONS_MAX)]
     TooManyPartitions(usize),
 }
@@ -267,7 +260,6 @@ pub enum DeleteOffsetsError {
 pub enum SeekError {
     #[error("group '{0}' has members; stop them first, or force the seek, which makes them rejoin")]
     NotEmpty(GroupId),
-    /// The request names too many partitions.
     #[error("seek of {0} partitions exceeds the limit of {max}", max = limits::REQUEST_PARTITIONS_MAX)]
     TooManyPartitions(usize),
     /// The consumer group has its maximum number of offsets.
