@@ -54,7 +54,8 @@ impl Service {
         {
             return self.delete_declared(&declared, &request).await.map(|()| v1::DeleteQueueResponse::default());
         }
-        if self.may_ask_others() {
+        // Only gRPC can name a partition, which then starts over while its group remains.
+        if request.partition.is_none() {
             self.check_no_webhook(&request.topic, &request.group)?;
         }
         self.delete_group_only(request).await

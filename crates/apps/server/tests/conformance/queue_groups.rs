@@ -73,17 +73,3 @@ fn a_waiting_worker_follows_added_partitions_and_is_charged_for_them() {
         assert_eq!(cluster.machine(2).serving().unwrap().budgets.whole(Budget::WatchedPartitions).held(), 3);
     });
 }
-
-#[test]
-fn the_group_of_a_webhook_is_deleted_only_after_the_webhook() {
-    simulate(1, async |cluster| {
-        Scene::new(cluster, http::new).await;
-        let (name, topic, url) = ("workers".into(), QUEUE.into(), "http://127.0.0.1:9/".into());
-        let webhook = v1::SetWebhookRequest { name, topic, url, ..Default::default() };
-        cluster.admin(0, async move |admin| admin.set_webhook(webhook).await).await.unwrap();
-        let (status, problem) = cluster.http(0, &format!("DELETE {GROUP}"), "", &Value::Null).await.unwrap();
-        assert!(status == 400 && problem.to_string().contains("delete the webhook first"), "{problem}");
-        cluster.ask("DELETE /v1/webhooks/workers", Value::Null).await;
-        cluster.ask(&format!("DELETE {GROUP}"), Value::Null).await;
-    });
-}

@@ -181,7 +181,9 @@ async fn a_call_outlasts_the_lease_and_is_cancelled_when_the_lease_is_lost() {
     fixture.queues().set_queue(shorter).await.unwrap();
     assert!(http.put("/v1/webhooks/brief", webhook).await.is(400).to_string().contains("max-lease"));
 
-    http.send("DELETE", QUEUE, ()).await.is(204);
+    assert!(http.send("DELETE", QUEUE, ()).await.is(400).to_string().contains("delete the webhook first"));
+    let first = v1::DeleteQueueRequest { topic: "orders".into(), group: "shop".into(), partition: Some(0) };
+    fixture.queues().delete_queue(first).await.unwrap();
     call.cancelled().await;
     let calls = format!("{HOOK}/calls");
     until("the call is listed", async || http.get(&calls).await.text.contains("was cancelled")).await;
