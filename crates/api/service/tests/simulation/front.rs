@@ -212,6 +212,13 @@ impl Front {
     }
 
     async fn command(&self, group: &GroupId, command: Command) -> Result<Pending, Response> {
+        // A real session finds the ids of its topics in the metadata of its coordinator, which may be behind the client's.
+        if let Command::Join(join) = &command
+            && let Some(id) =
+                join.subscription.iter().flatten().find(|id| self.router.image().topic_by_id(**id).is_none())
+        {
+            return Err(RouteError::UnknownTopic { topic: TopicName::new(&id.to_string()).unwrap() }.into());
+        }
         let asked = self.coordinator(group)?.send(command).await?;
         Ok(Box::pin(async move { Ok(Response::Group(coordinator::received(asked).await?)) }))
     }
