@@ -12,7 +12,7 @@ use std::future::poll_fn;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use highwater_groups::queue::{GroupId, WorkerId};
 use highwater_runtime::admission::{BytePermit, Holder};
 use highwater_runtime::clock::Clock;
@@ -160,10 +160,11 @@ impl Drop for Seat {
 impl Watch {
     async fn run(self: Arc<Self>, mut watcher: Worker, key: Key, mut places: BytePermit) {
         loop {
+            // The announcements never end, so the loop waits even if the worker's range has no partition.
+            let follows = join_all(watcher.partitions().map(|partition| self.follow(&watcher, partition)));
             let grown = tokio::select! {
                 biased;
-                () = self.announce(&watcher) => continue,
-                _ = join_all(watcher.partitions().map(|partition| self.follow(&watcher, partition))) => continue,
+                _ = join(self.announce(&watcher), follows) => continue,
                 () = self.until_unused(&watcher.service.watches, &key) => return,
                 grown = watcher.until_grown(), if watcher.partition.is_none() => grown,
             };
