@@ -151,9 +151,12 @@ impl Service {
         group: &GroupId,
         partition: Option<u32>,
     ) -> Result<QueueConfig> {
-        // The node that forwarded the request has done this already.
+        // The node that forwarded the request has created the group. But any client can mark a request as forwarded.
         if !self.may_ask_others() {
-            return Ok(QueueConfig::default());
+            return match partition.map(|number| self.partition(topic, number)) {
+                Some(Err(error)) if error.code == ErrorCode::UnknownPartition => Err(error),
+                _ => Ok(QueueConfig::default()),
+            };
         }
         let config = self.queue_config(topic, group).await?.unwrap_or_default();
         let request = v1::SetQueueRequest {

@@ -2,6 +2,7 @@
 
 mod client;
 mod failures;
+mod missing_partitions;
 mod operators;
 mod retention;
 mod sharing;

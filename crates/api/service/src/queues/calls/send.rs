@@ -52,6 +52,7 @@ impl Worker {
     }
 
     async fn forward(&self, leader: &Leader, ask: &Ask) -> Result<Reply> {
+        // Such leases end with the leader's term, so they are only for workers on its own node: see `beside_leader`.
         if matches!(&ask.call, Call::Take(take) if take.terms.settles_by_offset) {
             return Ok(Reply::default());
         }
