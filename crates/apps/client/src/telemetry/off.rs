@@ -20,7 +20,7 @@ impl SendSpan {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct BatchSpans;
+pub(crate) struct BatchSpans(());
 
 impl BatchSpans {
     pub(crate) fn add(&mut self, _: u32, _: &SendSpan) {}
