@@ -62,6 +62,12 @@ impl HeaderName {
         // Validated on creation. Validating again costs a few nanoseconds per header but avoids unsafe code.
         std::str::from_utf8(&self.0).unwrap_or_default()
     }
+
+    /// Returns the name without validating it again, which is enough to compare or measure it.
+    #[must_use]
+    pub fn as_bytes(&self) -> &[u8] {
+        &self.0
+    }
 }
 
 impl AsRef<str> for HeaderName {

@@ -126,7 +126,7 @@ fn take_room(room: &mut usize, header_bytes: usize) -> bool {
 }
 
 fn header<'a>(record: &'a Record, name: &str) -> Option<&'a Bytes> {
-    record.headers.iter().find(|header| header.name.as_str().eq_ignore_ascii_case(name))?.value.as_ref()
+    record.headers.iter().find(|header| header.name.as_bytes().eq_ignore_ascii_case(name.as_bytes()))?.value.as_ref()
 }
 
 fn short_header<'a>(record: &'a Record, name: &str) -> Option<&'a Bytes> {

@@ -54,7 +54,7 @@ impl Body {
         match self {
             Self::Memory(message) => message.size(),
             Self::Record(Record { key, value, headers, .. }) => {
-                let headers = headers.iter().map(|it| field(field(it.name.as_str().len()) + optional(&it.value)));
+                let headers = headers.iter().map(|it| field(field(it.name.as_bytes().len()) + optional(&it.value)));
                 NUMBERS_BYTES + optional(key) + optional(value) + headers.sum::<usize>()
             }
         }
