@@ -58,8 +58,8 @@ compaction:
 chaos SECONDS="300" SEED="7":
     HIGHWATER_CHAOS_SECONDS={{ SECONDS }} HIGHWATER_CHAOS_SEED={{ SEED }} cargo test --locked --workspace --test system -- --ignored --exact chaos::three_nodes_at_length --nocapture
 
-# upgrade three nodes one by one under load, from 0.2.0 and from 0.1.0; each OLD is a commit or the path of a binary
-upgrade *OLD="430fca7 8e21f5c":
+# upgrade three nodes one by one under load, from each release; each OLD is a commit or the path of a binary
+upgrade *OLD="f2f1793 430fca7 8e21f5c":
     #!/usr/bin/env bash
     set -euo pipefail
     for old in {{ OLD }}; do
@@ -142,6 +142,10 @@ bench-tiered *OPTIONS:
 # compare binaries of Highwater on produce, consume and queues, in three minutes: just compare OLD NEW [THIRD]
 compare OLD NEW *MORE:
     bench/compare {{ OLD }} {{ NEW }} {{ MORE }}
+
+# compare the queues of two binaries over every protocol, in twelve minutes: just compare-queues OLD NEW --nodes 3
+compare-queues OLD NEW *OPTIONS:
+    bench/compare-queues {{ OLD }} {{ NEW }} {{ OPTIONS }}
 
 # measure a running server
 bench SERVER="127.0.0.1:7400":

@@ -1,9 +1,11 @@
 """Runs the two load generators: bench/load, and `highwater bench` for Highwater's own protocol."""
 
 import json
+import time
 from dataclasses import dataclass
 from pathlib import Path
 
+from . import plan
 from .commands import run
 from .results import Figures
 from .server import Server
@@ -42,6 +44,18 @@ def highwater_command(binary: Path, server: Server, arguments: str) -> str:
 def highwater_bench(binary: Path, server: Server, arguments: str) -> Figures:
     """Run `highwater bench` with these arguments."""
     return _figures(highwater_command(binary, server, f"bench {arguments}"))
+
+
+def highwater_queue(binary: Path, server: Server, count: int) -> Figures:
+    """Publish to a new topic over gRPC, and have workers empty it."""
+    topic = f"queue-{time.time_ns()}"
+    messages = f"--topic {topic} --count {count}"
+    workers = f"--workers {plan.QUEUE_WORKERS} --parallel {plan.QUEUE_IN_FLIGHT}"
+    highwater_command(binary, server, f"topic create {topic}")
+    published = highwater_bench(binary, server, f"produce {messages} --in-flight {plan.QUEUE_IN_FLIGHT}")
+    worked = highwater_bench(binary, server, f"queue {messages} {workers}")
+    highwater_command(binary, server, f"topic delete {topic} --yes")
+    return {**worked, "published_per_s": published["records_per_s"]}
 
 
 def _figures(printed: str) -> Figures:

@@ -10,7 +10,7 @@ from pathlib import Path
 from . import disk, plan, systems
 from .commands import RunError, log
 from .install import Installed
-from .loads import Generator, highwater_bench, highwater_command
+from .loads import Generator, highwater_queue
 from .results import Figures, Results
 from .rounds import Measure, interleave
 from .scale import Scale
@@ -49,7 +49,7 @@ class Parts:
         with self._running(1, plan.HIGHWATER, plan.NATS, plan.NATS_SYNCED, plan.RABBITMQ) as servers:
             cases = {name: self._load(server, "queue", options) for name, server in servers.items()}
             if isinstance(server := servers[plan.HIGHWATER], Server):
-                cases[plan.HIGHWATER] = partial(self._highwater_queue, server)
+                cases[plan.HIGHWATER] = partial(highwater_queue, self.binary, server, self.generator.count)
             interleave({plan.QUEUE: cases}, self.results, self.rounds, deadline)
 
     def one_node(self, deadline: float) -> None:
@@ -156,13 +156,3 @@ class Parts:
             acknowledged_at = self.generator.run(server, "first")["acknowledged_at"]
             time.sleep(IDLE_AFTER_SECONDS)
             return {"first_message_s": acknowledged_at - began, "resident_mib": server.resident_mib()}
-
-    def _highwater_queue(self, server: Server) -> Figures:
-        topic = f"queue-{time.time_ns()}"
-        messages = f"--topic {topic} --count {self.generator.count}"
-        workers = f"--workers {plan.QUEUE_WORKERS} --parallel {plan.QUEUE_IN_FLIGHT}"
-        highwater_command(self.binary, server, f"topic create {topic}")
-        published = highwater_bench(self.binary, server, f"produce {messages} --in-flight {plan.QUEUE_IN_FLIGHT}")
-        worked = highwater_bench(self.binary, server, f"queue {messages} {workers}")
-        highwater_command(self.binary, server, f"topic delete {topic} --yes")
-        return {**worked, "published_per_s": published["records_per_s"]}
