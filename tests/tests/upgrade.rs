@@ -12,6 +12,7 @@ use highwater_tests::Node;
 use highwater_tests::binary::highwater_binary;
 use highwater_tests::chaos::workload::Crowd;
 use highwater_tests::chaos::{Class, Plan, Scene};
+use highwater_tests::run::highwater;
 use highwater_tests::upgrade::Verbs;
 use highwater_tests::wait::Deadline;
 use highwater_types::FeatureLevel;
@@ -91,6 +92,9 @@ async fn three_nodes_are_upgraded_one_after_the_other_under_load() {
     restart_as(&mut scene, 2, &new).await;
     assert_eq!(level(&scene).await, old_level, "node 3 supports no higher level");
     assert_eq!(look(&scene, &old).await, kept, "with the old command line");
+    if old_level == FeatureLevel::TWELVE.get() {
+        tokio::task::block_in_place(|| refuses_a_limit_of_attempts_for_amqp(&new, scene.cluster.address(1)));
+    }
     restart_as(&mut scene, 3, &new).await;
 
     let deadline = Deadline::after(TIMEOUT);
@@ -111,6 +115,15 @@ async fn three_nodes_are_upgraded_one_after_the_other_under_load() {
     }
     assert_eq!(look(&scene, &new).await, kept);
     scene.conclude(clients).await.assert_good();
+}
+
+/// Checks that a new node does not accept a setting which an old leader would ignore.
+fn refuses_a_limit_of_attempts_for_amqp(new: &Path, server: &str) {
+    let run = |arguments: &[&str], stdin: &str| highwater(&new.to_string_lossy(), server, arguments, stdin.as_bytes());
+    let definitions = json!({"queues": [{"vhost": "/", "name": "limited", "durable": true}]});
+    run(&["amqp", "import", "-"], &definitions.to_string()).ok();
+    let refused = run(&["queue", "set", "limited", "-g", "amqp", "--max-attempts", "2"], "");
+    assert!(refused.code != Some(0) && refused.stderr.contains("upgrade all nodes"), "{refused:?}");
 }
 
 /// Checks that an old binary refuses to start once the cluster uses formats that it does not know.
