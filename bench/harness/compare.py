@@ -7,8 +7,7 @@ from pathlib import Path
 
 from . import options, systems
 from .cells import cell, ratio, rounds, table
-from .commands import run
-from .loads import highwater_bench, highwater_command
+from .loads import highwater_bench, highwater_command, wait_until_ready
 from .results import Figures, Results
 from .rounds import interleave
 from .server import Server
@@ -23,7 +22,7 @@ def measure(binary: Path, client: Path, data: Path, records: int) -> Figures:
     """Write a topic on a new node, read it, and work through it as a queue. Return the figures as LOAD.FIGURE."""
     with contextlib.closing(Server(data)) as server:
         systems.highwater(server, binary)
-        run([client, "health", "--wait", "30s", "--server", server.addresses["grpc"][0]], 60)
+        wait_until_ready(client, server)
         highwater_command(client, server, "topic create compare")
         bench = partial(highwater_bench, client, server)
         produced = bench(f"produce --topic compare --count {records}")

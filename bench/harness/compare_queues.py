@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from functools import partial
 
 from . import cells, groups, install, options, perftest, plan, sqs, systems
-from .commands import RunError, run
+from .commands import RunError
 from .driver import Driver
-from .loads import Generator, highwater_queue
+from .loads import Generator, highwater_queue, wait_until_ready
 from .results import Results
 from .rounds import Measure, interleave
 from .server import Server
@@ -84,8 +84,7 @@ def measure(load: str, arguments: argparse.Namespace, results: Results) -> None:
         for name, binary in ((OLD, arguments.old), (NEW, arguments.new)):
             server = stack.enter_context(contextlib.closing(Server(options.data_directory(arguments.cache))))
             systems.highwater(server, binary, arguments.nodes, with_amqp=True)
-            for address in server.addresses["grpc"]:
-                run([binary, "health", "--wait", "30s", "--server", address], 60)
+            wait_until_ready(binary, server)
             try:
                 cases[name] = prepare(Target(server, stack, arguments))
             except install.SkippedError as reason:

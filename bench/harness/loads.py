@@ -34,6 +34,12 @@ class Generator:
         return _figures(run(command, self.warm_up_seconds + self.seconds + TIMEOUT_SECONDS))
 
 
+def wait_until_ready(binary: Path, server: Server) -> None:
+    """Wait until each node of Highwater serves clients."""
+    for address in server.addresses["grpc"]:
+        run([binary, "health", "--wait", "30s", "--server", address], TIMEOUT_SECONDS)
+
+
 def highwater_command(binary: Path, server: Server, arguments: str) -> str:
     """Run a command of `highwater` against a server, and return its JSON."""
     server.check_running()
