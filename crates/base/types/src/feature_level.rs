@@ -17,6 +17,7 @@
 //! | 12 | tiered storage, restores from a bucket |
 //! | 13 | the creators of topics, groups and transactional ids |
 //! | 14 | the calls to queues on the stream between two nodes, and the copies of dead letters |
+//! | 15 | the index of delayed messages, logs without their finished messages, and dead letters that move on a full disk |
 //!
 //! The level of a cluster is the highest one that all of its nodes support. It never decreases, because data of that
 //! level may already be stored. Code that writes or sends something new must check the level first, and use the old
@@ -61,7 +62,9 @@ impl FeatureLevel {
     pub const THIRTEEN: Self = Self::new(13);
     /// The calls to queues on the stream between two nodes, and the copies of dead letters.
     pub const FOURTEEN: Self = Self::new(14);
+    /// The index of delayed messages, logs without their finished messages, and dead letters that move on a full disk.
+    pub const FIFTEEN: Self = Self::new(15);
 
     /// Highest level that this version supports.
-    pub const NEWEST: Self = Self::FOURTEEN;
+    pub const NEWEST: Self = Self::FIFTEEN;
 }
