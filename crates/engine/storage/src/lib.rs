@@ -47,8 +47,9 @@ pub use flush::{
 pub use identity::{Identity, SetIdentityError};
 pub use joined::{JOINED_ENTRIES_MAX, Joined};
 pub use log::{
-    AppendError, Appended, BatchSlices, DeferredSync, Fate, Flushed, Log, LogError, LogOptions, LogState, OpenLogError,
-    ReadError, RecoveryReport, ReserveError, RetentionPolicy, Rewritable, TornTail, framed_bytes,
+    ActiveSegment, AppendError, Appended, BatchSlices, DeferredSync, Fate, Flushed, Log, LogError, LogOptions,
+    LogState, OpenLogError, ReadError, RecoveryReport, ReserveError, RetentionPolicy, Rewritable, TornTail,
+    framed_bytes,
 };
 pub use log_key::{LogKey, NotALogKey};
 pub use poison::{Poison, PoisonHook, Poisoned};

@@ -158,9 +158,11 @@ impl SegmentFile {
         state.journaled = Some(state.writes);
     }
 
-    /// Notes that the space up to `end` has been allocated.
+    /// Notes that the space up to `end` is allocated, and no more.
     pub(crate) fn note_allocated(&self, end: u64) {
-        lock(&self.state).allocated = (end, self.files.flusher.filesystem.next());
+        let mut state = lock(&self.state);
+        state.allocated = (end, self.files.flusher.filesystem.next());
+        state.synced_space = state.synced_space.min(end);
     }
 
     /// Returns a position below which the allocation is durable.

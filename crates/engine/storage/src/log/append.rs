@@ -75,6 +75,7 @@ impl Log {
             writer.plan.shrink_to(KEPT_ENTRIES);
             writer.heads.shrink_to(KEPT_ENTRIES * (FRAME_HEADER_BYTES + STAMP_BYTES));
             inner.publish(writer);
+            writer.recent.note_append();
             writer.backlog.bytes += bytes;
             writer.backlog.records += writer.next_offset.records_since(base_offset);
         }

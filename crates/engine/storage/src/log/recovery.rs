@@ -84,6 +84,7 @@ struct Opened {
     facts: SegmentFacts,
     path: Arc<Path>,
     found: FoundHeader,
+    file_bytes: u64,
 }
 
 pub(super) fn recover(place: &Place<'_>) -> Result<Recovered, OpenLogError> {
@@ -194,7 +195,7 @@ fn open_segments(place: &Place<'_>, manifest: &Manifest) -> Result<(Vec<Opened>,
         if !is_meant {
             return Err(Corrupt::new(&path, 0, CorruptCause::WrongHeader).into());
         }
-        opened.push(Opened { facts: *facts, path, found });
+        opened.push(Opened { facts: *facts, path, found, file_bytes: window.size() });
         last_file = Some(file);
     }
     Ok((opened, last_file))
@@ -257,9 +258,9 @@ fn assemble(
     if let Some(((segment, file), last)) = last {
         (writer.last, writer.next_offset) = (Some(last.end.last), last.end.next_offset);
         writer.membership.clone_from(&last.membership);
-        let is_active = last.is_active;
+        let (is_active, file_bytes) = (last.is_active, segment.file_bytes);
         let segment = Arc::new(share(place, segment, Some(last)));
-        writer.active = is_active.then(|| reopened(place, &segment, &file));
+        writer.active = is_active.then(|| reopened(place, &segment, &file, file_bytes));
         // If the manifest says that no entries follow its end, it must be replaced before the next entry is
         // acknowledged.
         writer.is_manifest_due = is_active && manifest.tail != Tail::Open;
@@ -288,11 +289,14 @@ fn share(place: &Place<'_>, opened: Opened, last: Option<LastSegment>) -> Segmen
 }
 
 /// Creates the active segment, so that appends continue in it.
-fn reopened(place: &Place<'_>, segment: &Arc<Segment>, file: &OpenFile) -> Active {
+fn reopened(place: &Place<'_>, segment: &Arc<Segment>, file: &OpenFile, file_bytes: u64) -> Active {
     let end = segment.end();
     Active {
         // Only written bytes count as allocated: in a copy of the file, allocated space may have become a hole.
-        space: Arc::new(Space::existing(&place.flusher.open_files, Arc::clone(&segment.path), file, end.position)),
+        space: Arc::new(
+            Space::existing(&place.flusher.open_files, Arc::clone(&segment.path), file, end.position)
+                .with_length(file_bytes),
+        ),
         segment: Arc::clone(segment),
         limit: place.options.segment_bytes_max,
         position: end.position,

@@ -62,6 +62,7 @@ impl Log {
         if bytes > APPEND_BYTES_MAX {
             return Err(ReserveError::TooLarge { bytes, bytes_max: APPEND_BYTES_MAX });
         }
+        writer.recent.note_reservation(bytes);
         let is_limit_new = std::mem::take(&mut writer.is_limit_new);
         if let Some(active) = &mut writer.active {
             if is_limit_new {
@@ -80,7 +81,7 @@ impl Log {
         inner.prepare(&mut writer, bytes)
     }
 
-    /// Seals the active segment if it is too old, removes spares and a mark that are no longer used, and closes files
+    /// Seals the active segment if it is too old, gives back space and a mark that are no longer used, and closes files
     /// that were not used since the previous call. Call it regularly.
     ///
     /// # Errors
@@ -93,14 +94,17 @@ impl Log {
         let age_ms_max = inner.options().segment_age_ms_max;
         let is_old = |active: &Active| now.ms_since(active.segment.header.created) >= age_ms_max;
         if writer.active.as_ref().is_some_and(is_old) {
-            inner.seal_active(writer);
+            inner.seal_early(writer);
             inner.announce(writer);
         }
         inner.review_recycling(writer, now);
+        writer.recent.begin_round();
+        let shrunk = inner.shrink_if_idle(writer);
         writer.spaces().for_each(|space| space.file.close_if_unused());
         inner.request_background(writer);
         let recycles = writer.recycles;
         drop(guard);
+        shrunk.iter().for_each(|(space, file)| space.discard_unallocated(&**file));
         if !recycles {
             inner.remove_spares();
         }
@@ -114,12 +118,15 @@ impl Log {
         writer.spaces().map(|space| space.allocated()).sum::<u64>().saturating_sub(writer.active_bytes())
     }
 
-    /// Returns whether [`Log::maintain`] has nothing left to release: no open file, no recycled file and no mark. Until
+    /// Returns whether [`Log::maintain`] has nothing left to release: no open file, no unused space and no mark. Until
     /// the next append, it can only find the active segment too old.
     pub fn is_at_rest(&self) -> bool {
         let writer = lock(&self.inner.writer);
         let holds_files = writer.spaces().any(|space| space.is_recycled() || space.file.is_open());
-        !holds_files && writer.spares.is_empty() && writer.marked_below.is_none()
+        !holds_files
+            && writer.spares.is_empty()
+            && writer.marked_below.is_none()
+            && self.inner.oversized(&writer, 0).is_empty()
     }
 }
 
@@ -163,10 +170,7 @@ impl Inner {
 
     /// Continues in the segment of [`Self::prepare_early_roll`], and gives back the room in the active one.
     pub(super) fn roll_early(&self, writer: &mut Writer, first: LogIndex, now: Timestamp) -> Result<(), AppendError> {
-        if let Some(active) = writer.active.as_ref().filter(|active| !active.space.is_recycled()) {
-            writer.stale_tails.push((Arc::clone(&active.space), active.position));
-        }
-        self.seal_active(writer);
+        self.seal_early(writer);
         self.activate(writer, 0, first, now)
     }
 
@@ -186,7 +190,7 @@ impl Inner {
     }
 
     /// Ensures that the file of the next segment exists, with space for its header and `bytes` more.
-    fn prepare(&self, writer: &mut Writer, bytes: u64) -> Result<(), AppendError> {
+    pub(super) fn prepare(&self, writer: &mut Writer, bytes: u64) -> Result<(), AppendError> {
         let bytes = bytes + header_bytes(writer);
         if let Some(prepared) = &writer.prepared {
             return self.ensure(&prepared.space, bytes);
@@ -291,7 +295,7 @@ impl Inner {
         if let Some(segment) = writer.unindexed.last() {
             return Some(Job::Index(Arc::clone(segment)));
         }
-        let active = writer.active.as_ref().filter(|_| !writer.is_closed)?;
+        let active = writer.active.as_ref().filter(|_| !writer.is_closed && !writer.recent.is_idle())?;
         let limit = self.options().segment_bytes_max.min(active.limit);
         let allocated = active.space.allocated();
         // Extend the file when less than a quarter of its space is free. A busy log then does not wait, and an idle one
@@ -380,7 +384,7 @@ impl BackgroundTask for Inner {
 }
 
 /// Returns the maximum length of the next segment's header.
-fn header_bytes(writer: &Writer) -> u64 {
+pub(super) fn header_bytes(writer: &Writer) -> u64 {
     let membership = writer.membership.as_ref().map_or(0, |(_, payload)| payload.len().min(MEMBERSHIP_BYTES_MAX));
     crate::frame::align((SEGMENT_HEADER_BYTES_MIN + membership) as u64)
 }

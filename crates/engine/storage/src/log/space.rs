@@ -29,6 +29,8 @@ pub(super) struct Space {
     /// Length of the file when it was recycled; 0 for a new file.
     stale_bytes: u64,
     allocated: AtomicU64,
+    /// End of the space that the file may have beyond `allocated`, from an earlier process or before it was shrunk.
+    surplus_end: AtomicU64,
     /// Held while the file grows.
     growing: Mutex<()>,
 }
@@ -93,7 +95,7 @@ impl Space {
 
     /// Frees the old frames and the unused space behind the end of a sealed segment.
     pub(super) fn discard_from(&self, file: &dyn DiskFile, end: u64) {
-        file.discard(end.next_multiple_of(GRAIN_BYTES)..self.stale_bytes.max(self.allocated()));
+        file.discard(end.next_multiple_of(GRAIN_BYTES)..self.stale_bytes.max(self.occupied()));
     }
 
     /// Wraps an existing file, of which `bytes` bytes are allocated.
@@ -106,6 +108,7 @@ impl Space {
             overwrites_in_place,
             stale_bytes: 0,
             allocated: AtomicU64::new(bytes),
+            surplus_end: AtomicU64::new(0),
             growing: Mutex::new(()),
         }
     }
@@ -113,6 +116,31 @@ impl Space {
     /// Returns the number of bytes that can be written without new disk space.
     pub(super) fn allocated(&self) -> u64 {
         self.allocated.load(Ordering::Acquire)
+    }
+
+    /// Notes the length of a file that an earlier process has allocated.
+    pub(super) fn with_length(self, bytes: u64) -> Self {
+        Self { surplus_end: AtomicU64::new(bytes), ..self }
+    }
+
+    /// Returns an upper bound of the disk space that a file takes which is not recycled.
+    pub(super) fn occupied(&self) -> u64 {
+        self.allocated().max(self.surplus_end.load(Ordering::Relaxed))
+    }
+
+    /// Stops counting on the space beyond `bytes`. Requires the writer's lock.
+    pub(super) fn shrink_to(&self, bytes: u64) {
+        let _one_at_a_time = lock(&self.growing);
+        self.surplus_end.store(self.occupied(), Ordering::Relaxed);
+        self.allocated.fetch_min(bytes, Ordering::Release);
+        self.file.note_allocated(self.allocated());
+    }
+
+    /// Frees that space. Appends reach it only by growing the file, which waits for this.
+    pub(super) fn discard_unallocated(&self, file: &dyn DiskFile) {
+        let _one_at_a_time = lock(&self.growing);
+        self.discard_from(file, self.allocated());
+        self.surplus_end.store(0, Ordering::Relaxed);
     }
 
     pub(super) fn dirty(&self) -> DirtyFile {

@@ -13,6 +13,7 @@ mod model;
 mod open_files;
 mod options;
 mod recycle;
+mod release;
 mod repair;
 mod rewrite;
 mod threads;
