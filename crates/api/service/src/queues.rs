@@ -14,6 +14,7 @@ mod added_partitions;
 mod calls;
 mod dead;
 mod declared;
+mod delayed;
 mod inspect;
 mod jobs;
 mod limits;

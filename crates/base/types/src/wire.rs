@@ -248,6 +248,7 @@ fn put_length_and(write: impl FnOnce(&mut Vec<u8>), out: &mut Vec<u8>) {
 }
 
 /// Appends a number: seven bits in each byte, the lowest first. The top bit is set if another byte follows.
+#[inline]
 pub fn put_number(mut number: u64, out: &mut Vec<u8>) {
     loop {
         let [low, ..] = number.to_le_bytes();
@@ -259,7 +260,12 @@ pub fn put_number(mut number: u64, out: &mut Vec<u8>) {
     }
 }
 
-fn take_number(rest: &mut &[u8]) -> Result<u64, DecodeError> {
+/// Splits off a number that [`put_number`] appended.
+///
+/// # Errors
+/// When the number is truncated, or too large.
+#[inline]
+pub fn take_number(rest: &mut &[u8]) -> Result<u64, DecodeError> {
     let mut number = 0_u64;
     for shift in (0..64).step_by(7) {
         let (byte, after) = rest.split_first().ok_or_else(|| malformed("a number is truncated"))?;

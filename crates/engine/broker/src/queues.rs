@@ -29,5 +29,5 @@ pub use activity::{Activity, OpenStream, WorkerCount};
 pub(crate) use decider::{QueueTask, REQUESTS_WAITING_MAX, SharedQueues};
 pub use error::QueueError;
 pub use handle::{QueueHandle, Reply, received};
-pub use headers::check_header;
+pub use headers::{check_header, message_of};
 pub use retained::from_bytes as retained_record;

@@ -47,7 +47,7 @@ pub use command::{Acquired, Answer, Command, Context, Decision, Lease, Outcome, 
 pub use config::{Backoff, BreakerConfig, OnExpiry, Order, QueueConfig, ShareConfig};
 pub use entry::{Attempt, DeathCause, DropCause, Ending, Entry, EntryState};
 pub use ids::{AckToken, KeyHash, Nonce, Priority, Reason, Serial, Tenant, WorkerId};
-pub use image::{Queue, QueuesImage};
+pub use image::{DelayedSpan, Queue, QueuesImage};
 pub use lease_table::{LeaseTable, MessageState, Stats};
 pub use message::{Message, Scan, Unreadable};
 pub use outbox::Outbox;

@@ -8,6 +8,7 @@ mod incremental_model;
 mod large_group;
 mod model;
 mod queue_backlog;
+mod queue_delays;
 mod queue_formats;
 mod queue_leader;
 mod queue_model;

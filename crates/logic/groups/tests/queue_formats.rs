@@ -5,9 +5,9 @@ use crate::format_checks::{check_bytes, check_refused_formats, check_refused_rec
 use crate::queue_leader::Leader;
 use bytes::Bytes;
 use highwater_groups::queue::{
-    Attempt, Backoff, BreakerConfig, Change, Command, DeathCause, DropCause, Ending, GroupId, KeyHash, Message,
-    OnExpiry, Order, Pause, PausedBy, Priority, PriorityIndex, QueueConfig, QueueRecord, QueuesImage, Reason, Scan,
-    WorkerId, record,
+    Attempt, Backoff, BreakerConfig, Change, Command, DeathCause, DelayedSpan, DropCause, Ending, GroupId, KeyHash,
+    Message, OnExpiry, Order, Pause, PausedBy, Priority, PriorityIndex, QueueConfig, QueueRecord, QueuesImage, Reason,
+    Scan, WorkerId, record,
 };
 use highwater_types::{LogIndex, Offset, OffsetRange, Timestamp};
 
@@ -20,6 +20,10 @@ const OPTIONAL_IMAGE: &str = include_str!("fixtures/v1/queue_optional_image.hex"
 const IMAGE_7: &str = include_str!("fixtures/v1/queue_image_7.hex");
 const HANDOVER: &str = include_str!("fixtures/v1/queue_handover.hex");
 const HANDOVER_IMAGE: &str = include_str!("fixtures/v1/queue_handover_image.hex");
+
+/// With the fields of feature level 15.
+const DELAYS: &str = include_str!("fixtures/v1/queue_delays.hex");
+const DELAYS_IMAGE: &str = include_str!("fixtures/v1/queue_delays_image.hex");
 
 fn at(offset: u64) -> Offset {
     Offset::new(offset).unwrap()
@@ -187,6 +191,16 @@ fn leases_and_the_priority_index_have_the_bytes_of_feature_level_7() {
     let mut image = leader.image;
     records.iter().for_each(|record| image.replay(record));
     check_bytes(("queue_handover_image", HANDOVER_IMAGE), image.clone(), &image.to_bytes(), QueuesImage::from_bytes);
+}
+
+#[test]
+fn the_index_of_delayed_messages_has_the_bytes_of_feature_level_15() {
+    let span = |(start, length)| (at(start), DelayedSpan { length, due: Timestamp::from_ms(1_700_000_000_000) });
+    let records = vec![of("g", Change::Delayed { spans: [(0, 512), (900, 1)].map(span).into() })];
+    check_bytes(("queue_delays", DELAYS), records.clone(), &record::encode(&records), record::decode);
+    let mut image = Leader::new(config(), 0).image;
+    image.replay(&records[0]);
+    check_bytes(("queue_delays_image", DELAYS_IMAGE), image.clone(), &image.to_bytes(), QueuesImage::from_bytes);
 }
 
 #[test]

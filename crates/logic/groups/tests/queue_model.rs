@@ -7,6 +7,7 @@
 //! - Only a message that was acked reads as acked.
 //! - No message is leased before its delivery time, after its time to live, or while the queue group is paused.
 //! - An unreadable message is dead and blocks no other; each message is counted once, also after a crash.
+//! - All this holds when the log loses its finished messages, and for delayed messages that wait on disk.
 //! - Every message ends acked, dropped, dead, or deleted by retention, and the counts add up.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -101,9 +102,9 @@ impl World {
         match op {
             Op::Produce { count, key, priority, tenant, in_ms, ttl_ms } => {
                 let after = |ms: i64| Timestamp::from_ms(self.leader.wall_ms + ms);
-                for _ in 0..count {
+                for number in 0..count {
                     self.log.push(Message {
-                        offset: offset(self.log.len() as u64),
+                        offset: offset(self.leader.log_end + number),
                         key: (key > 0).then(|| KeyHash::new(key)),
                         priority: Priority::new(priority),
                         tenant: Tenant::new(tenant),
@@ -147,6 +148,11 @@ impl World {
                 self.latest_ms = self.latest_ms.max(self.leader.wall_ms);
             }
             Op::CommitLog(count) => (0..count).for_each(|_| self.commit()),
+            Op::Carry => self.log.retain(|message| !self.leader.queue().is_done(message.offset)),
+            Op::RecordDelays => {
+                let decision = self.leader.record_delays();
+                self.take(decision);
+            }
             Op::Crash => self.crash(),
             Op::HandOver { succeeds } => {
                 self.send(Command::HandOver);
@@ -159,7 +165,7 @@ impl World {
     }
 
     fn scan(&mut self) {
-        for _ in 0..100 {
+        for _ in 0..1_000 {
             let Some(decision) = self.leader.scan(|range| read(&self.log, range, is_unreadable)) else { return };
             let is_death = |record: &QueueRecord| matches!(record.change, Change::Died { .. });
             assert!(decision.records.iter().all(is_death), "an offset was taken for absent");
@@ -225,7 +231,7 @@ impl World {
     }
 
     fn message(&self, at: Offset) -> &Message {
-        &self.log[usize::try_from(at.get()).unwrap()]
+        &self.log[self.log.binary_search_by_key(&at, |message| message.offset).unwrap()]
     }
 
     /// Removes expired leases.

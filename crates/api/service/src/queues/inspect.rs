@@ -8,6 +8,7 @@ use highwater_metadata::Access;
 use highwater_proto::{methods, v1};
 use highwater_types::{ErrorCode, Offset, Operation, Timestamp, TopicName};
 
+use super::delayed::candidates;
 use super::limits::{Part, messages_max};
 use super::partitions::{LedPartition, offset_of};
 use super::records::{read_by_offset, read_in_time};
@@ -155,9 +156,10 @@ impl LedPartition {
                 status: Some(status(&state, queue.entry(offset))),
                 record: None,
             });
-            messages.collect::<Vec<_>>()
+            (messages.collect::<Vec<_>>(), candidates(leases, delayed, from, max))
         });
-        let mut messages = peeked.await?;
+        let (mut messages, on_disk) = peeked.await?;
+        self.add_delayed(&mut messages, on_disk, delayed == Some(true), max).await?;
         let mut has_more = false;
         if request.with_records {
             let offsets: Vec<Offset> = messages.iter().filter_map(|peeked| Offset::from_wire(peeked.offset)).collect();

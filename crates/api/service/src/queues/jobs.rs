@@ -11,7 +11,6 @@ use highwater_types::{ErrorCode, FeatureLevel, Offset};
 use tokio::time::timeout;
 
 use super::partitions::{LedPartition, offset_of};
-use super::status::status_of;
 use crate::Service;
 use crate::error::{ApiError, Result};
 
@@ -71,8 +70,7 @@ impl Service {
             }
         };
         let _still_open = timeout(wait, ended).await;
-        let status = queues.inspect(group, move |leases, queue, context| status_of(leases, queue, offset, context));
-        let mut status = status.await?;
+        let mut status = led.message_status(group, offset).await?;
         let result =
             queues.result(group, offset, self.clock.now()).filter(|_| status.state() == v1::MessageState::Done);
         // Only an ack leaves a result, so it tells the ending that the queue may have forgotten.

@@ -13,7 +13,6 @@ use highwater_types::{Offset, OffsetRange, batch};
 use super::limits::{ANSWER_BYTES, Part, fitting};
 use super::partitions::{LedPartition, offset_of};
 use super::records::read;
-use super::status::status_of;
 use crate::Service;
 use crate::error::{ApiError, Result};
 use crate::read::message_of;
@@ -87,8 +86,7 @@ impl LedPartition {
         let groups: Vec<_> = self.handle.queues().image().queues().map(|(group, _)| group.clone()).collect();
         let mut statuses = Vec::with_capacity(groups.len());
         for group in groups {
-            let look = move |leases: &_, queue: &_, context: &_| status_of(leases, queue, offset, context);
-            let status = self.handle.queues().inspect(&group, look).await?;
+            let status = self.message_status(&group, offset).await?;
             statuses.push(v1::LocatedStatus { group: group.to_string(), status: Some(status) });
         }
         Ok(statuses)

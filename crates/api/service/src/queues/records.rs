@@ -16,19 +16,19 @@ use crate::read::message_of;
 /// Returns the records at these offsets, in order. Leaves out those that retention has deleted, unless the queue keeps
 /// a copy. `wanted` must be sorted.
 pub(super) async fn read(handle: &PartitionHandle, wanted: &[Offset]) -> Result<Vec<v1::Record>> {
-    Ok(read_within(handle, wanted, usize::MAX, Duration::MAX).await?.0)
+    Ok(stored_within(handle, wanted, usize::MAX, Duration::MAX).await?.0.into_iter().map(message_of).collect())
 }
 
 /// Stops after about `bytes_max` bytes; also returns how many of the offsets were read.
-async fn read_within(
+pub(super) async fn stored_within(
     handle: &PartitionHandle,
     wanted: &[Offset],
     bytes_max: usize,
     bucket_wait: Duration,
-) -> Result<(Vec<v1::Record>, usize)> {
+) -> Result<(Vec<Record>, usize)> {
     let (found, searched) = handle.records_within(wanted, bytes_max, bucket_wait).await?;
     if found.len() == searched {
-        return Ok((found.into_iter().map(message_of).collect(), searched));
+        return Ok((found, searched));
     }
     let mut found: BTreeMap<Offset, Record> = found.into_iter().map(|record| (record.offset, record)).collect();
     for offset in wanted.iter().take(searched) {
@@ -36,7 +36,7 @@ async fn read_within(
             found.extend(retained(handle, *offset)?.map(|record| (*offset, record)));
         }
     }
-    Ok((found.into_values().map(message_of).collect(), searched))
+    Ok((found.into_values().collect(), searched))
 }
 
 /// Returns the copy that the queues keep of a record which retention has deleted.
@@ -58,7 +58,7 @@ pub(super) async fn read_in_time(
     wanted: &[Offset],
     bucket_wait: Duration,
 ) -> Result<(BTreeMap<Offset, v1::Record>, usize)> {
-    let (found, searched) = read_within(handle, wanted, ANSWER_BYTES, bucket_wait).await?;
-    let by_offset = found.into_iter().filter_map(|record| Some((Offset::from_wire(record.offset)?, record)));
+    let (found, searched) = stored_within(handle, wanted, ANSWER_BYTES, bucket_wait).await?;
+    let by_offset = found.into_iter().map(|record| (record.offset, message_of(record)));
     Ok((by_offset.collect(), searched))
 }

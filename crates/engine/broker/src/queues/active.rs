@@ -8,7 +8,7 @@ use highwater_groups::queue::outbox::Position;
 use highwater_groups::queue::{
     Answer, Change, Command, Context, Decision, GroupId, LeaseTable, Outbox, Queue, QueueRecord, Reply, WorkerId,
 };
-use highwater_types::{Offset, OffsetRange};
+use highwater_types::{FeatureLevel, Offset, OffsetRange};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -194,6 +194,25 @@ impl ActiveGroup {
             (Scanned::Trimmed(start), _) => self.decide(queue, Command::Trim { start }, None, context, batch),
             // An immediate retry might repeat without end.
             (Scanned::Nothing, _) => self.scans_after = Some(now + SCAN_PAUSE),
+        }
+    }
+
+    /// Records what the next leader would otherwise have to read again.
+    pub(super) fn record_indexes(
+        &mut self,
+        queue: &Queue,
+        purpose: Purpose,
+        level: FeatureLevel,
+        context: &Context,
+        batch: &mut Batch<QueueGroups>,
+    ) {
+        if purpose != Purpose::InOrder && level >= FeatureLevel::SEVEN {
+            let decision = self.leases.record_index(queue, context);
+            self.take_in(decision, batch);
+        }
+        if self.leases.has_delays_to_record() && level >= FeatureLevel::FIFTEEN {
+            let decision = self.leases.record_delays(queue, context);
+            self.take_in(decision, batch);
         }
     }
 

@@ -17,7 +17,7 @@ use highwater_groups::queue::{
     WorkerId, record,
 };
 use highwater_storage::EntryKind;
-use highwater_types::{FeatureLevel, Offset};
+use highwater_types::Offset;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
@@ -166,7 +166,7 @@ impl Decider for QueueGroups {
     type State = State;
     type OnCommit = OnCommit;
 
-    const LIMITS: Limits = Limits { entry_bytes: 256 << 10, in_flight_bytes: 8 << 20, headroom_bytes: 256 << 10 };
+    const LIMITS: Limits = Limits { entry_bytes: 256 << 10, in_flight_bytes: 8 << 20, headroom_bytes: 8 << 10 };
 
     fn begin(&mut self) -> (State, Vec<Request>) {
         self.activity.begin_term(self.reader.last_stable());
@@ -364,10 +364,7 @@ impl QueueGroups {
             GroupRequest::Wait(worker, wake) => group.wait(worker, wake),
             GroupRequest::Scanned(purpose, scanned) => {
                 group.scanned(queue, (purpose, scanned), &context, now, batch);
-                if purpose != Purpose::InOrder && self.reader.replica.feature_level() >= FeatureLevel::SEVEN {
-                    let decision = group.leases.record_index(queue, &context);
-                    group.take_in(decision, batch);
-                }
+                group.record_indexes(queue, purpose, self.reader.replica.feature_level(), &context, batch);
             }
         }
     }
@@ -463,6 +460,7 @@ impl Record for QueueRecord {
             Change::ResultKept { result, .. } => HEAD + result.value.len() + result.content_type.len(),
             Change::Retained { record, .. } => record.len(),
             Change::HandedOver { handover } => handover.as_ref().map_or(0, Handover::weight_bytes),
+            Change::Delayed { spans } => HEAD + spans.len() * 24,
             Change::Indexed { index } => HEAD + index.range_count() * 8,
             Change::Failed { attempt, .. } => HEAD + attempt.reason.as_str().len(),
             Change::Died { attempt, .. } => HEAD + attempt.as_ref().map_or(0, |attempt| attempt.reason.as_str().len()),

@@ -12,7 +12,7 @@ use highwater_types::batch::Record;
 use highwater_types::queue::headers::{DELAY, DELIVER_AT, MESSAGE_ID, PRIORITY, PRIORITY_LEVEL, QUEUE, TENANT, TTL};
 
 /// Extracts what a queue needs to know about a record.
-fn message_of(record: &Record) -> Message {
+pub fn message_of(record: &Record) -> Message {
     let key = record.key.as_deref().map(|key| KeyHash::new(hash(key)));
     let mut message = Message { key, priority: priority_of(record), ..Message::plain(record.offset) };
     for header in &record.headers {

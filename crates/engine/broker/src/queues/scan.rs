@@ -75,7 +75,10 @@ async fn read(
     purpose: Purpose,
     wanted: OffsetRange,
 ) -> Result<Scanned, RecordsError> {
-    let read = reader.read_messages(wanted.start, BYTES_MAX, name.reads_uncommitted, Duration::MAX).await?;
+    // A few delayed messages that are due must not load a megabyte around them.
+    let bytes_max =
+        usize::try_from(wanted.len()).map_or(BYTES_MAX, |count| count.saturating_mul(BYTES_MAX / 64).min(BYTES_MAX));
+    let read = reader.read_messages(wanted.start, bytes_max, name.reads_uncommitted, Duration::MAX).await?;
     // Millions of offsets may be without records. They are reported at once.
     let first = read.batches.first().and_then(|batch| BatchHeader::read(batch).ok());
     let empty_below = first
@@ -95,7 +98,11 @@ async fn read(
 }
 
 fn taken(batches: Vec<Bytes>, range: OffsetRange, name: &ScannedGroup) -> Result<Scan, BatchError> {
-    let mut scan = Scan { range, ..Scan::default() };
+    let heads = batches.iter().filter_map(|batch| BatchHeader::read(batch).ok());
+    let (bytes, records) = heads.fold((0, 0), |(bytes, records), head| {
+        (bytes + head.total_bytes as u64, records + u64::from(head.record_count))
+    });
+    let mut scan = Scan { range, record_bytes: bytes / records.max(1), ..Scan::default() };
     for bytes in batches {
         for (offset, record) in each_record(bytes)?.filter(|(offset, _)| range.contains(*offset)) {
             match record {

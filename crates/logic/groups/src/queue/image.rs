@@ -14,15 +14,19 @@
 //! - A cloned image never changes: queues are behind `Arc`s and are copied on the first write.
 
 mod copies;
+mod counts;
+mod delays;
 mod endings;
 mod entries;
 mod snapshot;
+
+pub use delays::DelayedSpan;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use highwater_types::{Holes, LogIndex, Offset, OffsetRange, Timestamp};
+use highwater_types::{LogIndex, Offset, OffsetRange, Timestamp};
 
 use super::config::{ConfigError, QueueConfig};
 use super::entry::{Attempt, DropCause, Ending, Entry, EntryState};
@@ -54,6 +58,8 @@ pub struct Queue {
     priorities: Arc<PriorityIndex>,
     handover: Option<Arc<Handover>>,
     copies: BTreeMap<u64, RangeSet>,
+    /// By their first offsets.
+    delays: BTreeMap<Offset, DelayedSpan>,
 }
 
 impl Queue {
@@ -125,16 +131,11 @@ impl Queue {
 
     /// Returns the parts of a range that are not done.
     pub(super) fn unfinished(&self, range: OffsetRange) -> impl Iterator<Item = OffsetRange> {
-        let range = OffsetRange::new(range.start.max(self.start), range.end);
-        let done = self.done.within(range).chain([OffsetRange::new(range.end, range.end)]);
-        let before = |next: &mut Offset, done: OffsetRange| {
-            Some(OffsetRange::new(std::mem::replace(next, done.end), done.start))
-        };
-        done.scan(range.start, before).filter(|part| !part.is_empty())
+        self.done.missing(OffsetRange::new(range.start.max(self.start), range.end))
     }
 
     /// Returns the first offset from `from` on that is not done.
-    pub(super) fn first_unfinished(&self, from: Offset) -> Offset {
+    pub fn first_unfinished(&self, from: Offset) -> Offset {
         let from = from.max(self.start);
         self.done.range_of(from).map_or(from, |range| range.end)
     }
@@ -194,37 +195,6 @@ impl Queue {
         self.entries.dead
     }
 
-    /// Returns how many messages before the end of the log are neither done nor dead. The `holes` of the partition are not
-    /// messages.
-    pub fn open_count(&self, log_end: Offset, holes: &Holes) -> u64 {
-        self.open_between(self.start, log_end, holes)
-    }
-
-    /// Returns how many messages between two offsets are neither done nor dead.
-    pub fn open_between(&self, from: Offset, end: Offset, holes: &Holes) -> u64 {
-        let range = OffsetRange::new(from.max(self.start), end);
-        let inside = self.done.from(range.start.saturating_add(1)).take_while(|done| done.start < range.end);
-        let done = self.done.range_of(range.start).into_iter().chain(inside);
-        if holes.is_empty() {
-            let done: u64 = done.map(|done| done.intersection(range).len()).sum();
-            let dead = if range.start == self.start { self.dead_count() } else { self.dead(range).count() };
-            return range.len().saturating_sub(done).saturating_sub(u64::try_from(dead).unwrap_or(u64::MAX));
-        }
-        // The open parts are added up. Subtracting the others could hide messages: counts of records are upper bounds, and
-        // compaction may have removed the record of a dead message.
-        let (mut open, mut next) = (0, range.start);
-        for done in done.chain([OffsetRange::new(range.end, range.end)]) {
-            let part = OffsetRange::new(next, done.start);
-            for (dead, _) in self.dead(part) {
-                open += holes.records(OffsetRange::new(next, dead));
-                next = dead.saturating_add(1);
-            }
-            open += holes.records(OffsetRange::new(next, part.end));
-            next = done.end;
-        }
-        open
-    }
-
     /// Returns the number of entries, including the dead ones.
     pub fn entries_count(&self) -> usize {
         self.entries.by_offset.len()
@@ -273,6 +243,7 @@ impl Queue {
             }
             Change::HandedOver { handover } => self.handover = handover.clone().map(Arc::new),
             Change::Indexed { index } => self.priorities = Arc::new(index.clone()),
+            Change::Delayed { spans } => spans.iter().for_each(|(start, span)| self.note_delay(*start, *span)),
             Change::Copied { target, ranges } => self.note_copies(*target, ranges),
             Change::ResultKept { .. } | Change::AckedIn { .. } | Change::Deleted => {}
         }
@@ -285,6 +256,7 @@ impl Queue {
             let range = OffsetRange::new(range.start.max(self.start), range.end);
             fresh += self.done.insert(range);
             self.forget(range);
+            self.forget_delays(range);
         }
         self.advance();
         fresh

@@ -1,8 +1,8 @@
 //! The lease table: the state of one queue that only the leader of the partition has, beside the image: the leases with
 //! their deadlines, and the scanned messages ahead.
 //!
-//! Owns: a slot for each scanned message that is not done; the order in which slots are leased; the order of their
-//! deadlines; the cursor up to which the log is scanned.
+//! Owns: a slot for each scanned message that is not done and does not wait on disk; the order in which slots are leased;
+//! the order of their deadlines; the cursor up to which the log is scanned.
 //!
 //! Never: holds attempts, journals, or done messages. These are in the image alone.
 //!
@@ -21,6 +21,8 @@ mod breaker;
 mod commit;
 mod dead_limit;
 mod deadlines;
+mod delay_index;
+mod delays;
 mod handover;
 mod holds;
 mod index;
@@ -81,8 +83,12 @@ pub struct LeaseTable {
     keys: Keys,
     /// The ends of leases and back-offs.
     deadlines: OffsetSet<Moment>,
-    /// The delivery times of delayed messages.
+    /// The delivery times of delayed messages that have slots.
     delivery_times: BTreeSet<(Timestamp, Offset)>,
+    /// The other delayed messages.
+    delays: delay_index::DelayIndex,
+    /// Set while `rescans` has the delayed messages that were due at this time.
+    round: Option<Timestamp>,
     /// The ends of the times to live of messages that no worker has.
     expiries: BTreeSet<(Timestamp, Offset)>,
     workers: Workers,
@@ -102,6 +108,8 @@ pub struct LeaseTable {
     first_attempts: BTreeMap<Offset, Timestamp>,
     backlog: Backlog,
     handed: Handed,
+    /// True once the deletion or a restart of the queue group is decided.
+    is_deleted: bool,
 }
 
 impl LeaseTable {
@@ -120,6 +128,8 @@ impl LeaseTable {
             keys: Keys::default(),
             deadlines: OffsetSet::default(),
             delivery_times: BTreeSet::new(),
+            delays: delay_index::DelayIndex::default(),
+            round: None,
             expiries: BTreeSet::new(),
             workers: Workers::default(),
             attempts: FailedAttempts::new(queue),
@@ -132,8 +142,10 @@ impl LeaseTable {
             first_attempts: BTreeMap::new(),
             backlog: Backlog::new(queue),
             handed: Handed::default(),
+            is_deleted: false,
         };
         table.take_over(View { queue, context });
+        table.adopt_delays(View { queue, context });
         table
     }
 
@@ -142,6 +154,7 @@ impl LeaseTable {
         let mut step = Step::new(&self.group, queue, context);
         self.withdraw_handover(&mut step);
         self.advance(&mut step);
+        self.is_deleted |= matches!(command, Command::Restart { .. } | Command::Delete);
         match command {
             Command::Acquire { worker, max, terms } => self.acquire(&mut step, ticket, &worker, max, &terms),
             Command::EndHolds => self.end_holds(&mut step, ticket),

@@ -56,6 +56,22 @@ pub const INDEX_RECORD_OFFSETS: u64 = 50_000;
 /// The same bound in bytes, for large messages.
 pub const INDEX_RECORD_BYTES: u64 = 32 << 20;
 
+/// The most delayed messages that have slots, whatever their times are. The others wait on disk.
+pub const DELAYED_SLOTS_MAX: usize = 1_024;
+/// The same limit for those that are due within [`DELAYED_SOON_MS`].
+pub const DELAYED_SOON_MAX: usize = 65_536;
+/// The time within which a delayed message is likely to be worth a slot.
+pub const DELAYED_SOON_MS: u64 = 10_000;
+/// The most ranges of done messages that lie between delayed ones without counting against the window. Every snapshot has
+/// them.
+pub const DELAYED_RANGES_MAX: usize = 20_000_000;
+/// The index of delayed messages is recorded whenever this much was read for it, which bounds what a new leader reads again.
+pub const DELAYS_RECORD_BYTES: u64 = 8 << 20;
+/// The most spans in one such record.
+pub const DELAYS_RECORD_SPANS_MAX: usize = 8_192;
+/// The longest distance between two messages that are scanned again with one read.
+pub const RESCAN_GAP_MAX: u64 = 64;
+
 /// The most bytes of leases that a queue passes to the next leader: about 50,000 leases. The others end.
 pub const HANDOVER_BYTES_MAX: usize = 4 << 20;
 

@@ -47,6 +47,8 @@ pub struct Scan {
     pub messages: Vec<Message>,
     /// The messages in the range whose records cannot be read. An offset that is in neither list holds no message.
     pub unreadable: Vec<Unreadable>,
+    /// The average size of the records that were read.
+    pub record_bytes: u64,
 }
 
 /// A message whose record is permanently unreadable.

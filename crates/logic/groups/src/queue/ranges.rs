@@ -1,49 +1,109 @@
 //! A set of offsets, stored as ranges: a million consecutive offsets cost as much as one.
 //!
-//! Invariant: ranges are not empty, do not overlap and do not touch.
+//! Millions of delayed messages between acked ones make as many ranges. So the ranges are kept encoded, in blocks, at about
+//! three bytes each.
+//!
+//! Invariant: ranges are not empty, do not overlap and do not touch. No block is empty.
+
+pub(super) mod columns;
 
 use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
 
-use highwater_types::wire::{DecodeError, Field, Fields};
+use highwater_types::wire::{DecodeError, Field, Fields, put_bytes, put_number, take_number};
 use highwater_types::{Offset, OffsetRange};
 
 use crate::planted::{Bug, is_planted};
 
+const BLOCK_RANGES_MAX: usize = if cfg!(test) { 2 } else { 64 };
+
 /// A set of offsets.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Default)]
 pub struct RangeSet {
-    /// The end of each range, by its start.
-    ranges: BTreeMap<Offset, Offset>,
+    /// By their first offsets.
+    blocks: BTreeMap<Offset, Block>,
+    ranges: usize,
+    offsets: u64,
+}
+
+/// Consecutive ranges.
+#[derive(Clone)]
+struct Block {
+    encoded: Arc<[u8]>,
+    end: Offset,
+    offsets: u64,
+}
+
+fn ranges_of<'a>((start, block): (&Offset, &'a Block)) -> impl Iterator<Item = OffsetRange> + use<'a> {
+    let (mut rest, mut end) = (&*block.encoded, *start);
+    std::iter::from_fn(move || {
+        rest.first()?;
+        let start = end.saturating_add(take_number(&mut rest).ok()?);
+        end = start.saturating_add(take_number(&mut rest).ok()?);
+        Some(OffsetRange { start, end })
+    })
 }
 
 impl RangeSet {
     /// Returns the number of ranges, which determines the memory that the set takes.
-    pub fn len(&self) -> usize {
-        self.ranges.len()
+    pub const fn len(&self) -> usize {
+        self.ranges
     }
 
-    pub fn is_empty(&self) -> bool {
-        self.ranges.is_empty()
+    pub const fn is_empty(&self) -> bool {
+        self.ranges == 0
+    }
+
+    /// Returns the number of offsets.
+    pub const fn offsets(&self) -> u64 {
+        self.offsets
+    }
+
+    /// Returns how many of them lie in a range.
+    pub fn offsets_within(&self, range: OffsetRange) -> u64 {
+        let is_inside = |(start, block): (&Offset, &Block)| range.start <= *start && block.end <= range.end;
+        if self.blocks.first_key_value().into_iter().chain(self.blocks.last_key_value()).all(is_inside) {
+            return self.offsets;
+        }
+        let count = |block: (&Offset, &Block)| match is_inside(block) {
+            true => block.1.offsets,
+            false => ranges_of(block).map(|found| found.intersection(range).len()).sum(),
+        };
+        self.blocks_from(range.start).take_while(|(start, _)| **start < range.end).map(count).sum()
     }
 
     /// Returns the ranges in order.
     pub fn iter(&self) -> impl Iterator<Item = OffsetRange> {
-        self.ranges.iter().map(|(start, end)| OffsetRange { start: *start, end: *end })
+        self.blocks.iter().flat_map(ranges_of)
     }
 
     pub fn first(&self) -> Option<OffsetRange> {
-        self.ranges.first_key_value().map(|(start, end)| OffsetRange { start: *start, end: *end })
+        ranges_of(self.blocks.first_key_value()?).next()
     }
 
     pub fn last(&self) -> Option<OffsetRange> {
-        self.ranges.last_key_value().map(|(start, end)| OffsetRange { start: *start, end: *end })
+        ranges_of(self.blocks.last_key_value()?).last()
     }
 
     /// Returns the parts of a range that are in the set, in order.
     pub fn within(&self, range: OffsetRange) -> impl Iterator<Item = OffsetRange> {
-        let later = self.from(range.start.saturating_add(1)).take_while(move |found| found.start < range.end);
-        let parts = self.range_of(range.start).into_iter().chain(later).map(move |found| found.intersection(range));
-        parts.filter(|part| !part.is_empty())
+        let found = self.blocks_from(range.start).flat_map(ranges_of).take_while(move |found| found.start < range.end);
+        found.map(move |found| found.intersection(range)).filter(|part| !part.is_empty())
+    }
+
+    /// Returns the parts of a range that are not in the set, in order.
+    pub fn missing(&self, range: OffsetRange) -> impl Iterator<Item = OffsetRange> {
+        let found = self.within(range).chain([OffsetRange::new(range.end, range.end)]);
+        let before = |next: &mut Offset, found: OffsetRange| {
+            Some(OffsetRange::new(std::mem::replace(next, found.end), found.start))
+        };
+        found.scan(range.start, before).filter(|part| !part.is_empty())
+    }
+
+    /// Returns whether an offset of a range is in the set.
+    pub fn overlaps(&self, range: OffsetRange) -> bool {
+        !self.is_empty() && self.within(range).next().is_some()
     }
 
     /// Removes a range, and returns the parts of it that were in the set.
@@ -55,13 +115,12 @@ impl RangeSet {
 
     /// Returns the range that contains an offset.
     pub fn range_of(&self, offset: Offset) -> Option<OffsetRange> {
-        let (start, end) = self.ranges.range(..=offset).next_back()?;
-        (offset < *end).then_some(OffsetRange { start: *start, end: *end })
+        ranges_of(self.block_around(offset)?).find(|range| offset < range.end).filter(|range| range.start <= offset)
     }
 
     /// Returns the ranges that start at or after an offset, in order.
     pub fn from(&self, offset: Offset) -> impl Iterator<Item = OffsetRange> {
-        self.ranges.range(offset..).map(|(start, end)| OffsetRange { start: *start, end: *end })
+        self.blocks_from(offset).flat_map(ranges_of).skip_while(move |range| range.start < offset)
     }
 
     /// Returns the first range that starts at or after an offset.
@@ -71,89 +130,127 @@ impl RangeSet {
 
     /// Adds a range. Returns how many of its offsets were not in the set.
     pub fn insert(&mut self, range: OffsetRange) -> u64 {
-        if range.is_empty() {
-            return 0;
+        let before = self.offsets;
+        if !range.is_empty() {
+            self.replace(range, |joined| [joined]);
         }
-        let (mut start, mut end, mut fresh) = (range.start, range.end, range.len());
-        // The preceding range may touch or overlap this one, and so may any that start inside it or at its end.
-        let before = self.ranges.range(..start).next_back().map(|(start, end)| (*start, *end));
-        let first = before.filter(|(_, end)| *end >= start).map_or(start, |(start, _)| start);
-        while let Some((found, its_end)) = self.ranges.range(first..=end).next().map(|(start, end)| (*start, *end)) {
-            fresh -= its_end.min(range.end).records_since(found.max(range.start));
-            (start, end) = (start.min(found), end.max(its_end));
-            self.ranges.remove(&found);
-        }
-        self.ranges.insert(start, end);
-        fresh
+        self.offsets - before
     }
 
     pub fn remove(&mut self, range: OffsetRange) {
-        if range.is_empty() {
-            return;
+        if self.overlaps(range) {
+            self.replace(range, |joined| {
+                [OffsetRange::new(joined.start, range.start), OffsetRange::new(range.end, joined.end)]
+            });
         }
-        // Splits a range that reaches in from before, so that every range left to remove starts inside.
-        if let Some(before) = self.range_of(range.start).filter(|before| before.start < range.start) {
-            self.ranges.insert(before.start, range.start);
-            self.ranges.insert(range.start, before.end);
-        }
-        while let Some((start, end)) =
-            self.ranges.range(range.start..range.end).next().map(|(start, end)| (*start, *end))
-        {
-            self.ranges.remove(&start);
-            if end > range.end {
-                self.ranges.insert(range.end, end);
+    }
+
+    fn block_around(&self, offset: Offset) -> Option<(&Offset, &Block)> {
+        self.blocks.range(..=offset).next_back().filter(|(_, block)| offset < block.end)
+    }
+
+    fn blocks_from(&self, offset: Offset) -> impl Iterator<Item = (&Offset, &Block)> {
+        self.blocks.range(self.block_around(offset).map_or(offset, |(start, _)| *start)..)
+    }
+
+    /// Joins a range with all that it overlaps or touches, and puts parts of the result in their place.
+    fn replace<const PARTS: usize>(
+        &mut self,
+        range: OffsetRange,
+        parts: impl FnOnce(OffsetRange) -> [OffsetRange; PARTS],
+    ) {
+        let is_appended = self.end() < range.start;
+        let nearest = self.blocks.range(..=range.start).next_back().or(self.blocks.first_key_value());
+        let first = nearest.map_or(range.start, |(start, _)| *start);
+        let (mut kept, mut joined) = (Vec::with_capacity(self.ranges.min(BLOCK_RANGES_MAX) + PARTS), range);
+        for (start, block) in self.blocks.extract_if(first..=first.max(range.end), |_, _| true) {
+            self.offsets -= block.offsets;
+            for found in ranges_of((&start, &block)) {
+                self.ranges -= 1;
+                if found.end < range.start || found.start > range.end {
+                    kept.push(found);
+                } else {
+                    joined = OffsetRange::new(joined.start.min(found.start), joined.end.max(found.end));
+                }
             }
         }
+        let place = kept.partition_point(|found| found.end < range.start);
+        parts(joined).into_iter().rev().filter(|part| !part.is_empty()).for_each(|part| kept.insert(place, part));
+        // A block in the middle is split in halves, because more ranges are likely to come there.
+        let size =
+            if is_appended || kept.len() <= BLOCK_RANGES_MAX { BLOCK_RANGES_MAX } else { kept.len().div_ceil(2) };
+        kept.chunks(size).for_each(|ranges| self.add_block(ranges));
+    }
+
+    fn end(&self) -> Offset {
+        self.blocks.last_key_value().map_or(Offset::ZERO, |(_, block)| block.end)
+    }
+
+    fn add_block(&mut self, ranges: &[OffsetRange]) {
+        let Some((first, last)) = ranges.first().zip(ranges.last()) else { return };
+        let (mut encoded, offsets) =
+            (Vec::with_capacity(4 * ranges.len()), ranges.iter().map(|range| range.len()).sum());
+        columns::put(first.start, ranges.iter().copied(), &mut encoded);
+        self.blocks.insert(first.start, Block { encoded: encoded.into(), end: last.end, offsets });
+        (self.ranges, self.offsets) = (self.ranges + ranges.len(), self.offsets + offsets);
+    }
+}
+
+/// Ranges that come in order behind the set are added a block at a time.
+impl Extend<OffsetRange> for RangeSet {
+    fn extend<I: IntoIterator<Item = OffsetRange>>(&mut self, ranges: I) {
+        let mut block: Vec<OffsetRange> = Vec::new();
+        for range in ranges.into_iter().filter(|range| !range.is_empty()) {
+            let is_behind = block.last().map_or_else(|| self.end(), |last| last.end) < range.start;
+            if !is_behind || block.len() == BLOCK_RANGES_MAX {
+                self.add_block(&block);
+                block.clear();
+            }
+            if is_behind { block.push(range) } else { _ = self.insert(range) }
+        }
+        self.add_block(&block);
+    }
+}
+
+impl FromIterator<OffsetRange> for RangeSet {
+    fn from_iter<I: IntoIterator<Item = OffsetRange>>(ranges: I) -> Self {
+        let mut set = Self::default();
+        set.extend(ranges);
+        set
+    }
+}
+
+impl PartialEq for RangeSet {
+    fn eq(&self, other: &Self) -> bool {
+        self.iter().eq(other.iter())
+    }
+}
+
+impl Eq for RangeSet {}
+
+impl fmt::Debug for RangeSet {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_set().entries(self.iter()).finish()
     }
 }
 
 impl Field for RangeSet {
     fn write(&self, number: u32, out: &mut Vec<u8>) {
-        let ranges = self.iter().filter(|_| !is_planted(Bug::AcksNotInSnapshot));
-        columns::write(&ranges.collect::<Vec<_>>(), number, out);
+        if self.is_empty() || is_planted(Bug::AcksNotInSnapshot) {
+            return;
+        }
+        put_bytes(number, out, |out| {
+            let mut end = Offset::ZERO;
+            // A block has this encoding already, except for its first byte: the distance 0 from its own start.
+            for (start, block) in &self.blocks {
+                put_number(start.records_since(std::mem::replace(&mut end, block.end)), out);
+                out.extend_from_slice(block.encoded.get(1..).unwrap_or_default());
+            }
+        });
     }
 
     fn read(fields: &Fields<'_>, number: u32) -> Result<Self, DecodeError> {
-        let mut set = Self::default();
-        for range in columns::read(fields, number)? {
-            set.insert(range);
-        }
-        Ok(set)
-    }
-}
-
-/// Encodes each range as its distance from the end of the previous one and its length, so an ack of a thousand
-/// consecutive messages takes three bytes. The distance wraps around when the ranges are not sorted.
-pub(super) mod columns {
-    use highwater_types::wire::malformed;
-
-    use super::{DecodeError, Field, Fields, Offset, OffsetRange};
-
-    pub(in crate::queue) fn write(ranges: &[OffsetRange], number: u32, out: &mut Vec<u8>) {
-        let mut end = 0_u64;
-        let distance_and_length = |range: &OffsetRange| {
-            let distance = range.start.get().wrapping_sub(end);
-            end = range.end.get();
-            [distance, range.len()]
-        };
-        ranges.iter().flat_map(distance_and_length).collect::<Vec<_>>().write(number, out);
-    }
-
-    pub(in crate::queue) fn read(fields: &Fields<'_>, number: u32) -> Result<Vec<OffsetRange>, DecodeError> {
-        let numbers: Vec<u64> = Field::read(fields, number)?;
-        let (pairs, rest) = numbers.as_chunks::<2>();
-        if !rest.is_empty() {
-            return Err(malformed("a range has no length"));
-        }
-        let mut end = 0_u64;
-        let range = |[distance, length]: &[u64; 2]| {
-            let start = Offset::new(end.wrapping_add(*distance));
-            let range = start.and_then(|start| Some(OffsetRange { start, end: start.checked_add(*length)? }));
-            let range = range.ok_or_else(|| malformed("a range lies past the largest offset"))?;
-            end = range.end.get();
-            Ok(range)
-        };
-        pairs.iter().map(range).collect()
+        columns::read(fields, number)
     }
 }
 
@@ -199,7 +296,16 @@ mod tests {
                 for offset in 0..75 {
                     let found = set.range_of(Offset::new(offset).unwrap());
                     prop_assert_eq!(found.is_some(), model.contains(&offset));
+                    let inside = model.range(offset..offset + 20).map(|offset| Offset::new(*offset).unwrap());
+                    prop_assert_eq!(set.offsets_within(range(offset, 20)), inside.clone().count() as u64);
+                    prop_assert_eq!(set.within(range(offset, 20)).collect::<Vec<_>>(), from_sorted(inside));
                 }
+                prop_assert_eq!((set.len(), set.offsets()), (set.iter().count(), model.len() as u64));
+                prop_assert_eq!(&set.iter().step_by(2).chain(set.iter()).collect::<RangeSet>(), &set);
+                let (mut of_set, mut of_list) = (Vec::new(), Vec::new());
+                set.write(1, &mut of_set);
+                columns::write(&set.iter().collect::<Vec<_>>(), 1, &mut of_list);
+                prop_assert_eq!(of_set, of_list);
             }
         }
     }

@@ -7,6 +7,7 @@
 //! - Acquisitions and the arrival or loss of workers are never recorded, and leases only for a planned change of leader.
 //! - A record concerns one queue group only, even though all groups of a partition share its log.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use bytes::Bytes;
@@ -16,6 +17,7 @@ use super::config::QueueConfig;
 use super::entry::{Attempt, DeathCause, DropCause};
 use super::handover::Handover;
 use super::ids::Reason;
+use super::image::DelayedSpan;
 use super::priorities::PriorityIndex;
 use super::ranges::columns;
 use super::results::MessageResult;
@@ -126,6 +128,8 @@ pub enum Change {
     },
     /// Dead messages have reached one of their targets, and wait for others. Needs feature level 14.
     Copied { target: u64, ranges: Vec<OffsetRange> },
+    /// The parts of the log that begin at these offsets hold only delayed messages. Needs feature level 15.
+    Delayed { spans: BTreeMap<Offset, DelayedSpan> },
     /// The queue group is deleted.
     Deleted,
 }
@@ -148,6 +152,7 @@ oneof! {
         HandedOver { handover = 1 } = 16,
         Indexed { index = 1 } = 17,
         Copied { target = 1, ranges = 2 with columns } = 18,
+        Delayed { spans = 1 } = 19,
     }
 }
 
@@ -262,6 +267,7 @@ impl fmt::Display for QueueRecord {
             }
             Change::Indexed { index } => write!(f, "indexed group={group} end={}", index.end()),
             Change::Copied { target, ranges } => write!(f, "copied group={group} target={target}{}", Words(ranges)),
+            Change::Delayed { spans } => write!(f, "delayed group={group} spans={}", spans.len()),
             Change::Trimmed { start } => write!(f, "trimmed group={group} start={start}"),
             Change::Deleted => write!(f, "deleted group={group}"),
         }

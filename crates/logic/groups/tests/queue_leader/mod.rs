@@ -59,7 +59,7 @@ impl Leader {
     }
 
     /// Runs a decision of the lease table against the committed queue.
-    fn with_leases<T>(&mut self, run: impl FnOnce(&mut LeaseTable, &Queue, &Context) -> T) -> T {
+    pub(crate) fn with_leases<T>(&mut self, run: impl FnOnce(&mut LeaseTable, &Queue, &Context) -> T) -> T {
         let context = self.context();
         run(self.leases.as_mut().unwrap(), self.image.queue(&group()).unwrap(), &context)
     }
@@ -85,6 +85,10 @@ impl Leader {
             }
             Some(leases.record_index(queue, context))
         })
+    }
+
+    pub(crate) fn record_delays(&mut self) -> Decision {
+        self.with_leases(LeaseTable::record_delays)
     }
 
     /// Advances the time to the next deadline, but not past `until_ms`, and handles the events that are due.
@@ -161,5 +165,5 @@ pub(crate) fn read(log: &[Message], range: OffsetRange, is_unreadable: impl Fn(&
     let (unreadable, messages): (Vec<_>, Vec<_>) = inside.partition(is_unreadable);
     let unreadable =
         unreadable.iter().map(|message| Unreadable { offset: message.offset, reason: Reason::new("damaged") });
-    Scan { range, messages, unreadable: unreadable.collect() }
+    Scan { range, messages, unreadable: unreadable.collect(), record_bytes: 100_000 }
 }

@@ -48,6 +48,9 @@ pub(crate) enum Op {
     Trim {
         by: u64,
     },
+    /// The log is rewritten with only its unfinished messages.
+    Carry,
+    RecordDelays,
     Configure(usize),
     Wait(u64),
     Wall(i64),
@@ -66,7 +69,7 @@ fn range(from: u64, count: u64) -> Vec<OffsetRange> {
 pub(crate) fn ops() -> impl Strategy<Value = Vec<Op>> {
     let worker = || 0..3_usize;
     let ttl = || prop_oneof![4 => Just(None), 1 => Just(Some(700)), 1 => Just(Some(2_500))];
-    let delay = || prop_oneof![4 => Just(None), 1 => Just(Some(300)), 1 => Just(Some(1_500))];
+    let delay = || prop_oneof![4 => Just(None), 1 => Just(Some(300)), 1 => Just(Some(1_500)), 1 => Just(Some(12_000))];
     let produce = (1..6_u64, 0..4_u64, 3..6_u8, 0..3_u64, delay(), ttl()).prop_map(
         |(count, key, priority, tenant, in_ms, ttl_ms)| Op::Produce { count, key, priority, tenant, in_ms, ttl_ms },
     );
@@ -88,6 +91,8 @@ pub(crate) fn ops() -> impl Strategy<Value = Vec<Op>> {
         5 => prop_oneof![Just(1), Just(99), Just(500), Just(1_000), Just(3_000)].prop_map(Op::Wait),
         1 => prop_oneof![Just(-2_000_i64), Just(5_000)].prop_map(Op::Wall),
         12 => (1..4_usize).prop_map(Op::CommitLog),
+        2 => Just(Op::Carry),
+        3 => Just(Op::RecordDelays),
         1 => Just(Op::Crash),
         2 => any::<bool>().prop_map(|succeeds| Op::HandOver { succeeds }),
         1 => (0..40_u64).prop_map(|end| Op::Send(Command::Purge { end: offset(end), holes: Holes::default() })),

@@ -24,7 +24,10 @@ impl LocalQueue {
         let partition = self.clone();
         self.inspect(move |leases, queue, context| {
             let holes = partition.holes();
-            (leases.stats(queue, context, &holes), holes.records(OffsetRange::new(Offset::ZERO, context.log_end)))
+            (
+                leases.stats(queue, context, &holes),
+                partition.partition().map_or(context.log_end.get(), |log| log.written_count()),
+            )
         })
         .await
     }

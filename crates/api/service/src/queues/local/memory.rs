@@ -93,7 +93,7 @@ impl Memory {
     pub(crate) fn scan(&mut self) -> Result<()> {
         while let Some(range) = self.inspect(LeaseTable::next_scan)? {
             let messages = self.messages.range(range.start..range.end).map(|(_, kept)| kept.head).collect();
-            let scan = Scan { range, messages, unreadable: Vec::new() };
+            let scan = Scan { range, messages, ..Scan::default() };
             self.step(|leases, queue, context| leases.offer(queue, &scan, context))?;
         }
         Ok(())
@@ -109,6 +109,7 @@ impl Memory {
 
     /// Handles the deadlines that are due, and returns whether a message is deliverable.
     pub(crate) fn poll(&mut self, task: &mut task::Context<'_>) -> Result<bool> {
+        self.scan()?;
         while let Some(deadline) = self.inspect(LeaseTable::next_deadline)? {
             let now = self.context().now;
             if deadline > now {
@@ -119,6 +120,7 @@ impl Memory {
                 }
             }
             self.step(LeaseTable::tick)?;
+            self.scan()?;
         }
 
         self.inspect(|leases, queue, context| leases.has_message_for(queue, &self.worker, context))

@@ -198,7 +198,7 @@ impl LeaseTable {
     fn stall_reason(&self, view: View<'_>) -> Stall {
         if self.next_scan(view.queue, view.context).is_some() {
             Stall::Unscanned
-        } else if self.is_full(view) && self.cursor < view.context.log_end {
+        } else if self.is_full(view) && (self.cursor < view.context.log_end || !self.rescans.is_empty()) {
             Stall::WindowFull
         } else {
             Stall::Empty

@@ -82,7 +82,7 @@ impl LeaseTable {
         let is_free = |message: &Message| order == Order::None || order == Order::Key && message.key.is_none();
         let is_wanted = |message: &&Message| message.priority == priority && message.offset >= cursor;
         for message in scan.messages.iter().filter(is_wanted).filter(|message| is_free(message)) {
-            self.add_scanned(View { queue, context }, message);
+            self.add_scanned(View { queue, context }, message, scan.record_bytes);
         }
         self.backlog.unscanned.remove(priority, OffsetRange::new(Offset::ZERO, scan.range.end));
         self.backlog.scanned_to = self.backlog.scanned_to.max(scan.range.end);
@@ -111,7 +111,10 @@ impl LeaseTable {
 
     /// Forgets the messages that were scanned ahead and that no worker has, because their order matters from now on.
     pub(super) fn forget_scanned_ahead(&mut self, view: View<'_>) {
-        let ahead = self.slots.range(OffsetRange::new(self.cursor, Offset::MAX));
+        let unscanned = OffsetRange::new(self.cursor, Offset::MAX);
+        self.delays.remove(unscanned);
+        self.rescans.remove(unscanned);
+        let ahead = self.slots.range(unscanned);
         let idle = ahead.filter(|slot| !matches!(slot.state, State::Leased { .. } | State::Settling { .. }));
         for slot in idle.copied().collect::<Vec<_>>() {
             self.remove(view, slot.offset);
@@ -123,6 +126,7 @@ impl LeaseTable {
     pub(super) fn scan_again(&mut self, view: View<'_>) {
         self.cursor = view.queue.start();
         self.forget_scanned_ahead(view);
+        self.adopt_delays(view);
     }
 
     /// Returns whether scanning in order has stopped before the end of the log because the look-ahead is full.

@@ -45,16 +45,21 @@ impl LeaseTable {
             | Change::AckedIn { .. }
             | Change::HandedOver { .. }
             | Change::Copied { .. }
+            | Change::Delayed { .. }
             | Change::Indexed { .. } => {}
             Change::Died { offset, .. } => {
                 self.locked.remove(offset);
+                self.delays.remove(OffsetRange::new(*offset, offset.saturating_add(1)));
                 self.remove(view, *offset);
             }
             Change::Failed { offset, .. } => self.index_settled(view, *offset),
             Change::Rescheduled { offset, .. } => {
                 self.locked.remove(offset);
-                if *offset < self.cursor && self.slots.get(*offset).is_none() && !view.queue.is_done(*offset) {
-                    self.rescans.insert(OffsetRange::new(*offset, offset.saturating_add(1)));
+                let range = OffsetRange::new(*offset, offset.saturating_add(1));
+                let was_scanned = *offset < self.cursor || self.delayed_on_disk().overlaps(range);
+                if was_scanned && self.slots.get(*offset).is_none() && !view.queue.is_done(*offset) {
+                    self.delays.remove(range);
+                    self.rescans.insert(range);
                 }
                 self.index_settled(view, *offset);
             }
@@ -84,6 +89,7 @@ impl LeaseTable {
         }
         self.unlock(range);
         self.rescans.remove(range);
+        self.delays.remove(range);
     }
 
     fn unlock(&mut self, range: OffsetRange) {

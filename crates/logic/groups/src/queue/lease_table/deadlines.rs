@@ -20,8 +20,8 @@ impl LeaseTable {
     /// is scheduled. A command may bring it forward. Times of the wall clock are converted by their distance from now.
     pub fn next_deadline(&self, queue: &Queue, context: &Context) -> Option<Moment> {
         let view = View { queue, context };
-        let dates = self.delivery_times.first().into_iter();
-        let dates = dates.chain(self.expiries.first().filter(|_| can_expire(view))).map(|(at, _)| *at).min();
+        let expiry = self.expiries.first().filter(|_| can_expire(view)).map(|(at, _)| *at);
+        let dates = self.next_end_of_delay().into_iter().chain(expiry).min();
         let next_date = dates.map(|at| context.now.plus_ms(at.ms_since(context.wall)));
         let due = self.deadlines.first().map(|(due, _)| due);
         let probe = self.breaker.probe_at().filter(|at| *at > context.now);
@@ -36,14 +36,9 @@ impl LeaseTable {
         for _ in 0..limits::TICK_EVENTS_MAX {
             if let Some((_, offset)) = self.deadlines.first().filter(|(due, _)| *due <= view.now()) {
                 self.end_lease_or_backoff(step, offset);
-            } else if let Some((at, offset)) = self.delivery_times.first().filter(|(at, _)| *at <= view.wall()).copied()
-            {
-                self.unindex(offset, State::LOCKED);
-                self.index(view, offset, Some(at), None);
-            } else if let Some((_, offset)) = self.next_expired(view) {
+            } else if !self.end_delay(view) {
+                let Some((_, offset)) = self.next_expired(view) else { break };
                 self.expire(step, offset);
-            } else {
-                break;
             }
         }
     }
@@ -64,7 +59,7 @@ impl LeaseTable {
         }
     }
 
-    fn next_expired(&self, view: View<'_>) -> Option<(Timestamp, Offset)> {
+    pub(super) fn next_expired(&self, view: View<'_>) -> Option<(Timestamp, Offset)> {
         let first = self.expiries.first().filter(|(at, _)| *at <= view.wall());
         first.filter(|_| can_expire(view)).copied()
     }

@@ -41,17 +41,10 @@ impl LeaseTable {
             Some(EntryState::Dead { .. }) => return,
             None => (deliver_at, backoff_until),
         };
-        self.expiries.extend(slot.expires_at().map(|at| (at, offset)));
         if let Some(until) = deliver_at.filter(|at| *at > view.wall()) {
-            self.slots.set(offset, State::Delayed { until });
-            self.delivery_times.insert((until, offset));
-            if !view.config().delays_keep_order {
-                self.free_key(view, &slot);
-            } else if let Some(key) = self.key_of(&slot).filter(|key| !self.keys.hold(*key, offset)) {
-                self.keys.wait(key, offset);
-            }
-            return;
+            return self.delay(view, slot, until);
         }
+        self.expiries.extend(slot.expires_at().map(|at| (at, offset)));
         if let Some(key) = self.key_of(&slot).filter(|key| !self.keys.hold(*key, offset)) {
             self.slots.set(offset, State::Blocked);
             self.keys.wait(key, offset);
@@ -61,6 +54,19 @@ impl LeaseTable {
         } else {
             self.slots.set(offset, State::Ready);
             self.ready.insert(&slot);
+        }
+    }
+
+    /// Puts a message that is in no index among the delayed ones.
+    pub(super) fn delay(&mut self, view: View<'_>, slot: Slot, until: Timestamp) {
+        let offset = slot.offset;
+        self.expiries.extend(slot.expires_at().map(|at| (at, offset)));
+        self.slots.set(offset, State::Delayed { until });
+        self.delivery_times.insert((until, offset));
+        if !view.config().delays_keep_order {
+            self.free_key(view, &slot);
+        } else if let Some(key) = self.key_of(&slot).filter(|key| !self.keys.hold(*key, offset)) {
+            self.keys.wait(key, offset);
         }
     }
 

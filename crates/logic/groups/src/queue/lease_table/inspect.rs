@@ -29,7 +29,7 @@ pub enum MessageState {
     WaitsForKey,
     /// Its delivery time has not come.
     Delayed {
-        /// Its delivery time.
+        /// Its delivery time; only a lower bound for one of [`LeaseTable::delayed_on_disk`].
         until: Timestamp,
     },
     /// It waits out a back-off after a failure or after repeated releases.
@@ -90,10 +90,13 @@ impl LeaseTable {
         if let Some(Entry { state: EntryState::Dead { cause, at }, .. }) = queue.entry(offset) {
             return MessageState::Dead { cause: *cause, at: *at };
         }
+        if let Some((_, until)) = self.delayed_on_disk().range_of(offset).and_then(|_| self.delays.span_at(offset)) {
+            return MessageState::Delayed { until };
+        }
         self.slots.get(offset).map_or(MessageState::Unseen, |slot| self.describe(slot, context))
     }
 
-    /// Returns up to `max` scanned messages that are not done, starting at an offset.
+    /// Returns up to `max` messages that have slots, starting at an offset.
     pub fn peek(&self, from: Offset, max: usize, context: &Context) -> Vec<(Offset, Priority, MessageState)> {
         let slots = self.slots.range(OffsetRange::new(from, Offset::MAX)).take(max);
         slots.map(|slot| (slot.offset, slot.priority, self.describe(slot, context))).collect()
@@ -101,12 +104,12 @@ impl LeaseTable {
 
     /// Returns the statistics of the queue. The `holes` of the partition are not counted as unseen messages.
     pub fn stats(&self, queue: &Queue, context: &Context, holes: &Holes) -> Stats {
-        let [ready, blocked, delayed, resting, leased, settling] = self.slots.counts;
+        let [ready, blocked, _, resting, leased, settling] = self.slots.counts;
         let (acked, dropped, trimmed) = queue.counts();
         Stats {
             ready,
             blocked,
-            delayed,
+            delayed: self.delayed_count(),
             resting,
             leased,
             settling,

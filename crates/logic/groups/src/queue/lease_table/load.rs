@@ -22,11 +22,11 @@ pub struct Load {
 impl LeaseTable {
     /// Returns the load, in constant time.
     pub fn load(&self) -> Load {
-        let [_, _, delayed, _, leased, settling] = self.slots.counts;
-        Load { delayed, leased: leased + settling, holders: self.workers.indexes.len() }
+        let [.., leased, settling] = self.slots.counts;
+        Load { delayed: self.delayed_count(), leased: leased + settling, holders: self.workers.indexes.len() }
     }
 
-    /// Returns up to `max` scanned messages from an offset on, ordered by offset: either the delayed ones that are due
+    /// Returns up to `max` messages with slots from an offset on, ordered by offset: either the delayed ones that are due
     /// next, or the first ones that are not delayed.
     pub fn peek_by_delay(
         &self,

@@ -21,7 +21,10 @@ impl LeaseTable {
 
     pub(super) fn purge(&mut self, step: &mut Step<'_>, ticket: Ticket, end: Offset, holes: &Holes) {
         let end = end.min(step.view.context.log_end);
-        let mut waiting = self.waiting(step.view.queue, end);
+        // Delayed messages may have left millions of ranges. Each message that stays can hide one of them.
+        let (queue, all) = (step.view.queue, OffsetRange::new(Offset::ZERO, end));
+        let enough = limits::PURGE_RANGES_MAX + queue.dead_count() + self.slots.len() + self.locked.len();
+        let mut waiting = self.waiting(queue, queue.unfinished(all).nth(enough).map_or(end, |range| range.end));
         let rest = waiting.iter().nth(limits::PURGE_RANGES_MAX).map(|range| range.start);
         let end = rest.unwrap_or(end);
         waiting.remove(OffsetRange::new(end, Offset::MAX));
@@ -30,6 +33,7 @@ impl LeaseTable {
                 self.unindex(offset, State::LOCKED);
             }
             self.rescans.remove(range);
+            self.delays.remove(range);
         }
         // Keeps the messages that are not scanned from being delivered while the record is in flight.
         self.cursor = self.cursor.max(end);
@@ -57,8 +61,8 @@ impl LeaseTable {
 
     /// Returns the offsets before `end` that are not finished, dead, leased, or locked by a record in flight.
     fn waiting(&self, queue: &Queue, end: Offset) -> RangeSet {
-        let (all, mut waiting) = (OffsetRange::new(queue.start(), end), RangeSet::default());
-        queue.unfinished(all).for_each(|range| _ = waiting.insert(range));
+        let all = OffsetRange::new(queue.start(), end);
+        let mut waiting: RangeSet = queue.unfinished(all).collect();
         let busy =
             self.slots.range(all).filter(|slot| matches!(slot.state, State::Leased { .. } | State::Settling { .. }));
         let dead = queue.dead(all).map(|(offset, _)| offset);

@@ -12,7 +12,7 @@ use crate::queue::ids::{Reason, WorkerId};
 use crate::queue::image::Queue;
 use crate::queue::limits;
 use crate::queue::message::{Message, Scan, Unreadable};
-use crate::queue::ranges::RangeSet;
+use crate::queue::ranges::{RangeSet, from_sorted};
 use crate::queue::record::Change;
 
 impl LeaseTable {
@@ -20,9 +20,8 @@ impl LeaseTable {
     /// the log has no more. Done messages are skipped, however many they are.
     pub fn next_scan(&self, queue: &Queue, context: &Context) -> Option<OffsetRange> {
         let view = View { queue, context };
-        if let Some(first) = self.rescans.first() {
-            let end = first.end.min(first.start.saturating_add(limits::SCAN_OFFSETS_MAX));
-            return Some(OffsetRange::new(first.start, end));
+        if !self.rescans.is_empty() {
+            return self.next_rescan(view);
         }
         let (start, room) = (self.next_unscanned(queue), self.scan_limit(view));
         if room == 0 || start >= context.log_end {
@@ -34,6 +33,36 @@ impl LeaseTable {
         let done = queue.done().from(start).take_while(|done| done.start < end);
         let mut long = done.filter(|done| usize::try_from(done.len()).is_ok_and(|len| len >= limits::SCAN_OFFSETS_MIN));
         Some(OffsetRange::new(start, long.next().map_or(end, |done| done.start)))
+    }
+
+    /// Returns the first messages to scan again, together with those close behind them.
+    fn next_rescan(&self, view: View<'_>) -> Option<OffsetRange> {
+        let start = self.rescans.first()?.start;
+        let room = if self.round.is_some() { self.round_limit(view, start) } else { usize::MAX };
+        let room = u64::try_from(room).unwrap_or(u64::MAX).min(limits::SCAN_OFFSETS_MAX);
+        let reach = |end: &mut Offset, range: OffsetRange| {
+            (range.start.records_since(std::mem::replace(end, range.end)) <= limits::RESCAN_GAP_MAX)
+                .then_some(range.end)
+        };
+        let end = self.rescans.within(OffsetRange::new(start, start.saturating_add(room))).scan(start, reach).last()?;
+        Some(OffsetRange::new(start, end))
+    }
+
+    /// Returns how many messages of a round may be scanned now. They may exceed the look-ahead, so that an urgent one does not
+    /// wait for a backlog.
+    fn round_limit(&self, view: View<'_>, start: Offset) -> usize {
+        let ready = if start < self.claimed_end { 0 } else { self.ready_count() };
+        let has_enough = ready > view.config().look_ahead + view.delayed_slots_max();
+        if has_enough || view.is_dead_full() || self.next_expired(view).is_some() {
+            return 0;
+        }
+        // Delayed slots wait for the end of the round, so they must not keep it from ending.
+        let reserve = Self::reserve(view).saturating_sub(self.slots.len() - self.delivery_times.len());
+        if self.is_full(view) {
+            reserve
+        } else {
+            view.config().entries_max.saturating_sub(self.weight(view)).max(reserve)
+        }
     }
 
     /// Returns whether all messages before `end` are scanned.
@@ -51,7 +80,7 @@ impl LeaseTable {
         if ready.saturating_mul(2) > look_ahead || view.is_dead_full() || self.is_full(view) {
             return 0;
         }
-        let reserve = Self::reserve(view).saturating_sub(self.slots.len());
+        let reserve = Self::reserve(view).saturating_sub(self.slots_in_window(view));
         let of_window = view.config().entries_max.saturating_sub(self.weight(view)).max(reserve);
         of_window.min(look_ahead - ready)
     }
@@ -64,48 +93,59 @@ impl LeaseTable {
         let offsets_max =
             if scan.messages.is_empty() && scan.unreadable.is_empty() { u64::MAX } else { limits::SCAN_OFFSETS_MAX };
         let end = scan.range.end.min(next.saturating_add(offsets_max)).min(context.log_end);
-        let mut accepted: Vec<OffsetRange> = self.rescans.take(scan.range);
-        if scan.range.start <= next && next < end {
-            accepted.push(OffsetRange::new(next, end));
+        self.review_round(step.view);
+        let mut accepted: RangeSet = self.rescans.take(scan.range).into_iter().collect();
+        let is_next = scan.range.start <= next && next < end;
+        if is_next {
+            accepted.insert(OffsetRange::new(next, end));
             self.cursor = end;
         }
-        let mut absent = RangeSet::default();
-        for range in accepted {
-            let inside = scan.messages.iter().filter(|message| range.contains(message.offset));
-            let unreadable = scan.unreadable.iter().filter(|unreadable| range.contains(unreadable.offset));
-            // Sorts the offsets instead of relying on the caller's order: an offset that looks absent is dropped for
-            // good.
-            let mut present: Vec<_> = inside.clone().map(|message| message.offset).collect();
-            present.extend(unreadable.clone().map(|unreadable| unreadable.offset));
-            present.sort_unstable();
-            let mut expected = range.start;
-            for offset in present {
-                add_open(&mut absent, queue, expected, offset);
-                expected = offset.saturating_add(1);
-            }
-            add_open(&mut absent, queue, expected, range.end);
-            inside.for_each(|message| self.add_scanned(step.view, message));
-            unreadable.for_each(|unreadable| self.reject_unreadable(&mut step, unreadable));
+        let accepted: Vec<OffsetRange> = accepted.iter().collect();
+        let is_accepted = |offset: Offset| {
+            accepted
+                .get(accepted.partition_point(|range| range.end <= offset))
+                .is_some_and(|range| range.start <= offset)
+        };
+        for message in scan.messages.iter().filter(|message| is_accepted(message.offset)) {
+            self.add_scanned(step.view, message, scan.record_bytes);
         }
-
+        for unreadable in scan.unreadable.iter().filter(|unreadable| is_accepted(unreadable.offset)) {
+            self.reject_unreadable(&mut step, unreadable);
+        }
+        self.review_round(step.view);
+        // Rounds and the cursor take turns.
+        for _ in 0..if is_next { limits::SCAN_OFFSETS_MAX } else { 0 } {
+            if !self.end_delay(step.view) {
+                break;
+            }
+        }
+        let absent = absent(queue, scan, &accepted);
         if !absent.is_empty() {
-            step.record(Change::Dropped { cause: DropCause::Absent, ranges: absent.iter().collect() });
+            step.record(Change::Dropped { cause: DropCause::Absent, ranges: absent });
         }
         step.finish()
     }
 
-    pub(super) fn add_scanned(&mut self, view: View<'_>, message: &Message) {
+    pub(super) fn add_scanned(&mut self, view: View<'_>, message: &Message, bytes: u64) {
         let offset = message.offset;
         let is_dead = view.queue.entry(offset).is_some_and(Entry::is_dead);
-        if is_dead || view.queue.is_done(offset) || self.slots.get(offset).is_some() {
+        let is_known = self.slots.get(offset).is_some() || self.delayed_on_disk().range_of(offset).is_some();
+        if is_dead || is_known || view.queue.is_done(offset) {
             return;
         }
         let is_redriven = view.queue.entry(offset).is_some_and(|entry| entry.is_redriven);
         let expires_at = message.expires_at.filter(|_| !is_redriven);
-        self.slots.insert(Slot::new(&Message { expires_at, ..*message }));
-        // A message with a record in flight is placed when that record is committed.
-        if !self.locked.remove(&offset) {
-            self.index(view, offset, message.deliver_at, None);
+        let (is_locked, until) = (self.locked.remove(&offset), self.waits_until(view, message));
+        if !is_locked && until.is_some_and(|until| self.leave_on_disk(view, message, until, bytes)) {
+            return;
+        }
+        let slot = Slot::new(&Message { expires_at, ..*message });
+        self.slots.insert(slot);
+        match until {
+            // A message with a record in flight is placed when that record is committed.
+            _ if is_locked => {}
+            Some(until) => self.delay(view, slot, until),
+            None => self.index(view, offset, message.deliver_at, None),
         }
     }
 
@@ -135,11 +175,10 @@ impl LeaseTable {
 
     /// Returns how many messages are neither done nor dead and not scanned yet.
     pub(super) fn unscanned_count(&self, queue: &Queue, context: &Context, holes: &Holes) -> u64 {
-        let again: u64 =
-            self.rescans.within(OffsetRange::new(Offset::ZERO, self.cursor)).map(|range| range.len()).sum();
-        let ahead = self.slots.range(OffsetRange::new(self.cursor, Offset::MAX)).count();
-        let open = queue.open_between(self.cursor, context.log_end, holes).saturating_add(again);
-        open.saturating_sub(u64::try_from(ahead).unwrap_or(u64::MAX))
+        let again = self.rescans.offsets_within(OffsetRange::new(Offset::ZERO, self.cursor));
+        let rest = OffsetRange::new(self.cursor, Offset::MAX);
+        let ahead = self.slots.range(rest).count() as u64 + self.delayed_on_disk().offsets_within(rest);
+        queue.open_between(self.cursor, context.log_end, holes).saturating_add(again).saturating_sub(ahead)
     }
 
     /// Returns the first offset that is neither scanned nor done.
@@ -152,14 +191,20 @@ impl LeaseTable {
     pub(super) fn is_full(&self, view: View<'_>) -> bool {
         let entries_max = view.config().entries_max;
         let least = limits::SCAN_OFFSETS_MIN.min(entries_max / 8);
-        self.weight(view).saturating_add(least) >= entries_max && self.slots.len() >= Self::reserve(view)
+        self.weight(view).saturating_add(least) >= entries_max && self.slots_in_window(view) >= Self::reserve(view)
     }
 
     /// Returns the size of the window: scanned messages, entries that are not dead (dead ones have a limit of their
-    /// own), and ranges of done messages.
+    /// own), and ranges of done messages, except one for each delayed message.
     pub(super) fn weight(&self, view: View<'_>) -> usize {
         let queue = view.queue;
-        self.slots.len() + queue.entries_count() - queue.dead_count() + queue.done().len()
+        let ranges = queue.done().len().saturating_sub(self.delayed_count().min(limits::DELAYED_RANGES_MAX));
+        self.slots_in_window(view) + queue.entries_count() - queue.dead_count()
+            + ranges.saturating_sub(self.rescans.len())
+    }
+
+    fn slots_in_window(&self, view: View<'_>) -> usize {
+        self.slots.len() - self.delivery_times.len().min(view.delayed_slots_max())
     }
 
     fn reserve(view: View<'_>) -> usize {
@@ -167,11 +212,14 @@ impl LeaseTable {
     }
 }
 
-/// Adds the offsets from `start` to `end` that are not done.
-fn add_open(set: &mut RangeSet, queue: &Queue, start: Offset, end: Offset) {
-    if start < end {
-        queue.unfinished(OffsetRange::new(start, end)).for_each(|range| _ = set.insert(range));
-    }
+/// Returns the parts of some ranges that are not done, and in which a scan found no message.
+fn absent(queue: &Queue, scan: &Scan, ranges: &[OffsetRange]) -> Vec<OffsetRange> {
+    let mut present: Vec<Offset> = scan.messages.iter().map(|message| message.offset).collect();
+    present.extend(scan.unreadable.iter().map(|unreadable| unreadable.offset));
+    // Sorts the offsets instead of relying on the caller's order: an offset that looks absent is dropped for good.
+    present.sort_unstable();
+    let present: RangeSet = from_sorted(present).into_iter().collect();
+    ranges.iter().flat_map(|range| present.missing(*range)).flat_map(|range| queue.unfinished(range)).collect()
 }
 
 /// Returns the settings on which the result of a scan depends.
