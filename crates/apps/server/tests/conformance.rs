@@ -5,6 +5,7 @@
 #![allow(clippy::print_stdout, reason = "a test that fails shows its seed and its faults")]
 
 mod amqp_queues;
+mod carried;
 mod cluster;
 mod conditions;
 mod consumer_members;
@@ -67,6 +68,10 @@ table! {
         conditions::a_withdrawn_login_gets_and_changes_nothing: [1, 3],
         conditions::deliveries_stay_within_the_memory_of_their_user: [1, 3],
         conditions::metrics_count_messages: [1, 3],
+        carried::carried_messages_keep_their_leases: [1, 3],
+        carried::a_node_that_was_down_gets_carried_messages_and_delivers_them: [3],
+        carried::carried_messages_survive_a_restore: [1],
+        carried::delayed_messages_wait_on_disk_across_a_change_of_leader: [3],
         random::random_faults_lose_and_repeat_nothing: [3],
     }
 }

@@ -92,7 +92,9 @@ impl Service {
         let start = handle.start_of(position).await?;
         let (mut offset, mut until) = (start.offset, start.position.offset);
         if shift != 0 {
-            let is_compacted = self.router.topic(&TopicName::new(topic)?)?.settings.compaction().is_some();
+            let settings = &self.router.topic(&TopicName::new(topic)?)?.settings;
+            let is_compacted =
+                settings.is_compacted() || settings.retention_queues() != highwater_metadata::QueueRetention::None;
             let from = if matches!(position, Position::Offset(_)) { until } else { until.min(handle.last_stable()) };
             offset = handle.shift(from, shift, is_compacted).await?;
             until = offset;

@@ -13,6 +13,7 @@
 )]
 
 mod bucket;
+mod carried;
 mod directed;
 mod faults;
 mod front;
@@ -91,6 +92,12 @@ fn three_nodes() {
 #[test]
 fn three_nodes_with_transactions_and_compaction() {
     run_seeds(THREE, transactions::live, 3);
+}
+
+#[test]
+fn unfinished_messages_are_carried_under_any_faults() {
+    run_seeds(ONE, carried::live, 2);
+    run_seeds(THREE, carried::live, 3);
 }
 
 #[test]

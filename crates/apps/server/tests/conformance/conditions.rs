@@ -108,9 +108,9 @@ async fn write_in_transaction(admin: Client, id: &'static str, producer: Produce
     admin.append(request).await.remove(0).1.remove(0).batch.unwrap().await.unwrap();
 }
 
-/// Restarts the nodes with a bucket, and leaves the messages "a" and "b" only there.
-async fn fill_bucket(scene: &Scene) {
-    let (cluster, bucket) = (&scene.cluster, Some(Arc::default()));
+/// Restarts the nodes with a bucket, to which the queue then moves its records.
+pub(super) async fn move_to_bucket(cluster: &Cluster) {
+    let bucket = Some(Arc::default());
     for node in 0..cluster.size() {
         cluster.machine(node).bucket.clone_from(&bucket);
         cluster.set(node, Power::Off);
@@ -125,6 +125,12 @@ async fn fill_bucket(scene: &Scene) {
     cluster
         .configure(QUEUE, &[("remote.storage.enable", "true"), ("segment.ms", "1000"), ("local.retention.ms", "1000")])
         .await;
+}
+
+/// Leaves the messages "a" and "b" only in a bucket.
+async fn fill_bucket(scene: &Scene) {
+    let cluster = &scene.cluster;
+    move_to_bucket(cluster).await;
     scene.client("publisher").publish_all(&["a", "b"]).await;
     until("the disk has neither", async || cluster.replica(0, QUEUE).unwrap().is_remote(Offset::new(1).unwrap())).await;
 }
@@ -144,6 +150,13 @@ async fn deliver_old_and_new(scene: &Scene) {
 pub(super) async fn work_goes_on_across_the_gap_of_a_restore(scene: &Scene) {
     let (cluster, skip) = (&scene.cluster, 10_000_000_000_000);
     fill_bucket(scene).await;
+    restore(cluster, skip).await;
+    deliver_old_and_new(scene).await;
+    assert!(cluster.replica(0, QUEUE).unwrap().last_stable().get() > skip);
+}
+
+/// Replaces the disk of the only node by a restore from its bucket.
+pub(super) async fn restore(cluster: &Cluster, skip: u64) {
     pass_seconds(20).await;
     let (clock, disk) = (cluster.machine(0).serving().unwrap().admin.clock().clone(), SimDisk::new(cluster.seed));
     cluster.set(0, Power::Off);
@@ -156,8 +169,6 @@ pub(super) async fn work_goes_on_across_the_gap_of_a_restore(scene: &Scene) {
         .unwrap();
     cluster.mend().await;
     until("the queue has a leader", async || cluster.leader(QUEUE).is_some()).await;
-    deliver_old_and_new(scene).await;
-    assert!(cluster.replica(0, QUEUE).unwrap().last_stable().get() > skip);
 }
 
 async fn create_users(cluster: &Cluster) {

@@ -62,7 +62,7 @@ impl OpenGroup for Partition {
     fn may_become_idle(&self) -> bool {
         // An entry that is applied later needs a checkpoint, although the log does not change.
         let status = self.handle().replica().status();
-        status.applied_index == status.last_index
+        status.applied_index == status.last_index && !self.has_space_to_free()
     }
 
     async fn failed(&self) -> ReplicaFailure {
@@ -147,6 +147,7 @@ impl<G: OpenGroup> PartitionLifecycle<G> {
                     let is_idle = place.is_among_many() && log.is_at_rest() && partition.may_become_idle();
                     // On the heap, like the shutdown, so that an idle partition does not hold its memory.
                     Box::pin(partition.maintain(settings.clone())).await?;
+                    let is_idle = is_idle && partition.may_become_idle();
                     woken = is_idle.then(|| place.become_idle(Maintained { log: log.clone(), state, topic, settings }));
                     Ok::<(), ReplicaError>(())
                 };

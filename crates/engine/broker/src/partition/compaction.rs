@@ -16,7 +16,10 @@
 //!   transaction and its records.
 //! - The progress is not stored, so it cannot disagree with the files. After a start, the first pass reads the whole log.
 
+pub(super) mod carry;
 mod pass;
+mod segments;
+mod unfinished;
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};

@@ -64,6 +64,17 @@ impl PartitionHandle {
         queue.open_count(end, &self.holes())
     }
 
+    /// Takes the numbers of records in some segments, in order, from which finished messages may have been removed.
+    pub(super) fn note_record_counts(&self, counts: impl Iterator<Item = (OffsetRange, u64)>) {
+        let (logged, mut recount) = (self.logged_holes().0, Recount::default());
+        for (offsets, records) in counts.filter(|(offsets, records)| *records < logged.records(*offsets)) {
+            recount.holes.add_all(&logged.within(OffsetRange::new(recount.below, offsets.start)));
+            recount.holes.add_sparse(offsets, records);
+            recount.below = offsets.end;
+        }
+        *self.recount.lock() = recount;
+    }
+
     /// Finds the holes that compaction has left, from the headers of the batches that a pass has just read or written.
     pub(crate) async fn recount(&self) -> Result<(), ReadError> {
         let (mut holes, mut below, end) = (Holes::default(), self.reader.log_start(), self.compacted_below());

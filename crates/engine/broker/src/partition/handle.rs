@@ -13,6 +13,7 @@ use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, watch};
 
 use super::compaction::SharedProgress;
+use super::compaction::carry::SharedCarry;
 use super::counts::SharedRecount;
 use super::error::{AppendError, DeleteError, ReadError};
 use super::future_timestamps::FutureTimestampLimit;
@@ -50,6 +51,7 @@ pub struct PartitionParts {
     pub(super) future_limit: FutureTimestampLimit,
     pub(super) gaps: SharedGaps,
     pub(super) compaction: SharedProgress,
+    pub(super) carry: SharedCarry,
     pub(super) recount: SharedRecount,
     pub(super) open_since: OpenSince,
     /// True while queue groups keep records that are older than the retention.

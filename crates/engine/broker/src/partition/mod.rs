@@ -188,6 +188,7 @@ impl Partition {
             future_limit,
             gaps,
             compaction: SharedProgress::default(),
+            carry: compaction::carry::SharedCarry::default(),
             recount: SharedRecount::default(),
             is_held_back: AtomicBool::new(false),
             open_since,

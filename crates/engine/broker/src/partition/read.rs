@@ -29,6 +29,9 @@ use crate::runtime::blocking;
 /// The size of the further reads with which a read gets past batches that compaction has emptied.
 const SKIPPED_BYTES: usize = 256 * 1024;
 
+/// The most logs of queues that are rewritten at the same time. Each needs disk space before it frees some.
+const REWRITES_MAX: usize = 2;
+
 /// A read request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReadFrom {
@@ -89,19 +92,32 @@ pub struct ResolvedOffset {
 #[derive(Clone, Debug)]
 pub struct ColdReads {
     turns: Arc<Semaphore>,
+    rewrites: Arc<Semaphore>,
     pub(super) tier: Option<Tier>,
 }
 
 impl ColdReads {
     /// Creates a limit of `at_a_time` reads, at least one.
     pub fn new(at_a_time: usize) -> Self {
-        Self { turns: Arc::new(Semaphore::new(at_a_time.max(1))), tier: None }
+        Self {
+            turns: Arc::new(Semaphore::new(at_a_time.max(1))),
+            rewrites: Arc::new(Semaphore::new(REWRITES_MAX)),
+            tier: None,
+        }
     }
 
     /// Sets the bucket.
     #[must_use]
     pub fn with_tier(self, tier: Option<Tier>) -> Self {
         Self { tier, ..self }
+    }
+
+    /// Runs work that rewrites segments. It has permits of its own, so no reader waits for it.
+    pub(super) async fn rewrite<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, ReadError> {
+        Self { turns: Arc::clone(&self.rewrites), ..self.clone() }.run(work).await
     }
 
     /// Runs work that may wait for the disk on a blocking thread, once a permit is free.

@@ -30,10 +30,19 @@ impl Partition {
         self.handle.future_limit.set(&settings.timestamps());
         let policy = total_retention(settings);
         self.warn_about_late_records(&policy);
+        self.handle.carry.lock().is_pending = false;
         if settings.tiering().is_some() || self.handle.reader.catalog().end().is_some() {
             return self.trim(self.handle.end_of_local_retention(settings)).await;
         }
-        self.apply_retention(policy, &settings.retention_queues()).await
+        let failed = |reason| ReplicaError::Log { group: self.replica.group().to_owned(), reason };
+        self.handle.seal_finished(settings).await.map_err(failed)?;
+        self.apply_retention(policy, &settings.retention_queues()).await?;
+        self.handle.carry_unfinished(settings).await.map_err(failed)
+    }
+
+    /// Returns whether a later call of [`Partition::apply_settings`] may free space although nothing is written.
+    pub fn has_space_to_free(&self) -> bool {
+        self.handle.carry.lock().is_pending
     }
 
     /// Warns about records that were already too old on arrival, once for each, while the setting can still be changed.

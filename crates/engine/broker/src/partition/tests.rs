@@ -13,6 +13,7 @@ use highwater_types::batch::{BatchHeader, ProducerStamp, ValidBatch, verify_crc}
 use highwater_types::{ErrorCode, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp};
 
 mod ages;
+mod carried;
 mod closed_files;
 mod cluster;
 mod crashes;

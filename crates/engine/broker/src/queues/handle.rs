@@ -219,16 +219,21 @@ impl QueueHandle {
     /// Returns the first offset that these queue groups still need in the log; `None` when the retention keeps records
     /// regardless of queues.
     pub(crate) fn done_below(&self, retention: &QueueRetention) -> Option<Offset> {
-        self.first_of(retention, Queue::first_in_log)
+        Self::first_of(&self.image.lock(), retention, Queue::first_in_log)
     }
 
     /// Returns the same offset for the case that the records of all dead messages are retained outside the log.
     pub(crate) fn open_below(&self, retention: &QueueRetention) -> Option<Offset> {
-        self.first_of(retention, Queue::first_open)
+        Self::first_of(&self.image.lock(), retention, Queue::first_open)
     }
 
-    fn first_of(&self, retention: &QueueRetention, first: impl Fn(&Queue) -> Offset) -> Option<Offset> {
+    /// Returns the queue groups if the retention lets their acks free records, and all that it names exist.
+    pub(crate) fn image_that_frees(&self, retention: &QueueRetention) -> Option<QueuesImage> {
         let image = self.image.lock();
+        Self::first_of(&image, retention, Queue::start).map(|_| image.clone())
+    }
+
+    fn first_of(image: &QueuesImage, retention: &QueueRetention, first: impl Fn(&Queue) -> Offset) -> Option<Offset> {
         match retention {
             QueueRetention::None => None,
             QueueRetention::Interest => image.queues().map(|(_, queue)| first(queue)).min(),

@@ -222,7 +222,7 @@ settings! {
         "A segment is deleted once all its records are older than this.";
     /// `retention.queues`
     RetentionQueues: "retention.queues", Queues, Queues(QueueRetention::None), 0 => 0, false, ZERO,
-        "A segment is deleted as soon as these queue groups are done with all its records: acked, dropped or \
+        "A record is deleted soon after these queue groups are done with it: acked, dropped or \
          cancelled. Dead messages are kept until they are redriven or dropped.";
     /// `segment.bytes`
     SegmentBytes: "segment.bytes", Bytes, Number(256 << 20), 1 << 20 => 1 << 30, false, ZERO,

@@ -19,11 +19,11 @@ use highwater_storage::{Entry, EntryKind, Fate, Joined, LogError, ReadError, Rew
 use highwater_types::batch::{self, BatchHeader, HEADER_BYTES, RecordKey};
 use highwater_types::{LogIndex, Offset, OffsetRange, Timestamp};
 
+use super::segments::{READ_BYTES, any_entry, groups, only_changes_state};
 use crate::partition::Reader;
 
 /// The most keys of a pass; they fit a table of 50 MiB. The next pass goes on where this one had to stop.
 const KEYS_MAX: usize = if cfg!(test) { 20 } else { 1_700_000 };
-const READ_BYTES: usize = 1 << 20;
 /// The size up to which a pass merges the segments that it has just made small. That copies them a second time.
 const SMALL_BYTES_MAX: u64 = 16 << 20;
 
@@ -83,7 +83,7 @@ impl Pass {
         let (log, reached) = (self.reader.log.clone(), segments.split_at(count).0);
         for group in groups(reached, merged_bytes_max) {
             let changes = match group {
-                [only] => self.any_entry(only, |pass, entry| pass.fate(entry) != Fate::Keep)?,
+                [only] => any_entry(&self.reader.clone(), only, |entry| self.fate(entry) != Fate::Keep)?,
                 _ => true,
             };
             if changes && !log.rewrite(group, |entry| self.fate(entry))? {
@@ -102,7 +102,7 @@ impl Pass {
         let (log, goes_by_age, mut small) = (self.reader.log.clone(), merged_bytes_max == 0, Vec::new());
         for segment in log.rewritable(now) {
             let is_reached = Some(segment.last_index) <= self.last_index;
-            if is_reached && !(goes_by_age && self.any_entry(&segment, |_, entry| has_records(entry))?) {
+            if is_reached && !(goes_by_age && any_entry(&self.reader, &segment, has_records)?) {
                 small.push(segment);
             }
         }
@@ -113,27 +113,6 @@ impl Pass {
             log.rewrite(group, |_| Fate::Keep)?;
         }
         Ok(())
-    }
-
-    /// Reads the entries of a segment until `stops` returns true, and returns whether it did.
-    fn any_entry(&mut self, segment: &Rewritable, stops: fn(&mut Self, &Entry) -> bool) -> Result<bool, LogError> {
-        let (mut from, mut offset) = (segment.base_index, segment.base_offset);
-        while from <= segment.last_index {
-            if self.reader.stop.is_cancelled() {
-                return Err(LogError::Closed);
-            }
-            self.reader.log.populate(offset, READ_BYTES);
-            match self.reader.log.read_entries(from, segment.last_index.next(), READ_BYTES) {
-                Ok(read) if read.iter().any(|entry| stops(self, entry)) => return Ok(true),
-                Ok(read) => {
-                    let Some(last) = read.last() else { break };
-                    (from, offset) = (last.next_index(), last.next_offset());
-                }
-                Err(ReadError::IndexPurged { purged, .. }) => from = purged.index.next(),
-                Err(error) => return Err(error.into()),
-            }
-        }
-        Ok(false)
     }
 
     /// Reads the batches of a range until `stops` returns true, and returns whether it did.
@@ -170,14 +149,9 @@ impl Pass {
     }
 
     fn fate(&mut self, entry: &Entry) -> Fate {
-        use EntryKind::{Catalog, Data, GroupDelta, IdempotencyKey, RecordsDeleted, TransactionBegun};
         match entry.kind {
-            Data => self.fate_of_batch(&entry.payload).unwrap_or(Fate::Keep),
-            Catalog | GroupDelta | IdempotencyKey | RecordsDeleted | TransactionBegun
-                if self.limits.joins_below.is_some() =>
-            {
-                Fate::Join
-            }
+            EntryKind::Data => self.fate_of_batch(&entry.payload).unwrap_or(Fate::Keep),
+            kind if only_changes_state(kind) && self.limits.joins_below.is_some() => Fate::Join,
             _ => Fate::Keep,
         }
     }
@@ -224,19 +198,4 @@ impl Pass {
 fn has_records(entry: &Entry) -> bool {
     let is_filled = |header: BatchHeader| header.record_count > 0 && !header.is_control;
     entry.kind == EntryKind::Data && BatchHeader::read(&entry.payload).is_ok_and(is_filled)
-}
-
-/// Splits consecutive segments into groups that each become one segment: of at most `bytes_max`, and with no more
-/// entries than the index of a segment can count.
-fn groups(mut rest: &[Rewritable], bytes_max: u64) -> impl Iterator<Item = &[Rewritable]> {
-    std::iter::from_fn(move || {
-        let (base_index, mut bytes) = (rest.first()?.base_index, 0);
-        let fitting = rest.iter().take_while(|segment| {
-            bytes += segment.sealed.bytes;
-            bytes <= bytes_max && u32::try_from(segment.last_index.get() - base_index.get()).is_ok()
-        });
-        let (group, after) = rest.split_at(fitting.count().max(1));
-        rest = after;
-        Some(group)
-    })
 }
