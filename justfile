@@ -147,6 +147,14 @@ compare OLD NEW *MORE:
 compare-queues OLD NEW *OPTIONS:
     bench/compare-queues {{ OLD }} {{ NEW }} {{ OPTIONS }}
 
+# measure the disk space, memory and time that queues cost, beside RabbitMQ: just bench-space OLD NEW --only pinned
+bench-space BINARY *MORE:
+    bench/space {{ BINARY }} {{ MORE }}
+
+# run Celery, retries and short-lived queues on three small disks for 30 minutes: just soak BINARY --minutes 10
+soak BINARY *OPTIONS:
+    bench/soak {{ BINARY }} {{ OPTIONS }}
+
 # measure a running server
 bench SERVER="127.0.0.1:7400":
     cargo run --locked --release -- bench produce --server {{ SERVER }} --size 1024 --count 2000000 --in-flight 1000

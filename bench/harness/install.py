@@ -3,11 +3,12 @@
 import os
 import re
 import shutil
+import sys
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from .commands import BENCH, RunError, log, run
+from .commands import BENCH, REPOSITORY, RunError, log, run
 
 NATS_VERSION = "2.15.3"
 MINIO_VERSION = "2025.01.20.14.49.07"
@@ -86,6 +87,21 @@ def java_program(name: str, cache: Path) -> Installed:
     _once(jars, install)
     java = run(["java", "--version"], TIMEOUT_SECONDS).split()[1]
     return Installed(jars, f"{version} on Java {java}")
+
+
+def amqp_clients(cache: Path) -> Path:
+    """Return a Python with Celery and pika, in the versions that the tests use."""
+    requirements = (REPOSITORY / "tests" / "examples" / "requirements.txt").read_text()
+    packages = re.findall(r"^(?:celery|pika)==\S+", requirements, re.MULTILINE)
+    venv = cache / "-".join(packages).replace("==", "-")
+    python = venv / "bin" / "python"
+
+    def install() -> None:
+        run([sys.executable, "-m", "venv", venv], TIMEOUT_SECONDS)
+        run([python, "-m", "pip", "install", "--quiet", *packages], TIMEOUT_SECONDS)
+
+    _once(venv, install)
+    return python
 
 
 def _kafka(cache: Path) -> Installed:

@@ -15,8 +15,8 @@ from .markers import MarkerError
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", REPOSITORY / "target")).resolve()
 
 
-def new_parser(name: str, description: str | None, rounds: int) -> argparse.ArgumentParser:
-    """Return a parser with the options --cache, --rounds and --smoke."""
+def cache_parser(name: str, description: str | None) -> argparse.ArgumentParser:
+    """Return a parser with the option --cache."""
     parser = argparse.ArgumentParser(prog=f"bench/{name}", description=description)
     parser.add_argument(
         "--cache",
@@ -26,6 +26,12 @@ def new_parser(name: str, description: str | None, rounds: int) -> argparse.Argu
         help="directory for installed programs, results and the servers' data, on the disk that is to be measured "
         "(default: $BENCH_CACHE, or target/bench)",
     )
+    return parser
+
+
+def new_parser(name: str, description: str | None, rounds: int) -> argparse.ArgumentParser:
+    """Return a parser with the options --cache, --rounds and --smoke."""
+    parser = cache_parser(name, description)
     parser.add_argument("--rounds", type=positive, default=rounds, help="rounds of each load (default: %(default)s)")
     parser.add_argument("--smoke", action="store_true", help="run one tiny round, only to check that everything works")
     return parser

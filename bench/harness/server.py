@@ -80,7 +80,7 @@ class Server:
     def check_running(self) -> None:
         """Fail with the end of the server's output if one of its processes has ended."""
         if any(process.poll() is not None for process in self._processes):
-            raise RunError(f"the server has ended: {self._output.read_text(errors='replace')[-600:]}")
+            raise RunError(f"a process has ended: {self._output.read_text(errors='replace')[-600:]}")
 
     def pids(self) -> list[int]:
         """Return the processes that were started, and all their descendants."""
@@ -103,8 +103,7 @@ class Server:
 
     def anonymous_mib(self) -> float:
         """Return the resident memory of all processes without mapped files."""
-        statuses = (Path(f"/proc/{pid}/status").read_text() for pid in self.pids())
-        return sum(int(status.partition("RssAnon:")[2].split()[0]) for status in statuses) / 2**10
+        return sum(map(anonymous_mib_of, self.pids()))
 
     def cpu_seconds(self) -> float:
         """Return the user and system time of all processes so far."""
@@ -121,6 +120,12 @@ class Server:
                 os.killpg(process.pid, signal.SIGKILL)
             process.wait()
         self._processes.clear()
+
+
+def anonymous_mib_of(pid: int) -> float:
+    """Return the resident memory of one process without mapped files."""
+    fields = Path(f"/proc/{pid}/status").read_text().partition("RssAnon:")[2].split()
+    return int(fields[0]) / 2**10 if fields else 0
 
 
 def _accepts(address: str) -> bool:

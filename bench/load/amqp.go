@@ -7,8 +7,8 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// quorumQueue is a queue of RabbitMQ that syncs each message before it confirms it, which a classic queue does not.
-type quorumQueue struct {
+// amqpQueue is a queue with a channel that has confirms.
+type amqpQueue struct {
 	name      string
 	publisher *amqp.Channel
 }
@@ -17,24 +17,25 @@ func openChannel() *amqp.Channel {
 	return must(must(amqp.Dial("amqp://" + *servers)).Channel())
 }
 
+// newQuorumQueue declares a queue that syncs each message before it confirms it, which a classic one of RabbitMQ does not.
 func newQuorumQueue() queue {
-	created := quorumQueue{uniqueName(), openChannel()}
+	created := amqpQueue{uniqueName(), openChannel()}
 	must(created.publisher.QueueDeclare(created.name, true, false, false, false, amqp.Table{"x-queue-type": "quorum"}))
 	check(created.publisher.Confirm(false))
 	return created
 }
 
-func (q quorumQueue) publish(ctx context.Context, body []byte) func() {
+func (q amqpQueue) publish(ctx context.Context, body []byte) func() {
 	message := amqp.Publishing{DeliveryMode: amqp.Persistent, Body: body}
 	confirmation := must(q.publisher.PublishWithDeferredConfirmWithContext(ctx, "", q.name, false, false, message))
 	return func() {
 		if !confirmation.Wait() {
-			log.Fatal("RabbitMQ refused a message")
+			log.Fatal("the server refused a message")
 		}
 	}
 }
 
-func (q quorumQueue) connectWorker(context.Context) func(func()) {
+func (q amqpQueue) connectWorker(context.Context) func(func()) {
 	channel := openChannel()
 	check(channel.Qos(*inFlight, 0, false))
 	return func(onAcknowledged func()) {
@@ -48,6 +49,6 @@ func (q quorumQueue) connectWorker(context.Context) func(func()) {
 	}
 }
 
-func (q quorumQueue) delete(context.Context) {
+func (q amqpQueue) delete(context.Context) {
 	must(q.publisher.QueueDelete(q.name, false, false, false))
 }

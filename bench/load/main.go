@@ -1,6 +1,6 @@
 // Command load puts one load on one server, and prints its figures as a line of JSON:
 //
-//	load -protocol kafka|nats|amqp|sqs|http -servers ADDRESSES [OPTIONS] first|produce|consume|queue|batches|polls
+//	load -protocol kafka|nats|amqp|sqs|http -servers ADDRESSES [OPTIONS] first|produce|consume|queue|batches|polls|declare|pass|delay|probe
 //
 // Any error ends it with a status other than 0, so that a run with errors never counts as a result.
 package main
@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"io"
 	"log"
 	"os"
 	"time"
@@ -31,6 +32,7 @@ var (
 	count      = flag.Int("count", 300000, "records that consume and queue write before they read")
 	linger     = flag.Duration("linger", time.Millisecond, "time that a producer waits for a batch to fill")
 	length     = flag.Duration("for", 8*time.Second, "time that is measured")
+	stay       = flag.Bool("stay", false, "keep the connections after the load, until standard input ends")
 	warmUp     = flag.Duration("warm-up", time.Second, "time under load before the measurement")
 )
 
@@ -45,6 +47,10 @@ var loads = map[string]func(context.Context) figures{
 	"nats queue":    func(ctx context.Context) figures { return publishAndWork(ctx, newStream(ctx)) },
 	"amqp first":    func(ctx context.Context) figures { return firstMessage(ctx, newQuorumQueue()) },
 	"amqp queue":    func(ctx context.Context) figures { return publishAndWork(ctx, newQuorumQueue()) },
+	"amqp declare":  declareQueues,
+	"amqp pass":     passMessages,
+	"amqp delay":    delayMessages,
+	"amqp probe":    probe,
 	"sqs batches":   func(context.Context) figures { return batches(newSQSQueue()) },
 	"sqs polls":     func(context.Context) figures { return longPolls() },
 	"http batches":  func(context.Context) figures { return batches(newHTTPQueue()) },
@@ -58,6 +64,9 @@ func main() {
 		log.Fatalf("the protocol %s has no load %q", *protocol, flag.Args())
 	}
 	check(json.NewEncoder(os.Stdout).Encode(load(context.Background())))
+	if *stay {
+		must(io.Copy(io.Discard, os.Stdin))
+	}
 }
 
 // uniqueName returns a name for a topic or queue that no earlier run has used.
