@@ -17,6 +17,7 @@ mod listeners;
 mod login;
 mod packages;
 mod power_loss;
+mod queue_reports;
 mod recover;
 mod restore;
 mod sqs_clients;

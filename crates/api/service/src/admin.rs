@@ -3,6 +3,7 @@
 mod cluster;
 mod describe;
 mod open_transactions;
+mod queue_health;
 
 use highwater_broker::cluster_description::Replicas;
 use highwater_metadata::settings::Unit;
@@ -18,7 +19,7 @@ use super::topics::{TopicSetting, partitions_of};
 impl Service {
     /// Lists all topics that the client may see.
     pub(crate) async fn list_topics(&self, _: v1::ListTopicsRequest) -> Result<v1::ListTopicsResponse> {
-        let replicas = self.cluster_description.replicas(None).await;
+        let replicas = self.cluster_description.measured_replicas(None).await;
         let topics = self.visible_topics().iter().map(|topic| topic_of(self, topic, &replicas, false)).collect();
         Ok(v1::ListTopicsResponse { topics })
     }
@@ -30,7 +31,7 @@ impl Service {
         let settings = if has_settings { TopicSetting::all_of(&topic) } else { Vec::new() };
         let matters = |one: &TopicSetting| one.setting.definition().unit != Unit::Unused || !one.is_default;
         let config = settings.into_iter().filter(matters).map(config_value).collect();
-        let replicas = self.cluster_description.replicas(Some(partitions_of(&topic))).await;
+        let replicas = self.cluster_description.measured_replicas(Some(partitions_of(&topic))).await;
         Ok(v1::DescribeTopicResponse { topic: Some(topic_of(self, &topic, &replicas, true)), config })
     }
 
@@ -38,7 +39,7 @@ impl Service {
     pub(crate) async fn changed_topic(&self, topic: &Topic, is_validate_only: bool) -> v1::Topic {
         let replicas = match is_validate_only {
             true => Replicas::default(),
-            false => self.cluster_description.replicas(Some(partitions_of(topic))).await,
+            false => self.cluster_description.measured_replicas(Some(partitions_of(topic))).await,
         };
         topic_of(self, topic, &replicas, false)
     }

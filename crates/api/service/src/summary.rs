@@ -46,6 +46,8 @@ pub struct TopicSummary {
     pub written: u64,
     /// The size of one replica of each partition.
     pub size_bytes: u64,
+    /// The space that these replicas take on their disks. One that was not measured counts with its size.
+    pub disk_bytes: u64,
 }
 
 /// The counts of a queue group.
@@ -92,6 +94,7 @@ impl TopicSummary {
         self.records += partition.records;
         self.written += partition.written;
         self.size_bytes += partition.size_bytes;
+        self.disk_bytes += partition.disk_bytes.unwrap_or(partition.size_bytes);
     }
 }
 
@@ -155,8 +158,17 @@ impl Service {
     /// Returns the counts of topics and queue groups, and on request those of consumer groups, which take a second
     /// request to each node.
     pub(crate) async fn summary(&self, with_groups: bool) -> Summary {
+        self.summarize(with_groups, true).await
+    }
+
+    /// Returns the same without measuring the use of the disks, for periodic callers.
+    pub(crate) async fn summary_of_counts(&self, with_groups: bool) -> Summary {
+        self.summarize(with_groups, false).await
+    }
+
+    async fn summarize(&self, with_groups: bool, with_disk_use: bool) -> Summary {
         let image = self.router.image();
-        let (nodes_answering, partitions) = self.cluster_description.count_partitions(with_groups).await;
+        let (nodes_answering, partitions) = self.cluster_description.count_partitions(with_groups, with_disk_use).await;
         let mut summary = Summary { nodes: image.nodes().count(), nodes_answering, ..Summary::default() };
         let topics = image.topics().filter(|topic| !topic.is_internal());
         for topic in topics.filter(|topic| self.may(&Access::topic(Operation::Describe, topic.name.as_str()))) {

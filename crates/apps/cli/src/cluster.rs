@@ -32,7 +32,7 @@ pub(crate) enum ClusterVerb {
     Status(OutputArgs),
     /// Show problems, and what to do about them
     ///
-    /// The exit code is 1 if there are any.
+    /// The exit code is 1 if there are any. Notices, such as that of a paused queue, do not count.
     Health(OutputArgs),
     /// Check that a node can be stopped while every partition keeps a majority
     ///
@@ -140,7 +140,8 @@ async fn administer(connect: ConnectArgs, verb: ClusterVerb) -> Result<(), CliEr
     match verb {
         ClusterVerb::Status(output) => output.print(&Status::new(admin.describe_cluster().await?)),
         ClusterVerb::Health(output) => {
-            let health = Health::new(admin.cluster_health().await?);
+            let found = admin.cluster_health_with_notices().await?;
+            let health = Health::new(found.problems).with_notices(found.notices);
             output.print(&health)?;
             if health.healthy { Ok(()) } else { Err(CliError::Unhealthy(health.problems.len())) }
         }

@@ -10,6 +10,7 @@ mod cluster;
 mod conditions;
 mod consumer_members;
 mod drivers;
+mod health;
 mod machine;
 mod planted_bugs;
 mod promises;
@@ -72,6 +73,7 @@ table! {
         carried::a_node_that_was_down_gets_carried_messages_and_delivers_them: [3],
         carried::carried_messages_survive_a_restore: [1],
         carried::delayed_messages_wait_on_disk_across_a_change_of_leader: [3],
+        health::a_pause_is_a_notice_while_messages_and_workers_wait: [3],
         random::random_faults_lose_and_repeat_nothing: [3],
     }
 }

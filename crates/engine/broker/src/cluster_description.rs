@@ -9,6 +9,7 @@
 
 mod counts;
 mod departure;
+mod queues;
 mod replicas;
 mod wire;
 
@@ -25,10 +26,11 @@ use highwater_proto::internal::v1::{
     ControlRequest, DescribeReplicas, ReplicaDescription, ReplicasDescribed, ReportedProblem,
 };
 use highwater_types::{FeatureLevel, NodeId, TopicId, TopicPartition};
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 
 use self::departure::Departure;
+use self::queues::MemoryQueues;
 use crate::clock::Clock;
 use crate::controller::METADATA_LOG;
 use crate::controller::health::{MoveAges, Moves, NodeProblem};
@@ -36,15 +38,19 @@ use crate::node::LocalReplicas;
 use crate::peer::{Contact, Peers};
 use crate::raft::Members;
 use crate::router::Router;
+use crate::runtime::blocking;
 use crate::usage::{self, Usage, UsageError};
 use highwater_net::Tls;
 
 pub use counts::PartitionCounts;
+pub use queues::WatchedQueue;
 pub use replicas::{ReplicaHealth, ReplicaReport, Replicas, Role};
 pub use wire::open_transactions;
 
 /// The time in which a node has to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+/// The part of that time for which it waits for its disk.
+const DISK_TIMEOUT: Duration = Duration::from_millis(700);
 /// The maximum number of concurrent requests.
 const REQUESTS_MAX: usize = 16;
 /// The age from which a relayed link is reported. A node that has just started may be reached through another one first.
@@ -63,6 +69,9 @@ pub struct ClusterDescription {
     departure: Departure,
     audit_failure: Arc<Mutex<Option<String>>>,
     problems: watch::Sender<Vec<ReportedProblem>>,
+    memory_queues: MemoryQueues,
+    /// Has one permit, so that a disk that hangs holds only one thread.
+    disk_turn: Arc<Semaphore>,
 }
 
 /// The report of a node about itself.
@@ -113,7 +122,21 @@ impl ClusterDescription {
         let started_at = clock.instant();
         let (moves, departure) = (Moves::default(), Departure::default());
         let (audit_failure, problems) = (Arc::default(), watch::Sender::default());
-        Self { router, local, peers, clock, tls, started_at, moves, departure, audit_failure, problems }
+        let (memory_queues, disk_turn) = (MemoryQueues::default(), Arc::new(Semaphore::new(1)));
+        Self {
+            router,
+            local,
+            peers,
+            clock,
+            tls,
+            started_at,
+            moves,
+            departure,
+            audit_failure,
+            problems,
+            memory_queues,
+            disk_turn,
+        }
     }
 
     /// Notes since when partitions have been moving, until `stop`.
@@ -196,8 +219,22 @@ impl ClusterDescription {
         self.local.metadata_members()
     }
 
+    /// Runs work that may wait for the disk. Returns `None` if it is late, because the node must not seem silent.
+    async fn ask_disk<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+        let in_turn = async {
+            let turn = Arc::clone(&self.disk_turn).acquire_owned().await.ok()?;
+            blocking(move || (work(), turn)).await.ok().map(|(result, _)| result)
+        };
+        tokio::time::timeout(DISK_TIMEOUT, in_turn).await.ok()?
+    }
+
     /// Answers the request of another node.
-    pub(crate) fn answer(&self, request: &DescribeReplicas) -> ReplicasDescribed {
+    pub(crate) async fn answer(&self, request: &DescribeReplicas) -> ReplicasDescribed {
+        if request.with_disk_use {
+            let (logs, now) = (self.local.logs(&request.keys), self.clock.now());
+            self.ask_disk(move || logs.into_iter().for_each(|log| log.measure_disk(now))).await;
+        }
+        let queue_findings = if request.with_queue_findings { self.queue_findings().await } else { Vec::new() };
         let mut replicas = if request.only_node { Vec::new() } else { self.local.describe(&request.keys).replicas };
         if request.with_holes {
             self.add_holes(&mut replicas);
@@ -209,6 +246,7 @@ impl ClusterDescription {
             replicas,
             node: node.as_ref().map(wire::node),
             is_leaving,
+            queue_findings,
             led_partitions: if request.with_led_partitions {
                 self.led_partitions(request.with_holes)
             } else {
@@ -235,12 +273,21 @@ impl ClusterDescription {
 
     /// Returns the reports about these partitions, or about all, from the nodes that hold them.
     pub fn replicas(&self, keys: Option<Vec<TopicPartition>>) -> BoxFuture<'_, Replicas> {
+        self.replicas_with(keys, DescribeReplicas::default())
+    }
+
+    /// Returns the same, after the nodes have measured what these replicas take on their disks.
+    pub fn measured_replicas(&self, keys: Option<Vec<TopicPartition>>) -> BoxFuture<'_, Replicas> {
+        self.replicas_with(keys, DescribeReplicas { with_disk_use: true, ..Default::default() })
+    }
+
+    fn replicas_with(&self, keys: Option<Vec<TopicPartition>>, parts: DescribeReplicas) -> BoxFuture<'_, Replicas> {
         Box::pin(async move {
             let mut replicas = Replicas::default();
             if keys.as_ref().is_some_and(Vec::is_empty) {
                 return replicas;
             }
-            for (node, described) in self.described(keys).await {
+            for (node, described) in self.described_with(keys, parts).await {
                 replicas.add(node, described.replicas.into_iter().filter_map(wire::replica_report));
             }
             replicas
@@ -249,12 +296,21 @@ impl ClusterDescription {
 
     /// Returns the same reports as the nodes sent them, except those of nodes that do not answer.
     pub fn described(&self, keys: Option<Vec<TopicPartition>>) -> BoxFuture<'_, Vec<(NodeId, ReplicasDescribed)>> {
+        self.described_with(keys, DescribeReplicas::default())
+    }
+
+    /// Returns the same, with the optional parts of a report that `parts` requests.
+    pub fn described_with(
+        &self,
+        keys: Option<Vec<TopicPartition>>,
+        parts: DescribeReplicas,
+    ) -> BoxFuture<'_, Vec<(NodeId, ReplicasDescribed)>> {
         Box::pin(async move {
             let others = keys.as_deref().map_or_else(|| self.others(), |keys| self.other_holders(keys));
             let keys = keys.map(|keys| keys.into_iter().map(wire::key).collect());
-            let request = DescribeReplicas { keys: keys.unwrap_or_default(), ..Default::default() };
+            let request = DescribeReplicas { keys: keys.unwrap_or_default(), ..parts };
             let mut answers = self.ask(others, &request).await;
-            answers.push((self.router.node(), self.answer(&request)));
+            answers.push((self.router.node(), self.answer(&request).await));
             answers
         })
     }

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use highwater_groups::consumer::GroupsImage;
 use highwater_metadata::{MetadataImage, Topic, is_internal};
+use highwater_storage::Log;
 use highwater_types::{ErrorCode, NodeId, PartitionId, TopicId, TopicName, TopicPartition};
 use tokio::sync::watch;
 
@@ -45,6 +46,13 @@ impl Open {
         match self {
             Self::Partition(partition) => partition.size_bytes(),
             Self::Coordinator(coordinator) => coordinator.size_bytes(),
+        }
+    }
+
+    pub(crate) fn log(&self) -> &Log {
+        match self {
+            Self::Partition(partition) => partition.log(),
+            Self::Coordinator(coordinator) => coordinator.log(),
         }
     }
 

@@ -126,6 +126,11 @@ pub trait Disk: Debug + Send + Sync + 'static {
     /// Errors of the operating system.
     fn space(&self, dir: &Path) -> io::Result<DiskSpace>;
 
+    /// Returns the size of the blocks that a folder and the files in it take. `None` if that cannot be told.
+    fn used_bytes(&self, _dir: &Path) -> Option<u64> {
+        None
+    }
+
     /// Names the memory that holds the pending data of `dir`. A process that finds the same name as an earlier one sees
     /// everything that this one wrote. `None` if that cannot be told.
     fn page_cache_id(&self, _dir: &Path) -> Option<String> {

@@ -28,6 +28,7 @@ mod checkpoint;
 pub mod conformance;
 mod cursor;
 mod deferred_sync;
+mod disk_use;
 mod error;
 mod file_name;
 mod flushing;
@@ -117,6 +118,8 @@ struct Inner {
     marking: Mutex<()>,
     /// Held while the checkpoint is replaced. Taken before all other locks.
     checkpointing: Mutex<()>,
+    /// The last measurement of its folder. No other lock is taken while this one is held.
+    measurement: Mutex<Option<disk_use::Measurement>>,
     me: Weak<Inner>,
 }
 

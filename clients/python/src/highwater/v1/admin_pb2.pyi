@@ -352,7 +352,7 @@ class Topic(_message.Message):
     def __init__(self, name: _Optional[str] = ..., id: _Optional[str] = ..., replicas: _Optional[int] = ..., partitions: _Optional[_Iterable[_Union[Partition, _Mapping]]] = ...) -> None: ...
 
 class Partition(_message.Message):
-    __slots__ = ("partition", "leader", "leader_epoch", "replicas", "log_start", "high_watermark", "size_bytes", "replica_status", "preferred_leader", "target", "gaps", "records", "open_transaction", "remote")
+    __slots__ = ("partition", "leader", "leader_epoch", "replicas", "log_start", "high_watermark", "size_bytes", "replica_status", "preferred_leader", "target", "gaps", "records", "open_transaction", "remote", "disk_bytes")
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     LEADER_FIELD_NUMBER: _ClassVar[int]
     LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
@@ -367,6 +367,7 @@ class Partition(_message.Message):
     RECORDS_FIELD_NUMBER: _ClassVar[int]
     OPEN_TRANSACTION_FIELD_NUMBER: _ClassVar[int]
     REMOTE_FIELD_NUMBER: _ClassVar[int]
+    DISK_BYTES_FIELD_NUMBER: _ClassVar[int]
     partition: int
     leader: int
     leader_epoch: int
@@ -381,7 +382,8 @@ class Partition(_message.Message):
     records: int
     open_transaction: OpenTransaction
     remote: RemotePart
-    def __init__(self, partition: _Optional[int] = ..., leader: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., replicas: _Optional[_Iterable[int]] = ..., log_start: _Optional[int] = ..., high_watermark: _Optional[int] = ..., size_bytes: _Optional[int] = ..., replica_status: _Optional[_Iterable[_Union[ReplicaStatus, _Mapping]]] = ..., preferred_leader: _Optional[int] = ..., target: _Optional[_Iterable[int]] = ..., gaps: _Optional[_Iterable[_Union[Gap, _Mapping]]] = ..., records: _Optional[int] = ..., open_transaction: _Optional[_Union[OpenTransaction, _Mapping]] = ..., remote: _Optional[_Union[RemotePart, _Mapping]] = ...) -> None: ...
+    disk_bytes: int
+    def __init__(self, partition: _Optional[int] = ..., leader: _Optional[int] = ..., leader_epoch: _Optional[int] = ..., replicas: _Optional[_Iterable[int]] = ..., log_start: _Optional[int] = ..., high_watermark: _Optional[int] = ..., size_bytes: _Optional[int] = ..., replica_status: _Optional[_Iterable[_Union[ReplicaStatus, _Mapping]]] = ..., preferred_leader: _Optional[int] = ..., target: _Optional[_Iterable[int]] = ..., gaps: _Optional[_Iterable[_Union[Gap, _Mapping]]] = ..., records: _Optional[int] = ..., open_transaction: _Optional[_Union[OpenTransaction, _Mapping]] = ..., remote: _Optional[_Union[RemotePart, _Mapping]] = ..., disk_bytes: _Optional[int] = ...) -> None: ...
 
 class RemotePart(_message.Message):
     __slots__ = ("uploaded_end", "local_start", "size_bytes", "waiting_records")
@@ -502,10 +504,20 @@ class ClusterHealthRequest(_message.Message):
     def __init__(self, without_node: _Optional[int] = ...) -> None: ...
 
 class ClusterHealthResponse(_message.Message):
-    __slots__ = ("problems",)
+    __slots__ = ("problems", "notices")
     PROBLEMS_FIELD_NUMBER: _ClassVar[int]
+    NOTICES_FIELD_NUMBER: _ClassVar[int]
     problems: _containers.RepeatedCompositeFieldContainer[Problem]
-    def __init__(self, problems: _Optional[_Iterable[_Union[Problem, _Mapping]]] = ...) -> None: ...
+    notices: _containers.RepeatedCompositeFieldContainer[Notice]
+    def __init__(self, problems: _Optional[_Iterable[_Union[Problem, _Mapping]]] = ..., notices: _Optional[_Iterable[_Union[Notice, _Mapping]]] = ...) -> None: ...
+
+class Notice(_message.Message):
+    __slots__ = ("text", "advice")
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    ADVICE_FIELD_NUMBER: _ClassVar[int]
+    text: str
+    advice: str
+    def __init__(self, text: _Optional[str] = ..., advice: _Optional[str] = ...) -> None: ...
 
 class Problem(_message.Message):
     __slots__ = ("severity", "text", "advice")

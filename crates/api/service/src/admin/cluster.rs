@@ -9,7 +9,7 @@ use highwater_broker::controller::health::{
 };
 use highwater_metadata::plan::{PlanLimits, next_steps};
 use highwater_metadata::{Assignment, Command, Member, MetadataImage, NodeState, decide};
-use highwater_proto::internal::v1::{NodeHeartbeat, ReplicasDescribed};
+use highwater_proto::internal::v1::{DescribeReplicas, NodeHeartbeat, ReplicasDescribed};
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, NodeId, PartitionId, TopicId, TopicName, TopicPartition};
 
@@ -51,7 +51,9 @@ impl Service {
             self.cluster_description.announce_stop();
         }
         let image = self.router.image();
-        let described = self.cluster_description.described(None).await;
+        let parts = DescribeReplicas { with_queue_findings: without.is_none(), ..Default::default() };
+        let described = self.cluster_description.described_with(None, parts).await;
+        let queues = self.queue_health(&described);
         let transactions = if without.is_none() { self.transaction_problems(&described) } else { Vec::new() };
         let report = |described: ReplicasDescribed| {
             let certificate_seconds_left = described.node.as_ref().and_then(|node| node.certificate_seconds_left);
@@ -85,7 +87,7 @@ impl Service {
         if asks_for_itself && !found.is_empty() {
             self.cluster_description.withdraw_stop();
         }
-        // Notices are about changes that are wanted or under way, not about problems.
+        // The notices about nodes and partitions are about changes that are wanted or under way, not about problems.
         let found = found.into_iter().filter_map(|problem| {
             let severity = match problem.severity {
                 Severity::Notice => return None,
@@ -95,7 +97,10 @@ impl Service {
             let advice = problem.advice.to_owned();
             Some(v1::Problem { severity: severity.into(), text: problem.text, advice })
         });
-        Ok(v1::ClusterHealthResponse { problems: found.chain(transactions).collect() })
+        Ok(v1::ClusterHealthResponse {
+            problems: found.chain(transactions).chain(queues.problems).collect(),
+            notices: queues.notices,
+        })
     }
 
     /// Returns the resource usage of a node.

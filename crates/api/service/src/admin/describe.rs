@@ -45,6 +45,7 @@ fn partition_of(
         log_start: best.map(|report| report.log_start.to_wire()),
         high_watermark: best.map(|report| report.high_watermark.to_wire()),
         size_bytes: best.map(|report| report.size_bytes),
+        disk_bytes: best.and_then(|report| report.disk_bytes),
         replica_status: match has_status {
             true => assignment.replicas.iter().copied().chain(others).map(status).collect(),
             false => Vec::new(),

@@ -95,7 +95,15 @@ impl Client {
         })
     }
 
-    /// Returns the same, after idle queue groups have read their messages to tell the delayed ones from the others.
+    /// Returns the same without measuring the use of the disks, for periodic callers.
+    pub fn summary_of_counts(&self, with_groups: bool) -> BoxFuture<'_, Result<Summary>> {
+        Box::pin(async move {
+            self.0.check_contact("summary_of_counts")?;
+            Ok(self.0.summary_of_counts(with_groups).await)
+        })
+    }
+
+    /// Returns the whole summary, after idle queue groups have read their messages to tell the delayed ones from the others.
     pub fn summary_with_delays(&self, with_groups: bool) -> BoxFuture<'_, Result<Summary>> {
         Box::pin(async move {
             self.0.check_contact("summary_with_delays")?;

@@ -53,6 +53,7 @@ const FOR_EVERYBODY: [&str; 22] = [
     "nodes_with_full_disk",
     "partition_leaders",
     "summary",
+    "summary_of_counts",
     "summary_with_delays",
     "topic_views",
     "virtual_hosts",
@@ -109,6 +110,7 @@ const RECORDS: [Row; 20] = rows! { id;
     export_definitions(Default::default());
     import_definitions(Default::default(), |_, _| Ok(Default::default()));
     summary(true);
+    summary_of_counts(true);
     summary_with_delays(true);
 };
 

@@ -57,7 +57,7 @@ impl Service {
     async fn count_from_summary(&self, queues: &mut [v1::NamedQueue]) -> Result<()> {
         // Whoever may see a queue may see its counts, also without a rule for its queue group.
         let node = self.as_node();
-        let (summary, listed) = tokio::join!(node.summary(false), node.list_connections(Default::default()));
+        let (summary, listed) = tokio::join!(node.summary_of_counts(false), node.list_connections(Default::default()));
         let mut consumers: BTreeMap<(String, String), u32> = BTreeMap::new();
         for connection in listed?.connections {
             for consumer in connection.consumers {

@@ -70,6 +70,8 @@ struct PartitionReading {
     missing_from: Option<Offset>,
     /// The size of its log.
     size_bytes: u64,
+    /// The space that its files take.
+    disk_bytes: u64,
     /// True if this node leads it.
     is_leader: bool,
     epoch: LeaderEpoch,
@@ -120,6 +122,7 @@ impl NodeSource {
                 compacted_below: handle.compacted_below(),
                 missing_from: handle.gaps().last().map(|gap| gap.start),
                 size_bytes: handle.size_bytes(),
+                disk_bytes: handle.measure_disk().unwrap_or_else(|| handle.size_bytes()),
                 is_leader: handle.leads(),
                 epoch: handle.leadership().epoch,
             })
@@ -177,7 +180,7 @@ impl Reading {
 /// Returns one family for each value of partitions.
 fn of_partitions(partitions: &[PartitionReading]) -> Vec<Family> {
     type Read = fn(&PartitionReading) -> Value;
-    let families: [(&'static str, &'static str, Read); 8] = [
+    let families: [(&'static str, &'static str, Read); 9] = [
         ("partition_log_start_offset", "Log start offset: the first offset that is retained", |at| {
             at.watermarks.log_start.get().into()
         }),
@@ -196,6 +199,7 @@ fn of_partitions(partitions: &[PartitionReading]) -> Vec<Family> {
             at.watermarks.log_end.get().into()
         }),
         ("partition_size_bytes", "Size of this replica on disk", |at| at.size_bytes.into()),
+        ("partition_disk_bytes", "Disk space of all files of this replica", |at| at.disk_bytes.into()),
         ("partition_is_leader", "1 if this node leads the partition", |at| at.is_leader.into()),
         ("partition_leader_epoch", "Leader epoch of the partition, which increases with every election", |at| {
             // An epoch is never negative.
@@ -275,6 +279,7 @@ mod tests {
                 waiting_records: 10,
             }),
             size_bytes: 4_096,
+            disk_bytes: 20_480,
             is_leader,
             epoch: LeaderEpoch::new(7),
         }

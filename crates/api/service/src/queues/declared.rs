@@ -20,7 +20,7 @@ pub(crate) enum Declared {
 }
 
 impl Declared {
-    pub(super) fn of(image: &MetadataImage, topic: TopicId, group: &str) -> Option<Self> {
+    pub(crate) fn of(image: &MetadataImage, topic: TopicId, group: &str) -> Option<Self> {
         match group {
             QUEUE_GROUP => image
                 .topology()

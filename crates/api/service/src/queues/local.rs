@@ -121,8 +121,12 @@ impl LocalQueue {
     }
 
     /// Has workers counted for as long as the result is kept. The `pinned` ones among them use no other partition.
-    pub(crate) fn attend(&self, all: u32, pinned: u32) -> Option<Presence> {
-        Some(self.partition()?.queues().activity().open_streams(&self.group, WorkerCount { all, pinned }))
+    pub(crate) fn attend(&self, all: u32, pinned: u32) -> Presence {
+        let count = WorkerCount { all, pinned };
+        match &self.medium {
+            Medium::Log(partition) => partition.queues().activity().open_streams(&self.group, count),
+            Medium::Memory(memory) => memory.lock().activity.open_streams(&self.group, count),
+        }
     }
 
     /// Cancels the messages that wait at the call, and returns their number.

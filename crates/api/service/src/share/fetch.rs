@@ -53,14 +53,14 @@ impl<'a> Fetching<'a> {
     ) -> Self {
         let source = |(partition, replica): (SharePartition, LocalReplica)| {
             let (id, queue) = (replica.id(), session.queue_in(replica.handle.clone()));
-            let (presence, (taking, batches, leases, is_complete, error)) = (queue.attend(1, 0)?, Default::default());
+            let (presence, (taking, batches, leases, is_complete, error)) = (queue.attend(1, 0), Default::default());
             let is_drained = presence.drained();
-            Some((
+            (
                 Source { partition, replica, is_drained, queue, taking, batches, leases, is_complete, error },
                 (id, Some(presence)),
-            ))
+            )
         };
-        let (sources, streams) = replicas.into_iter().filter_map(source).unzip();
+        let (sources, streams) = replicas.into_iter().map(source).unzip();
         session.visit(streams);
         Self { service, session, sources }
     }

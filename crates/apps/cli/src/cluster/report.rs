@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use highwater_client::{Cluster, Node, NodeId, NodeState, PlannedMove, Problem, Severity};
+use highwater_client::{Cluster, Node, NodeId, NodeState, Notice, PlannedMove, Problem, Severity};
 
 use crate::output::{Page, Report, Table, Tone, numbers, row};
 use crate::text::{ms, size, unless_empty};
@@ -107,6 +107,8 @@ row! {
     pub(super) struct Health(problems: Vec<Problem>) {
         pub(super) healthy: bool = problems.is_empty(),
         pub(super) problems: Vec<ProblemRow> = problems.into_iter().map(ProblemRow::new).collect(),
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        notices: Vec<ProblemRow> = Vec::new(),
     }
 }
 
@@ -118,14 +120,18 @@ row! {
     }
 }
 
+impl Health {
+    pub(super) fn with_notices(self, notices: Vec<Notice>) -> Self {
+        let row = |Notice { text, advice, .. }| ProblemRow { severity: "notice", text, advice };
+        Self { notices: notices.into_iter().map(row).collect(), ..self }
+    }
+}
+
 impl Report for Health {
     fn table(&self, page: Page) -> String {
-        if self.healthy {
-            return format!("{}\n", page.paint(Tone::Good, "healthy"));
-        }
-        let mut text = String::new();
-        for problem in &self.problems {
-            let tone = if problem.severity == "warning" { Tone::Warning } else { Tone::Bad };
+        let mut text = if self.healthy { format!("{}\n", page.paint(Tone::Good, "healthy")) } else { String::new() };
+        for problem in self.problems.iter().chain(&self.notices) {
+            let tone = if problem.severity == "critical" { Tone::Bad } else { Tone::Warning };
             let gap = " ".repeat(10_usize.saturating_sub(problem.severity.len()));
             let advice = if problem.advice.is_empty() { "" } else { "\n          " };
             let lines = page.wrap(&format!("          {}{advice}{}\n", problem.text, problem.advice));
@@ -178,7 +184,7 @@ mod tests {
     #[test]
     fn what_is_wrong_comes_with_what_to_do() {
         let problem = ProblemRow { severity: "critical", text: "node 2 is silent".into(), advice: "start it".into() };
-        let health = Health { healthy: false, problems: vec![problem] };
+        let health = Health { healthy: false, problems: vec![problem], notices: Vec::new() };
         assert_eq!(health.table(Page::PLAIN), "critical  node 2 is silent\n          start it\n");
         assert_eq!(Health::new(Vec::new()).table(Page::PLAIN), "healthy\n");
         let json = serde_json::to_string(&Health::new(Vec::new())).unwrap();

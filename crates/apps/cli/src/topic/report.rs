@@ -18,6 +18,8 @@ row! {
         replicas: u32 = topic.replicas,
         records: u64 = record_count(topic),
         size_bytes: u64 = topic.partitions.iter().filter_map(|partition| partition.size_bytes).sum(),
+        /// Absent unless every partition was measured.
+        disk_bytes: Option<u64> = topic.partitions.iter().map(|partition| partition.disk_bytes).sum(),
     }
 }
 
@@ -34,8 +36,13 @@ pub(crate) fn record_count(topic: &Topic) -> u64 {
 
 impl Report for Vec<TopicRow> {
     fn table(&self, page: Page) -> String {
-        let rows = self.iter().map(|row| (&row.topic, row.partitions, row.replicas, row.records, size(row.size_bytes)));
-        Table::new(["TOPIC", "PARTITIONS", "REPLICAS", "RECORDS", "SIZE"]).wrap(["TOPIC"]).rows(rows).render(page)
+        let rows = self.iter().map(|row| {
+            (&row.topic, row.partitions, row.replicas, row.records, size(row.size_bytes), row.disk_bytes.map(size))
+        });
+        Table::new(["TOPIC", "PARTITIONS", "REPLICAS", "RECORDS", "SIZE", "DISK"])
+            .wrap(["TOPIC"])
+            .rows(rows)
+            .render(page)
     }
 }
 
@@ -72,6 +79,7 @@ row! {
         log_start: Option<u64> = partition.log_start.map(Offset::get),
         high_watermark: Option<u64> = partition.high_watermark.map(Offset::get),
         size_bytes: Option<u64> = partition.size_bytes,
+        disk_bytes: Option<u64> = partition.disk_bytes,
         /// The lag of the slowest replica, in records; absent if the lag of a replica is unknown.
         lag_records: Option<u64> = {
             let lags = partition.replica_status.iter().map(|status| status.lag_records);
@@ -179,13 +187,23 @@ impl ReplicaRow {
 
 impl Report for Description {
     fn table(&self, page: Page) -> String {
-        let mut partitions =
-            Table::new(["PARTITION", "LEADER", "REPLICAS", "IN SYNC", "LAG", "LOG START", "HIGH WATERMARK", "SIZE"]);
+        let mut partitions = Table::new([
+            "PARTITION",
+            "LEADER",
+            "REPLICAS",
+            "IN SYNC",
+            "LAG",
+            "LOG START",
+            "HIGH WATERMARK",
+            "SIZE",
+            "DISK",
+        ]);
         let mut remarks = self.transaction_remarks();
         for row in &self.partitions {
+            let disk = row.disk_bytes.map(size);
             let (lag, start, end, size) =
                 (row.lag_records, row.log_start, row.high_watermark, row.size_bytes.map(size));
-            partitions.row((row.partition, row.leader, &row.replicas, &row.in_sync, lag, start, end, size));
+            partitions.row((row.partition, row.leader, &row.replicas, &row.in_sync, lag, start, end, size, disk));
             if !row.target.is_empty() {
                 remarks.push_str(&format!("partition {} is moving to nodes {}\n", row.partition, list(&row.target)));
             }

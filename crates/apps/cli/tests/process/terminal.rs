@@ -63,9 +63,9 @@ fn colours_are_where_they_are_wanted() {
     let Some(shown) = on_terminal(&fixture, "topic list", &[]) else {
         return skipped("1 test, colours on a terminal: there is no 'script'");
     };
-    assert_eq!(shown, "\x1b[1mTOPIC  PARTITIONS  REPLICAS  RECORDS  SIZE\x1b[0m\n");
+    assert_eq!(shown, "\x1b[1mTOPIC  PARTITIONS  REPLICAS  RECORDS  SIZE  DISK\x1b[0m\n");
     let without = on_terminal(&fixture, "topic list", &[("NO_COLOR", "1")]).unwrap();
-    assert_eq!(without, "TOPIC  PARTITIONS  REPLICAS  RECORDS  SIZE\n");
+    assert_eq!(without, "TOPIC  PARTITIONS  REPLICAS  RECORDS  SIZE  DISK\n");
     assert_eq!(fixture.text(&["topic", "list"]), without, "a pipe has none");
     let mut forced = Command::new(BINARY);
     forced.args(["topic", "list"]).env("HIGHWATER_SERVER", fixture.node.address()).env("CLICOLOR_FORCE", "1");

@@ -72,6 +72,26 @@ pub enum NodeState {
     Decommissioning,
 }
 
+/// The health of the cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ClusterHealth {
+    /// The problems, the most severe first; empty if the cluster is healthy.
+    pub problems: Vec<Problem>,
+    /// The states that do not make it unhealthy.
+    pub notices: Vec<Notice>,
+}
+
+/// A state that may be intended, such as a paused queue.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Notice {
+    /// A description of the state and the affected object.
+    pub text: String,
+    /// The recommended action if it is not intended.
+    pub advice: String,
+}
+
 /// A problem of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -142,8 +162,15 @@ impl Admin {
     /// # Errors
     /// Fails if the request fails.
     pub async fn cluster_health(&self) -> Result<Vec<Problem>, RequestError> {
-        let message = v1::ClusterHealthRequest { without_node: None };
-        self.call(RetryPolicy::Idempotent, message, |answer| answer.problems).await
+        Ok(self.cluster_health_with_notices().await?.problems)
+    }
+
+    /// Returns the problems of the cluster, and the notices about its queues.
+    ///
+    /// # Errors
+    /// Fails if the request fails.
+    pub async fn cluster_health_with_notices(&self) -> Result<ClusterHealth, RequestError> {
+        self.call(RetryPolicy::Idempotent, v1::ClusterHealthRequest { without_node: None }, |answer| answer).await
     }
 
     /// Returns the partitions that would become unavailable if this node stopped now, because their other in-sync
@@ -248,6 +275,8 @@ wire_structs! {
         id, address, peer_address, rack, state, is_fenced, replicas, preferred_leaders, leaders, version,
         data_free_bytes, heard = heard_ms, is_metadata_voter, feature_level,
     }
+    ClusterHealthResponse => ClusterHealth { problems, notices }
+    Notice => Notice { text, advice }
     Problem => Problem { severity, text, advice }
     PlannedMove => PlannedMove { topic, partition, from, to }
     NodeUsageResponse => NodeUsage {

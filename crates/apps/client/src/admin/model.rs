@@ -121,6 +121,8 @@ pub struct Partition {
     pub high_watermark: Option<Offset>,
     /// The size of one replica on disk, in bytes; `None` if no replica could be reached.
     pub size_bytes: Option<u64>,
+    /// The disk space of all files of that replica, as `du` counts it; `None` if its node has not measured it.
+    pub disk_bytes: Option<u64>,
     /// The status of each replica. Only [`Admin::describe_topic`](super::Admin::describe_topic) fills this in.
     pub replica_status: Vec<ReplicaStatus>,
     /// The preferred leader.
@@ -243,7 +245,7 @@ pub struct PartitionOffset {
 wire_structs! {
     Topic => Topic { name, id, replicas, partitions }
     Partition => Partition {
-        partition, leader, leader_epoch, replicas, log_start, high_watermark, size_bytes, replica_status,
+        partition, leader, leader_epoch, replicas, log_start, high_watermark, size_bytes, disk_bytes, replica_status,
         preferred_leader, target, gaps, records, open_transaction, remote,
     }
     RemotePart => RemotePart { uploaded_end, local_start, size_bytes, waiting_records }

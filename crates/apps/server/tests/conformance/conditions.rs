@@ -128,7 +128,7 @@ pub(super) async fn move_to_bucket(cluster: &Cluster) {
 }
 
 /// Leaves the messages "a" and "b" only in a bucket.
-async fn fill_bucket(scene: &Scene) {
+pub(super) async fn fill_bucket(scene: &Scene) {
     let cluster = &scene.cluster;
     move_to_bucket(cluster).await;
     scene.client("publisher").publish_all(&["a", "b"]).await;

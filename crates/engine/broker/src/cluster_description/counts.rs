@@ -29,6 +29,8 @@ pub struct PartitionCounts {
     pub written: u64,
     /// The size of the leader's replica.
     pub size_bytes: u64,
+    /// The space that this replica took on its disk when it was last measured.
+    pub disk_bytes: Option<u64>,
     /// The counts of its queue groups.
     pub queues: Vec<LedQueue>,
 }
@@ -59,6 +61,7 @@ impl PartitionCounts {
             holes: if with_holes { holes.within(held) } else { Holes::default() },
             gaps: handle.remembered_gaps(),
             size_bytes: handle.size_bytes(),
+            disk_bytes: handle.log().disk_bytes(),
             queues: queues.collect(),
         }
     }
@@ -73,6 +76,7 @@ impl PartitionCounts {
             written: led.written.unwrap_or_else(|| OffsetRange::new(Offset::ZERO, held.end).records(&gaps)),
             gaps,
             size_bytes: led.size_bytes,
+            disk_bytes: led.disk_bytes,
             queues: led.queues,
         };
         Some((wire::partition(&led.key)?, counts))
@@ -84,6 +88,7 @@ impl PartitionCounts {
             log_start: self.held.start.get(),
             high_watermark: self.held.end.get(),
             size_bytes: self.size_bytes,
+            disk_bytes: self.disk_bytes,
             queues: self.queues,
             records: Some(self.records),
             written: Some(self.written),
@@ -96,8 +101,12 @@ impl PartitionCounts {
 impl ClusterDescription {
     /// Returns the number of nodes that answered, and the counts of the partitions that they lead. The lag of groups needs
     /// their holes.
-    pub async fn count_partitions(&self, with_holes: bool) -> (usize, HashMap<TopicPartition, PartitionCounts>) {
-        let request = DescribeReplicas { with_led_partitions: true, with_holes, ..Default::default() };
+    pub async fn count_partitions(
+        &self,
+        with_holes: bool,
+        with_disk_use: bool,
+    ) -> (usize, HashMap<TopicPartition, PartitionCounts>) {
+        let request = DescribeReplicas { with_led_partitions: true, with_holes, with_disk_use, ..Default::default() };
         let reports = self.ask_all(request).await;
         let nodes = reports.len();
         // By partition, because an old leader and a new one may both report.
@@ -155,7 +164,8 @@ impl ClusterDescription {
     async fn ask_all(&self, request: DescribeReplicas) -> Vec<ReplicasDescribed> {
         let request = DescribeReplicas { only_node: true, ..request };
         let others = self.ask(self.others(), &request).await;
-        others.into_iter().map(|(_, report)| report).chain([self.answer(&request)]).collect()
+        let own = self.answer(&request).await;
+        others.into_iter().map(|(_, report)| report).chain([own]).collect()
     }
 
     pub(super) fn led_partitions(&self, with_holes: bool) -> Vec<LedPartition> {
@@ -214,7 +224,8 @@ mod tests {
         let id = TopicPartition { topic: TopicId::new(uuid::Uuid::from_u128(7)), partition: PartitionId::new(2) };
         let queues = vec![LedQueue { group: "billing".to_owned(), open: 3, ..Default::default() }];
         let (held, gaps, holes) = (range(5, 900), vec![range(10, 800)], Holes::from_iter([range(10, 801)]));
-        let counts = PartitionCounts { held, gaps, holes, records: 104, written: 109, size_bytes: 64, queues };
+        let counts =
+            PartitionCounts { held, gaps, holes, records: 104, written: 109, size_bytes: 64, disk_bytes: None, queues };
         let decode = |bytes: &[u8]| PartitionCounts::from_wire(LedPartition::decode(bytes).unwrap());
         let sent = counts.clone().into_wire(id).encode_to_vec();
         assert_eq!(decode(&sent), Some((id, counts.clone())));

@@ -40,6 +40,8 @@ pub struct ReplicaReport {
     pub oldest_transaction: Option<OpenTransaction>,
     /// Its size on disk.
     pub size_bytes: u64,
+    /// The space that all its files took when they were last measured.
+    pub disk_bytes: Option<u64>,
     /// Its part in the bucket.
     pub remote: RemotePart,
     /// Set while it is being rebuilt after damage.
@@ -175,6 +177,7 @@ mod tests {
             high_watermark: Offset::ZERO.saturating_add(end),
             log_end: Offset::ZERO.saturating_add(end),
             size_bytes: 10,
+            disk_bytes: None,
             remote: RemotePart::default(),
             is_recovering: false,
             gaps: Vec::new(),

@@ -110,6 +110,7 @@ pub(super) fn replica_report(described: ReplicaDescription) -> Option<(TopicPart
         records: described.records.unwrap_or_else(|| holes(&[], &described.gaps).records(held)),
         oldest_transaction: described.oldest_transaction.map(open_transaction),
         size_bytes: described.size_bytes,
+        disk_bytes: described.disk_bytes,
         remote: crate::partition::RemotePart {
             offsets: OffsetRange::new(held.start, offset(described.uploaded_end).max(held.start)),
             bytes: described.remote_bytes,

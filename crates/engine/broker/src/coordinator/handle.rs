@@ -110,6 +110,10 @@ impl CoordinatorHandle {
         &self.replica
     }
 
+    pub(crate) fn log(&self) -> &Log {
+        &self.log
+    }
+
     /// Returns the size of the coordinator's entries on disk.
     pub fn size_bytes(&self) -> u64 {
         self.log.state().size_bytes

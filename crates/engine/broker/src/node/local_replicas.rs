@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use highwater_proto::internal::v1::{OldestTransaction, PeerDescription, ReplicaDescription, ReplicasDescribed};
+use highwater_storage::Log;
 use highwater_storage::log_key::LOG_KEY_BYTES;
 use highwater_types::{LogIndex, NodeId};
 use tokio::sync::watch;
@@ -45,6 +46,13 @@ impl LocalReplicas {
             }
         }
         ReplicasDescribed { replicas: replicas.into_values().collect(), ..Default::default() }
+    }
+
+    /// Returns the logs of the partitions with these keys; without keys, those of all.
+    pub(crate) fn logs(&self, keys: &[bytes::Bytes]) -> Vec<Log> {
+        let keys: BTreeSet<&[u8]> = keys.iter().map(|key| &key[..]).collect();
+        let is_requested = |log: &&Log| keys.is_empty() || keys.contains(&log.key().to_bytes()[..]);
+        self.partitions.borrow().values().map(Open::log).filter(is_requested).cloned().collect()
     }
 
     /// Returns the members of the metadata group, as this node knows them.
@@ -105,6 +113,7 @@ fn describe_peer(status: &ReplicaStatus, peer: &PeerProgress) -> PeerDescription
 
 fn with_records(description: ReplicaDescription, open: &Open) -> ReplicaDescription {
     let size_bytes = open.size_bytes();
+    let description = ReplicaDescription { disk_bytes: open.log().disk_bytes(), ..description };
     let Some(handle) = open.partition() else { return ReplicaDescription { size_bytes, ..description } };
     let (watermarks, remote) = (handle.watermarks(), handle.remote_part());
     ReplicaDescription {

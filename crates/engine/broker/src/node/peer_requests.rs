@@ -111,7 +111,7 @@ impl PeerRequestHandler {
             Some(Ask::ConfirmRevision(_)) => self.confirm_revision().await,
             Some(Ask::AwaitRevision(asked)) => Ok(self.running(STARTING)?.controller.answer_await(asked).await),
             Some(Ask::DescribeReplicas(request)) => {
-                Ok(Answer::ReplicasDescribed(self.running(STARTING)?.cluster_description.answer(&request)))
+                Ok(Answer::ReplicasDescribed(self.running(STARTING)?.cluster_description.answer(&request).await))
             }
             Some(Ask::SubmitCommand(command)) => Ok(self.running(STARTING)?.controller.answer_command(command).await),
             Some(Ask::Transaction(call)) => {

@@ -277,7 +277,13 @@ impl PartitionHandle {
         self.size_bytes() + self.log().preallocated_bytes()
     }
 
-    fn log(&self) -> &Log {
+    /// Returns the space that the partition takes on its disk, as `du` counts it. Blocks.
+    pub fn measure_disk(&self) -> Option<u64> {
+        self.log().measure_disk(self.clock.now());
+        self.log().disk_bytes()
+    }
+
+    pub(crate) fn log(&self) -> &Log {
         &self.reader.log
     }
 }

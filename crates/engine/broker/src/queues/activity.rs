@@ -1,20 +1,24 @@
-//! What only the leader of a partition knows about its queue groups: their workers, and the load of their lease tables.
-//! Overviews and metrics read it without a request to the task that decides.
+//! What only the leader of a partition knows about its queue groups: their workers, their load and their stalls.
+//! Overviews, metrics and health read it without a request to the task that decides.
 //!
 //! A worker with a stream counts while the stream is open. A worker that polls counts, by its name, for
 //! [`POLLER_TIMEOUT`] after each request. Any worker counts while it has a message.
 //!
 //! Bounded: streams by the connections of the node, and pollers by [`POLLERS_MAX`].
 
+mod stall;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use highwater_groups::queue::lease_table::Load;
+use highwater_groups::queue::lease_table::{Flow, Load};
 use highwater_groups::queue::{GroupId, WorkerId};
+use highwater_proto::internal::v1::queue_finding::Cause;
 use highwater_types::Offset;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use self::stall::StallWatch;
 use crate::clock::Clock;
 use crate::decisions::SharedImage;
 
@@ -37,6 +41,9 @@ struct Group {
     /// The time of the last request of each poller, and whether it was for this partition only.
     pollers: BTreeMap<WorkerId, (Instant, bool)>,
     load: Option<Load>,
+    watch: StallWatch,
+    /// The time of the last request for messages.
+    asked_at: Option<Instant>,
     /// True while the lease table has nothing to deliver. Exists only once a share consumer has asked.
     is_drained: Option<watch::Sender<bool>>,
 }
@@ -108,20 +115,29 @@ impl Group {
         }
     }
 
+    /// Notes that a worker is about to be counted.
+    fn attend(&mut self, now: Instant) {
+        if self.streams.all == 0 && self.pollers.is_empty() {
+            self.watch.attended(now);
+        }
+    }
+
     fn forget_silent_pollers(&mut self, now: Instant) {
         self.pollers.retain(|_, (polled, _)| now.duration_since(*polled) < POLLER_TIMEOUT);
     }
 }
 
 impl Activity {
-    pub(crate) fn new(clock: Clock) -> Self {
+    pub fn new(clock: Clock) -> Self {
         Self { groups: SharedImage::default(), term_start: SharedImage::default(), clock }
     }
 
     /// Notes that workers have opened streams.
     pub fn open_streams(&self, group: &GroupId, count: WorkerCount) -> OpenStream {
         let mut groups = self.groups.lock();
-        let streams = &mut groups.entry(group.clone()).or_default().streams;
+        let known = groups.entry(group.clone()).or_default();
+        known.attend(self.clock.instant());
+        let streams = &mut known.streams;
         *streams = WorkerCount { all: streams.all + count.all, pinned: streams.pinned + count.pinned };
         OpenStream { activity: self.clone(), group: group.clone(), count }
     }
@@ -130,6 +146,7 @@ impl Activity {
     pub fn polled(&self, group: &GroupId, worker: &WorkerId, is_pinned: bool) {
         let (now, mut groups) = (self.clock.instant(), self.groups.lock());
         let group = groups.entry(group.clone()).or_default();
+        group.attend(now);
         if group.pollers.len() >= POLLERS_MAX {
             group.forget_silent_pollers(now);
         }
@@ -160,6 +177,39 @@ impl Activity {
         }
     }
 
+    /// Notes the flow of a queue group that has workers or a load.
+    pub fn observe(&self, group: &GroupId, flow: Flow, now: Instant) {
+        if let Some(group) = self.groups.lock().get_mut(group) {
+            group.watch.observe(flow, now);
+        }
+    }
+
+    /// Notes a request for messages, and whether it has failed because their records could not be read.
+    pub fn asked(&self, group: &GroupId, is_unreadable: bool) {
+        if let Some(group) = self.groups.lock().get_mut(group) {
+            group.asked_at = Some(self.clock.instant());
+            group.watch.set_unreadable(group.asked_at.filter(|_| is_unreadable));
+        }
+    }
+
+    /// Returns whether a queue group has workers, including those that are not counted, such as users of `basic.get`.
+    pub(crate) fn is_attended(&self, group: &GroupId) -> bool {
+        let asked_at = self.groups.lock().get(group).and_then(|group| group.asked_at);
+        asked_at.is_some_and(|at| self.clock.instant().duration_since(at) < POLLER_TIMEOUT)
+            || self.workers(group).all > 0
+    }
+
+    /// Returns the queue groups that have workers and cannot deliver, each with the cause and its duration.
+    pub(crate) fn stalls(&self) -> Vec<(GroupId, Cause, Duration)> {
+        let now = self.clock.instant();
+        let stall = |(name, group): (&GroupId, &Group)| {
+            group.watch.stall(now).map(|(cause, lasted)| (name.clone(), cause, lasted))
+        };
+        let mut stalls: Vec<_> = self.groups.lock().iter().filter_map(stall).collect();
+        stalls.retain(|(group, ..)| self.is_attended(group));
+        stalls
+    }
+
     /// Returns the end of the log and the time at which this node began to decide. Earlier messages may have been leased
     /// without a trace.
     pub fn term_start(&self) -> Option<(Offset, Instant)> {
@@ -172,6 +222,7 @@ impl Activity {
         *self.term_start.lock() = Some((log_end, now));
         self.groups.lock().retain(|_, group| {
             group.set_load(None, false);
+            group.watch = StallWatch::default();
             group.forget_silent_pollers(now);
             !group.is_unused()
         });

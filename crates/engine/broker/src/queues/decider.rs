@@ -303,6 +303,7 @@ impl Decider for QueueGroups {
             let Some(queue) = image.queue(name) else { continue };
             let context = self.seen_by(queue, context);
             self.activity.set_load(name, group.leases.load(), group.leases.has_message(queue, &context));
+            self.activity.observe(name, group.leases.flow(queue, &context), now);
             group.wake(queue, &context, now);
             let reads = [group.next_scan(queue, &context, now), group.next_to_index(queue, &context, now)];
             for (purpose, wanted) in reads.into_iter().flatten() {

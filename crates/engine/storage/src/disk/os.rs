@@ -22,6 +22,8 @@ use crate::files::if_exists;
 
 /// Maximum number of slices in one vectored write on Linux.
 const SLICES_PER_WRITE_MAX: usize = 1024;
+/// The unit in which `stat` counts blocks, on every filesystem.
+const STAT_BLOCK_BYTES: u64 = 512;
 /// The permissions of other accounts, which nothing gets: logs hold records, password hashes and the secrets of webhooks.
 /// The umask decides about the group, which backups and some container platforms rely on.
 const OTHERS: u32 = 0o007;
@@ -90,6 +92,14 @@ impl Disk for OsDisk {
         }
         entries.sort();
         Ok(entries)
+    }
+
+    fn used_bytes(&self, dir: &Path) -> Option<u64> {
+        let mut blocks = fs::metadata(dir).ok()?.blocks();
+        for entry in fs::read_dir(dir).ok()? {
+            blocks += if_exists(entry.ok()?.metadata()).ok()?.map_or(0, |file| file.blocks());
+        }
+        Some(blocks * STAT_BLOCK_BYTES)
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {

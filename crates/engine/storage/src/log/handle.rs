@@ -97,6 +97,7 @@ impl Log {
             marks: OnceLock::new(),
             marking: Mutex::new(()),
             checkpointing: Mutex::new(()),
+            measurement: Mutex::new(None),
             me: me.clone(),
         });
         inner.publish(&lock(&inner.writer));

@@ -28,7 +28,7 @@ struct ListedGroup {
 /// Lists the consumer groups with their lag.
 #[utoipa::path(get, path = "/v1/groups", tag = "groups", responses((status = 200, description = "Sorted.", body = Groups)))]
 pub(super) async fn list_groups(client: Client) -> Result<Json<Groups>> {
-    let groups = client.summary(true).await?.groups.into_iter();
+    let groups = client.summary_of_counts(true).await?.groups.into_iter();
     let groups =
         groups.map(|(name, counts)| ListedGroup { name, members: counts.members, lag_records: counts.lag_records });
     Ok(Json(Groups { groups: groups.collect() }))

@@ -24,6 +24,8 @@ struct ListedTopic {
     /// Null while a partition has no leader, like `size_bytes`.
     messages: Option<u64>,
     size_bytes: Option<u64>,
+    /// The disk space of all files of one replica of each partition.
+    disk_bytes: Option<u64>,
 }
 
 /// Lists the topics.
@@ -37,6 +39,7 @@ pub(super) async fn list_topics(client: Client) -> Result<Json<Topics>> {
             replicas: counts.replicas,
             messages,
             size_bytes,
+            disk_bytes: size_bytes.and(Some(counts.disk_bytes)),
         }
     });
     Ok(Json(Topics { topics: topics.collect() }))
@@ -69,6 +72,8 @@ struct Partition {
     log_start: Option<i64>,
     high_watermark: Option<i64>,
     size_bytes: Option<u64>,
+    /// The disk space of all files of one replica.
+    disk_bytes: Option<u64>,
     /// The oldest open transaction, at which readers wait.
     #[serde(skip_serializing_if = "Option::is_none")]
     open_transaction: Option<OpenTransaction>,
@@ -111,9 +116,21 @@ impl Topic {
             waiting_records,
         };
         let partition = |described: v1::Partition| {
-            let v1::Partition { partition, leader, replicas, log_start, high_watermark, size_bytes, .. } = described;
+            let v1::Partition {
+                partition, leader, replicas, log_start, high_watermark, size_bytes, disk_bytes, ..
+            } = described;
             let (open_transaction, remote) = (described.open_transaction.map(open), described.remote.map(remote));
-            Partition { partition, leader, replicas, log_start, high_watermark, size_bytes, open_transaction, remote }
+            Partition {
+                partition,
+                leader,
+                replicas,
+                log_start,
+                high_watermark,
+                size_bytes,
+                disk_bytes,
+                open_transaction,
+                remote,
+            }
         };
         let settings = settings.into_iter().map(|setting| (setting.name, setting.value)).collect();
         Self { name, partitions: partitions.into_iter().map(partition).collect(), settings }

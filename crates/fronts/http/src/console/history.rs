@@ -144,7 +144,7 @@ fn intervals(summary: &Summary) -> u32 {
 pub(crate) async fn sample(context: Arc<Context>, node: Client) {
     loop {
         let mut pause = INTERVAL;
-        if let Ok(summary) = node.summary(true).await {
+        if let Ok(summary) = node.summary_of_counts(true).await {
             context.history.add(&summary, node.clock().instant());
             pause *= intervals(&summary);
         }

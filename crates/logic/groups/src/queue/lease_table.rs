@@ -23,6 +23,7 @@ mod dead_limit;
 mod deadlines;
 mod delay_index;
 mod delays;
+mod flow;
 mod handover;
 mod holds;
 mod index;
@@ -63,6 +64,7 @@ use slots::Slots;
 use step::{Step, View};
 use workers::Workers;
 
+pub use flow::{Flow, Obstacle};
 pub use inspect::{MessageState, Stats};
 pub use load::Load;
 

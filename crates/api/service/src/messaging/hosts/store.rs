@@ -86,7 +86,7 @@ impl Store {
     /// Sets the number of workers that overviews show.
     pub(super) fn show_consumers(&mut self, count: usize) {
         if count != self.shown.0 {
-            self.shown = (count, self.queue.attend(u32::try_from(count).unwrap_or(u32::MAX), 0));
+            self.shown = (count, Some(self.queue.attend(u32::try_from(count).unwrap_or(u32::MAX), 0)));
         }
     }
 

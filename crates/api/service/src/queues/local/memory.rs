@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::task;
 use std::time::Duration;
 
-use highwater_broker::queues::QueueError;
+use highwater_broker::queues::{Activity, QueueError};
 use highwater_groups::queue::{
     self as engine, Answer, Change, Command, Context, Decision, GroupId, LeaseTable, Moment, Nonce, QueueConfig,
     QueueRecord, QueuesImage, Scan, Ticket, WorkerId,
@@ -45,6 +45,7 @@ pub(crate) struct Memory {
     started: Instant,
     timer: Pin<Box<Sleep>>,
     pub(crate) has_deaths: bool,
+    pub(crate) activity: Activity,
 }
 
 impl MemoryQueue {
@@ -69,6 +70,7 @@ impl MemoryQueue {
             started: clock.instant(),
             timer: Box::pin(sleep(Duration::ZERO)),
             has_deaths: false,
+            activity: Activity::new(clock.clone()),
         })));
         Ok((memory.clone(), LocalQueue { medium: Medium::Memory(memory), group, worker }))
     }
@@ -122,7 +124,7 @@ impl Memory {
             self.step(LeaseTable::tick)?;
             self.scan()?;
         }
-
+        self.activity.observe(&self.group, self.inspect(LeaseTable::flow)?, self.clock.instant());
         self.inspect(|leases, queue, context| leases.has_message_for(queue, &self.worker, context))
     }
 

@@ -120,6 +120,10 @@ impl LocalQueue {
             ended.push((token, outcome));
             left.split_off_first();
         }
+        if let Some(partition) = self.partition() {
+            let is_unreadable = failure.is_some() || taking.awaited.is_some() && taking.leases.is_empty();
+            partition.queues().activity().asked(&self.group, is_unreadable);
+        }
         taking.stall = stall.filter(|_| left.is_empty());
         let has_passed_over = ended.iter().any(|(_, outcome)| *outcome != Outcome::Unsent);
         ended.extend(left.iter().map(|lease| (lease.token, Outcome::Unsent)));

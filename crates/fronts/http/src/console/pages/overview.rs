@@ -58,7 +58,7 @@ impl Page for Overview {
                 (figures(&[
                     ("Topics", &number(topics.len() as u64)),
                     ("Messages", &number(topics.values().map(|topic| topic.records).sum())),
-                    ("Size", &size(topics.values().map(|topic| topic.size_bytes).sum())),
+                    ("Size", &size(topics.values().map(|topic| topic.disk_bytes).sum())),
                     ("Waiting in queues", &in_queues(QueueSummary::due)),
                     ("Delayed", &in_queues(|queue| queue.delayed)),
                     ("Workers", &or_dash(workers.map(number))),

@@ -34,7 +34,7 @@ impl Page for Topics {
                 ("Topic", None),
                 ("Messages", Some(|(_, counts, _)| counts.records)),
                 ("Per second", Some(|(.., rate)| rounded(*rate * 10.0))),
-                ("Size", Some(|(_, counts, _)| counts.size_bytes)),
+                ("Size", Some(|(_, counts, _)| counts.disk_bytes)),
                 ("Partitions", Some(|(_, counts, _)| counts.partitions.into())),
                 ("Replicas", Some(|(_, counts, _)| counts.replicas.into())),
             ],
@@ -54,7 +54,7 @@ impl Page for Topics {
                 td { (Topic::link(name.as_str())) @if counts.leaderless > 0 { " " span.badge.bad { "no leader" } } }
                 td.number { a href=(Messages::address(name.as_str())) { (number(counts.records)) } }
                 td.number { (rate_text(*rate)) }
-                td.number { (size(counts.size_bytes)) }
+                td.number { (size(counts.disk_bytes)) }
                 td.number { (counts.partitions) }
                 td.number { (counts.replicas) }
             }))
@@ -89,7 +89,7 @@ impl Page for Topic {
                 (held_back::notice(&self.topic, &partitions))
                 (figures(&[
                     ("Messages", &number(counts.records)),
-                    ("Size", &size(counts.size_bytes)),
+                    ("Size", &size(counts.disk_bytes)),
                     ("Partitions", &counts.partitions),
                     ("Replicas", &counts.replicas),
                 ]))
@@ -188,7 +188,7 @@ fn partition_table(visit: &Visit, partitions: &[v1::Partition]) -> Markup {
                 }
                 td.number { (or_dash(partition.log_start)) }
                 td.number { (or_dash(partition.high_watermark)) }
-                td.number { (or_dash(partition.size_bytes.map(size))) }
+                td.number { (or_dash(partition.disk_bytes.or(partition.size_bytes).map(size))) }
                 @if is_tiered {
                     td.number { (or_dash(partition.remote.map(|remote| remote.local_start))) }
                     td.number { (or_dash(partition.remote.map(|remote| size(remote.size_bytes)))) }

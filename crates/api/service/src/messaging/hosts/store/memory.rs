@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use highwater_broker::cluster_description::WatchedQueue;
 use highwater_groups::queue::{self as engine, Priority, QueueConfig};
 use highwater_routing::topology::Queue;
 use highwater_runtime::admission::{ByteBudget, BytePermit};
@@ -21,6 +22,7 @@ pub(super) struct MemoryStore {
     pub(super) messages: MemoryQueue,
     memory: ByteBudget,
     name: String,
+    _watched: WatchedQueue,
 }
 
 impl MemoryStore {
@@ -29,7 +31,8 @@ impl MemoryStore {
         let look_ahead = 2 * MEMORY_SHARE_BYTES / OVERHEAD_BYTES;
         let config = QueueConfig { look_ahead, ..Declared::Amqp(Arc::clone(queue)).config(None) };
         let (messages, local) = MemoryQueue::create(&service.clock, QUEUE_GROUP, config)?;
-        Ok((Self { messages, memory: service.memory_of(queue), name: queue.to_string() }, local))
+        let watched = service.cluster_description.watch_queue(queue.id.to_bytes(), messages.lock().activity.clone());
+        Ok((Self { messages, memory: service.memory_of(queue), name: queue.to_string(), _watched: watched }, local))
     }
 
     pub(super) fn append(&self, now: Timestamp, messages: Vec<Incoming>, links: &Attached) -> Result<()> {

@@ -1,0 +1,105 @@
+//! The findings of this node about the queues that it leads: those that cannot deliver, and those that keep a log on disk.
+//!
+//! Never: wakes a queue group, or runs between two requests for health.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use highwater_groups::queue::{GroupId, Queue};
+use highwater_metadata::QueueRetention;
+use highwater_proto::internal::v1::QueueFinding;
+use highwater_proto::internal::v1::queue_finding::Cause;
+use highwater_types::{OffsetRange, TopicPartition};
+
+use super::ClusterDescription;
+use crate::decisions::SharedImage;
+use crate::partition::PartitionHandle;
+use crate::queues::Activity;
+
+/// The size from which the part of a log that a queue group without workers keeps is reported.
+const KEPT_BYTES_MIN: u64 = 32 << 20;
+/// The most findings in the report of a node, which bounds its size.
+const FINDINGS_MAX: usize = 10_000;
+/// The most characters of the reason of a pause in a finding.
+const REASON_CHARS_MAX: usize = 100;
+
+/// The queues in the memory of this node, by their ids.
+pub(super) type MemoryQueues = SharedImage<BTreeMap<[u8; 16], Activity>>;
+
+/// Includes a queue in memory in the findings until it is dropped.
+#[derive(Debug)]
+#[must_use = "the queue is watched only while this is kept"]
+pub struct WatchedQueue(MemoryQueues, [u8; 16]);
+
+impl Drop for WatchedQueue {
+    fn drop(&mut self) {
+        self.0.lock().remove(&self.1);
+    }
+}
+
+impl ClusterDescription {
+    /// Has the stalls of a queue reported that has no partition.
+    pub fn watch_queue(&self, id: [u8; 16], activity: Activity) -> WatchedQueue {
+        self.memory_queues.lock().insert(id, activity);
+        WatchedQueue(self.memory_queues.clone(), id)
+    }
+
+    pub(super) async fn queue_findings(&self) -> Vec<QueueFinding> {
+        let (image, mut findings) = (self.router.image(), Vec::new());
+        let mut led = self.router.open_partitions_where(|_, handle| handle.leadership().serves_writes);
+        findings.extend(led.iter().flat_map(|(id, handle)| stalls(*id, handle)));
+        for (id, activity) in self.memory_queues.lock().iter() {
+            let of_queue = |stall| QueueFinding { id: Bytes::copy_from_slice(id), ..finding(&stall) };
+            findings.extend(activity.stalls().into_iter().map(of_queue));
+        }
+        let follows_queues =
+            |topic| image.topic_by_id(topic).is_some_and(|it| it.settings.retention_queues() != QueueRetention::None);
+        led.retain(|(id, handle)| handle.size_bytes() >= KEPT_BYTES_MIN && follows_queues(id.topic));
+        if !led.is_empty() {
+            let find = move || led.iter().flat_map(|(id, handle)| idle_groups(*id, handle)).collect::<Vec<_>>();
+            findings.extend(self.ask_disk(find).await.unwrap_or_default());
+        }
+        findings.sort_by_key(|finding| finding.cause);
+        findings.truncate(FINDINGS_MAX);
+        findings
+    }
+}
+
+fn finding((group, cause, lasted): &(GroupId, Cause, Duration)) -> QueueFinding {
+    QueueFinding { group: group.to_string(), cause: (*cause).into(), seconds: lasted.as_secs(), ..Default::default() }
+}
+
+fn in_partition(id: TopicPartition, finding: QueueFinding) -> QueueFinding {
+    QueueFinding { id: Bytes::copy_from_slice(&id.topic.to_bytes()), partition: Some(id.partition.get()), ..finding }
+}
+
+fn stalls(id: TopicPartition, handle: &PartitionHandle) -> Vec<QueueFinding> {
+    let activity = handle.queues().activity();
+    let with_messages = |stall: (GroupId, Cause, Duration)| {
+        let (image, (group, ..)) = (handle.queues().image(), &stall);
+        let (queue, load) = (image.queue(group)?, activity.load(group)?);
+        let reason = queue.pause().map_or("", |pause| pause.reason.as_str()).chars().take(REASON_CHARS_MAX).collect();
+        // The offsets that are not scanned may hold nothing but dead messages and markers.
+        let has_messages = handle.open_messages(queue) > (load.delayed + load.leased) as u64;
+        has_messages.then(|| in_partition(id, QueueFinding { reason, ..finding(&stall) }))
+    };
+    activity.stalls().into_iter().filter_map(with_messages).collect()
+}
+
+/// Returns the queue groups without workers that keep much of what another one has finished. May wait for the disk.
+fn idle_groups(id: TopicPartition, handle: &PartitionHandle) -> Vec<QueueFinding> {
+    let image = handle.queues().image();
+    let counted: Vec<_> = image.queues().map(|(group, queue)| (group, queue, handle.open_messages(queue))).collect();
+    let fewest = counted.iter().map(|(.., open)| *open).min().unwrap_or(0);
+    let idle = |(group, queue, open): (&GroupId, &Queue, u64)| {
+        if open == fewest || handle.queues().activity().is_attended(group) {
+            return None;
+        }
+        let bytes = handle.log().bytes_within(OffsetRange::new(queue.first_in_log(), handle.last_stable()));
+        let kept_bytes = bytes / open * (open - fewest);
+        let found = QueueFinding { kept_bytes, ..finding(&(group.clone(), Cause::Idle, Duration::ZERO)) };
+        (kept_bytes >= KEPT_BYTES_MIN).then(|| in_partition(id, found))
+    };
+    counted.into_iter().filter_map(idle).collect()
+}
