@@ -50,6 +50,7 @@ mod segment;
 mod segment_header;
 mod space;
 mod trim;
+mod urgent;
 mod writer;
 mod zero_ahead;
 

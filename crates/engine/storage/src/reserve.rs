@@ -4,6 +4,8 @@
 //! round cannot be refused any more either. When one of these writes finds the disk full, it releases the reserved
 //! space and tries again.
 //!
+//! Before that, the ack or the deletion has to be recorded in a log. These entries get up to half of the reserve, in steps.
+//!
 //! Owns: the file `reserve`. Never: holds data, or is needed for correctness: without it, these writes just fail.
 
 use std::path::{Path, PathBuf};
@@ -16,6 +18,8 @@ use crate::locks::lock;
 
 /// Size of the reserve. Far more than the manifests and the votes of a node; a checkpoint is rarely larger.
 pub(crate) const RESERVE_BYTES: u64 = 4 << 20;
+/// The part that is given to the entries of logs at a time.
+const STEP_BYTES: u64 = RESERVE_BYTES / 8;
 /// The reserve is created again only if this many times its size is free, so that it does not compete with urgent
 /// writes.
 const FREE_SPACE_FACTOR: u64 = 4;
@@ -30,7 +34,7 @@ pub(crate) struct Reserve {
 
 #[derive(Default)]
 struct State {
-    is_held: bool,
+    held_bytes: u64,
     /// How often the reserve was released.
     releases: u64,
 }
@@ -38,8 +42,8 @@ struct State {
 impl Reserve {
     /// Uses the file at `path`, which may exist from an earlier start.
     pub(crate) fn new(disk: Arc<dyn Disk>, path: PathBuf) -> Self {
-        let is_held = disk.open(&path).and_then(|file| file.size()).is_ok_and(|size| size == RESERVE_BYTES);
-        Self { place: Some((disk, path)), state: Mutex::new(State { is_held, releases: 0 }) }
+        let held_bytes = disk.open(&path).and_then(|file| file.size()).unwrap_or(0);
+        Self { place: Some((disk, path)), state: Mutex::new(State { held_bytes, releases: 0 }) }
     }
 
     /// Runs `write`. If the disk is full, releases the reserve and runs `write` once more. A failed `write` must have
@@ -57,19 +61,31 @@ impl Reserve {
     fn release(&self, releases: u64) -> bool {
         let Some((disk, path)) = &self.place else { return false };
         let mut state = lock(&self.state);
-        if std::mem::replace(&mut state.is_held, false) {
+        if std::mem::take(&mut state.held_bytes) > 0 {
             tracing::debug!(file = %path.display(), "the disk is full: released the reserved space");
             state.releases += u64::from(disk.remove(path).is_ok());
         }
         state.releases > releases
     }
 
+    /// Frees one step of the reserve, unless only half of it is left. Returns whether it has.
+    pub(crate) fn release_step(&self) -> bool {
+        let Some((disk, path)) = &self.place else { return false };
+        let mut state = lock(&self.state);
+        let rest = state.held_bytes.saturating_sub(STEP_BYTES);
+        if rest < RESERVE_BYTES / 2 {
+            return false;
+        }
+        state.held_bytes = create(&**disk, path, rest);
+        true
+    }
+
     /// Creates the reserve again if it was released and enough space is free. Best effort.
     pub(crate) fn refill(&self) {
         let Some((disk, path)) = &self.place else { return };
         let mut state = lock(&self.state);
-        if !state.is_held {
-            state.is_held = has_space(&**disk, path) && create(&**disk, path);
+        if state.held_bytes != RESERVE_BYTES && has_space(&**disk, path) {
+            state.held_bytes = create(&**disk, path, RESERVE_BYTES);
         }
     }
 }
@@ -78,14 +94,15 @@ fn has_space(disk: &dyn Disk, path: &Path) -> bool {
     disk.space(files::parent(path)).is_ok_and(|space| space.free_bytes >= FREE_SPACE_FACTOR * RESERVE_BYTES)
 }
 
-fn create(disk: &dyn Disk, path: &Path) -> bool {
+/// Replaces the file, and returns the bytes that it holds afterwards.
+fn create(disk: &dyn Disk, path: &Path, bytes: u64) -> u64 {
     // A crash or a failed attempt may have left an incomplete file.
     let _nothing_there = disk.remove(path);
-    let created = disk.create(path).and_then(|file| file.allocate(0..RESERVE_BYTES));
+    let created = disk.create(path).and_then(|file| file.allocate(0..bytes));
     if created.is_err() {
         let _best_effort = disk.remove(path);
     }
-    created.is_ok()
+    created.map_or(0, |()| bytes)
 }
 
 #[cfg(test)]

@@ -138,7 +138,7 @@ impl Task {
     /// Waits until the records are committed and applied. They were decided in `term` and are valid only in it.
     async fn commit(&mut self, payload: Bytes, term: Term) -> Result<(), ControllerError> {
         // A write that finds no room ends the Raft group, so the room is reserved before.
-        self.log.reserve(framed_bytes(payload.len()) + OWN_BYTES_MAX)?;
+        self.log.reserve_urgently(framed_bytes(payload.len()) + OWN_BYTES_MAX)?;
         let proposal = Proposal { kind: EntryKind::Metadata, payload, term: Some(term), on_append: None, guard: None };
         let mut ticket = self.replica.submit(proposal).await;
         let Ok(done) = tokio::time::timeout(COMMIT_TIMEOUT, &mut ticket).await else {

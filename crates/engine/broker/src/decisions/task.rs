@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use highwater_storage::{Log, ReserveError, framed_bytes};
+use highwater_storage::{EntryKind, Log, ReserveError, framed_bytes};
 use highwater_types::Term;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, Interval, MissedTickBehavior};
@@ -175,17 +175,26 @@ impl<D: Decider> DecisionTask<D> {
         let (kind, term, guard) = (D::Record::KIND, Some(leading.term), Some(leading.guard.clone()));
         // Without disk space the proposal is refused here, which ends only the term; a failed append would end the
         // replica.
-        let ticket = match leading.guard.is_closed() || self.log.reserve(needed).is_err() {
+        let ticket = match leading.guard.is_closed() || self.reserve_bytes(needed).is_err() {
             true => ProposeTicket::refused(ProposeError::NotLeader { leader: None }),
             false => self.replica.submit(Proposal { kind, payload, term, on_append: None, guard }).await,
         };
         leading.in_flight.push(ticket, batch, bytes, self.clock.instant());
     }
 
+    /// Only the decisions of queues free space, so only they may use the last of it.
+    fn reserve_bytes(&self, bytes: u64) -> Result<(), ReserveError> {
+        if D::Record::KIND == EntryKind::GroupDelta {
+            self.log.reserve_urgently(bytes)
+        } else {
+            self.log.reserve(bytes)
+        }
+    }
+
     /// Reserves disk space for the next decisions, in addition to everything in flight.
     fn reserve(&self, leading: &Leading<D>) -> Result<(), Refusal> {
         let needed = self.decider.claim(leading.in_flight.bytes() + D::LIMITS.headroom_bytes) + OWN_BYTES_MAX;
-        self.log.reserve(needed).map_err(|error| match error {
+        self.reserve_bytes(needed).map_err(|error| match error {
             ReserveError::Closed | ReserveError::Poisoned(_) => Refusal::Stopped,
             ReserveError::NotOpened(_) => Refusal::NotOpened { reason: error.to_string() },
             full => Refusal::DiskFull { reason: full.to_string() },

@@ -42,7 +42,7 @@ impl OwnEntries {
         // in the log. The task ends with the replica at the latest.
         let proposed = tokio::spawn(async move {
             let needed = space.claim(Writes::Own, bytes) + OWN_BYTES_MAX;
-            let proposed = match log.reserve(needed) {
+            let proposed = match log.reserve_urgently(needed) {
                 Ok(()) => replica.submit(proposal).await.await.map_err(DeleteError::from),
                 Err(error @ ReserveError::NotOpened(_)) => Err(DeleteError::NotOpened { reason: error.to_string() }),
                 Err(no_space) => Err(DeleteError::DiskFull { reason: no_space.to_string() }),
