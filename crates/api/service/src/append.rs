@@ -9,7 +9,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
-pub(crate) use highwater_broker::partition::{Acks, AppendAck, FirstSequence};
+pub(crate) use highwater_broker::partition::{Acks, AppendAck, FirstSequence, Room};
 use highwater_broker::partition::{
     AppendError, AppendTicket, Conditions, IdempotencyKey, SequenceError, decode_batches,
 };
@@ -37,6 +37,15 @@ pub(crate) struct AppendOptions {
     pub(crate) permit: BytePermit,
     /// For a transactional batch: the result of [`Service::admit_to_transaction`].
     pub(crate) transaction: Option<Admission>,
+    /// The rules for a full disk. No request of a client chooses them.
+    pub(crate) room: Room,
+}
+
+impl AppendOptions {
+    /// Returns the options for a batch that the node has made of a queue's messages.
+    pub(crate) const fn of_queue(permit: BytePermit, room: Room) -> Self {
+        Self { first_sequence: FirstSequence::Zero, acks: Acks::Quorum, permit, transaction: None, room }
+    }
 }
 
 /// A batch in the partition's queue. Resolves when the batch is acknowledged or refused. Dropping it does not cancel the
@@ -101,7 +110,7 @@ impl LocalReplica {
         key: Option<IdempotencyKey>,
         options: AppendOptions,
     ) -> Result<PendingAppend, ApiError> {
-        let AppendOptions { first_sequence, acks, permit, transaction } = options;
+        let AppendOptions { first_sequence, acks, permit, transaction, room } = options;
         let transaction = transaction.map(|admission| admission.to(self.id()));
         // A batch that the coordinator has refused goes to the partition too, which then lets no later one overtake it.
         let (transaction, refusal, acks) = match (Producer::of(batch.header()), transaction) {
@@ -116,8 +125,10 @@ impl LocalReplica {
             (Err(untimely), Err(keyless)) => return Err(untimely.and(&keyless)),
             (timed, keyed) => keyed.and(timed)?,
         };
-        let ticket =
-            self.handle.append_from(Conditions { first_sequence, key, transaction }, batch, acks, Some(permit)).await?;
+        let ticket = self
+            .handle
+            .append_from(Conditions { first_sequence, key, transaction, room }, batch, acks, Some(permit))
+            .await?;
         Ok(PendingAppend { ticket, stamped_at, span: Publishing::default(), refusal })
     }
 

@@ -11,6 +11,7 @@
 //!
 //! Invariant: a host stores nothing that must outlive it. Links repeat what it needs to know to its successor.
 
+mod blocking;
 mod channel;
 mod connection;
 mod hosts;
@@ -25,6 +26,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use highwater_routing::refusal::Refusal;
 use highwater_routing::topology::QUEUE_GROUP;
 
+pub use self::blocking::{Blocked, Blocking};
 pub use self::channel::{Channel, Consume, Delivery, Event, Publish, Settlement};
 pub use self::connection::{Connection, ConnectionInfo, ConsumerInfo, Peer};
 pub use self::protocol::QueueStatus;
@@ -39,6 +41,7 @@ type Result<T> = std::result::Result<T, Refusal>;
 #[derive(Debug, Default)]
 pub(crate) struct Messaging {
     hosts: hosts::Hosts,
+    full_queues: hosts::FullQueues,
     connections: connection::Connections,
     links: AtomicU64,
 }

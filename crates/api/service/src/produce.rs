@@ -221,7 +221,13 @@ impl Service {
             }
             None => None,
         };
-        let options = AppendOptions { first_sequence: FirstSequence::Zero, acks: batch.acks, permit, transaction };
+        let options = AppendOptions {
+            first_sequence: FirstSequence::Zero,
+            acks: batch.acks,
+            permit,
+            transaction,
+            room: Default::default(),
+        };
         let key = Some(&batch.idempotency_key).filter(|text| !text.is_empty());
         let key = key.map(|text| idempotency::key_of(text, &batch.batch)).transpose()?;
         replica.append_checked(self, batch.batch, key, options).await

@@ -5,11 +5,13 @@
 #![allow(clippy::print_stdout, reason = "a test that fails shows its seed and its faults")]
 
 mod amqp_queues;
+mod blocked_publishers;
 mod carried;
 mod cluster;
 mod conditions;
 mod consumer_members;
 mod drivers;
+mod full_disks;
 mod health;
 mod machine;
 mod planted_bugs;
@@ -61,6 +63,7 @@ table! {
         promises::a_limit_of_attempts_is_applied_or_refused: [1, 3],
         promises::a_purge_takes_what_waits: [1, 3],
         conditions::a_full_disk_loses_nothing: [1, 3],
+        full_disks::acks_purges_and_deletions_need_no_free_byte: [1, 3],
         conditions::added_partitions_hide_nothing: [1, 3],
         conditions::compacted_records_are_passed_over: [1, 3],
         conditions::only_committed_transactions_are_delivered: [1, 3],

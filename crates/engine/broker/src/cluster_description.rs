@@ -190,6 +190,11 @@ impl ClusterDescription {
         });
     }
 
+    /// Replaces the reports about queues in this node's memory that are full.
+    pub fn set_full_queues(&self, texts: Vec<String>) {
+        self.set_problems(&NodeProblem::MEMORY_QUEUE_FULL, texts);
+    }
+
     /// Notes why this node could not store an audit event, or that it could. Returns the previous failure.
     pub fn set_audit_failure(&self, failure: Option<String>) -> Option<String> {
         std::mem::replace(&mut self.audit_failure(), failure)

@@ -27,6 +27,7 @@ mod conditions;
 mod contact;
 mod desired_partitions;
 mod disk;
+mod disk_reports;
 mod disk_shares;
 mod disk_watch;
 mod error;

@@ -8,14 +8,24 @@
 //! continue. Once there is room again, records are accepted again, without a restart.
 //!
 //! For a topic whose share of the disk is used up, the disk is full earlier, with all that follows from that.
+//!
+//! Two kinds of records may use a part of the floor (`overdraft`), and the gate also knows the full disks of other nodes
+//! (`others`). The reasons are in `docs/adr/171`.
+
+mod others;
+mod overdraft;
 
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 use highwater_storage::disk::DiskSpace;
-use highwater_types::TopicId;
+use highwater_types::{NodeId, TopicId};
+
+pub use self::others::FullDisk;
+use self::others::Others;
+use self::overdraft::Overdraft;
 
 const GIB: u64 = 1 << 30;
 
@@ -28,6 +38,8 @@ struct State {
     free_bytes: AtomicU64,
     total_bytes: AtomicU64,
     full_topics: RwLock<Arc<BTreeSet<TopicId>>>,
+    overdraft: Mutex<Overdraft>,
+    others: RwLock<Others>,
 }
 
 /// The disk has fewer free bytes than its floor. Nothing was stored.
@@ -52,6 +64,16 @@ pub enum NoRoom {
          space that other data leaves; free space, shorten a retention, or delete topics"
     )]
     Share,
+    #[error(
+        "the disk of node {0} is full, and the partition has no majority without it; free space there, shorten a \
+         retention, or delete topics"
+    )]
+    Majority(NodeId),
+    #[error(
+        "moved messages have used their half of data.free_bytes_min; consume or purge the queues that they go to, or \
+         free space"
+    )]
+    Moves,
 }
 
 impl DiskGate {
@@ -59,7 +81,8 @@ impl DiskGate {
     pub fn new(floor_bytes: Option<u64>, space: DiskSpace) -> Self {
         let floor_bytes = floor_bytes.unwrap_or_else(|| (space.total_bytes / 20).max(GIB));
         let (free_bytes, total_bytes) = (AtomicU64::new(space.free_bytes), AtomicU64::new(space.total_bytes));
-        Self(Arc::new(State { floor_bytes, free_bytes, total_bytes, full_topics: RwLock::default() }))
+        let (full_topics, overdraft, others) = Default::default();
+        Self(Arc::new(State { floor_bytes, free_bytes, total_bytes, full_topics, overdraft, others }))
     }
 
     /// Creates a gate that never closes.
@@ -124,6 +147,7 @@ impl DiskGate {
     pub fn observe(&self, space: DiskSpace) {
         self.0.free_bytes.store(space.free_bytes, Ordering::Relaxed);
         self.0.total_bytes.store(space.total_bytes, Ordering::Relaxed);
+        self.renew_overdraft();
     }
 }
 

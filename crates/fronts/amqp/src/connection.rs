@@ -96,7 +96,7 @@ pub(crate) async fn serve(front: Arc<Amqp>, connection: Connection) {
 
     let (failures, mut failure) = mpsc::channel(1);
     let (ended, stopping) = (Seldom::new(connection.ended()), Seldom::new(closing.requested()));
-    let link = Link::new(Arc::clone(&front), terms, session, Arc::clone(outbox), failures);
+    let link = Link::new(Arc::clone(&front), terms, session, Arc::clone(outbox), connection.blocking(), failures);
     let mut dispatcher = Dispatcher::new(Arc::new(link), connection, guest);
     let end = tokio::select! {
         biased;

@@ -69,6 +69,12 @@ impl Dispatcher {
     /// Lets the channels finish the commands that they have, and ends the connection in the service.
     pub(crate) async fn finish(mut self) {
         self.channels.clear();
+        tokio::select! {
+            biased;
+            () = async { while self.tasks.join_next().await.is_some() {} } => {}
+            // The client may need the names of its exclusive queues again.
+            () = self.link.until_abandoned() => self.connection.clone().close().await,
+        }
         while self.tasks.join_next().await.is_some() {}
         self.connection.close().await;
     }

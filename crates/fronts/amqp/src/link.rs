@@ -1,14 +1,15 @@
 //! What the tasks of an open connection share: its terms, its outbox, and the budgets for its messages.
 
 use std::pin::pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
-use highwater_amqp_wire::{Exception, Method};
+use highwater_amqp_wire::{Code, Exception, Method};
 use highwater_routing::refusal::Refusal;
 use highwater_runtime::admission::{ByteBudget, BytePermit, Holder};
+use highwater_service::messaging::{Blocked, Blocking};
 use highwater_service::{Budget, RequestHead, Session};
 use tokio::sync::mpsc;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::connection::not_admitted;
 use crate::front::Amqp;
@@ -27,13 +28,9 @@ pub(crate) struct Link {
     pub(crate) large_budget: ByteBudget,
     pub(crate) overdraft: ByteBudget,
     unconfirmed: ByteBudget,
-    /// The number of tasks that hold a [`Blocked`].
-    blocked: Mutex<usize>,
+    state: Blocking,
     failures: mpsc::Sender<Exception>,
 }
-
-/// The connection counts as blocked while one of these exists.
-pub(crate) struct Blocked<'a>(&'a Link);
 
 /// Waits for `bytes` of a budget. Something that is larger than the budget takes all of it.
 pub(crate) async fn take(budget: &ByteBudget, bytes: usize) -> Result<BytePermit, Exception> {
@@ -43,14 +40,27 @@ pub(crate) async fn take(budget: &ByteBudget, bytes: usize) -> Result<BytePermit
     }
 }
 
+/// Returns the error for a client that has left while its messages were held back.
+pub(crate) fn abandoned() -> Exception {
+    Exception::new(Code::ConnectionForced, "the connection has ended while it was blocked")
+}
+
 impl Link {
     pub(crate) fn new(
         front: Arc<Amqp>,
         terms: Terms,
         session: Session,
         outbox: Arc<Outbox>,
+        state: Blocking,
         failures: mpsc::Sender<Exception>,
     ) -> Self {
+        if terms.hears_blocked {
+            let outbox = Arc::clone(&outbox);
+            state.observe(move |reason| {
+                let blocked = reason.map(|reason| Method::ConnectionBlocked { reason: reason.to_owned() });
+                outbox.send(0, &blocked.unwrap_or(Method::ConnectionUnblocked));
+            });
+        }
         let [produce_budget, large_budget, overdrafts] =
             [Budget::ProduceRequests, Budget::LargeMessages, Budget::Overdrafts].map(|budget| session.budget(budget));
         // Clients without a user have one overdraft together, because each is as large as a connection's messages.
@@ -67,7 +77,7 @@ impl Link {
             large_budget,
             overdraft,
             unconfirmed,
-            blocked: Mutex::new(0),
+            state,
             failures,
         }
     }
@@ -100,14 +110,18 @@ impl Link {
     }
 
     /// Tells the client that it is blocked.
-    pub(crate) fn block(&self) -> Blocked<'_> {
-        let mut count = self.blocked.lock().unwrap_or_else(PoisonError::into_inner);
-        *count += 1;
-        if *count == 1 && self.terms.hears_blocked {
-            let reason = "messages arrive faster than the node stores them, or than the quota allows".to_owned();
-            self.outbox.send(0, &Method::ConnectionBlocked { reason });
+    pub(crate) fn block(&self) -> Blocked {
+        self.state.block("messages arrive faster than the node stores them, or than the quota allows")
+    }
+
+    /// Resolves when the connection ends while it is blocked. Its messages may then wait for long.
+    pub(crate) async fn until_abandoned(&self) {
+        loop {
+            sleep(BLOCKED_AFTER).await;
+            if self.outbox.is_ending() && self.state.reason().is_some() {
+                return;
+            }
         }
-        Blocked(self)
     }
 
     /// Waits for a step of publishing, and tells the client that it is blocked if that lasts.
@@ -118,15 +132,5 @@ impl Link {
         }
         let _blocked = self.block();
         step.await
-    }
-}
-
-impl Drop for Blocked<'_> {
-    fn drop(&mut self) {
-        let mut count = self.0.blocked.lock().unwrap_or_else(PoisonError::into_inner);
-        *count -= 1;
-        if *count == 0 && self.0.terms.hears_blocked {
-            self.0.outbox.send(0, &Method::ConnectionUnblocked);
-        }
     }
 }

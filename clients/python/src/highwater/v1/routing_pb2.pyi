@@ -206,7 +206,7 @@ class ListNamedQueuesResponse(_message.Message):
     def __init__(self, queues: _Optional[_Iterable[_Union[NamedQueue, _Mapping]]] = ...) -> None: ...
 
 class AmqpConnection(_message.Message):
-    __slots__ = ("node", "number", "vhost", "user", "address", "name", "product", "encrypted", "connected_at_ms", "channels", "consumers")
+    __slots__ = ("node", "number", "vhost", "user", "address", "name", "product", "encrypted", "connected_at_ms", "channels", "consumers", "blocked_by")
     NODE_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     VHOST_FIELD_NUMBER: _ClassVar[int]
@@ -218,6 +218,7 @@ class AmqpConnection(_message.Message):
     CONNECTED_AT_MS_FIELD_NUMBER: _ClassVar[int]
     CHANNELS_FIELD_NUMBER: _ClassVar[int]
     CONSUMERS_FIELD_NUMBER: _ClassVar[int]
+    BLOCKED_BY_FIELD_NUMBER: _ClassVar[int]
     node: int
     number: int
     vhost: str
@@ -229,7 +230,8 @@ class AmqpConnection(_message.Message):
     connected_at_ms: int
     channels: int
     consumers: _containers.RepeatedCompositeFieldContainer[AmqpConsumer]
-    def __init__(self, node: _Optional[int] = ..., number: _Optional[int] = ..., vhost: _Optional[str] = ..., user: _Optional[str] = ..., address: _Optional[str] = ..., name: _Optional[str] = ..., product: _Optional[str] = ..., encrypted: bool = ..., connected_at_ms: _Optional[int] = ..., channels: _Optional[int] = ..., consumers: _Optional[_Iterable[_Union[AmqpConsumer, _Mapping]]] = ...) -> None: ...
+    blocked_by: str
+    def __init__(self, node: _Optional[int] = ..., number: _Optional[int] = ..., vhost: _Optional[str] = ..., user: _Optional[str] = ..., address: _Optional[str] = ..., name: _Optional[str] = ..., product: _Optional[str] = ..., encrypted: bool = ..., connected_at_ms: _Optional[int] = ..., channels: _Optional[int] = ..., consumers: _Optional[_Iterable[_Union[AmqpConsumer, _Mapping]]] = ..., blocked_by: _Optional[str] = ...) -> None: ...
 
 class AmqpConsumer(_message.Message):
     __slots__ = ("channel", "tag", "queue", "prefetch", "needs_ack", "exclusive")

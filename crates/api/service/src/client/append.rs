@@ -183,7 +183,7 @@ impl Client {
         let own = permit.split_off(batch.len());
         let permit = own.ok_or_else(|| ApiError::new(ErrorCode::Internal, "a batch is larger than its request"))?;
         let (acks, first_sequence, transaction) = (terms.acks, terms.first_sequence, terms.transaction.clone());
-        let options = AppendOptions { first_sequence, acks, permit, transaction };
+        let options = AppendOptions { first_sequence, acks, permit, transaction, room: Default::default() };
         replica.append(&self.0, batch, options).await.map(PendingBatch)
     }
 }

@@ -67,5 +67,6 @@ fn listed(connection: ConnectionInfo) -> v1::AmqpConnection {
         connected_at_ms: connection.since.as_ms(),
         channels: connection.channels as u64,
         consumers: consumers.collect(),
+        blocked_by: connection.blocking.reason(),
     }
 }

@@ -1,6 +1,7 @@
 //! A channel: the unit in which a client publishes and consumes in order.
 //!
-//! Invariant: a call about a queue sees everything that the channel has published to it or settled before.
+//! Invariant: a call about a queue sees everything that the channel has published to it or settled before, apart from
+//! publications that are held back: the call may be what makes room for them.
 
 mod confirms;
 mod consume;
@@ -88,7 +89,8 @@ pub struct Channel {
 impl Channel {
     pub(super) fn new(connection: Connection, number: u16, client: String, place: BytePermit) -> Self {
         let service = connection.virtual_host().service.clone();
-        let links = Links::new(service.clone(), client);
+        let mut links = Links::new(service.clone(), client);
+        links.blocking = Some(connection.blocking());
         let (events, confirms, transaction, consumers, streams, deliveries) = Default::default();
         Self {
             memory: Reservation::of(service.holder().map(|_| service.budget(Budget::UnsentMessages))),
@@ -160,7 +162,21 @@ impl Channel {
     /// Closes the channel once its publications and acks are stored, and its unacked messages are requeued.
     pub fn close(mut self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            self.links.until_stored().await;
+            // Other consumers may need the unacked messages to make room.
+            self.links.until_stored_or_held_back().await;
+            self.stop_consuming().await;
+            self.until_stored().await;
+        })
+    }
+
+    /// Returns whether a queue has no room for earlier publications. The caller passes no further ones meanwhile.
+    pub fn is_held_back(&self) -> bool {
+        self.links.is_held_back()
+    }
+
+    /// Ends all consumers, and requeues the unacked messages.
+    pub fn stop_consuming(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
             for id in self.consumers.keys().copied().collect::<Vec<_>>() {
                 self.unsubscribe(id).await;
             }
@@ -170,6 +186,14 @@ impl Channel {
                 let _unavailable = self.links.call(address, Call::Leave {}).await;
             }
         })
+    }
+
+    /// Waits until every publication has its outcome, and takes these.
+    async fn until_stored(&mut self) {
+        self.links.until_stored_or_held_back().await;
+        self.take_reports();
+        self.links.until_stored().await;
+        self.take_reports();
     }
 
     fn event(&mut self, context: &mut Context<'_>) -> Option<Event> {
@@ -199,6 +223,9 @@ impl Channel {
             }
         }
         self.confirms.report(&mut self.events);
+        if self.links.is_held_back() {
+            self.confirms.park(&self.service.budget(Budget::WaitingCommands));
+        }
     }
 }
 

@@ -13,7 +13,7 @@ use highwater_runtime::admission::BytePermit;
 use highwater_types::{Operation, Timestamp};
 use tokio::sync::Notify;
 
-use super::{Channel, Result, locked};
+use super::{Blocking, Channel, Result, locked};
 use crate::service::Service;
 use crate::topology::VirtualHost;
 use crate::{ApiError, Budget};
@@ -47,6 +47,8 @@ pub struct ConnectionInfo {
     pub since: Timestamp,
     pub channels: usize,
     pub consumers: Vec<ConsumerInfo>,
+    /// Whether its publishers are held back.
+    pub blocking: Blocking,
 }
 
 /// A running consumer.
@@ -90,8 +92,16 @@ impl VirtualHost {
         let address = peer.address.map_or_else(|| "a local client".to_owned(), |address| address.to_string());
         let client = if peer.name.is_empty() { address } else { format!("{address} ({:.100})", peer.name) };
         let (user, since) = (self.service.login().name().map(str::to_owned), self.service.clock.now());
-        let info =
-            ConnectionInfo { id, peer, user, vhost: Arc::clone(&self.name), since, channels: 0, consumers: Vec::new() };
+        let info = ConnectionInfo {
+            id,
+            peer,
+            user,
+            vhost: Arc::clone(&self.name),
+            since,
+            channels: 0,
+            consumers: Vec::new(),
+            blocking: Blocking::default(),
+        };
         locked(&self.service.messaging.connections.open).insert(id, info);
         Connection(Arc::new(Open { id, vhost: self, client }))
     }
@@ -100,6 +110,11 @@ impl VirtualHost {
 impl Connection {
     pub fn virtual_host(&self) -> &VirtualHost {
         &self.0.vhost
+    }
+
+    /// Returns the state that tells whether its publishers are held back.
+    pub fn blocking(&self) -> Blocking {
+        self.with_info(|info| info.blocking.clone()).unwrap_or_default()
     }
 
     /// Opens a channel.

@@ -5,6 +5,8 @@ mod appender;
 mod attached;
 mod consumers;
 mod duplicates;
+mod full_queues;
+mod held_back;
 mod length;
 mod partition;
 mod queue;
@@ -22,6 +24,7 @@ use highwater_types::{ErrorCode, PartitionId, TopicPartition};
 use tokio::time::{sleep, timeout};
 
 use self::attached::Attached;
+pub(super) use self::full_queues::FullQueues;
 use self::queue::QueueHost;
 use super::mailbox::Mailbox;
 use super::protocol::{Address, Inbound, turn_away};

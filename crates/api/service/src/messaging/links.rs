@@ -22,13 +22,15 @@ use super::protocol::{
     Address, Answer, Attach, Call, ConsumerId, Inbound, Item, LinkId, Lost, Notice, Publication, Request, Sink, Stored,
     Verdict,
 };
-use super::{Result, folded};
+use super::{Blocked, Blocking, Result, folded};
 use crate::service::Service;
 
 /// The time without a host after which publications and calls fail. Consumers wait for ever.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pause between two attempts to attach grows by a millisecond each time, up to this.
 const PAUSE_MS_MAX: u32 = 50;
+/// The interval at which links whose publications are held back check whether the node stops.
+const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// The number of links from which those that have nothing to do are closed.
 const SWEEP_FROM: usize = 1_024;
 
@@ -60,6 +62,10 @@ pub(crate) struct Links {
     sweep_at: usize,
     /// Why settlements were given up or came too late, until [`Links::until_settled`] reports it.
     unsettled: Option<Refusal>,
+    /// The state of the connection, if these are the links of a channel.
+    pub(super) blocking: Option<Blocking>,
+    /// The links whose hosts have held publications back, until all of these have their outcomes.
+    held_back: BTreeMap<Address, Blocked>,
 }
 
 impl Links {
@@ -78,6 +84,8 @@ impl Links {
             retry,
             sweep_at: SWEEP_FROM,
             unsettled,
+            blocking: None,
+            held_back: BTreeMap::new(),
         }
     }
 
@@ -103,9 +111,12 @@ impl Links {
         self.links.values().for_each(|link| link.send(Request::Prefetch { count }));
     }
 
-    /// Calls a host once it has stored what was published to it. Returns `None` if the queue is gone.
+    /// Calls a host once it has stored or held back what was published to it. Returns `None` if the queue is gone.
     pub(super) async fn call(&mut self, address: Address, call: Call) -> Result<Option<Answer>> {
-        self.until(|links| !links.links.get(&address).is_some_and(Link::is_publishing)).await;
+        self.until(|links| {
+            links.held_back.contains_key(&address) || !links.links.get(&address).is_some_and(Link::is_publishing)
+        })
+        .await;
         let is_new = !self.links.contains_key(&address);
         self.answer = None;
         self.with_link(address, |link| link.call(call));
@@ -127,6 +138,15 @@ impl Links {
     /// Waits until every publication has its outcome.
     pub(crate) async fn until_stored(&mut self) {
         self.until(|links| !links.links.values().any(Link::is_publishing)).await;
+    }
+
+    /// Does the same, but only until one of them is held back.
+    pub(super) async fn until_stored_or_held_back(&mut self) {
+        self.until(|links| links.is_held_back() || !links.links.values().any(Link::is_publishing)).await;
+    }
+
+    pub(super) fn is_held_back(&self) -> bool {
+        !self.held_back.is_empty()
     }
 
     /// Waits until every ack and rejection is stored.
@@ -157,6 +177,7 @@ impl Links {
         if self.retry.take_if(|retry| retry.as_mut().poll(context).is_ready()).is_some() {
             let lost = self.links.iter().filter(|(_, link)| link.id().is_none()).map(|(address, _)| *address);
             lost.collect::<Vec<_>>().into_iter().for_each(|address| self.attach(address));
+            self.check_stop();
             return Poll::Ready(());
         }
         ready!(self.notices.poll_filled(context));
@@ -207,16 +228,42 @@ impl Links {
             let Some(address) = self.addresses.get(&id).copied() else { continue };
             let Some(link) = self.links.get_mut(&address) else { continue };
             link.note(&notice);
+            if !link.is_publishing() {
+                self.held_back.remove(&address);
+            }
             match notice {
                 Notice::Stored { sequences, outcome } => self.reports.push_back(Report::Stored(sequences, outcome)),
+                Notice::HeldBack { reason } if link.is_publishing() => self.hold_back(address, &reason),
                 Notice::Delivered(item) => self.reports.push_back(Report::Delivered(address, item)),
                 Notice::Cancelled { consumer } => self.reports.push_back(Report::Cancelled(consumer)),
                 Notice::Answer(answer) => self.answer = Some(Ok(Some(answer))),
                 Notice::Detached { .. } if matches!(address, Address::Replies { .. }) => self.gone(address),
                 Notice::Detached { reason } => self.lost(address, &reason),
                 Notice::Settled { lost: Some(lost), .. } => self.lose(address, &lost),
-                Notice::Attached {} | Notice::Replied { .. } | Notice::Settled { .. } => {}
+                Notice::Attached {} | Notice::HeldBack { .. } | Notice::Replied { .. } | Notice::Settled { .. } => {}
             }
+        }
+    }
+
+    fn hold_back(&mut self, address: Address, reason: &str) {
+        if let Some(blocking) = &self.blocking {
+            self.held_back.entry(address).or_insert_with(|| blocking.block(reason));
+        }
+        self.check_stop();
+    }
+
+    /// Gives up the publications that are held back if the node stops, which must not wait for room.
+    fn check_stop(&mut self) {
+        while self.is_held_back()
+            && self.service.shutdown.is_requested()
+            && let Some((address, _)) = self.held_back.pop_first()
+        {
+            let reason = format!("the node stops while {} has no room", self.service.name_of(address));
+            tracing::warn!(client = self.client, reason, "gave up the unconfirmed messages of a blocked publisher");
+            self.give_up(address, Stored::failed(&reason), Err(Refusal::new(RefusalKind::Unavailable, reason)));
+        }
+        if self.is_held_back() {
+            self.retry.get_or_insert_with(|| Box::pin(sleep(STOP_CHECK_INTERVAL)));
         }
     }
 
@@ -269,6 +316,7 @@ impl Links {
 
     fn give_up(&mut self, address: Address, outcome: Stored, answer: Result<Option<Answer>>) {
         let Some((mut publications, call)) = self.links.get_mut(&address).map(Link::give_up) else { return };
+        self.held_back.remove(&address);
         // What has reached a host may be committed when its replicas are back, so it gets no nack.
         if let Stored::Failed { reason, .. } = &outcome
             && publications.extract_if(.., |one| one.stamp.is_repeated).count() > 0

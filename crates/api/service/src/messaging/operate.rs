@@ -11,8 +11,8 @@ use highwater_types::{ErrorCode, Operation, TopicPartition};
 use super::links::Links;
 use super::protocol::{Address, Answer, Call};
 use super::{QueueStatus, Result};
-use crate::ApiError;
 use crate::topology::VirtualHost;
+use crate::{ApiError, Service};
 
 impl VirtualHost {
     /// Returns the counts of a queue.
@@ -90,6 +90,16 @@ impl VirtualHost {
             self.remove_queue(&queue).await.map(|()| status.ready)
         };
         deleted.await.or_else(|refusal| if refusal.kind == RefusalKind::NotFound { Ok(0) } else { Err(refusal) })
+    }
+}
+
+impl Service {
+    /// Purges a queue, and returns the number of messages. A dry run counts only the dead letters among them.
+    pub(crate) async fn purge_at_host(&self, queue: &Queue, is_dry_run: bool) -> crate::Result<u64> {
+        let request = if is_dry_run { Call::Status { is_use: false } } else { Call::Purge {} };
+        let answer = call(&mut Links::new(self.as_node(), String::new()), queue, request).await;
+        let status = answer.map_err(|refusal| ApiError::new(ErrorCode::OutcomeUnknown, refusal.text))?.status;
+        Ok(if is_dry_run { status.stalled } else { status.ready })
     }
 }
 

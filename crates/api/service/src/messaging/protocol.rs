@@ -102,9 +102,22 @@ pub(crate) struct Publication {
     pub(crate) delay_ms: u64,
     pub(crate) is_dead_letter: bool,
     pub(crate) stamp: Stamp,
+    pub(crate) when_full: WhenFull,
 }
 
-message! { Publication { sequence = 1, message = 2, delay_ms = 3, is_dead_letter = 4, stamp = 5 } }
+message! { Publication { sequence = 1, message = 2, delay_ms = 3, is_dead_letter = 4, stamp = 5, when_full = 6 } }
+
+/// What a host does with a publication for which the disk or the memory has no room. Older nodes always refuse it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum WhenFull {
+    Refuse,
+    /// It keeps it until there is room, because no nack could tell the publisher.
+    Wait,
+    /// It uses the floor of the disk, because the message leaves another log. Each attempt numbers these from 0.
+    Overdraw,
+}
+
+codes! { WhenFull { Refuse = 0, Wait = 1, Overdraw = 2 } }
 
 /// What lets a host recognize a publication that is stored already.
 #[derive(Clone, Copy, Debug)]
@@ -218,12 +231,14 @@ pub struct QueueStatus {
     pub deliver_rate: u64,
     /// True while dead letters wait for a target.
     pub owes_dead_letters: bool,
+    /// Dead letters that their target holds up. They also count as ready.
+    pub stalled: u64,
 }
 
 message! {
     QueueStatus {
         ready = 1, unacked = 2, dead = 3, consumers = 4, published = 5, delivered = 6, acked = 7, publish_rate = 8,
-        deliver_rate = 9, owes_dead_letters = 10,
+        deliver_rate = 9, owes_dead_letters = 10, stalled = 11,
     }
 }
 
@@ -234,6 +249,10 @@ pub(crate) enum Notice {
     Stored {
         sequences: Vec<u64>,
         outcome: Stored,
+    },
+    /// Publications wait for room. Only a link that has asked for that is told, so older nodes never are.
+    HeldBack {
+        reason: String,
     },
     Delivered(Item),
     Settled {
@@ -262,6 +281,7 @@ oneof! {
         Attached {} = 1, Stored { sequences = 1, outcome = 2 } = 2, Delivered(item) = 3,
         Settled { offsets = 1, lost = 2 } = 4, Answer(answer) = 5,
         Cancelled { consumer = 1 } = 6, Detached { reason = 1 } = 7, Replied { reply = 1, error = 2 } = 8,
+        HeldBack { reason = 1 } = 9,
     }
 }
 
@@ -291,7 +311,7 @@ pub(crate) enum Stored {
     Yes {},
     /// The queue was deleted.
     Gone {},
-    /// The queue is at the length limit of its declaration.
+    /// The queue is at the length limit of its declaration, or is in memory, full, and not consumed.
     Full {},
     Failed {
         reason: String,

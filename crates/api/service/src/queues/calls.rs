@@ -35,6 +35,8 @@ pub(crate) enum Call {
     /// Stores records in order, each unless its key was used in the last five minutes.
     Store {
         records: Vec<(Bytes, Proto<v1::Record>)>,
+        /// True if they leave another queue afterwards.
+        is_move: bool,
     },
     /// Leases the messages that are deliverable now.
     Take(Take),
@@ -66,7 +68,8 @@ pub(crate) enum Call {
 
 oneof! {
     Call {
-        Store { records = 1 } = 1, Take(take) = 2, Wait { wait_ms = 1, awaited = 2 } = 3, Remove { tokens = 1 } = 4,
+        Store { records = 1, is_move = 2 } = 1, Take(take) = 2,
+        Wait { wait_ms = 1, awaited = 2 } = 3, Remove { tokens = 1 } = 4,
         SetLeases { leases = 1 } = 5, Count {} = 6, Purge {} = 7, Settle { outcomes = 1 } = 8, Abandon { tokens = 1 } = 9,
         Attend(attendance) = 10,
     }

@@ -109,6 +109,31 @@ impl Mover {
         !self.backlogs.is_empty()
     }
 
+    /// Returns the dead messages that a target holds up, in order. For clients they are still in this queue, unlike those
+    /// that are on their way.
+    pub(crate) fn stalled(&self) -> Vec<Offset> {
+        let now = self.service.clock.instant();
+        let offset_of = |letter: &Letter| match letter.source {
+            Source::Stored(offset) => (self.routed.get(&offset)?.at == letter.stamp.since).then_some(offset),
+            Source::Refused { .. } => None,
+        };
+        let mut offsets: Vec<_> = self.backlogs.values().flat_map(|it| it.stalled(now)).filter_map(offset_of).collect();
+        offsets.sort_unstable();
+        offsets.dedup();
+        offsets
+    }
+
+    /// Drops these messages, and returns their number.
+    pub(crate) async fn purge(&mut self) -> Result<u64> {
+        let stalled = self.stalled();
+        for offsets in stalled.chunks(MOVED_MAX.0) {
+            self.queue.drop_dead(offsets).await?.await?;
+            let routed = Arc::make_mut(&mut self.routed);
+            offsets.iter().for_each(|offset| _ = routed.remove(offset));
+        }
+        Ok(stalled.len() as u64)
+    }
+
     /// Returns whether messages are dead, or about to be, that may still have to reach a target.
     pub(crate) async fn are_owed(&mut self) -> Result<bool> {
         let routed = Arc::clone(&self.routed);

@@ -68,15 +68,25 @@ impl Service {
     /// Cancels all messages that wait.
     pub(crate) async fn purge_queue(&self, request: v1::PurgeQueueRequest) -> Result<v1::PurgeQueueResponse> {
         let (group, validate_only) = (&GroupId::new(&request.group)?, request.validate_only);
-        let takes_all = self.declared(&request.topic, &request.group).is_some_and(|declared| declared.purges_all());
+        let declared = &self.declared(&request.topic, &request.group);
+        let takes_all = declared.as_ref().is_some_and(super::Declared::purges_all);
         let purge = |led: LedPartition| async move {
             let queue = LocalQueue::of_node(led.handle, group.as_str())?;
+            // Only the host knows which dead letters wait for their target.
+            let at_host = match declared {
+                Some(super::Declared::Amqp(named))
+                    if named.options.dead_letter_exchange.is_some() && queue.dead_count() > 0 =>
+                {
+                    Box::pin(self.purge_at_host(named, validate_only)).await?
+                }
+                _ => 0,
+            };
             let purged = match (validate_only, takes_all) {
                 (true, _) => count_purged(&queue, takes_all).await,
                 (false, true) => queue.purge_all().await,
                 (false, false) => queue.purge().await,
             };
-            purged.map(|purged| v1::PurgeQueueResponse { purged })
+            purged.map(|purged| v1::PurgeQueueResponse { purged: purged + at_host })
         };
         let sum = |answers: Vec<v1::PurgeQueueResponse>| v1::PurgeQueueResponse {
             purged: answers.iter().map(|answer| answer.purged).sum(),

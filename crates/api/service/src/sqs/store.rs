@@ -54,7 +54,8 @@ impl Service {
             self.pay(QuotaKind::ProducerByteRate, || records.iter().map(bytes_at_most).sum()).await;
             let batch = tracer.is_on().then(|| batch_of(&records, self.clock.now()).ok()).flatten();
             let mut span = tracer.publish(queue.name.as_str(), PartitionId::new(0), batch.as_ref());
-            let call = Call::Store { records: keys.into_iter().zip(records.into_iter().map(Proto)).collect() };
+            let call =
+                Call::Store { records: keys.into_iter().zip(records.into_iter().map(Proto)).collect(), is_move: false };
             Ok(self.sqs_worker(queue)?.call(0, call).await.inspect_err(|error| span.refused(error))?.offsets)
         })
     }
@@ -71,7 +72,7 @@ impl Service {
             (key, Proto(if source.is_adopted { record::without_sender(copy) } else { copy }))
         };
         self.sqs_worker(target)?
-            .call(0, Call::Store { records: copies.into_iter().map(keyed).collect() })
+            .call(0, Call::Store { records: copies.into_iter().map(keyed).collect(), is_move: true })
             .await
             .map(drop)
     }

@@ -137,6 +137,7 @@ row! {
         connected_at_ms: i64 = connection.connected_at.as_ms(),
         channels: u64 = connection.channels,
         consumers: usize = connection.consumers.len(),
+        blocked_by: Option<String> = connection.blocked_by,
     }
 }
 

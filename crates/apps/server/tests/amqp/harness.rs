@@ -126,8 +126,12 @@ impl Client {
     }
 
     pub(crate) fn publication(&self, queue: &str, body: &[u8]) -> Vec<u8> {
+        self.with_content(&publish(queue), body)
+    }
+
+    pub(crate) fn with_content(&self, method: &Method, body: &[u8]) -> Vec<u8> {
         let mut frames = Output::default();
-        frames.method(self.channel, &publish(queue));
+        frames.method(self.channel, method);
         frames.content(self.channel, &Message { body: body.to_vec().into(), ..Message::default() }, self.frame_max);
         frames.pieces().collect::<Vec<_>>().concat()
     }

@@ -62,6 +62,20 @@ async fn a_node_that_stops_tells_its_clients() {
 }
 
 #[tokio::test]
+async fn a_publisher_at_a_full_disk_gets_heartbeats_and_does_not_keep_the_node_from_stopping() {
+    let fixture = Fixture::with(&[("data.free_bytes_min", "1000000GiB")]).await;
+    let mut client = Client::guest(&fixture).await.opened(0, 0, 2).await;
+    client.declare("q").await;
+    client.publish("q", b"held back").await;
+    assert!(matches!(client.next().await, Method::ConnectionBlocked { .. }));
+    client.publish("q", b"behind it").await;
+    client.frame(FrameKind::Heartbeat).await.unwrap();
+    let told = async { while !matches!(client.next().await, Method::ConnectionClose { code: 320, .. }) {} };
+    let stopped = tokio::time::timeout(Duration::from_secs(8), fixture.server.shutdown());
+    tokio::join!(stopped, told).0.unwrap().unwrap();
+}
+
+#[tokio::test]
 async fn a_port_in_use_stops_the_start_only_if_somebody_has_chosen_it() {
     let (data, other) = (tempfile::tempdir().unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
     let mut config = config(&data, &[("amqp.listen", &other.local_addr().unwrap().to_string())]);

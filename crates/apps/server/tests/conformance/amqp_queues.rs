@@ -15,16 +15,16 @@ use super::machine::Power;
 use super::random::random_faults_lose_and_repeat_nothing;
 use crate::amqp::harness::{Client, declare, get};
 
-const DELAY: &str = "delay";
+pub(super) const DELAY: &str = "delay";
 
-async fn declare_with(cluster: &Cluster, name: &str, arguments: Table) -> Client {
+pub(super) async fn declare_with(cluster: &Cluster, name: &str, arguments: Table) -> Client {
     let mut client = connect(cluster, cluster.size() - 1).await.unwrap();
     assert!(matches!(client.call(declare(name, arguments)).await, Method::QueueDeclareOk { .. }));
     client
 }
 
 /// Returns the arguments of a queue whose messages go to an exchange after a second.
-fn delaying(exchange: &str) -> Table {
+pub(super) fn delaying(exchange: &str) -> Table {
     Table::from([
         ("x-message-ttl", Value::I32(1_000)),
         ("x-dead-letter-exchange", exchange.into()),
@@ -32,8 +32,21 @@ fn delaying(exchange: &str) -> Table {
     ])
 }
 
-fn bounded() -> Table {
+pub(super) fn bounded() -> Table {
     Table::from([("x-max-length", Value::I32(1)), ("x-overflow", "reject-publish".into())])
+}
+
+pub(super) fn transient(name: &str, arguments: Table) -> Method {
+    let mut method = declare(name, arguments);
+    if let Method::QueueDeclare { is_durable, .. } = &mut method {
+        *is_durable = false;
+    }
+    method
+}
+
+pub(super) async fn bind_to_fanout(client: &mut Client, name: &str) {
+    let (queue, source, (key, no_wait, arguments)) = (name.into(), "amq.fanout".into(), Default::default());
+    assert_eq!(client.call(Method::QueueBind { queue, source, key, no_wait, arguments }).await, Method::QueueBindOk);
 }
 
 #[test]
@@ -110,8 +123,7 @@ fn a_full_target_delays_no_other_and_gets_its_dead_letters_in_order() {
         let mut client = declare_with(cluster, DELAY, delaying("amq.fanout")).await;
         for (name, arguments) in [(QUEUE, bounded()), ("other", Table::default())] {
             declare_with(cluster, name, arguments).await;
-            let (queue, source, (key, no_wait, arguments)) = (name.into(), "amq.fanout".into(), Default::default());
-            client.call(Method::QueueBind { queue, source, key, no_wait, arguments }).await;
+            bind_to_fanout(&mut client, name).await;
         }
         let (mut worker, bodies) = (publishing_to(DELAY, cluster.clone(), 2), ["a", "b", "c", "d"]);
         for body in bodies {
@@ -255,14 +267,10 @@ fn a_new_leader_knows_which_targets_have_a_dead_letter_that_waits_for_another() 
         let mut client = declare_with(cluster, DELAY, delaying("amq.fanout")).await;
         declare_with(cluster, QUEUE, bounded()).await;
         // A queue in memory cannot recognize a repeated copy.
-        let mut transient = declare("other", Table::default());
-        if let Method::QueueDeclare { is_durable, .. } = &mut transient {
-            *is_durable = false;
-        }
+        let transient = transient("other", Table::default());
         client.call(transient.clone()).await;
         for name in [QUEUE, "other"] {
-            let (queue, source, (key, no_wait, arguments)) = (name.into(), "amq.fanout".into(), Default::default());
-            client.call(Method::QueueBind { queue, source, key, no_wait, arguments }).await;
+            bind_to_fanout(&mut client, name).await;
         }
         publishing_to(DELAY, cluster.clone(), 2).publish_all(&["a", "b", "c"]).await;
         for leader in [0, 1, 2, 2] {

@@ -171,7 +171,7 @@ pub(super) async fn restore(cluster: &Cluster, skip: u64) {
     until("the queue has a leader", async || cluster.leader(QUEUE).is_some()).await;
 }
 
-async fn create_users(cluster: &Cluster) {
+pub(super) async fn create_users(cluster: &Cluster) {
     for name in ["first", "second"] {
         let request = v1::CreateUserRequest { name: name.into(), password: name.into(), admin: true };
         cluster.admin(0, async move |admin| admin.create_user(request).await).await.unwrap();

@@ -14,6 +14,7 @@ use highwater_runtime::clock::Clock;
 use highwater_runtime::shutdown::Shutdown;
 use highwater_service::front::{Connection, Front, Resources, Stage};
 use highwater_service::{Budgets, Client, Guest, Host, ServiceOptions, Sizes};
+use highwater_storage::disk::Disk;
 use highwater_storage::disk::sim::{CrashMode, SimDisk};
 use highwater_tests::Dice;
 use highwater_tier::Tier;
@@ -21,6 +22,8 @@ use highwater_types::Timestamp;
 use tokio::io::DuplexStream;
 use tokio::runtime::{Builder, Handle, RngSeed, Runtime};
 
+/// The value of `data.free_bytes_min`.
+pub(super) const FLOOR_BYTES: u64 = 16 << 20;
 const START_MS: i64 = 1_700_000_000_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,6 +97,16 @@ impl Machine {
         Some(Tier::new(Bucket::on(self.bucket.clone()?, options), 64 << 20))
     }
 
+    pub(super) fn free_bytes(&self) -> u64 {
+        self.disk.space("/data".as_ref()).unwrap().free_bytes
+    }
+
+    /// Lets another program take the rest of the disk.
+    pub(super) fn leave_free(&self, bytes: u64) {
+        self.disk.fill();
+        self.disk.set_capacity(Some(self.disk.space("/data".as_ref()).unwrap().total_bytes + bytes));
+    }
+
     pub(super) fn serving(&self) -> Option<Serving> {
         self.process.as_ref().filter(|_| self.power != Power::Off)?.serving.get().cloned()
     }
@@ -133,7 +146,7 @@ impl Machine {
         let options = NodeOptions {
             disk: Arc::new(self.disk.clone()),
             clock: clock.clone(),
-            free_bytes_min: Some(16 << 20),
+            free_bytes_min: Some(FLOOR_BYTES),
             tier: self.tier(),
             cluster: self.options.clone(),
             network: links,

@@ -15,7 +15,7 @@ use super::machine::Power;
 use super::random::cause_faults;
 
 /// Creates a queue whose messages move to another one after their first receive.
-async fn create(cluster: &Cluster, name: &str, target: &str) -> Sqs {
+pub(super) async fn create(cluster: &Cluster, name: &str, target: &str) -> Sqs {
     let policy =
         json!({"deadLetterTargetArn": format!("arn:aws:sqs:us-east-1:123456789012:{target}"), "maxReceiveCount": 1});
     let client = Sqs(cluster.clone(), cluster.size() - 1);
@@ -33,7 +33,7 @@ async fn send_and_fail(client: &Sqs, queue: &str, body: &str) -> Outcome {
     sent
 }
 
-async fn fail_all(client: &Sqs, queue: &str) {
+pub(super) async fn fail_all(client: &Sqs, queue: &str) {
     client.call("ReceiveMessage", json!({"QueueUrl": queue, "VisibilityTimeout": 0, "MaxNumberOfMessages": 10})).await;
 }
 
@@ -84,6 +84,9 @@ fn a_target_that_is_away_delays_neither_another_one_nor_receives() {
         }
         timeout(Duration::from_millis(200), fail_all(&client, "stuck")).await.unwrap();
         assert_eq!(cluster.ask("GET /v1/queues/stuck/sqs", Value::Null).await["dead"], 1);
+        let (_, found) =
+            client.call("GetQueueAttributes", json!({"QueueUrl": "stuck", "AttributeNames": ["All"]})).await;
+        assert_eq!(found["Attributes"]["ApproximateNumberOfMessagesNotVisible"], "1");
         cluster.mend().await;
         pass_seconds(10).await;
         assert_eq!(cluster.replica(0, "away").unwrap().record_count(), 1);

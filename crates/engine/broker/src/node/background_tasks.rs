@@ -47,6 +47,8 @@ impl Node {
         let shares = DiskShares { router: self.router.clone(), description: self.cluster_description.clone() };
         let disk_watch = disk_watch::run(Arc::clone(&self.data), shares, failures.upkeep.clone(), tasks.requested());
         failures.spawn_vital(tasks, "disk watch", disk_watch);
+        let reports = super::disk_reports::run(self.router.clone(), self.peers.clone());
+        failures.spawn_background(tasks, "disk reports", reports);
         let conditions = self.partitions.conditions(gate.clone(), self.freshness.disk_probe(), self.peers.clone());
         failures.spawn_vital(tasks, "conditions", conditions.watch(tasks.requested()));
         let Metadata { replica, log, .. } = &*self.metadata;

@@ -13,6 +13,8 @@ use crate::runtime::blocking;
 
 /// The most holders that health names.
 const NAMED_MAX: usize = 10;
+/// How far moves may always exceed a share: two segments of a queue, because they free whole ones.
+const MOVED_BYTES_MIN: u64 = 32 << 20;
 
 pub(super) struct DiskShares {
     pub(super) router: Router,
@@ -47,8 +49,16 @@ impl DiskShares {
             format!("{holder} has used up its share of the disk with {} MiB: its records are refused", bytes >> 20)
         };
         self.description.set_problems(&NodeProblem::DISK_SHARE, full.iter().take(NAMED_MAX).map(text).collect());
+        let closed = full.values().filter(|held| !takes_moves(held.bytes, free));
+        gate.set_closed_topics(closed.flat_map(|held| held.topics.iter().copied()).collect());
         gate.set_full_topics(full.into_values().flat_map(|held| held.topics).collect());
     }
+}
+
+/// Moves may take half of what a share leaves to the other users, so that a fan-out of dead letters does not take all of it.
+fn takes_moves(held: u64, free: u64) -> bool {
+    let moved = free.max(MOVED_BYTES_MIN);
+    is_within_share(held.saturating_sub(moved), free.saturating_add(moved))
 }
 
 fn holders(router: &Router) -> BTreeMap<TopicHolder, Held> {

@@ -127,6 +127,11 @@ impl PeerRequestHandler {
                 Ok(Answer::Uploaded(self.running(STARTING)?.last_uploads.answer().await))
             }
             Some(Ask::UploadNow(_)) => Err(error(Reason::Refused, "only the nodes of the cluster ask for uploads")),
+            Some(Ask::DiskReport(report)) => {
+                let from = from.ok_or_else(|| error(Reason::Refused, "only the nodes of the cluster report disks"))?;
+                let gate = self.running(STARTING)?.router.disk_gate();
+                Ok(Answer::DiskReportTaken(super::disk_reports::take(gate, from, &report)))
+            }
             Some(Ask::NodeHeartbeat(beat)) => Ok(self.running(STARTING)?.controller.answer_heartbeat(beat)),
             None => {
                 let message = "this version does not support that request; upgrade all nodes";

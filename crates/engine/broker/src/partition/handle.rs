@@ -100,7 +100,7 @@ impl PartitionHandle {
             if !led.serves_writes {
                 return Err(AppendError::NotLeader { leader: led.other_leader() });
             }
-            self.check_disk()?;
+            self.replica().check_room()?;
         }
         let epoch = led.epoch;
         let records = batch.header().record_count;

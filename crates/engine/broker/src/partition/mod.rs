@@ -79,7 +79,7 @@ pub use self::ticket::{Acks, AppendAck, AppendTicket};
 pub use self::transactions::Aborted;
 pub use self::view::View;
 use self::writer::Writer;
-pub use self::writer::{Conditions, FirstSequence};
+pub use self::writer::{Conditions, FirstSequence, Room};
 use crate::clock::Clock;
 use crate::queues::{Activity, QueueHandle, QueueTask, REQUESTS_WAITING_MAX, SharedQueues};
 use crate::raft::{PeerNetwork, Replica, ReplicaError, ReplicaFailure, ReplicaSpec};
@@ -168,8 +168,7 @@ impl Partition {
             cold: cold_reads,
             stop: stop.clone(),
         };
-        let (writer, queue) =
-            Writer::new(&reader, clock.clone(), producers.clone(), keys, space.clone(), disk_gate.clone());
+        let (writer, queue) = Writer::new(&reader, clock.clone(), producers.clone(), keys, space.clone());
         let own_entries = OwnEntries::new(space.clone());
         let (asked, questions) = mpsc::channel(REQUESTS_WAITING_MAX);
         let activity = Activity::new(clock.clone());

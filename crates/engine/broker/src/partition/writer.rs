@@ -24,6 +24,7 @@ mod changes;
 mod election;
 mod keys;
 mod order;
+mod room;
 mod transactions;
 
 use std::collections::HashMap;
@@ -32,7 +33,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use highwater_groups::transaction::Transaction;
 use highwater_storage::log::APPEND_BYTES_MAX;
-use highwater_storage::{EntryKind, Log, ReserveError, framed_bytes};
+use highwater_storage::{EntryKind, Log, framed_bytes};
 use highwater_types::batch::ValidBatch;
 use highwater_types::limits::BATCH_BYTES_MAX;
 use highwater_types::{ProducerId, Term};
@@ -41,6 +42,8 @@ use tokio::time::{Instant, Interval, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
 use self::election::Election;
+use self::room::Refusals;
+pub use self::room::Room;
 use super::error::AppendError;
 use super::idempotency_keys::{Digest, ENTRY_BYTES, IdempotencyKey};
 use super::in_flight::InFlightProducers;
@@ -53,10 +56,8 @@ use super::state::{SharedKeys, SharedProducers};
 use super::ticket::Reply;
 use super::transactions::{Newest, SharedTransactions};
 use crate::clock::Clock;
-use crate::disk_gate::DiskGate;
 use crate::raft::{
-    Appended, Committed, InFlightProposals, Leadership, OWN_BYTES_MAX, Proposal, ProposalGuard, ProposeError,
-    ProposeTicket, Replica,
+    Appended, Committed, InFlightProposals, Leadership, Proposal, ProposalGuard, ProposeError, ProposeTicket, Replica,
 };
 use crate::runtime::gather;
 
@@ -95,6 +96,8 @@ pub struct Conditions {
     pub key: Option<IdempotencyKey>,
     /// The transaction in which its coordinator allows the batch.
     pub transaction: Option<Transaction>,
+    /// The rules for a full disk.
+    pub room: Room,
 }
 
 /// The first sequence that the partition accepts from an idempotent producer that it does not know.
@@ -141,7 +144,6 @@ pub(super) struct Writer {
     pending: Pending<Reply>,
     in_flight: InFlightProposals<Identity>,
     space: Space,
-    disk_gate: DiskGate,
     /// The number of batches in flight, from the oldest, that were answered as unknown but whose outcome is still
     /// awaited.
     given_up: usize,
@@ -171,7 +173,6 @@ impl Writer {
         producers: SharedProducers,
         keys: SharedKeys,
         space: Space,
-        disk_gate: DiskGate,
     ) -> (Self, mpsc::Sender<Box<Append>>) {
         let mut checks = tokio::time::interval(CHECK_INTERVAL);
         checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -201,7 +202,6 @@ impl Writer {
             pending: Pending::default(),
             in_flight: InFlightProposals::default(),
             space,
-            disk_gate,
             given_up: 0,
         };
         (writer, sender)
@@ -249,13 +249,13 @@ impl Writer {
     #[allow(clippy::vec_box, reason = "the queue holds boxes")]
     async fn propose(&mut self, taken: Vec<Box<Append>>) {
         let led = self.update_leadership();
-        let bytes = taken.iter().map(|append| framed(append)).sum::<u64>();
-        let refusal = self.refusal(led, bytes);
+        let refusals = self.refusal(led).map_or_else(|| self.make_room(&taken), Refusals::of_all);
         let mut accepted = Vec::with_capacity(taken.len());
         {
             let producers = self.producers.clone();
             let producers = producers.lock();
             for append in taken {
+                let refusal = refusals.apply_to(&append);
                 if let Some(append) = self.judge(&producers, *append, refusal.as_ref()) {
                     self.accept(&producers, append, &mut accepted);
                 }
@@ -287,9 +287,8 @@ impl Writer {
 }
 
 impl Writer {
-    /// Returns the reason why nothing may be appended now. If it returns `None`, the disk has reserved space for
-    /// everything in flight.
-    fn refusal(&mut self, led: Leadership, bytes: u64) -> Option<AppendError> {
+    /// Returns the reason why nothing may be appended now.
+    fn refusal(&mut self, led: Leadership) -> Option<AppendError> {
         let is_new_term = led.term != self.led.term;
         if is_new_term || (self.guard.is_closed() && self.in_flight.is_empty()) {
             self.in_flight_producers.clear();
@@ -301,21 +300,7 @@ impl Writer {
         if !led.serves_writes {
             return Some(AppendError::NotLeader { leader: led.other_leader() });
         }
-        if self.guard.is_closed() {
-            return Some(AppendError::OutOfTurn);
-        }
-        if let Err(below) = self.disk_gate.check_topic(super::partition_of(self.log.key()).topic) {
-            return Some(below.into());
-        }
-        let in_flight_bytes = self.space.claim(Writes::Records, self.in_flight.bytes().saturating_add(bytes));
-        let needed = in_flight_bytes.saturating_add(OWN_BYTES_MAX).min(APPEND_BYTES_MAX);
-        match self.log.reserve(needed) {
-            Ok(()) => None,
-            Err(ReserveError::Closed) => Some(AppendError::Stopped),
-            Err(ReserveError::Poisoned(reason)) => Some(AppendError::StorageFailed { reason: reason.to_string() }),
-            Err(error @ ReserveError::NotOpened(_)) => Some(AppendError::NotOpened { reason: error.to_string() }),
-            Err(no_space) => Some(AppendError::DiskFull { bytes, reason: no_space.to_string() }),
-        }
+        self.guard.is_closed().then_some(AppendError::OutOfTurn)
     }
 
     /// Judges one batch. Returns it if it is to be proposed.

@@ -55,6 +55,7 @@ mod read_barrier;
 mod recovery;
 mod replica;
 mod replica_timer;
+mod room;
 mod runtime;
 pub mod seed;
 mod state_machine;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use highwater_storage::{EntryKind, Joined, Log, ReserveError, framed_bytes};
-use highwater_types::{EntryId, NodeId, Term, TopicId};
+use highwater_types::{EntryId, NodeId, Term};
 use openraft::EntryPayload;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest};
 
@@ -38,7 +38,7 @@ pub(crate) struct RaftGroup {
     pub(super) recovery: Recovery,
     pub(super) timer: Arc<ReplicaTimer>,
     pub(super) damage: DamageHandler,
-    disk_gate: DiskGate,
+    pub(super) disk_gate: DiskGate,
     /// The bytes of the appends that openraft has not answered yet.
     arriving_bytes: Arc<AtomicU64>,
     snapshot: IncomingSnapshot,
@@ -226,18 +226,17 @@ impl RaftGroup {
     }
 
     /// Makes sure that the log has space for these entries, and for those before them. Records leave the floor of free
-    /// bytes for everything else that the node has to write.
+    /// bytes for everything else that the node has to write, unless the Raft group would stand still without them.
     fn make_room(&self, entries: &[RaftEntry]) -> Result<Arriving, String> {
-        if entries.iter().any(holds_records) {
-            let topic = TopicId::from_bytes(self.log.key().group());
-            self.disk_gate.check_topic(topic).map_err(|refusal| refusal.to_string())?;
-        }
         let mut is_written = joined::once_per_run();
         let bytes = entries.iter().filter(|entry| is_written(entry)).map(bytes_in_log).sum();
+        let is_urgent =
+            !entries.iter().any(holds_records) || self.admit_records(bytes).map_err(|refusal| refusal.to_string())?;
         let arriving = Arriving { all_bytes: Arc::clone(&self.arriving_bytes), bytes };
         let before = self.arriving_bytes.fetch_add(bytes, Ordering::Relaxed);
         if bytes > 0 {
-            self.log.reserve(before + bytes).map_err(|error| error.to_string())?;
+            let reserve = if is_urgent { Log::reserve_urgently } else { Log::reserve };
+            reserve(&self.log, before + bytes).map_err(|error| error.to_string())?;
         }
         Ok(arriving)
     }

@@ -4,6 +4,7 @@ use highwater_amqp_wire::{Code, Exception, Method};
 use highwater_service::messaging::{Consume, Delivery, Settlement};
 
 use super::{Task, count};
+use crate::link::abandoned;
 
 /// The answer to a method, unless the client wants none.
 pub(super) type Reply = Result<Option<Method>, Exception>;
@@ -69,7 +70,11 @@ impl Task {
                 Method::TxSelectOk
             }
             Method::TxCommit => {
-                self.channel.commit().await?;
+                tokio::select! {
+                    biased;
+                    committed = self.channel.commit() => committed?,
+                    () = self.link.until_abandoned() => return Err(abandoned()),
+                }
                 self.flush_events().await?;
                 Method::TxCommitOk
             }

@@ -20,8 +20,9 @@ fn peer_of(connection: &v1::AmqpConnection) -> (Option<String>, Option<u16>) {
 
 fn shown(it: &v1::AmqpConnection) -> Value {
     let (host, port) = peer_of(it);
+    let state = if it.blocked_by.is_some() { "blocked" } else { "running" };
     json!({
-        "name": name_of(it), "node": node_name(it.node), "vhost": it.vhost, "user": it.user(), "state": "running",
+        "name": name_of(it), "node": node_name(it.node), "vhost": it.vhost, "user": it.user(), "state": state,
         "type": "network", "protocol": "AMQP 0-9-1", "ssl": it.encrypted, "peer_host": host, "peer_port": port,
         "channels": it.channels, "connected_at": it.connected_at_ms, "user_provided_name": it.name,
         "client_properties": {"product": it.product, "connection_name": it.name},

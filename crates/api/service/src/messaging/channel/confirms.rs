@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use highwater_routing::refusal::{Refusal, RefusalKind};
-use highwater_runtime::admission::BytePermit;
+use highwater_runtime::admission::{ByteBudget, BytePermit};
 
 use super::Event;
 use crate::messaging::protocol::Stored;
@@ -12,7 +12,7 @@ use crate::messaging::protocol::Stored;
 struct Waiting {
     copies: usize,
     is_stored: bool,
-    _permits: Vec<BytePermit>,
+    permits: Vec<BytePermit>,
 }
 
 #[derive(Debug, Default)]
@@ -20,6 +20,8 @@ pub(super) struct Confirms {
     /// The sequence of the first waiting publication.
     first: u64,
     waiting: VecDeque<Waiting>,
+    /// The publications below this sequence have exchanged their permits.
+    parked_below: u64,
     /// The first sequence that the client wants confirmed.
     selected_from: Option<u64>,
     /// Why a message was lost that gets no confirm, so that only an error can tell the client.
@@ -39,8 +41,21 @@ impl Confirms {
 
     /// Adds a publication that goes to so many queues, and returns its sequence.
     pub(super) fn add(&mut self, copies: usize, permits: Vec<BytePermit>) -> u64 {
-        self.waiting.push_back(Waiting { copies, is_stored: true, _permits: permits });
+        self.waiting.push_back(Waiting { copies, is_stored: true, permits });
         self.first + self.waiting.len() as u64 - 1
+    }
+
+    /// Exchanges the permits of the waiting publications for those of another budget, as far as that has room. They may wait
+    /// for long, and the producers of all protocols need the permits that they came with.
+    pub(super) fn park(&mut self, budget: &ByteBudget) {
+        self.parked_below = self.parked_below.max(self.first);
+        let parked = usize::try_from(self.parked_below - self.first).unwrap_or(usize::MAX);
+        for Waiting { permits, .. } in self.waiting.iter_mut().skip(parked) {
+            let bytes = permits.iter().map(BytePermit::bytes).max().unwrap_or(0);
+            let Some(permit) = budget.try_acquire(bytes) else { return };
+            *permits = vec![permit];
+            self.parked_below += 1;
+        }
     }
 
     /// Takes the outcome of one copy of each of these publications.

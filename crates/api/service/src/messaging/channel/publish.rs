@@ -12,7 +12,7 @@ use highwater_types::QuotaKind;
 use super::{Channel, Event, replies};
 use crate::Budget;
 use crate::messaging::Result;
-use crate::messaging::protocol::{Address, Publication, Stamp};
+use crate::messaging::protocol::{Address, Publication, Stamp, WhenFull};
 use crate::queues::route_message;
 
 /// The request of [`Channel::publish`].
@@ -107,10 +107,18 @@ impl Channel {
             return self.events.push_back(Event::Return(message));
         }
         let stamp = Stamp { id: (self.links.owner, sequence), since: self.service.clock.now(), is_repeated: false };
+        let when_full = if self.confirms.is_selected() { WhenFull::Refuse } else { WhenFull::Wait };
         for address in addresses {
             self.links.publish(
                 address,
-                Publication { sequence, message: Arc::clone(&message), delay_ms, is_dead_letter: false, stamp },
+                Publication {
+                    sequence,
+                    message: Arc::clone(&message),
+                    delay_ms,
+                    is_dead_letter: false,
+                    stamp,
+                    when_full,
+                },
             );
         }
     }

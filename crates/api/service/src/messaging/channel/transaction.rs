@@ -59,8 +59,7 @@ impl Channel {
             self.check_events()?;
             self.confirms.has_refusal = false;
             publications.into_iter().for_each(|outgoing| self.send(outgoing));
-            self.links.until_stored().await;
-            self.take_reports();
+            self.until_stored().await;
             if self.confirms.has_refusal {
                 return Err(Misuse::PartialCommit.into());
             }

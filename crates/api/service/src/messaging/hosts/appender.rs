@@ -1,11 +1,15 @@
 //! Stores publications in a partition. Those that arrive together share a batch, from whichever channels they come.
+//!
+//! Invariant: no publication overtakes one of its link that has found the disk full and is tried again.
 
 use std::borrow::Cow;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
+use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
+use highwater_broker::raft::ProposalGuard;
 use highwater_routing::extensions::expiration_ms;
 use highwater_routing::topology::{QueueKind, QueueOptions};
 use highwater_types::batch::{BatchBuilder, BatchError, Compression};
@@ -14,11 +18,12 @@ use highwater_types::{ErrorCode, Timestamp, TopicPartition};
 
 use super::attached::{Attached, Receipt};
 use super::duplicates::{PUBLICATION, id_of};
+use super::held_back::HeldBack;
 use super::not_here;
-use crate::append::{Acks, AppendOptions, FirstSequence, PendingAppend};
+use crate::append::{AppendOptions, PendingAppend, Room};
 use crate::forward::is_elsewhere;
 use crate::local_replica::LocalReplica;
-use crate::messaging::protocol::{LinkId, Publication, Stored};
+use crate::messaging::protocol::{LinkId, Publication, Stored, WhenFull};
 use crate::service::Service;
 use crate::{ApiError, Budget, Result};
 
@@ -50,6 +55,15 @@ impl Incoming {
         (self.link, self.publication.sequence)
     }
 
+    pub(super) fn waits_for_room(&self) -> bool {
+        self.publication.when_full == WhenFull::Wait
+    }
+
+    /// Returns its link if it comes from the log of another queue.
+    fn mover(&self) -> Option<LinkId> {
+        (self.publication.when_full == WhenFull::Overdraw).then_some(self.link)
+    }
+
     pub(super) fn deliver_at(&self, now: Timestamp) -> Option<Timestamp> {
         (self.publication.delay_ms > 0).then(|| now.plus_ms(self.publication.delay_ms))
     }
@@ -78,7 +92,12 @@ pub(super) struct Appender {
     has_keys: bool,
     /// The latest death among the dead letters that have come as repetitions.
     pub(super) repeated_until: Option<Timestamp>,
-    in_flight: VecDeque<(PendingAppend, Vec<Receipt>)>,
+    in_flight: VecDeque<(PendingAppend, Vec<Incoming>)>,
+    pub(super) held_back: HeldBack,
+    /// Keeps the batches of publishers in order at a full disk.
+    guard: ProposalGuard,
+    /// The same for the latest attempt of each mover.
+    move_guards: BTreeMap<LinkId, ProposalGuard>,
 }
 
 impl Appender {
@@ -88,34 +107,73 @@ impl Appender {
         let handle = service.router.open_partition(id).ok_or_else(not_here)?;
         let replica = LocalReplica { topic, partition: id.partition, handle };
         replica.check_leader()?;
-        Ok(Self { service: service.clone(), replica, has_keys, repeated_until: None, in_flight: VecDeque::new() })
+        let (repeated_until, in_flight, held_back, guard, move_guards) = Default::default();
+        Ok(Self {
+            service: service.clone(),
+            replica,
+            has_keys,
+            repeated_until,
+            in_flight,
+            held_back,
+            guard,
+            move_guards,
+        })
     }
 
-    pub(super) async fn append(&mut self, mut rest: &[Incoming], links: &Attached) -> Result<()> {
+    /// Leaves the publications that are to be appended now. Those that were held back come first if there is room again.
+    pub(super) async fn select(&mut self, incoming: &mut Vec<Incoming>, links: &Attached) -> Result<()> {
+        if self.guard.is_closed() {
+            poll_fn(|context| self.poll_confirm(context, links)).await?;
+            self.guard = ProposalGuard::default();
+        }
+        self.move_guards.retain(|link, _| links.contains(*link));
+        self.held_back.forget_detached(links);
+        if self.held_back.first().is_some() {
+            if self.replica.handle.replica().check_room().is_ok() {
+                incoming.splice(..0, std::iter::from_fn(|| self.held_back.pop()));
+            } else {
+                incoming.extract_if(.., |one| one.waits_for_room()).for_each(|one| self.held_back.push(one, links));
+            }
+        }
+        self.remove_duplicates(incoming, links).await
+    }
+
+    pub(super) async fn append(&mut self, incoming: Vec<Incoming>, links: &Attached) -> Result<()> {
         // The settings may have changed.
         self.replica.topic =
             self.service.router.image().topic_by_id(self.replica.topic.id).cloned().ok_or_else(not_here)?;
-        while !rest.is_empty() {
-            let (count, bytes) = self.next_batch(rest);
-            let (batch, after) = rest.split_at(count);
-            let receipts: Vec<Receipt> = batch.iter().map(Incoming::receipt).collect();
-            match self.queue(batch, bytes).await {
-                Ok(pending) => self.in_flight.push_back((pending, receipts)),
-                Err(error) => links.confirm(&receipts, &self.failure(error)?),
+        let mut rest = incoming.into_iter();
+        while let Some(first) = rest.as_slice().first() {
+            let (room, (count, bytes)) = (self.room_for(first), self.next_batch(rest.as_slice()));
+            let batch: Vec<Incoming> = rest.by_ref().take(count).collect();
+            match self.queue(&batch, bytes, room).await {
+                Ok(pending) => self.in_flight.push_back((pending, batch)),
+                Err(error) => self.answer(batch, Err(error), links)?,
             }
-            rest = after;
         }
         Ok(())
     }
 
+    /// Returns the rules for a batch that begins with this publication.
+    fn room_for(&mut self, first: &Incoming) -> Room {
+        let Some(link) = first.mover() else { return Room { is_move: false, guard: Some(self.guard.clone()) } };
+        if first.publication.sequence == 0 {
+            self.move_guards.remove(&link);
+        }
+        Room { is_move: true, guard: Some(self.move_guards.entry(link).or_default().clone()) }
+    }
+
     /// Returns the number of messages for the next batch, and about their size. A message that the topic may refuse gets a
-    /// batch of its own.
+    /// batch of its own, and so do the messages of each mover.
     fn next_batch(&self, messages: &[Incoming]) -> (usize, usize) {
         // A record has the headers of its message twice, and once as text.
         let bytes_max = BATCH_BYTES.min(self.replica.message_bytes_max() / 8);
         let needs_key = self.replica.topic.settings.is_compacted();
         let (mut count, mut bytes) = (0, 0);
-        for message in messages.iter().map(|incoming| &incoming.publication.message) {
+        let mover = messages.first().and_then(Incoming::mover);
+        for message in
+            messages.iter().take_while(|one| one.mover() == mover).map(|incoming| &incoming.publication.message)
+        {
             let size = if needs_key && message.routing_key.is_empty() { bytes_max } else { message.size() };
             if count > 0 && bytes + size > bytes_max {
                 break;
@@ -125,11 +183,10 @@ impl Appender {
         (count, bytes)
     }
 
-    async fn queue(&mut self, batch: &[Incoming], bytes: usize) -> Result<PendingAppend> {
+    async fn queue(&mut self, batch: &[Incoming], bytes: usize, room: Room) -> Result<PendingAppend> {
         // The channels hold the permits.
         let permit = self.service.budget(Budget::ProduceRequests).acquire(0).await?;
-        let options =
-            AppendOptions { first_sequence: FirstSequence::Zero, acks: Acks::Quorum, permit, transaction: None };
+        let options = AppendOptions::of_queue(permit, room);
         self.replica.append(&self.service, self.encode(batch, bytes)?, options).await
     }
 
@@ -151,10 +208,23 @@ impl Appender {
     pub(super) fn poll_confirm(&mut self, context: &mut Context<'_>, links: &Attached) -> Poll<Result<()>> {
         while let Some((pending, _)) = self.in_flight.front_mut() {
             let result = ready!(Pin::new(pending).poll(context));
-            let receipts = self.in_flight.pop_front().map(|(_, receipts)| receipts).unwrap_or_default();
-            links.confirm(&receipts, &result.map_or_else(|error| self.failure(error), |_| Ok(Stored::Yes {}))?);
+            let batch = self.in_flight.pop_front().map(|(_, batch)| batch).unwrap_or_default();
+            self.answer(batch, result.map(drop), links)?;
         }
         Poll::Ready(Ok(()))
+    }
+
+    /// Reports the outcome of a batch, but keeps the publications that wait for room.
+    fn answer(&mut self, mut batch: Vec<Incoming>, result: Result<()>, links: &Attached) -> Result<()> {
+        if let Err(error) = &result
+            && error.code == ErrorCode::DiskFull
+        {
+            self.held_back.reason = format!("low on disk for topic '{}': {error}", self.replica.topic.name);
+            batch.extract_if(.., |one| one.waits_for_room()).for_each(|one| self.held_back.push(one, links));
+        }
+        let receipts: Vec<Receipt> = batch.iter().map(Incoming::receipt).collect();
+        links.confirm(&receipts, &result.map_or_else(|error| self.failure(error), |()| Ok(Stored::Yes {}))?);
+        Ok(())
     }
 
     /// Returns the outcome for an error, or the error itself if the next leader has to get the messages.

@@ -25,6 +25,10 @@ impl Attached {
         self.sinks.is_empty()
     }
 
+    pub(super) fn contains(&self, link: LinkId) -> bool {
+        self.sinks.contains_key(&link)
+    }
+
     /// Takes the requests that have arrived. New links are accepted here, so that all are told if the host fails.
     pub(super) fn take_requests(&mut self) -> Vec<(LinkId, Request)> {
         self.mailbox.take().into_iter().filter_map(|inbound| self.accept(inbound)).collect()

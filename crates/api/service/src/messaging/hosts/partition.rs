@@ -20,6 +20,7 @@ pub(super) async fn serve(service: &Service, id: TopicPartition, links: &mut Att
     loop {
         let requested = poll_fn(|context| match appender.poll_confirm(context, links) {
             Poll::Ready(Err(error)) => Poll::Ready(Err(error)),
+            _ if appender.held_back.poll_due(context).is_ready() => Poll::Ready(Ok(())),
             _ => links.mailbox.poll_filled(context).map(Ok),
         });
         tokio::select! {
@@ -39,8 +40,8 @@ pub(super) async fn serve(service: &Service, id: TopicPartition, links: &mut Att
                 _ => {}
             }
         }
-        appender.remove_duplicates(&mut incoming, links).await?;
-        appender.append(&incoming, links).await?;
+        appender.select(&mut incoming, links).await?;
+        appender.append(incoming, links).await?;
         if links.is_empty() {
             return Ok(());
         }

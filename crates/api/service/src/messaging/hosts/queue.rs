@@ -197,7 +197,9 @@ impl<'a> QueueHost<'a> {
                     answer = found;
                 }
                 Call::Status { .. } => answer.status = self.status().await?,
-                Call::Purge {} => answer.status.ready = self.store.queue.purge().await?,
+                Call::Purge {} => {
+                    answer.status.ready = self.store.queue.purge().await? + self.dead_letters.purge().await?
+                }
                 Call::Subscribe(_) | Call::Cancel { .. } | Call::Leave {} => {}
             }
             self.links.send(link, Notice::Answer(answer));
@@ -206,12 +208,15 @@ impl<'a> QueueHost<'a> {
     }
 
     async fn status(&mut self) -> Result<QueueStatus> {
+        let (stalled, stored) = (self.dead_letters.stalled().len() as u64, self.store.status().await?);
         Ok(QueueStatus {
+            ready: stored.ready + stalled,
+            stalled,
             consumers: u32::try_from(self.consumers.len()).unwrap_or(u32::MAX),
             owes_dead_letters: self.dead_letters.has_backlog(),
             publish_rate: self.published.per_second(self.now),
             deliver_rate: self.delivered.per_second(self.now),
-            ..self.store.status().await?
+            ..stored
         })
     }
 }

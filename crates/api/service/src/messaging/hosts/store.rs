@@ -9,7 +9,7 @@ use std::task::{self, Poll};
 
 use highwater_groups::queue::Terms;
 use highwater_routing::topology::{Home, Queue};
-use highwater_types::{Offset, Timestamp};
+use highwater_types::Offset;
 use tokio::time::Instant;
 
 use self::log::LogStore;
@@ -90,18 +90,31 @@ impl Store {
         }
     }
 
-    /// A queue in memory does not move, and keeps no trace of finished messages.
-    pub(super) async fn remove_duplicates(&mut self, messages: &mut Vec<Incoming>, links: &Attached) -> Result<()> {
+    /// Resumes the publications that were held back, and leaves those that are to be appended now.
+    pub(super) async fn select(&mut self, messages: &mut Vec<Incoming>, links: &Attached) -> Result<()> {
         match &mut self.medium {
-            Medium::Log(log) => log.appender.remove_duplicates(messages, links).await,
-            Medium::Memory(_) => Ok(()),
+            Medium::Log(log) => log.appender.select(messages, links).await,
+            // A queue in memory does not move, so it gets no repetitions.
+            Medium::Memory(memory) => memory.resume(links),
         }
     }
 
-    pub(super) async fn append(&mut self, now: Timestamp, messages: Vec<Incoming>, links: &Attached) -> Result<()> {
+    /// Returns the number of publications that have passed the length limit, and wait for memory.
+    pub(super) fn admitted(&self) -> u64 {
+        if let Medium::Memory(memory) = &self.medium { memory.held_back.len() as u64 } else { 0 }
+    }
+
+    /// Notes that a consumer waits, has got a new message, or has finished one.
+    pub(super) fn note_progress(&mut self, now: Instant) {
+        if let Medium::Memory(memory) = &mut self.medium {
+            memory.consumed_at = Some(now);
+        }
+    }
+
+    pub(super) async fn append(&mut self, messages: Vec<Incoming>, links: &Attached) -> Result<()> {
         match &mut self.medium {
-            Medium::Log(log) => log.appender.append(&messages, links).await,
-            Medium::Memory(memory) => memory.append(now, messages, links),
+            Medium::Log(log) => log.appender.append(messages, links).await,
+            Medium::Memory(memory) => memory.append(messages, links),
         }
     }
 
@@ -124,7 +137,15 @@ impl Store {
                 self.news.has_deaths |= std::mem::take(&mut kept.has_deaths);
             }
         }
-        if self.news == before { Poll::Pending } else { Poll::Ready(Ok(())) }
+        let held_back = match &mut self.medium {
+            Medium::Log(log) => &mut log.appender.held_back,
+            Medium::Memory(memory) => &mut memory.held_back,
+        };
+        if self.news == before && held_back.poll_due(context).is_pending() {
+            Poll::Pending
+        } else {
+            Poll::Ready(Ok(()))
+        }
     }
 
     /// Renews the requests for news that have been answered.
@@ -134,9 +155,10 @@ impl Store {
             self.records = Records::default();
         }
         match &mut self.medium {
-            Medium::Log(log) => log.watch(&self.queue, !self.news.may_have_ready).await,
-            Medium::Memory(_) => Ok(()),
+            Medium::Log(log) => log.watch(&self.queue, !self.news.may_have_ready).await?,
+            Medium::Memory(memory) => memory.review(),
         }
+        Ok(())
     }
 
     /// Leases messages for consumers, and reads them.

@@ -163,6 +163,7 @@ impl Link {
                 }
             }
             Notice::Stored { sequences, .. } => sequences.iter().for_each(|one| drop(self.publications.remove(one))),
+            Notice::HeldBack { .. } => {}
             Notice::Delivered(item) => self.hold(item),
             Notice::Settled { offsets, .. } => offsets.iter().for_each(|offset| _ = self.settling.remove(offset)),
             Notice::Cancelled { consumer } => self.unsubscribe(*consumer),

@@ -13,7 +13,7 @@ use highwater_proto::v1;
 use highwater_types::{Offset, wire};
 
 use super::{Ask, Attendance, Call, Counts, Delivery, FORMAT, Proto, Reply, Take, Verdict, decode};
-use crate::append::{Acks, AppendOptions, FirstSequence};
+use crate::append::{AppendOptions, Room};
 use crate::local_replica::LocalReplica;
 use crate::produce::plain::batch_of;
 use crate::queues::{Declared, LocalQueue, Records, Taken, Taking};
@@ -61,7 +61,7 @@ impl Leader<'_> {
     /// Each future is boxed by itself, so that a waiting call is small.
     fn answer<'a>(&'a self, ask: &'a Ask) -> BoxFuture<'a, Result<Reply>> {
         match &ask.call {
-            Call::Store { records } => Box::pin(self.store_once(records)),
+            Call::Store { records, is_move } => Box::pin(self.store_once(records, *is_move)),
             Call::Take(take) => Box::pin(self.take(take, ask.poller.is_some())),
             Call::Wait { wait_ms, awaited } => Box::pin(self.wait(Duration::from_millis(*wait_ms), *awaited)),
             Call::Remove { tokens } => Box::pin(self.remove(tokens)),
@@ -202,16 +202,17 @@ impl Leader<'_> {
 
     async fn count(&self) -> Result<Reply> {
         let (stats, _) = self.queue.stats().await?;
+        let stalled = if self.service.is_mover_late(self.replica.topic.id) { stats.dead } else { 0 };
         let counts = Counts {
             visible: stats.unseen + (stats.ready + stats.blocked) as u64,
-            in_flight: (stats.leased + stats.settling + stats.resting) as u64,
+            in_flight: (stats.leased + stats.settling + stats.resting + stalled) as u64,
             delayed: stats.delayed as u64,
         };
         Ok(Reply { counts: Some(counts), ..Reply::default() })
     }
 
     /// Stores each record as a batch of its own, because a key belongs to a batch. They share a sync.
-    async fn store_once(&self, records: &[(Bytes, Proto<v1::Record>)]) -> Result<Reply> {
+    async fn store_once(&self, records: &[(Bytes, Proto<v1::Record>)], is_move: bool) -> Result<Reply> {
         let (service, now) = (self.service, self.service.clock.now());
         let (mut batches, mut pending, mut offsets) = (Vec::new(), Vec::new(), Vec::new());
         for (key, record) in records {
@@ -225,9 +226,9 @@ impl Leader<'_> {
                 service.budget(Budget::ProduceRequests).acquire(0).await?,
             ));
         }
+        let room = Room { is_move, guard: Some(Default::default()) };
         for (key, batch, permit) in batches {
-            let options =
-                AppendOptions { first_sequence: FirstSequence::Zero, acks: Acks::Quorum, permit, transaction: None };
+            let options = AppendOptions::of_queue(permit, room.clone());
             pending.push(self.replica.append_checked(service, batch, Some(key), options).await?);
         }
         for append in pending {

@@ -4,6 +4,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -11,6 +12,7 @@ use highwater_routing::message::{DeathReason, Message};
 use highwater_runtime::Backoff;
 use highwater_runtime::admission::BytePermit;
 use highwater_types::Offset;
+use tokio::time::Instant;
 
 use super::{MOVED_MAX, Rule, death_of};
 use crate::messaging::links::Links;
@@ -19,6 +21,8 @@ use crate::queues::{Body, LocalQueue, Records};
 use crate::{Result, Service};
 
 const BACKOFF: Backoff = Backoff::from_millis(100, 1_000);
+/// The length of an attempt from which its target counts as away.
+const LATE_AFTER: Duration = Duration::from_secs(1);
 
 #[derive(Clone)]
 pub(super) struct Letter {
@@ -54,6 +58,8 @@ pub(super) struct Backlog {
     pause: Option<BoxFuture<'static, ()>>,
     /// True if the last attempt has left a letter. The next one then sends only that.
     is_held_up: bool,
+    /// The start of the last attempt.
+    sent_at: Instant,
 }
 
 impl Backlog {
@@ -70,6 +76,7 @@ impl Backlog {
             attempt: None,
             pause: None,
             is_held_up: false,
+            sent_at: service.clock.instant(),
         }
     }
 
@@ -79,6 +86,12 @@ impl Backlog {
 
     pub(super) fn is_empty(&self) -> bool {
         self.letters.is_empty() && self.set_aside.is_empty()
+    }
+
+    /// Returns the letters that wait because their target does not take them.
+    pub(super) fn stalled(&self, now: Instant) -> impl Iterator<Item = &Letter> {
+        let is_stalled = self.is_held_up || (self.attempt.is_some() && self.sent_at + LATE_AFTER <= now);
+        self.letters.iter().take_while(move |_| is_stalled).chain(&self.set_aside)
     }
 
     pub(super) const fn is_idle(&self) -> bool {
@@ -156,6 +169,7 @@ impl Backlog {
         }
         dead.into_iter().rev().for_each(|letter| self.letters.push_front(letter));
         if let Some(links) = self.links.take_if(|_| !copies.is_empty()) {
+            self.sent_at = links.service.clock.instant();
             self.attempt = Some(self.rule.store(links, self.address, copies, queue.confirm_leader()));
         }
         Ok(gone)

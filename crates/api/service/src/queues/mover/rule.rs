@@ -8,11 +8,11 @@ use highwater_proto::v1;
 use highwater_routing::message::Message;
 use highwater_routing::topology::Queue;
 
-use super::backlog::Letter;
+use super::backlog::{Letter, Source};
 use crate::Service;
 use crate::messaging::folded;
 use crate::messaging::links::{Links, Report};
-use crate::messaging::protocol::{Address, Publication, Stored};
+use crate::messaging::protocol::{Address, Publication, Stored, WhenFull};
 use crate::queues::{Body, Pending, route_message};
 use crate::sqs::{partition_of, record};
 
@@ -65,8 +65,11 @@ impl Rule {
         match self.clone() {
             Self::Exchange(queue) => {
                 let copy = |(sequence, (letter, body)): (u64, (Letter, Body))| {
+                    // Otherwise a client could write to a full disk through a queue in memory, or one that refuses.
+                    let frees_disk = queue.topic().is_some() && matches!(letter.source, Source::Stored(_));
+                    let when_full = if frees_disk { WhenFull::Overdraw } else { WhenFull::Refuse };
                     let (message, Letter { delay_ms, stamp, .. }) = (Arc::new(copy_of(&queue, &letter, body)), letter);
-                    Publication { sequence, message, delay_ms, is_dead_letter: true, stamp }
+                    Publication { sequence, message, delay_ms, is_dead_letter: true, stamp, when_full }
                 };
                 Box::pin(publish(links, address, (0..).zip(letters).map(copy).collect(), leads))
             }

@@ -46,6 +46,11 @@ impl Service {
         }
     }
 
+    /// Returns whether the dead letters of a queue have to wait for their target.
+    pub(in crate::queues) fn is_mover_late(&self, topic: TopicId) -> bool {
+        locked(&self.movers.0).get(&topic).is_some_and(|(began, _)| *began + CHECK_INTERVAL <= self.clock.instant())
+    }
+
     /// Returns the rule of a queue that this node leads. While its target does not exist, dead letters stay.
     fn rule_of(&self, topic: TopicId) -> Option<Rule> {
         let (source, image) = (self.led_sqs_queue(topic)?, self.router.image());

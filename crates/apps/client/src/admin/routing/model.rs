@@ -136,6 +136,8 @@ pub struct AmqpConnection {
     pub channels: u64,
     /// The consumers on these channels.
     pub consumers: Vec<AmqpConsumer>,
+    /// Why its publishers are held back, if they are.
+    pub blocked_by: Option<String>,
 }
 
 /// A consumer on an [`AmqpConnection`].
@@ -193,7 +195,8 @@ wire_structs! {
     NamedQueueCounts => NamedQueueCounts { ready, unacked, consumers }
     ListConnectionsResponse => AmqpConnections { connections, silent_nodes }
     AmqpConnection => AmqpConnection {
-        node, vhost, user, address, name, product, encrypted, connected_at = connected_at_ms, channels, consumers
+        node, vhost, user, address, name, product, encrypted, connected_at = connected_at_ms, channels, consumers,
+        blocked_by
     }
     AmqpConsumer => AmqpConsumer { channel, tag, queue, prefetch, needs_ack, exclusive }
     ImportDefinitionsResponse => ImportedDefinitions { virtual_hosts, exchanges, queues, bindings, existing, skipped }

@@ -61,6 +61,11 @@ impl NodeProblem {
         severity: Severity::Critical,
         advice: "add disk space, delete its topics, or shorten their retention; other topics still take records (budgets.md)",
     };
+    pub(crate) const MEMORY_QUEUE_FULL: Self = Self {
+        kind: "memory-queue-full",
+        severity: Severity::Warning,
+        advice: "consume, purge or delete the queue, or make it durable; other queues still get their messages (rabbitmq.md)",
+    };
     /// Stands for the kinds of newer versions.
     const OTHER: Self = Self { kind: "node-problem", severity: Severity::Warning, advice: "check the log of the node" };
 
@@ -74,6 +79,7 @@ impl NodeProblem {
         Self::EXPIRED_DAMAGED,
         Self::CLOCK_WRONG,
         Self::DISK_SHARE,
+        Self::MEMORY_QUEUE_FULL,
     ];
 }
 

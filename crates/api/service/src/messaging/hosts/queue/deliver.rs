@@ -109,6 +109,9 @@ impl QueueHost<'_> {
         self.sizes.hold(offset);
         self.delivered.add(1, self.now);
         let is_redelivered = lease.was_released || lease.attempt > 1 || offset < self.inherited_end;
+        if !is_redelivered {
+            self.store.note_progress(self.now);
+        }
         Some(Item { consumer: key.1, offset, is_redelivered, message, bytes })
     }
 

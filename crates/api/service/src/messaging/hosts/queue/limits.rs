@@ -17,9 +17,13 @@ const HANDOFF_MS: u64 = 1_000;
 
 impl QueueHost<'_> {
     pub(super) async fn store_publications(&mut self, mut incoming: Vec<Incoming>) -> Result<()> {
-        self.store.remove_duplicates(&mut incoming, self.links).await?;
+        self.store.select(&mut incoming, self.links).await?;
         if incoming.is_empty() {
             return Ok(());
+        }
+        // The first messages of a burst may fill the queue before a waiting consumer has got any of them.
+        if self.consumers.len() > 0 && !self.store.has_only_copies() {
+            self.store.note_progress(self.now);
         }
         let is_limited = is_limited(&self.queue.options);
         let refuses = is_limited && self.queue.options.overflow != Overflow::DropHead;
@@ -32,7 +36,7 @@ impl QueueHost<'_> {
             incoming.extend(if refuses { self.admit(rest, length) } else { rest });
         }
         self.published.add(incoming.len(), self.now);
-        self.store.append(self.service.clock.now(), incoming, self.links).await
+        self.store.append(incoming, self.links).await
     }
 
     /// Returns the length of the queue after consumers have taken what they can of everything that was published.
@@ -50,6 +54,7 @@ impl QueueHost<'_> {
 
     /// Refuses the messages for which the queue has no room, and returns the others.
     fn admit(&mut self, mut incoming: Vec<Incoming>, mut length: Length) -> Vec<Incoming> {
+        length.messages += self.store.admitted();
         incoming.retain(|one| {
             let message = &one.publication.message;
             let longer = Length { messages: length.messages + 1, bytes: length.bytes + message.body.len() as u64 };

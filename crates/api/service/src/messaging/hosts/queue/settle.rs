@@ -75,6 +75,7 @@ impl QueueHost<'_> {
             outcomes.push((token, outcome.clone()));
         }
         if verdict.is_final() {
+            self.store.note_progress(self.now);
             due.get_or_insert(self.now + ACK_DELAY);
             match receipts.last_mut().filter(|(last, _)| *last == link) {
                 Some((_, earlier)) => earlier.extend(offsets),

@@ -1,15 +1,22 @@
 //! Stores the publications of an exclusive or transient queue, within the limits of its memory.
+//!
+//! A full queue holds publishers without confirms back only while it is consumed. One that is forgotten would stop them for
+//! ever, and with them the other queues of their exchange, so it misses their messages instead.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use highwater_broker::cluster_description::WatchedQueue;
 use highwater_groups::queue::{self as engine, Priority, QueueConfig};
 use highwater_routing::topology::Queue;
 use highwater_runtime::admission::{ByteBudget, BytePermit};
-use highwater_types::{Offset, Timestamp};
+use highwater_types::Offset;
+use tokio::time::Instant;
 
 use crate::messaging::hosts::appender::Incoming;
 use crate::messaging::hosts::attached::Attached;
+use crate::messaging::hosts::full_queues::FullQueue;
+use crate::messaging::hosts::held_back::HeldBack;
 use crate::messaging::protocol::Stored;
 use crate::messaging::{MEMORY_SHARE_BYTES, QUEUE_GROUP};
 use crate::queues::{Declared, LocalQueue, MemoryQueue};
@@ -17,12 +24,18 @@ use crate::{Result, Service};
 
 /// What the store and the engine need for each message beside the message itself.
 const OVERHEAD_BYTES: usize = 256;
+/// The time without progress of a consumer after which a full queue holds no publisher back.
+const PATIENCE: Duration = Duration::from_secs(60);
 
 pub(super) struct MemoryStore {
     pub(super) messages: MemoryQueue,
     memory: ByteBudget,
-    name: String,
     _watched: WatchedQueue,
+    service: Service,
+    queue: Arc<Queue>,
+    pub(super) held_back: HeldBack,
+    pub(super) consumed_at: Option<Instant>,
+    full: Option<FullQueue>,
 }
 
 impl MemoryStore {
@@ -32,19 +45,68 @@ impl MemoryStore {
         let config = QueueConfig { look_ahead, ..Declared::Amqp(Arc::clone(queue)).config(None) };
         let (messages, local) = MemoryQueue::create(&service.clock, QUEUE_GROUP, config)?;
         let watched = service.cluster_description.watch_queue(queue.id.to_bytes(), messages.lock().activity.clone());
-        Ok((Self { messages, memory: service.memory_of(queue), name: queue.to_string(), _watched: watched }, local))
+        let (memory, (held_back, consumed_at, full)) = (service.memory_of(queue), Default::default());
+        let (service, queue) = (service.clone(), Arc::clone(queue));
+        Ok((Self { messages, memory, service, queue, held_back, consumed_at, full, _watched: watched }, local))
     }
 
-    pub(super) fn append(&self, now: Timestamp, messages: Vec<Incoming>, links: &Attached) -> Result<()> {
-        let (mut kept, mut stored) = (self.messages.lock(), Vec::with_capacity(messages.len()));
+    /// Stores the publications that were held back, as far as there is room.
+    pub(super) fn resume(&mut self, links: &Attached) -> Result<()> {
+        let (mut used, mut admitted) = (self.messages.lock().bytes, Vec::new());
+        self.held_back.forget_detached(links);
+        while let Some(first) = self.held_back.first() {
+            match self.reserve(&mut used, first) {
+                Ok(permit) => admitted.extend(self.held_back.pop().map(|first| (first, permit))),
+                Err(_) if self.is_consumed() => break,
+                Err(reason) => self.held_back.pop().into_iter().for_each(|first| self.refuse(&first, &reason, links)),
+            }
+        }
+        if admitted.is_empty() { Ok(()) } else { self.keep(admitted, links) }
+    }
+
+    pub(super) fn append(&mut self, messages: Vec<Incoming>, links: &Attached) -> Result<()> {
+        let (mut used, mut admitted) = (self.messages.lock().bytes, Vec::with_capacity(messages.len()));
         for incoming in messages {
-            let permit = match self.reserve(kept.bytes, incoming.publication.message.size() + OVERHEAD_BYTES) {
-                Ok(permit) => permit,
-                Err(reason) => {
-                    links.confirm(&[incoming.receipt()], &Stored::failed(reason));
-                    continue;
+            if incoming.waits_for_room() && self.held_back.first().is_some() {
+                self.held_back.push(incoming, links);
+                continue;
+            }
+            match self.reserve(&mut used, &incoming) {
+                Ok(permit) => admitted.push((incoming, permit)),
+                Err(reason) if incoming.waits_for_room() && self.is_consumed() => {
+                    self.held_back.reason = reason;
+                    self.held_back.push(incoming, links);
                 }
-            };
+                Err(reason) => self.refuse(&incoming, &reason, links),
+            }
+        }
+        self.keep(admitted, links)
+    }
+
+    /// Ends the report of a full queue once it has plenty of room.
+    pub(super) fn review(&mut self) {
+        let half = MEMORY_SHARE_BYTES / 2;
+        self.full.take_if(|_| self.messages.lock().bytes < half && self.memory.available() > half);
+    }
+
+    fn is_consumed(&self) -> bool {
+        self.consumed_at.is_some_and(|at| self.service.clock.instant() < at + PATIENCE)
+    }
+
+    fn refuse(&mut self, incoming: &Incoming, reason: &str, links: &Attached) {
+        // A dead letter comes again.
+        if !incoming.publication.is_dead_letter {
+            let report = || FullQueue::new(self.service.clone(), self.queue.id, self.queue.to_string(), reason);
+            self.full.get_or_insert_with(report).missed += 1;
+        }
+        let outcome = if incoming.waits_for_room() { Stored::Full {} } else { Stored::failed(reason) };
+        links.confirm(&[incoming.receipt()], &outcome);
+    }
+
+    fn keep(&self, admitted: Vec<(Incoming, BytePermit)>, links: &Attached) -> Result<()> {
+        let now = self.service.clock.now();
+        let (mut kept, mut stored) = (self.messages.lock(), Vec::with_capacity(admitted.len()));
+        for (incoming, permit) in admitted {
             let head = engine::Message {
                 priority: incoming.priority.map(Priority::of_level).unwrap_or_default(),
                 deliver_at: incoming.deliver_at(now),
@@ -58,14 +120,17 @@ impl MemoryStore {
         kept.scan()
     }
 
-    fn reserve(&self, used: usize, bytes: usize) -> Result<BytePermit, String> {
+    /// Takes the memory for a message, and adds it to what the queue has `used`.
+    fn reserve(&self, used: &mut usize, incoming: &Incoming) -> Result<BytePermit, String> {
+        let bytes = incoming.publication.message.size() + OVERHEAD_BYTES;
         let full = |what: &str, limit: usize| {
-            let (name, limit) = (&self.name, limit >> 20);
+            let (name, limit) = (&self.queue, limit >> 20);
             format!("{name} is full: {what} may have {limit} MiB in memory; consume faster, or use a durable queue")
         };
-        if used + bytes > MEMORY_SHARE_BYTES {
+        if *used + bytes > MEMORY_SHARE_BYTES {
             return Err(full("a queue", MEMORY_SHARE_BYTES));
         }
-        self.memory.try_acquire(bytes).ok_or_else(|| full("the queues of a user on a node", self.memory.total()))
+        let permit = self.memory.try_acquire(bytes).inspect(|_| *used += bytes);
+        permit.ok_or_else(|| full("the queues of a user on a node", self.memory.total()))
     }
 }

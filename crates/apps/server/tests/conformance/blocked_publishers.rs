@@ -1,0 +1,223 @@
+//! At a limit, AMQP's publishers without confirms are held back.
+
+use std::time::Duration;
+
+use highwater_amqp_wire::Method;
+use highwater_net::Stream;
+use highwater_routing::table::Table;
+use highwater_service::Budget;
+use highwater_tests::wait::until;
+use serde_json::Value;
+use tokio::time::{sleep, timeout};
+
+use super::amqp_queues::{bind_to_fanout, transient};
+use super::cluster::{Cluster, pass_seconds, simulate};
+use super::drivers::{Outcome, QUEUE, Scene, amqp};
+use super::full_disks::{WITHOUT_MAJORITY, enlarge, fill};
+use super::machine::{FLOOR_BYTES, Power};
+use crate::amqp::harness::{Client, declare, get};
+
+const IN_MEMORY: &str = "transient";
+
+/// Returns a client of the last node that understands `connection.blocked`, and has no confirms.
+async fn plain(cluster: &Cluster) -> Client {
+    let stream = Stream::tunnel(cluster.connect(cluster.size() - 1, "amqp").unwrap());
+    let mut client = Client::over(stream, Duration::from_secs(120));
+    client.log_in("PLAIN", &cluster.plain_login()).await;
+    client.opened(0, 0, 0).await
+}
+
+async fn expect_blocked(client: &mut Client, part: &str) {
+    let told = client.next().await;
+    assert!(matches!(&told, Method::ConnectionBlocked { reason } if reason.contains(part)), "{told:?}");
+}
+
+async fn shows(cluster: &Cluster, path: &str, text: &str) -> bool {
+    cluster.http_text(0, &format!("GET {path}"), "", &Value::Null).await.unwrap().1.contains(text)
+}
+
+async fn is_reported(cluster: &Cluster) -> bool {
+    let health = cluster.admin(0, async |admin| admin.cluster_health(Default::default()).await).await.unwrap();
+    health.problems.iter().any(|problem| problem.text.contains(IN_MEMORY) && problem.text.contains("is full"))
+}
+
+/// Returns a publisher whose fanout exchange has a durable queue, and one in memory.
+async fn with_two_queues(cluster: &Cluster) -> Client {
+    let mut client = plain(cluster).await;
+    client.declare(QUEUE).await;
+    client.call(transient(IN_MEMORY, Table::default())).await;
+    for name in [QUEUE, IN_MEMORY] {
+        bind_to_fanout(&mut client, name).await;
+    }
+    client
+}
+
+async fn fan_out(client: &mut Client, count: u8, bytes: usize) {
+    let method = Method::BasicPublish {
+        exchange: "amq.fanout".into(),
+        key: "".into(),
+        is_mandatory: false,
+        is_immediate: false,
+    };
+    for number in 0..count {
+        client.write(&client.with_content(&method, &vec![number; bytes])).await;
+    }
+}
+
+#[test]
+fn a_full_disk_blocks_a_publisher_but_not_its_consumer() {
+    for (size, full) in WITHOUT_MAJORITY {
+        simulate(size, async |cluster| {
+            let mut confirmed = Scene::new(cluster, amqp::new).await.client("one");
+            confirmed.publish_all(&["a", "b"]).await;
+            fill(cluster, full).await;
+            let mut client = plain(cluster).await;
+            client.call(Method::BasicQos { size: 0, count: 1, is_global: false }).await;
+            client.publish(QUEUE, b"c").await;
+            expect_blocked(&mut client, "low on disk").await;
+            client.consume(QUEUE).await;
+            assert_eq!(client.message().await, b"a");
+            client.publish(QUEUE, b"d").await;
+            client.send(Method::BasicAck { tag: 1, is_multiple: false }).await;
+            assert_eq!(client.message().await, b"b");
+            // This is longer than a link searches for a host.
+            pass_seconds(35).await;
+            assert_eq!(confirmed.publish("nacked").await, Outcome::Refused);
+            assert!(shows(cluster, "/api/connections", r#""state":"blocked""#).await);
+            let budget = cluster.machine(size - 1).serving().unwrap().budgets.whole(Budget::ProduceRequests).clone();
+            assert_eq!(budget.available(), budget.total());
+            enlarge(cluster);
+            assert_eq!(client.next().await, Method::ConnectionUnblocked);
+            assert_eq!([confirmed.ack_next().await, confirmed.ack_next().await], ["c", "d"]);
+            assert!(!shows(cluster, "/api/connections", "blocked").await);
+        });
+    }
+}
+
+#[test]
+fn messages_keep_their_order_while_disks_fill_and_empty_and_the_leader_fails() {
+    simulate(3, async |cluster| {
+        Scene::new(cluster, amqp::new).await;
+        let (mut client, body) = (plain(cluster).await, |number: usize| number.to_string().repeat(number % 7 * 50 + 1));
+        let publishing = async {
+            for number in 0..1_000 {
+                client.publish(QUEUE, body(number).as_bytes()).await;
+                sleep(Duration::from_millis(10)).await;
+            }
+        };
+        let faults = async {
+            for round in 0..20 {
+                let free = if round % 2 == 0 { FLOOR_BYTES * 3 / 4 } else { FLOOR_BYTES * 2 };
+                (0..3).for_each(|node| cluster.machine(node).leave_free(free));
+                sleep(Duration::from_millis(430)).await;
+                if round == 10 {
+                    cluster.set(cluster.leader(QUEUE).filter(|leader| *leader < 2).unwrap_or(0), Power::Off);
+                }
+            }
+        };
+        tokio::join!(publishing, faults);
+        let mut consumer = plain(cluster).await;
+        consumer.consume(QUEUE).await;
+        for number in 0..1_000 {
+            assert!(consumer.message().await == body(number).as_bytes(), "{number}");
+        }
+        assert!(timeout(Duration::from_secs(2), consumer.next()).await.is_err());
+    });
+}
+
+#[test]
+fn a_blocked_publisher_is_not_read_beyond_its_limits() {
+    simulate(1, async |cluster| {
+        let mut client = plain(cluster).await;
+        client.call(declare(QUEUE, Table::from([("x-queue-type", "stream".into())]))).await;
+        bind_to_fanout(&mut client, QUEUE).await;
+        fill(cluster, &[0]).await;
+        let mut publishing = std::pin::pin!(fan_out(&mut client, 24, 1 << 20));
+        assert!(timeout(Duration::from_secs(3), &mut publishing).await.is_err());
+        enlarge(cluster);
+        publishing.await;
+        until("all are stored", async || cluster.replica(0, QUEUE).unwrap().record_count() == 24).await;
+    });
+}
+
+#[test]
+fn a_commit_waits_for_room() {
+    simulate(1, async |cluster| {
+        let mut client = plain(cluster).await;
+        client.declare(QUEUE).await;
+        client.call(Method::TxSelect).await;
+        fill(cluster, &[0]).await;
+        client.publish(QUEUE, b"a").await;
+        client.send(Method::TxCommit).await;
+        expect_blocked(&mut client, "low on disk").await;
+        pass_seconds(3).await;
+        enlarge(cluster);
+        assert_eq!([client.next().await, client.next().await], [Method::ConnectionUnblocked, Method::TxCommitOk]);
+        assert_eq!(client.declare(QUEUE).await, 1);
+    });
+}
+
+#[test]
+fn a_blocked_client_that_leaves_returns_its_deliveries_and_loses_no_message() {
+    for (is_transactional, later) in [(false, None), (false, Some("c")), (true, None)] {
+        simulate(1, async |cluster| {
+            let (mut worker, mut client) = (Scene::new(cluster, amqp::new).await.client("one"), plain(cluster).await);
+            worker.publish_all(&["a"]).await;
+            client.send(get(QUEUE)).await;
+            client.message().await;
+            fill(cluster, &[0]).await;
+            if is_transactional {
+                client.call(Method::TxSelect).await;
+            }
+            client.publish(QUEUE, b"b").await;
+            if is_transactional {
+                client.send(Method::TxCommit).await;
+            }
+            expect_blocked(&mut client, "low on disk").await;
+            if let Some(body) = later {
+                client.publish(QUEUE, body.as_bytes()).await;
+            }
+            drop(client);
+            assert_eq!(worker.ack_next().await, "a");
+            enlarge(cluster);
+            for body in std::iter::once("b").chain(later) {
+                assert_eq!(worker.ack_next().await, body);
+            }
+        });
+    }
+}
+
+#[test]
+fn a_forgotten_queue_in_memory_costs_the_durable_one_nothing_and_is_reported() {
+    simulate(1, async |cluster| {
+        let mut client = with_two_queues(cluster).await;
+        fan_out(&mut client, 70, 1 << 20).await;
+        assert_eq!(client.declare(QUEUE).await, 70);
+        assert!(is_reported(cluster).await);
+        let purge = Method::QueuePurge { queue: IN_MEMORY.into(), no_wait: false };
+        assert_eq!(client.call(purge).await, Method::QueuePurgeOk { messages: 63 });
+        until("the report ends", async || !is_reported(cluster).await).await;
+    });
+}
+
+#[test]
+fn a_full_queue_in_memory_holds_publishers_back_for_as_long_as_it_is_consumed() {
+    simulate(1, async |cluster| {
+        let (mut client, mut consumer) = (with_two_queues(cluster).await, plain(cluster).await);
+        let memory = cluster.machine(0).serving().unwrap().budgets.whole(Budget::MessagesInMemory).clone();
+        let _others = memory.try_acquire(memory.total() - 35_000).unwrap();
+        consumer.call(Method::BasicQos { size: 0, count: 1, is_global: false }).await;
+        consumer.consume(IN_MEMORY).await;
+        fan_out(&mut client, 20, 10_000).await;
+        expect_blocked(&mut client, "is full").await;
+        for number in 0..8 {
+            assert_eq!(consumer.message().await[0], number);
+            pass_seconds(10).await;
+            consumer.send(Method::BasicAck { tag: u64::from(number) + 1, is_multiple: false }).await;
+        }
+        assert!(!is_reported(cluster).await);
+        assert_eq!(client.next().await, Method::ConnectionUnblocked);
+        assert_eq!(client.declare(QUEUE).await, 20);
+        assert!(is_reported(cluster).await);
+    });
+}

@@ -1,0 +1,75 @@
+//! Finds disk space for the batches that the writer has taken from its queue.
+
+use highwater_storage::ReserveError;
+use highwater_storage::log::APPEND_BYTES_MAX;
+use highwater_types::ErrorCode;
+
+use super::{Append, Writer, framed};
+use crate::partition::error::AppendError;
+use crate::partition::space::Writes;
+use crate::raft::{OWN_BYTES_MAX, ProposalGuard};
+
+/// How a batch is treated when disk space is scarce.
+#[derive(Clone, Debug, Default)]
+pub struct Room {
+    /// True if its messages leave another log once they are stored here. They may use a part of the disk's floor.
+    pub is_move: bool,
+    /// Closes when a batch finds no space. Later ones with the same guard are refused too, so that none overtakes it.
+    pub guard: Option<ProposalGuard>,
+}
+
+/// The reasons why new and moved messages cannot be appended now.
+pub(super) struct Refusals {
+    new: Option<AppendError>,
+    moved: Option<AppendError>,
+}
+
+impl Refusals {
+    pub(super) fn of_all(refusal: AppendError) -> Self {
+        Self { new: Some(refusal.clone()), moved: Some(refusal) }
+    }
+
+    /// Returns the reason for the next batch.
+    pub(super) fn apply_to(&self, append: &Append) -> Option<AppendError> {
+        let Room { is_move, guard } = &append.conditions.room;
+        let refusal = if *is_move { &self.moved } else { &self.new };
+        match (refusal, guard) {
+            (Some(refusal), Some(guard)) if refusal.code() == ErrorCode::DiskFull => guard.close(),
+            (None, Some(guard)) if guard.is_closed() => {
+                let reason = "the batch before it has found none".to_owned();
+                return Some(AppendError::DiskFull { bytes: framed(append), reason });
+            }
+            _ => {}
+        }
+        refusal.clone()
+    }
+}
+
+impl Writer {
+    /// Reserves space for everything in flight, and for the batches that are not refused.
+    pub(super) fn make_room(&self, taken: &[Box<Append>]) -> Refusals {
+        let mut reserved = self.in_flight.bytes();
+        let [moved, new] = [true, false].map(|is_move| {
+            let alike = taken.iter().filter(|append| append.conditions.room.is_move == is_move);
+            let bytes = alike.map(|append| framed(append)).reduce(u64::saturating_add)?;
+            self.reserve(reserved, bytes, is_move).map(|()| reserved += bytes).err()
+        });
+        Refusals { new, moved }
+    }
+
+    fn reserve(&self, before: u64, bytes: u64, is_move: bool) -> Result<(), AppendError> {
+        if is_move { self.replica.admit_move(bytes) } else { self.replica.check_room() }?;
+        let in_flight_bytes = self.space.claim(Writes::Records, before.saturating_add(bytes));
+        let needed = in_flight_bytes.saturating_add(OWN_BYTES_MAX).min(APPEND_BYTES_MAX);
+        self.log.reserve(needed).map_err(|error| {
+            // Otherwise acks would have to find space for these batches too.
+            self.space.claim(Writes::Records, before);
+            match error {
+                ReserveError::Closed => AppendError::Stopped,
+                ReserveError::Poisoned(reason) => AppendError::StorageFailed { reason: reason.to_string() },
+                ReserveError::NotOpened(_) => AppendError::NotOpened { reason: error.to_string() },
+                no_space => AppendError::DiskFull { bytes, reason: no_space.to_string() },
+            }
+        })
+    }
+}
