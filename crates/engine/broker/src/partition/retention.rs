@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 use highwater_groups::queue::GroupId;
 use highwater_metadata::{QueueRetention, TopicSettings};
 use highwater_storage::{Boundary, ReserveError, RetentionPolicy};
-use highwater_types::Offset;
+use highwater_types::{FeatureLevel, Offset};
 
 use super::{Partition, PartitionHandle};
 use crate::raft::ReplicaError;
@@ -102,7 +102,11 @@ impl PartitionHandle {
         let is_full = frees_disk && self.check_disk().is_err();
         if self.leadership().serves_writes {
             let binding = RetentionPolicy { age_ms_max: policy.age_ms_max.filter(|_| is_full), ..policy };
-            let open_end = self.queues.open_below(queues).and_then(all_below);
+            // Copies of dead letters take twice their size, in the log and in the checkpoint, which a full disk cannot spare.
+            // The finished messages around them are freed without that.
+            let replica = &self.reader.replica;
+            let may_copy = replica.check_room().is_ok() || replica.feature_level() < FeatureLevel::FIFTEEN;
+            let open_end = self.queues.open_below(queues).filter(|_| may_copy).and_then(all_below);
             let ends = [end_by(&policy, committed), end_by(&binding, committed), open_end];
             self.prepare_queues(ends.map(|end| end.as_ref().map(offset_of))).await;
         }
