@@ -58,7 +58,8 @@ impl Writer {
     }
 
     fn reserve(&self, before: u64, bytes: u64, is_move: bool) -> Result<(), AppendError> {
-        if is_move { self.replica.admit_move(bytes) } else { self.replica.check_room() }?;
+        // Until a batch is committed, later reservations include it again, so it can take twice its size.
+        if is_move { self.replica.admit_move(2 * bytes) } else { self.replica.check_room() }?;
         let in_flight_bytes = self.space.claim(Writes::Records, before.saturating_add(bytes));
         let needed = in_flight_bytes.saturating_add(OWN_BYTES_MAX).min(APPEND_BYTES_MAX);
         self.log.reserve(needed).map_err(|error| {
