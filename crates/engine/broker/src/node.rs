@@ -53,6 +53,7 @@ mod restore;
 mod scrub;
 mod start;
 mod supervise;
+mod topic_selection;
 
 #[cfg(test)]
 mod tests;

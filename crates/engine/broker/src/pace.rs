@@ -7,6 +7,9 @@ use std::time::Duration;
 /// The number of partitions that a check visits per interval, on average.
 const VISITS_MAX: usize = 250;
 
+/// This many visits that read one field, once per maintenance, count as one visit of the more frequent checks.
+pub(crate) const VISITS_PER_CHECK: usize = 8;
+
 /// Returns the least pause after a check that has found nothing to do. It grows with the number of partitions, up to a
 /// second, so that a series of changes does not keep the node checking.
 pub(crate) fn calm_pause(partitions: usize) -> Duration {

@@ -146,7 +146,7 @@ impl Router {
     }
 
     /// Waits until the metadata has this property.
-    pub async fn until(&self, has: impl Fn(&MetadataImage) -> bool) {
+    pub async fn until(&self, mut has: impl FnMut(&MetadataImage) -> bool) {
         // The sender lives as long as the node.
         let mut images = self.image.clone();
         drop(images.wait_for(|image| has(image)).await);

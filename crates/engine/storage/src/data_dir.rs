@@ -51,6 +51,7 @@ use crate::votes::VoteFile;
 
 pub(crate) mod generations;
 mod logs;
+mod new_logs;
 pub(crate) mod power_loss;
 pub(crate) mod quarantine;
 mod restoring;
@@ -347,9 +348,9 @@ impl DataDir {
         list(&*self.disk, &self.path.join(LOGS))
     }
 
-    /// Removes the files of deleted logs.
+    /// Removes the files of deleted logs, and of those whose creation was interrupted.
     fn finish_deletes(&self) -> Result<(), FileError> {
-        for entry in self.log_entries()?.iter().filter(|entry| is_deleted(entry)) {
+        for entry in self.log_entries()?.iter().filter(|entry| is_leftover(entry)) {
             let folder = self.path.join(LOGS).join(&entry.name);
             self.disk.remove_dir_all(&folder).map_err(FileError::io(FileStep::Remove, &folder))?;
         }
@@ -437,8 +438,9 @@ fn make_records_private(disk: &dyn Disk, path: &Path) {
     }
 }
 
-fn is_deleted(entry: &DirEntry) -> bool {
-    entry.is_dir && entry.name.strip_suffix(DELETED).is_some_and(|name| name.parse::<LogKey>().is_ok())
+fn is_leftover(entry: &DirEntry) -> bool {
+    let key = entry.name.strip_suffix(DELETED).or_else(|| entry.name.strip_suffix(".tmp"));
+    entry.is_dir && key.is_some_and(|name| name.parse::<LogKey>().is_ok())
 }
 
 fn log_key(entry: &DirEntry) -> Option<LogKey> {

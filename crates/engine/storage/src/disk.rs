@@ -44,6 +44,12 @@ pub trait Disk: Debug + Send + Sync + 'static {
     /// Errors of the operating system.
     fn create_dir_all(&self, dir: &Path) -> io::Result<()>;
 
+    /// Creates a new folder in an existing one. The name is not durable yet.
+    ///
+    /// # Errors
+    /// [`io::ErrorKind::AlreadyExists`] when the name is taken.
+    fn create_dir(&self, dir: &Path) -> io::Result<()>;
+
     /// Returns the names in a folder, sorted, without `.` and `..`.
     ///
     /// # Errors

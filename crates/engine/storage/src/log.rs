@@ -71,6 +71,7 @@ pub(crate) use handle::LogWatch;
 pub use handle::{Log, LogState};
 pub use options::{APPEND_BYTES_MAX, DeferredSync, LogOptions, SEGMENT_BYTES_LIMIT};
 pub use read::{BatchSlices, first_record};
+pub(crate) use recovery::{Draft, Place};
 pub use recovery::{RecoveryReport, TornTail};
 pub use release::ActiveSegment;
 pub use retention::{RetentionPolicy, STAY_MS_MIN, SealedSegment, came_too_old, segments_to_drop};

@@ -120,9 +120,20 @@ pub(crate) fn stage(
     version: u16,
     payload: &[u8],
 ) -> Result<DirtyFile, FileError> {
-    let (header, temporary) = (encode_header(kind, version, payload), temporary_path(path));
-    let file = write_temporary(disk, &temporary, &mut [IoSlice::new(&header), IoSlice::new(payload)], |_| Ok(()))?;
-    Ok(DirtyFile { path: temporary.into(), file })
+    write_unsynced(disk, &temporary_path(path), kind, version, payload)
+}
+
+/// Writes a file under a name that no start reads. The caller has to sync it before it gives it another name.
+pub(crate) fn write_unsynced(
+    disk: &dyn Disk,
+    path: &Path,
+    kind: FileKind,
+    version: u16,
+    payload: &[u8],
+) -> Result<DirtyFile, FileError> {
+    let header = encode_header(kind, version, payload);
+    let file = write_temporary(disk, path, &mut [IoSlice::new(&header), IoSlice::new(payload)], |_| Ok(()))?;
+    Ok(DirtyFile { path: path.into(), file })
 }
 
 /// Returns the bytes of a sealed file with this payload, for callers that write them in place.

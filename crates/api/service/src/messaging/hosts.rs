@@ -39,6 +39,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const QUEUES_PER_INTERVAL: u32 = 2_000;
 /// The least time between two searches for deleted queues.
 const CHANGE_PAUSE: Duration = Duration::from_millis(20);
+/// A search visits every running host, so with more hosts than this the pause grows.
+const HOSTS_PER_PAUSE: usize = 250;
 
 /// The mailboxes of the running hosts.
 #[derive(Debug, Default)]
@@ -99,17 +101,27 @@ impl Service {
     /// Starts the hosts that have work without a client, and stops those of deleted queues.
     pub(crate) async fn supervise_hosts(self) {
         let (mut check_at, mut images) = (self.clock.instant(), self.controller.every_image());
+        let (mut image, mut round, mut intervals) = (self.stop_deleted_hosts(), 0, 1);
         loop {
-            let image = self.stop_deleted_hosts();
+            if image.revision() != self.router.image().revision() {
+                image = self.stop_deleted_hosts();
+            }
             if self.clock.instant() >= check_at {
                 let mut count = 0;
-                for queue in image.topology().queues().inspect(|_| count += 1).filter(|queue| self.needs_host(queue)) {
-                    self.start_host(Address::Queue { id: queue.id }, None, None);
+                for queue in image.topology().queues() {
+                    // A queue without rules needs a host only to finish an interrupted declaration, so these take turns.
+                    let is_due = has_rules(queue) || queue.options.expires_ms.is_some() || count % intervals == round;
+                    if is_due && self.needs_host(queue) {
+                        self.start_host(Address::Queue { id: queue.id }, None, None);
+                    }
+                    count += 1;
                 }
-                check_at = self.clock.instant() + CHECK_INTERVAL * (1 + count / QUEUES_PER_INTERVAL);
+                intervals = 1 + count / QUEUES_PER_INTERVAL;
+                (check_at, round) = (self.clock.instant() + CHECK_INTERVAL * intervals, (round + 1) % intervals);
             }
             let _unchanged = timeout(CHECK_INTERVAL, images.changed()).await;
-            sleep(CHANGE_PAUSE).await;
+            let pauses = u32::try_from(1 + locked(&self.messaging.hosts.0).len() / HOSTS_PER_PAUSE).unwrap_or(u32::MAX);
+            sleep(CHECK_INTERVAL.min(CHANGE_PAUSE * pauses)).await;
         }
     }
 
@@ -135,11 +147,14 @@ impl Service {
         };
         let handle = self.router.open_partition(TopicPartition { topic, partition: PartitionId::new(0) });
         let Some(handle) = handle.filter(|handle| handle.leadership().serves_writes) else { return false };
-        let has_rules = options.dead_letter_exchange.is_some() || length::is_limited(options);
         let end = handle.last_stable();
         let start = LocalQueue::of_node(handle, QUEUE_GROUP).ok().and_then(|local| local.start());
-        options.expires_ms.is_some() || start.is_none_or(|start| has_rules && start < end)
+        options.expires_ms.is_some() || start.is_none_or(|start| has_rules(queue) && start < end)
     }
+}
+
+fn has_rules(queue: &Queue) -> bool {
+    queue.options.dead_letter_exchange.is_some() || length::is_limited(&queue.options)
 }
 
 fn not_here() -> ApiError {

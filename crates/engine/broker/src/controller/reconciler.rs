@@ -12,6 +12,7 @@ use highwater_types::NodeId;
 
 use super::health::node_list;
 use super::{ControllerError, ControllerHandle};
+use crate::pace::calm_pause;
 use crate::raft::Replica;
 
 /// The pause between two checks for work, unless the image changes before.
@@ -25,6 +26,8 @@ pub(super) async fn run(controller: &ControllerHandle, stop: impl Future<Output 
     let replica = &controller.replica;
     tokio::pin!(stop);
     let (mut images, mut leadership) = (controller.image(), replica.leadership());
+    // A plan follows from the image and the voters, and visits every partition. These are the last ones that needed none.
+    let mut settled = (None, BTreeSet::new());
     loop {
         let image = Arc::clone(&images.borrow_and_update());
         let serves = leadership.borrow_and_update().serves_writes;
@@ -32,8 +35,10 @@ pub(super) async fn run(controller: &ControllerHandle, stop: impl Future<Output 
             let mut pause = SETTLE_PAUSE;
             if serves && image.cluster().is_some() {
                 keep_members(replica, &image).await;
-                if !plan(controller, &image).await {
-                    pause = pause.max(crate::pace::calm_pause(image.topics().len()));
+                let basis = (image.revision(), replica.status().members.all_voters());
+                if settled != basis && !plan(controller, &image, &basis.1).await {
+                    settled = basis;
+                    pause = pause.max(calm_pause(image.topics().len()));
                 }
             }
             tokio::time::sleep(pause).await;
@@ -53,9 +58,8 @@ pub(super) async fn run(controller: &ControllerHandle, stop: impl Future<Output 
 }
 
 /// Returns whether there was something to do.
-async fn plan(controller: &ControllerHandle, image: &MetadataImage) -> bool {
-    let voters = controller.replica.status().members.all_voters();
-    let steps = next_steps(image, &voters, &controller.policy, &PlanLimits::default());
+async fn plan(controller: &ControllerHandle, image: &MetadataImage, voters: &BTreeSet<NodeId>) -> bool {
+    let steps = next_steps(image, voters, &controller.policy, &PlanLimits::default());
     let has_steps = !steps.is_empty();
     for command in steps {
         let done = controller.submit_own(command).await;

@@ -6,22 +6,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use highwater_storage::{LogError, ReadError};
-use highwater_types::{Offset, TopicId, TopicPartition};
+use highwater_types::{Offset, TopicPartition};
 
 use super::supervise::Failures;
+use super::topic_selection::TopicSelection;
 use crate::cluster_description::ClusterDescription;
 use crate::router::Router;
 
 /// Runs a round after each pause, and at once after a round that had work.
 pub(super) async fn run(router: Router, cluster: ClusterDescription, failures: Failures, pause: Duration) {
+    let mut topics = TopicSelection::default();
     loop {
         let (mut has_worked, mut result) = (false, Ok(()));
-        let compacted: BTreeSet<TopicId> = router
-            .image()
-            .topics()
-            .filter(|topic| topic.settings.compaction().is_some())
-            .map(|topic| topic.id)
-            .collect();
+        let compacted = topics.of(&router.image(), |settings| settings.compaction().is_some());
         for (id, handle) in router.open_partitions_where(|id, _| compacted.contains(&id.topic)) {
             let policy = router.image().topic_by_id(id.topic).and_then(|topic| topic.settings.compaction());
             let Some(policy) = policy else { continue };

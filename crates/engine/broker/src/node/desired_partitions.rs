@@ -123,6 +123,11 @@ impl DesiredPartition {
         self.assignment.holders().len() == 1
     }
 
+    /// Returns whether its Raft group begins on an empty log, with this node as its only member.
+    pub(super) fn begins_alone(&self) -> bool {
+        self.is_alone() && matches!(self.bootstrap, Bootstrap::Now(_)) && self.topic.origin.is_none()
+    }
+
     /// Returns whether the partition coordinates consumer groups, instead of holding records.
     pub(super) fn is_coordinator(&self) -> bool {
         self.topic.is_internal()

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use highwater_metadata::{MetadataImage, TopicSettings};
 use highwater_storage::{Log, LogState};
-use highwater_types::TopicId;
+use highwater_types::{LogIndex, TopicId};
 use tokio::sync::{Notify, oneshot, watch};
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -45,6 +45,8 @@ pub(super) struct IdlePartitions {
 #[derive(Debug)]
 struct Idle {
     maintained: Maintained,
+    /// The revision of the last image in which the settings were found unchanged.
+    compared_at: Option<LogIndex>,
     /// Dropped to wake the partition.
     _waker: oneshot::Sender<()>,
 }
@@ -77,27 +79,31 @@ impl IdlePartitions {
         for tick in 0.. {
             ticks.tick().await;
             let image = Arc::clone(&images.borrow());
-            self.wake(tick, gate.refuses_some(), |topic| image.topic_by_id(topic).map(|topic| &topic.settings));
+            self.wake(tick, gate.refuses_some(), image.revision(), |topic| {
+                image.topic_by_id(topic).map(|topic| &topic.settings)
+            });
         }
     }
 
     /// Looks at the partitions of one step.
-    fn wake<'a>(&self, tick: usize, is_disk_full: bool, settings_of: impl Fn(TopicId) -> Option<&'a TopicSettings>) {
+    fn wake<'a>(
+        &self,
+        tick: usize,
+        is_disk_full: bool,
+        revision: Option<LogIndex>,
+        settings_of: impl Fn(TopicId) -> Option<&'a TopicSettings>,
+    ) {
         let (step, round) = (tick % usize::from(STEPS), tick / usize::from(STEPS));
         let rounds = self.places.load(Ordering::Relaxed).div_ceil(TURNS_PER_PAUSE).max(1);
-        let is_due = |turn: usize, Maintained { log, state, topic, settings }: &Maintained| {
+        let is_due = |turn: usize, idle: &mut Idle| {
+            let Maintained { log, state, topic, settings } = &idle.maintained;
+            let is_image_new = std::mem::replace(&mut idle.compared_at, revision) != revision;
             is_disk_full
                 || turn % rounds == round % rounds
                 || log.state() != *state
-                || settings_of(*topic) != settings.as_ref()
+                || (is_image_new && settings_of(*topic) != settings.as_ref())
         };
-        let mut idle = self.idle();
-        let of_step = idle.range((step, 0)..(step + 1, 0));
-        let due: Vec<(usize, usize)> =
-            of_step.filter(|(key, idle)| is_due(key.1, &idle.maintained)).map(|(key, _)| *key).collect();
-        for key in due {
-            idle.remove(&key);
-        }
+        self.idle().extract_if((step, 0)..(step + 1, 0), |key, idle| is_due(key.1, idle)).for_each(drop);
     }
 
     fn idle(&self) -> MutexGuard<'_, BTreeMap<(usize, usize), Idle>> {
@@ -115,7 +121,7 @@ impl Place {
     /// Makes the partition idle. The result resolves when it needs maintenance again.
     pub(super) fn become_idle(&self, maintained: Maintained) -> oneshot::Receiver<()> {
         let (waker, woken) = oneshot::channel();
-        self.partitions.idle().insert(self.key, Idle { maintained, _waker: waker });
+        self.partitions.idle().insert(self.key, Idle { maintained, compared_at: None, _waker: waker });
         self.partitions.has_some.notify_one();
         woken
     }
@@ -153,7 +159,15 @@ mod tests {
         };
         let waiting: Vec<_> = places.iter().map(become_idle).collect();
         change(&running);
-        (0..pauses * usize::from(STEPS)).for_each(|tick| partitions.wake(tick, is_disk_full, |_| settings));
+        let lookups = AtomicUsize::new(0);
+        let settings_of = |_| {
+            lookups.fetch_add(1, Ordering::Relaxed);
+            settings
+        };
+        for tick in 0..pauses * usize::from(STEPS) {
+            partitions.wake(tick, is_disk_full, Some(LogIndex::new(1)), settings_of);
+        }
+        assert!(lookups.into_inner() <= PARTITIONS, "settings are compared once for each image");
         let woken = waiting.into_iter().map(|mut one| one.try_recv()).filter(|got| *got == Err(TryRecvError::Closed));
         let woken = woken.count();
         drop(places);

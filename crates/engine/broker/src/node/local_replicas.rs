@@ -7,13 +7,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use highwater_proto::internal::v1::{OldestTransaction, PeerDescription, ReplicaDescription, ReplicasDescribed};
 use highwater_storage::Log;
-use highwater_storage::log_key::LOG_KEY_BYTES;
+use highwater_storage::log_key::{LOG_KEY_BYTES, LogKey};
 use highwater_types::{LogIndex, NodeId};
 use tokio::sync::watch;
 
 use crate::controller::METADATA_LOG;
 use crate::pace::Pace;
-use crate::partition::log_key;
+use crate::partition::{log_key, partition_of};
 use crate::raft::{Members, PeerProgress, Replica, ReplicaStatus};
 use crate::router::{Open, OpenPartitions};
 
@@ -21,7 +21,7 @@ use crate::router::{Open, OpenPartitions};
 pub(crate) struct LocalReplicas {
     metadata: Replica,
     partitions: watch::Receiver<OpenPartitions>,
-    /// The last result of [`LocalReplicas::recent_counts`].
+    /// The last count that [`LocalReplicas::recent_counts`] has made.
     counted: Arc<Mutex<(Pace, (u32, u32))>>,
 }
 
@@ -32,18 +32,18 @@ impl LocalReplicas {
 
     /// Describes the replicas of this node with these keys; without keys, all of them.
     pub(crate) fn describe(&self, keys: &[bytes::Bytes]) -> ReplicasDescribed {
-        let keys: BTreeSet<&[u8]> = keys.iter().map(|key| &key[..]).collect();
-        let is_requested = |key: &[u8]| keys.is_empty() || keys.contains(key);
         let mut replicas = BTreeMap::new();
         let key = METADATA_LOG.to_bytes();
-        if is_requested(&key) {
+        if keys.is_empty() || keys.iter().any(|requested| **requested == key) {
             replicas.insert(key, describe(key, &self.metadata.status()));
         }
-        for (id, handle) in self.partitions.borrow().iter() {
+        let partitions = self.partitions.borrow();
+        // Each new topic is asked for, so a request with keys must not visit the other partitions.
+        let ids = keys.iter().filter_map(|key| Some(partition_of(LogKey::from_bytes((**key).try_into().ok()?))));
+        let all = keys.is_empty().then(|| partitions.iter()).into_iter().flatten();
+        for (id, handle) in ids.filter_map(|id| partitions.get_key_value(&id)).chain(all) {
             let key = log_key(*id).to_bytes();
-            if is_requested(&key) {
-                replicas.insert(key, with_records(describe(key, &handle.replica().status()), handle));
-            }
+            replicas.insert(key, with_records(describe(key, &handle.replica().status()), handle));
         }
         ReplicasDescribed { replicas: replicas.into_values().collect(), ..Default::default() }
     }
@@ -72,10 +72,11 @@ impl LocalReplicas {
     pub(super) fn recent_counts(&self) -> (u32, u32) {
         let partitions = self.partitions.borrow().len();
         let (pace, counts) = &mut *self.counted.lock().unwrap_or_else(PoisonError::into_inner);
-        if pace.is_due(partitions, usize::try_from(counts.0) != Ok(partitions)) {
+        let held = u32::try_from(partitions).unwrap_or(u32::MAX);
+        if pace.is_due(partitions, counts.0.abs_diff(held) > held / 4) {
             *counts = self.counts();
         }
-        *counts
+        (held, counts.1.min(held))
     }
 }
 

@@ -15,6 +15,8 @@ use tokio::sync::Semaphore;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::supervise::Failures;
+use super::topic_selection::TopicSelection;
+use crate::pace::{Pace, VISITS_PER_CHECK};
 use crate::partition::{Offload, OffloadError, Progress, UPLOADS_BYTES_MAX};
 use crate::restore::Urgency;
 use crate::router::Router;
@@ -67,7 +69,8 @@ struct Request {
 /// Runs a round for each partition after each pause or interval of the bucket, and again at once while it has more to do.
 pub(super) async fn run(router: Router, tier: Option<Tier>, failures: Failures, pause: Duration, urgency: Urgency) {
     if tier.is_none() {
-        router.until(|image| image.topics().any(|topic| topic.settings.tiering().is_some())).await;
+        let mut tiered = TopicSelection::default();
+        router.until(|image| !tiered.of(image, |settings| settings.tiering().is_some()).is_empty()).await;
     }
     let tick = tier.as_ref().map_or(pause, |tier| tier.bucket().options().pause(pause));
     let ticks_per_pause = u32::try_from(pause.as_nanos() / tick.as_nanos()).unwrap_or(1);
@@ -75,6 +78,7 @@ pub(super) async fn run(router: Router, tier: Option<Tier>, failures: Failures, 
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut schedule = Schedule { ticks_per_pause, ..Schedule::default() };
     let (mut rounds, mut expiries) = (FuturesUnordered::new(), FuturesUnordered::new());
+    let (mut topics, mut pace) = (TopicSelection::default(), Pace::default());
     let work = async |id, mut turn: Turn, scope| {
         let result = round(&router, id, &memory, &mut turn.progress, scope).await;
         (id, turn, result)
@@ -84,10 +88,14 @@ pub(super) async fn run(router: Router, tier: Option<Tier>, failures: Failures, 
             biased;
             Ok(()) = requests.changed() => {
                 let number = *requests.borrow_and_update();
-                schedule.hurry(number, with_work(&router, tier.is_some()));
+                schedule.hurry(number, with_work(&router, using_bucket(&mut topics, &router, tier.is_some())));
             }
             _ = ticks.tick() => {
-                schedule.renew(&with_work(&router, tier.is_some()));
+                let topics = using_bucket(&mut topics, &router, tier.is_some());
+                // Without such topics, the search can find only the objects of topics that have left the bucket.
+                if pace.is_due(router.open_count() / VISITS_PER_CHECK, !topics.is_empty() || !schedule.resting.is_empty()) {
+                    schedule.renew(&with_work(&router, topics));
+                }
                 failures.upkeep.note("tiered storage", schedule.failing.values().next().map_or(Ok(()), Err));
                 tier.iter().for_each(|tier| tier.bucket().note_failure("uploads", schedule.problem(&router)));
             }
@@ -111,13 +119,15 @@ pub(super) async fn run(router: Router, tier: Option<Tier>, failures: Failures, 
     }
 }
 
-/// Returns the partitions that this node leads, and that use the bucket or have used it.
-fn with_work(router: &Router, has_bucket: bool) -> BTreeSet<TopicPartition> {
+fn using_bucket<'a>(topics: &'a mut TopicSelection, router: &Router, has_bucket: bool) -> &'a BTreeSet<TopicId> {
     let image = router.image();
     let copies = has_bucket && image.shared_bucket().is_some();
     let uses_bucket = |settings: &TopicSettings| settings.tiering().is_some() || (copies && settings.is_copied());
-    let topics: BTreeSet<TopicId> =
-        image.topics().filter(|topic| uses_bucket(&topic.settings)).map(|topic| topic.id).collect();
+    topics.of(&image, uses_bucket)
+}
+
+/// Returns the partitions that this node leads, and that belong to these topics or have used the bucket.
+fn with_work(router: &Router, topics: &BTreeSet<TopicId>) -> BTreeSet<TopicPartition> {
     let open = router.open_partitions_where(|id, handle| topics.contains(&id.topic) || handle.has_objects());
     open.into_iter().filter(|(_, handle)| handle.leads()).map(|(id, _)| id).collect()
 }

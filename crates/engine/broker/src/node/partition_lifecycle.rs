@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use highwater_metadata::{MetadataImage, TopicSettings};
 use highwater_storage::{Flusher, Log, RetentionPolicy};
-use highwater_types::{NodeId, Offset, TopicId};
+use highwater_types::{EntryId, NodeId, Offset, TopicId};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Interval, MissedTickBehavior, interval};
 
@@ -28,13 +28,21 @@ use crate::router::Router;
 /// The size above which the metadata's log is purged, in bytes. The image replaces the purged entries.
 const METADATA_BYTES_MAX: u64 = 32 << 20;
 
+/// The number of maintenances for which the election of one of many partitions gets no checkpoint of its own. All are
+/// elected at a start, and [`share_checkpoints`] needs this time to write theirs together.
+const CHECKPOINT_DEFERRALS: u8 = 2;
+
 /// A Raft group that runs on this node until it is closed.
 pub(super) trait OpenGroup: Send + Sync + 'static {
     /// Gives the Raft group its first members, unless it has some.
     fn bootstrap(&self, voters: &[NodeId]) -> impl Future<Output = Result<(), ReplicaError>> + Send;
 
     /// Does the regular maintenance, by the settings of its topic; `None` if the topic does not exist any more.
-    fn maintain(&self, settings: Option<TopicSettings>) -> impl Future<Output = Result<(), ReplicaError>> + Send;
+    fn maintain(
+        &self,
+        settings: Option<TopicSettings>,
+        defers_checkpoint: bool,
+    ) -> impl Future<Output = Result<(), ReplicaError>> + Send;
 
     /// Returns whether the next maintenance leaves nothing to do until the log or the settings change, or segments expire.
     fn may_become_idle(&self) -> bool;
@@ -51,8 +59,11 @@ impl OpenGroup for Partition {
         self.begin(voters).await
     }
 
-    async fn maintain(&self, settings: Option<TopicSettings>) -> Result<(), ReplicaError> {
-        Self::maintain(self).await?;
+    async fn maintain(&self, settings: Option<TopicSettings>, defers_checkpoint: bool) -> Result<(), ReplicaError> {
+        match defers_checkpoint {
+            true => self.handle().replica().maintain_log().await?,
+            false => Self::maintain(self).await?,
+        }
         match settings {
             Some(settings) => self.apply_settings(&settings).await,
             None => Ok(()),
@@ -80,7 +91,7 @@ impl OpenGroup for Coordinator {
     }
 
     /// Ignores the settings of the topic: a coordinator purges its entries once they are in its image.
-    async fn maintain(&self, _: Option<TopicSettings>) -> Result<(), ReplicaError> {
+    async fn maintain(&self, _: Option<TopicSettings>, _: bool) -> Result<(), ReplicaError> {
         Self::maintain(self).await
     }
 
@@ -102,6 +113,8 @@ impl OpenGroup for Coordinator {
 pub(super) struct PartitionLifecycle<G> {
     pub(super) partition: G,
     pub(super) log: Log,
+    /// The last entry of the log when it was opened.
+    pub(super) opened_at: Option<EntryId>,
     pub(super) place: Place,
     /// Set while maintenance is skipped, because it would only delay the opening of other partitions.
     pub(super) is_postponed: watch::Receiver<bool>,
@@ -129,13 +142,13 @@ pub(super) struct FallbackBootstrap {
 impl<G: OpenGroup> PartitionLifecycle<G> {
     /// Maintains the partition until `closing`, then finishes accepted work and closes it.
     pub(super) async fn run(self, closing: impl Future<Output = ()>) {
-        let Self { partition, log, place, is_postponed, topic, name, images, failures, pause, fallback, reopen } = self;
+        let Self { partition, log, place, is_postponed, topic, name, images, failures, pause, reopen, .. } = self;
         tokio::pin!(closing);
         {
             let mut ticks = ticks(pause);
-            let bootstrap = bootstrap_late(&name, &partition, &failures, fallback);
+            let bootstrap = bootstrap_late(&name, &partition, &failures, self.fallback);
             tokio::pin!(bootstrap);
-            let (mut is_bootstrapped, mut woken) = (false, None);
+            let (mut is_bootstrapped, mut woken, mut deferrals) = (false, None, CHECKPOINT_DEFERRALS);
             loop {
                 let maintenance = async {
                     until_due(&mut ticks, &mut woken).await;
@@ -144,9 +157,11 @@ impl<G: OpenGroup> PartitionLifecycle<G> {
                     }
                     let settings = images.borrow().topic_by_id(topic).map(|topic| topic.settings.clone());
                     let state = log.state();
-                    let is_idle = place.is_among_many() && log.is_at_rest() && partition.may_become_idle();
+                    let defers = deferrals > 0 && place.is_among_many() && is_only_elected(self.opened_at, state.last);
+                    let is_idle = !defers && place.is_among_many() && log.is_at_rest() && partition.may_become_idle();
+                    deferrals = deferrals.saturating_sub(1);
                     // On the heap, like the shutdown, so that an idle partition does not hold its memory.
-                    Box::pin(partition.maintain(settings.clone())).await?;
+                    Box::pin(partition.maintain(settings.clone(), defers)).await?;
                     let is_idle = is_idle && partition.may_become_idle();
                     woken = is_idle.then(|| place.become_idle(Maintained { log: log.clone(), state, topic, settings }));
                     Ok::<(), ReplicaError>(())
@@ -172,6 +187,11 @@ impl<G: OpenGroup> PartitionLifecycle<G> {
         failures.upkeep.forget(&name);
         Box::pin(partition.shutdown()).await;
     }
+}
+
+/// Returns whether a log has gained only the entry with which a leader begins its term.
+fn is_only_elected(before: Option<EntryId>, now: Option<EntryId>) -> bool {
+    before.zip(now).is_some_and(|(before, now)| now.index == before.index.next() && now.term > before.term)
 }
 
 /// Waits for the next tick or, if the partition is idle, until it is woken.
@@ -253,4 +273,15 @@ fn ticks(pause: Duration) -> Interval {
     ticks.reset();
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     ticks
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_checkpoint_of_an_acknowledged_entry_is_never_deferred() {
+        let defers = |(term, index)| is_only_elected(Some(EntryId::new(1, 5)), Some(EntryId::new(term, index)));
+        assert_eq!([(2, 6), (1, 5), (1, 6), (2, 7)].map(defers), [true, false, false, false]);
+    }
 }

@@ -13,36 +13,35 @@
 //!   has another ID, and so another log.
 //! - If this node has voted with a log and its folder is gone, that is a loss, not a new log.
 
+mod opening;
+
 use std::collections::{BTreeMap, BTreeSet};
-use std::error::Error;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::{StreamExt, stream};
 use highwater_groups::consumer::Config;
-use highwater_metadata::{MetadataImage, Topic};
-use highwater_storage::{DataDir, Log, LogKey, LogOptions, give_back_free_memory};
+use highwater_metadata::MetadataImage;
+use highwater_storage::{DataDir, LogKey, LogOptions, give_back_free_memory};
 use highwater_types::{NodeId, TopicPartition};
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 
 use super::bucket_waits::BucketWaits;
 use super::conditions::{Conditions, DiskProbe, Signs};
-use super::desired_partitions::{Bootstrap, DesiredPartition, desired_among, desired_partitions};
-use super::error::{GroupName, StartError};
+use super::desired_partitions::{DesiredPartition, desired_among, desired_partitions};
+use super::error::StartError;
 use super::idle_partitions::IdlePartitions;
-use super::partition_lifecycle::{FallbackBootstrap, OpenGroup, PartitionLifecycle};
 use super::supervise::Failures;
-use super::{on_disk, open_log, replica_generation};
+use super::{on_disk, replica_generation};
 use crate::clock::Clock;
 use crate::controller::METADATA_LOG;
-use crate::coordinator::{Coordinator, CoordinatorSpec};
 use crate::disk_gate::DiskGate;
-use crate::partition::{ColdReads, Partition, PartitionSpec, ProducerLimits, log_key};
+use crate::partition::{ColdReads, log_key};
 use crate::peer::Peers;
-use crate::raft::{PeerNetwork, ReplicaError};
-use crate::restore::{LastRecords, Seeding};
-use crate::router::{Open, OpenPartitions};
+use crate::raft::PeerNetwork;
+use crate::restore::LastRecords;
+use crate::router::OpenPartitions;
 use crate::runtime::{blocking, is_simulated};
 use crate::shutdown::Shutdown;
 use crate::transactions::Transactions;
@@ -60,20 +59,11 @@ const RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// The time without a change after which the memory of closed partitions and of stopped Raft cores is returned to the system.
 const SETTLED_AFTER: Duration = Duration::from_secs(5);
 
-/// The time without a leader after which another replica than the first bootstraps a Raft group without members.
-const FALLBACK_BOOTSTRAP_AFTER: Duration = Duration::from_millis(1_500);
-
-/// The time that a partition waits for a leader before it is shown to clients. After that, the clients wait.
-const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
-
 /// The time that closing a partition waits for its task, which has shorter timeouts of its own.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The time that a start waits for the logs of restored partitions. Those that take longer open afterwards.
 const SEEDING_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// The interval at which the progress of a long start is logged.
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A partition that runs on this node.
 #[derive(Debug)]
@@ -107,6 +97,8 @@ pub(super) struct Partitions {
     spec: PartitionsSpec,
     running: Mutex<BTreeMap<TopicPartition, Running>>,
     cold_reads: ColdReads,
+    /// A permit for each log that is being opened, which takes a thread and several descriptors.
+    log_openings: Semaphore,
     idle: Arc<IdlePartitions>,
     /// Set once the image is known to include everything that this node had ever received.
     is_current: watch::Sender<bool>,
@@ -128,6 +120,7 @@ impl Partitions {
             spec,
             running: Mutex::default(),
             cold_reads,
+            log_openings: Semaphore::new(CONCURRENT_MAX),
             idle: Arc::default(),
             is_current: watch::Sender::new(false),
             is_starting_alone: watch::Sender::new(false),
@@ -296,164 +289,6 @@ impl Partitions {
 
     fn has_voted(&self, key: LogKey) -> bool {
         self.spec.data.votes().get(key).is_some()
-    }
-
-    /// Opens partitions, several of them concurrently. Returns the first error, after all were tried.
-    async fn open_all(&self, desired: BTreeMap<TopicPartition, DesiredPartition>) -> Option<StartError> {
-        let total = desired.len();
-        let open = |partition| self.open(partition);
-        let mut opening = stream::iter(desired.into_values()).map(open).buffer_unordered(CONCURRENT_MAX);
-        let (mut first_failure, mut done, mut logged_at) = (None, 0, self.spec.clock.instant());
-        while let Some(opened) = opening.next().await {
-            done += 1;
-            if let Err(error) = opened {
-                first_failure.get_or_insert(error);
-            }
-            if self.spec.clock.instant().duration_since(logged_at) >= PROGRESS_INTERVAL {
-                logged_at = self.spec.clock.instant();
-                tracing::info!(done, total, "opening partitions");
-            }
-        }
-        first_failure
-    }
-
-    /// Opens a partition. The start of its Raft group is the first to read sealed segments. If it finds damage, the log
-    /// is set aside, and the partition is filled again by its other replicas. A restored partition is left for a later
-    /// call while its log is begun.
-    async fn open(&self, desired: DesiredPartition) -> Result<(), StartError> {
-        let (name, key, is_alone) = (desired.name(), desired.key(), desired.is_alone());
-        replica_generation::prepare(&self.spec.data, &desired, self.spec.node).await?;
-        if let Some(origin) = desired.topic.origin.clone() {
-            let (data, tier, node) = (Arc::clone(&self.spec.data), self.tier().cloned(), self.spec.node);
-            let seeding = Seeding { data, tier, origin, key, node };
-            if !self.bucket_waits.seed(seeding, name.clone(), self.spec.failures.upkeep.clone()) {
-                return Ok(());
-            }
-        }
-        match self.try_open(desired.clone()).await {
-            Err(error) if !is_alone && self.spec.data.is_marked_damaged(key) => {
-                tracing::error!(partition = %name, error = &error as &dyn Error, "its log is damaged; using a new one");
-                self.try_open(desired).await
-            }
-            opened => opened,
-        }
-    }
-
-    async fn try_open(&self, desired: DesiredPartition) -> Result<(), StartError> {
-        let began = self.spec.clock.instant();
-        let (id, name, options, is_alone) = (desired.id, desired.name(), desired.log_options(), desired.is_alone());
-        let log = open_log(&self.spec.data, desired.key(), options.clone(), name.clone(), !is_alone).await?;
-        let is_coordinator = desired.is_coordinator();
-        let (first_voters, fallback) = match desired.bootstrap {
-            Bootstrap::Now(voters) => (voters, None),
-            Bootstrap::Fallback(voters) => {
-                (Vec::new(), Some(FallbackBootstrap { voters, after: FALLBACK_BOOTSTRAP_AFTER }))
-            }
-            Bootstrap::Wait => (Vec::new(), None),
-        };
-        let task = Shutdown::new();
-        let opened = match is_coordinator {
-            true => self.open_coordinator(&name, id, log.clone(), first_voters).await.map(|coordinator| {
-                let open = Open::Coordinator(coordinator.handle());
-                self.start_task(coordinator, log, &name, id, fallback, &task);
-                open
-            }),
-            false => self.open_partition(&name, &desired.topic, id, log.clone(), first_voters).await.map(|partition| {
-                let open = Open::Partition(partition.handle());
-                self.start_task(partition, log, &name, id, fallback, &task);
-                open
-            }),
-        };
-        let open = opened.map_err(|cause| StartError::Group { of: name.clone(), cause: Box::new(cause) })?;
-        if is_alone {
-            // A partition that does not serve by then is shown anyway: clients receive a retryable error.
-            let _served = tokio::time::timeout(LEADER_TIMEOUT, open.replica().wait_until_serving()).await;
-        }
-        self.running().insert(id, Running { task, options });
-        self.spec.table.send_modify(|table| drop(table.insert(id, open)));
-        let took_ms = self.spec.clock.instant().duration_since(began).as_millis();
-        tracing::debug!(partition = %name, log = %log_key(id), took_ms, "opened");
-        Ok(())
-    }
-
-    async fn open_partition(
-        &self,
-        name: &GroupName,
-        topic: &Topic,
-        id: TopicPartition,
-        log: Log,
-        first_voters: Vec<NodeId>,
-    ) -> Result<Partition, ReplicaError> {
-        let tier = self.tier().map(|tier| tier.with_home(Some(topic.home())));
-        Partition::open(PartitionSpec {
-            name: name.to_string(),
-            topic: topic.name.as_str().into(),
-            key: log_key(id),
-            log,
-            votes: Arc::clone(self.spec.data.votes()),
-            node: self.spec.node,
-            first_voters,
-            clock: self.spec.clock.clone(),
-            producers: ProducerLimits::default(),
-            cold_reads: self.cold_reads.clone().with_tier(tier),
-            network: self.spec.network.clone(),
-        })
-        .await
-    }
-
-    async fn open_coordinator(
-        &self,
-        name: &GroupName,
-        id: TopicPartition,
-        log: Log,
-        first_voters: Vec<NodeId>,
-    ) -> Result<Coordinator, ReplicaError> {
-        Coordinator::open(CoordinatorSpec {
-            name: name.to_string(),
-            key: log_key(id),
-            log,
-            votes: Arc::clone(self.spec.data.votes()),
-            node: self.spec.node,
-            first_voters,
-            network: self.spec.network.clone(),
-            clock: self.spec.clock.clone(),
-            images: self.spec.images.clone(),
-            config: self.spec.groups,
-            calls: self.spec.transactions.clone(),
-        })
-        .await
-    }
-
-    /// Starts the task that owns a partition until it is closed.
-    fn start_task(
-        &self,
-        partition: impl OpenGroup,
-        log: Log,
-        name: &GroupName,
-        id: TopicPartition,
-        fallback: Option<FallbackBootstrap>,
-        task: &Shutdown,
-    ) {
-        let (data, to_reopen) = (Arc::clone(&self.spec.data), self.to_reopen.clone());
-        let reopen = move || {
-            let is_marked = data.is_marked_damaged(log_key(id));
-            to_reopen.send_modify(|ids| ids.extend(is_marked.then_some(id)));
-            is_marked
-        };
-        let lifecycle = PartitionLifecycle {
-            reopen: Box::new(reopen),
-            partition,
-            log,
-            place: self.idle.place(),
-            is_postponed: self.is_starting_alone.subscribe(),
-            topic: id.topic,
-            name: name.clone(),
-            images: self.spec.images.clone(),
-            failures: self.spec.failures.clone(),
-            pause: self.spec.maintenance_pause,
-            fallback,
-        };
-        self.spec.failures.spawn_vital(task, "partition", lifecycle.run(task.requested()));
     }
 
     async fn close(&self, id: TopicPartition) {

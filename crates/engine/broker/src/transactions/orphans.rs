@@ -11,10 +11,7 @@ use highwater_groups::transaction::{Answer, Command, Transaction};
 use highwater_types::{ErrorCode, TopicPartition};
 
 use super::{Call, Transactions};
-use crate::pace::Pace;
-
-/// This many visits of partitions cost as much as one of the other periodic checks, which are also more frequent.
-const VISITS_PER_CHECK: usize = 8;
+use crate::pace::{Pace, VISITS_PER_CHECK};
 
 impl Transactions {
     /// Asks, after each pause, about the transactions that were open before it too.

@@ -7,7 +7,7 @@
 //! - An append is readable when the call returns, but only the log's own callback reports it as flushed: in order, and
 //!   with an error only if the disk is given up for good, because an error is final for the Raft group.
 //! - A vote is durable before `save_vote` returns, and only after every earlier append is durable. Otherwise a follower
-//!   could acknowledge an append that its next crash undoes.
+//!   could acknowledge an append that its next crash undoes. A sole member saves only the vote that it has won.
 //! - The log is never purged beyond its end, unless a snapshot that reaches that far was installed: only then the
 //!   offset of the next record is known.
 //! - The committed index is not saved: after a start, the leader's commit index decides what is applied.
@@ -408,6 +408,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
+        if self.candidate.as_ref().is_some_and(|(node, _)| super::voting::is_unopposed(vote, *node, &self.log)) {
+            return self.until_released().await;
+        }
         let (on_durable, is_durable) = durable();
         self.log.request_sync();
         self.votes.save(self.key, codec::encode_vote(vote), on_durable);

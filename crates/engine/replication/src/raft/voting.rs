@@ -6,7 +6,18 @@
 
 use std::sync::Arc;
 
+use highwater_storage::Log;
+use highwater_types::NodeId;
 use tokio::sync::watch;
+
+use super::seed::first_entry;
+use super::types::Vote;
+
+/// Returns whether a vote begins the campaign of a node that has always been the only member. It need not be saved: no
+/// other node hears of it, and the same vote is saved as won before the first entry of its term is written.
+pub(super) fn is_unopposed(vote: &Vote, node: NodeId, log: &Log) -> bool {
+    !vote.committed && vote.leader_id.voted_for == node.get() && log.membership() == Some(first_entry(&[node]))
+}
 
 /// A node's permission to vote. Cheap to clone; clones share state.
 #[derive(Clone, Debug)]

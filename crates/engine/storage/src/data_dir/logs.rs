@@ -68,7 +68,7 @@ impl DataDir {
     }
 
     /// Marks a log as being opened, unless it is already open. Returns whether it did.
-    fn begin_open(&self, key: LogKey) -> bool {
+    pub(super) fn begin_open(&self, key: LogKey) -> bool {
         let mut opened = lock(&self.opened);
         let is_free = opened.get(&key).is_none_or(|watch| watch.as_ref().is_some_and(|watch| !watch.may_write()));
         if is_free {

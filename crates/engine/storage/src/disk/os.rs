@@ -64,7 +64,7 @@ impl OsDisk {
 
 impl Disk for OsDisk {
     fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
-        let create = || DirBuilder::new().mode(DIR_MODE).create(dir);
+        let create = || self.create_dir(dir);
         match create() {
             Ok(()) => {}
             // A process may have created the folder and been killed before the sync, so its name is synced again.
@@ -81,6 +81,10 @@ impl Disk for OsDisk {
             Err(error) if error.kind() == ErrorKind::PermissionDenied => Ok(()),
             synced => synced,
         }
+    }
+
+    fn create_dir(&self, dir: &Path) -> io::Result<()> {
+        DirBuilder::new().mode(DIR_MODE).create(dir)
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<DirEntry>> {

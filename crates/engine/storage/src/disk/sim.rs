@@ -326,6 +326,10 @@ impl Disk for SimDisk {
         self.change(|state| state.names.create_dir_all(dir))
     }
 
+    fn create_dir(&self, dir: &Path) -> io::Result<()> {
+        self.change(|state| state.names.create_dir(state.names.place(dir)?).map(drop))
+    }
+
     fn list(&self, dir: &Path) -> io::Result<Vec<DirEntry>> {
         self.look(|state| state.names.list(dir))
     }

@@ -10,7 +10,7 @@ use highwater_types::{EntryId, Offset, Timestamp};
 use super::error::{LogError, OpenLogError};
 use super::manifest::Tail;
 use super::options::LogOptions;
-use super::recovery::{Place, RecoveryReport, recover};
+use super::recovery::{Place, Recovered, RecoveryReport, recover};
 use super::retention::{RetentionPolicy, SealedSegment, came_too_old, segments_to_drop};
 use super::segment::read;
 use super::writer::Flushed;
@@ -79,14 +79,19 @@ impl Log {
     ) -> Result<(Self, RecoveryReport), OpenLogError> {
         flusher.poison().check()?;
         let options = options.clamped();
-        let recovered = recover(&Place { disk, dir, key, options: &options, flusher, on_torn_tail })?;
+        let place = Place { disk, dir, key, options: &options, flusher, on_torn_tail };
+        Ok(Self::of(&place, recover(&place)?, background))
+    }
+
+    pub(crate) fn of(place: &Place<'_>, recovered: Recovered, background: &Arc<Background>) -> (Self, RecoveryReport) {
+        let Place { disk, dir, key, options, flusher, .. } = *place;
         let writer = recovered.writer;
         let view = View { segments: recovered.segments, purged: writer.purged, log_start: writer.log_start };
         let inner = Arc::new_cyclic(|me| Inner {
             disk: Arc::clone(disk),
             dir: dir.to_owned(),
             key,
-            options: RwLock::new(options),
+            options: RwLock::new(options.clone()),
             flusher: Arc::clone(flusher),
             background: Arc::clone(background),
             writer: Mutex::new(writer),
@@ -101,7 +106,7 @@ impl Log {
             me: me.clone(),
         });
         inner.publish(&lock(&inner.writer));
-        Ok((Self { inner }, recovered.report))
+        (Self { inner }, recovered.report)
     }
 
     pub(crate) fn set_marks(&self, marks: &Arc<Marks>) -> Result<(), FileError> {

@@ -6,6 +6,7 @@
 //! For sealed segments, recovery checks only the headers against the manifest; their frames are verified when they are
 //! first read. The open segment is read to its end (see `scan`), unless the log was closed cleanly.
 
+mod draft;
 mod last;
 mod rewrite;
 
@@ -13,6 +14,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+pub(crate) use self::draft::Draft;
 use self::last::{LastSegment, adopt_end, recover_last};
 use super::error::{Corrupt, CorruptCause, OpenLogError};
 use super::file_name::{CHECKPOINT, FileName, MANIFEST, SegmentNumber};
@@ -60,21 +62,21 @@ pub struct TornTail {
 }
 
 /// State of a log after recovery.
-pub(super) struct Recovered {
+pub(crate) struct Recovered {
     pub(super) writer: Writer,
     pub(super) segments: Vec<Arc<Segment>>,
     pub(super) report: RecoveryReport,
 }
 
 /// Location and options of a log.
-pub(super) struct Place<'log> {
-    pub(super) disk: &'log Arc<dyn Disk>,
-    pub(super) dir: &'log Path,
-    pub(super) key: LogKey,
-    pub(super) options: &'log LogOptions,
-    pub(super) flusher: &'log Flusher,
+pub(crate) struct Place<'log> {
+    pub(crate) disk: &'log Arc<dyn Disk>,
+    pub(crate) dir: &'log Path,
+    pub(crate) key: LogKey,
+    pub(crate) options: &'log LogOptions,
+    pub(crate) flusher: &'log Arc<Flusher>,
     /// Runs before a torn tail is dropped, after which no later start could see it.
-    pub(super) on_torn_tail: &'log dyn Fn() -> Result<(), FileError>,
+    pub(crate) on_torn_tail: &'log dyn Fn() -> Result<(), FileError>,
 }
 
 type OpenFile = Arc<dyn DiskFile>;
@@ -258,9 +260,9 @@ fn assemble(
     if let Some(((segment, file), last)) = last {
         (writer.last, writer.next_offset) = (Some(last.end.last), last.end.next_offset);
         writer.membership.clone_from(&last.membership);
-        let (is_active, file_bytes) = (last.is_active, segment.file_bytes);
+        let (is_active, file_bytes, synced_space) = (last.is_active, segment.file_bytes, last.synced_space);
         let segment = Arc::new(share(place, segment, Some(last)));
-        writer.active = is_active.then(|| reopened(place, &segment, &file, file_bytes));
+        writer.active = is_active.then(|| reopened(place, &segment, &file, file_bytes, synced_space));
         // If the manifest says that no entries follow its end, it must be replaced before the next entry is
         // acknowledged.
         writer.is_manifest_due = is_active && manifest.tail != Tail::Open;
@@ -289,12 +291,13 @@ fn share(place: &Place<'_>, opened: Opened, last: Option<LastSegment>) -> Segmen
 }
 
 /// Creates the active segment, so that appends continue in it.
-fn reopened(place: &Place<'_>, segment: &Arc<Segment>, file: &OpenFile, file_bytes: u64) -> Active {
+fn reopened(place: &Place<'_>, segment: &Arc<Segment>, file: &OpenFile, file_bytes: u64, synced_space: u64) -> Active {
     let end = segment.end();
+    // Of a file that was found, only written bytes count as allocated: in a copy, the rest may have become a hole.
+    let allocated = end.position.max(synced_space);
     Active {
-        // Only written bytes count as allocated: in a copy of the file, allocated space may have become a hole.
         space: Arc::new(
-            Space::existing(&place.flusher.open_files, Arc::clone(&segment.path), file, end.position)
+            Space::existing(&place.flusher.open_files, Arc::clone(&segment.path), file, allocated)
                 .with_length(file_bytes),
         ),
         segment: Arc::clone(segment),
@@ -306,6 +309,6 @@ fn reopened(place: &Place<'_>, segment: &Arc<Segment>, file: &OpenFile, file_byt
         is_dirty: false,
         zeroed_below: 0,
         copy: Vec::new(),
-        synced_space: 0,
+        synced_space,
     }
 }

@@ -11,7 +11,7 @@ use super::MetadataImage;
 use crate::record::MetadataRecord;
 use crate::topic::Topic;
 
-/// The number of creations at which the list begins again.
+/// The number of creations at which the older half of the list is dropped.
 const LISTED_MAX: usize = 1_000;
 
 #[derive(Clone, Debug, Default, Eq)]
@@ -30,10 +30,17 @@ impl PartialEq for Creations {
 
 impl Creations {
     pub(super) fn note(&mut self, index: LogIndex, records: &[MetadataRecord]) {
-        for record in records.iter().filter(|record| !matches!(record, MetadataRecord::Topology(_))) {
+        for record in records
+            .iter()
+            .filter(|record| !matches!(record, MetadataRecord::Topology(_) | MetadataRecord::SqsQueueSet(_)))
+        {
             match record {
-                MetadataRecord::TopicCreated(topic) if self.since.is_some() && self.topics.len() < LISTED_MAX => {
-                    Arc::make_mut(&mut self.topics).push((index, topic.id));
+                MetadataRecord::TopicCreated(topic) if self.since.is_some() => {
+                    let topics = Arc::make_mut(&mut self.topics);
+                    if topics.len() == LISTED_MAX {
+                        self.since = topics.drain(..LISTED_MAX / 2).next_back().map(|(index, _)| index);
+                    }
+                    topics.push((index, topic.id));
                 }
                 _ => *self = Self { since: Some(index), topics: Arc::default() },
             }
@@ -46,7 +53,9 @@ impl MetadataImage {
     /// all nodes are unchanged since then.
     pub fn only_created_since(&self, revision: Option<LogIndex>) -> Option<impl Iterator<Item = &Arc<Topic>>> {
         let revision = revision.filter(|revision| Some(*revision) <= self.revision)?;
-        let newer = self.creations.topics.iter().skip_while(move |(index, _)| *index <= revision);
-        (self.creations.since? <= revision).then(|| newer.filter_map(|(_, topic)| self.topic_by_id(*topic)))
+        let topics = &self.creations.topics;
+        let newer = topics.iter().skip(topics.partition_point(|(index, _)| *index <= revision));
+        (self.creations.since.or(self.revision)? <= revision)
+            .then(|| newer.filter_map(|(_, topic)| self.topic_by_id(*topic)))
     }
 }

@@ -64,6 +64,10 @@ pub(super) fn find_steps(
     busy: &BTreeSet<TopicPartition>,
     steps_max: usize,
 ) -> Vec<Step> {
+    if image.members().len() == 1 && image.removed().len() == 0 {
+        // No Raft group can have another member or another leader.
+        return Vec::new();
+    }
     let groups = by_id(&executor.partitions.borrow());
     let (mut steps, mut observed) = (Vec::new(), BTreeMap::new());
     if let Some(to) = executor.better_metadata_leader(image).filter(|_| steps_max > 0 && !busy.contains(&METADATA)) {

@@ -173,3 +173,17 @@ fn many_busy_partitions_share_their_checkpoints_until_they_are_few() {
         assert_eq!(read(&node, "orders", 0).await, ["x"; 3]);
     });
 }
+
+#[test]
+fn a_new_partition_without_other_replicas_costs_few_disk_operations() {
+    let disk = SimDisk::new(4);
+    runtime().block_on(async {
+        let options = NodeOptions { maintenance_pause: Duration::from_secs(3600), ..sim_options(&disk) };
+        let node = Node::start(options).await.unwrap();
+        let before = disk.operations();
+        create(&node, topic("orders", 100)).await;
+        // Its files take nine, and its election up to six if it shares no round. A log that is created alone takes twenty.
+        let each = (disk.operations() - before) / 100;
+        assert!(each <= 15, "{each} operations for each partition");
+    });
+}

@@ -328,3 +328,20 @@ async fn on_a_full_disk_a_group_is_not_begun_and_its_replica_lives_on() {
     replica.wait_until_serving().await.unwrap();
     replica.shutdown().await;
 }
+
+#[tokio::test]
+async fn a_sole_member_is_elected_with_one_durable_vote() {
+    let mut rig = Rig::new();
+    for term in 1..=3 {
+        let (replica, log) = rig.replica(Seen::default()).await.unwrap();
+        assert_eq!(log.membership(), Some(crate::raft::seed::first_entry(&[NODE])));
+        replica.read_barrier().await.unwrap();
+        // One round is for the vote, and one for the entry that begins the term.
+        assert!(term == 1 || rig.data.flusher().counts().rounds == 2);
+        replica.stop_abruptly().await;
+        drop((replica, log));
+        rig = rig.crash();
+        let vote = codec::decode_vote(rig.data.votes().get(super::rig::KEY).unwrap()).unwrap();
+        assert_eq!(vote, Vote::new_committed(term, NODE.get()));
+    }
+}

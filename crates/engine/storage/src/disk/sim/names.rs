@@ -131,6 +131,18 @@ impl Names {
         Ok(())
     }
 
+    /// Creates an empty folder. Not durable.
+    pub(super) fn create_dir(&mut self, place: Place) -> io::Result<DirId> {
+        if self.node(&place).is_some() {
+            return Err(ErrorKind::AlreadyExists.into());
+        }
+        let dir = DirId(self.next_dir);
+        self.next_dir += 1;
+        self.dirs.insert(dir, Dir::default());
+        self.set(place, Some(Node::Dir(dir)));
+        Ok(dir)
+    }
+
     /// Creates the folder and its parents, durably.
     pub(super) fn create_dir_all(&mut self, path: &Path) -> io::Result<()> {
         let mut dir = ROOT;
@@ -138,10 +150,7 @@ impl Names {
             dir = match if_exists(self.folder(dir, &name))? {
                 Some(inner) => inner,
                 None => {
-                    let inner = DirId(self.next_dir);
-                    self.next_dir += 1;
-                    self.dirs.insert(inner, Dir::default());
-                    self.apply(vec![Edit { dir, name, node: Some(Node::Dir(inner)) }]);
+                    let inner = self.create_dir(Place { dir, name })?;
                     self.sync_one(dir);
                     inner
                 }

@@ -32,6 +32,8 @@ pub(super) struct LastSegment {
     pub(super) is_active: bool,
     /// Position range of valid entries that may not be durable.
     pub(super) unsure: Range<u64>,
+    /// End of the space whose allocation is known to be durable.
+    pub(super) synced_space: u64,
 }
 
 /// Finds the end of the last segment.
@@ -52,7 +54,15 @@ pub(super) fn recover_last(
         let membership = membership_at(&mut window, last, &mark)?;
         let verified_through = last.found.first_position;
         let unsure = mark.position..mark.position;
-        return Ok(LastSegment { end: mark, membership, index: saved, verified_through, is_active, unsure });
+        return Ok(LastSegment {
+            end: mark,
+            membership,
+            index: saved,
+            verified_through,
+            is_active,
+            unsure,
+            synced_space: 0,
+        });
     }
     // A scan is also needed after a clean close, if something was written later (and never acknowledged) or the index
     // is missing.
@@ -95,6 +105,7 @@ fn finish_scan(last: &Opened, found: Scan, report: &mut RecoveryReport) -> Resul
         verified_through: end.position,
         is_active,
         unsure: durable_position..end.position,
+        synced_space: 0,
     })
 }
 

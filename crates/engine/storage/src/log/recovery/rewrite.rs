@@ -18,7 +18,11 @@ use crate::log::file_name::{CHECKPOINT, MANIFEST};
 use crate::log::manifest::Manifest;
 use crate::sealed_file::{self, FileKind};
 
-/// Syncs the `segment` whose entries were written again, and replaces the manifest and the checkpoint by copies.
+/// The names of a log that has had fewer segments than this fit into the smallest block of a folder.
+const SMALL_FOLDER_SEGMENTS: u64 = 8;
+
+/// Syncs the `segment` whose entries were written again, and replaces the manifest and, if necessary, the checkpoint by
+/// copies.
 pub(super) fn make_durable(
     place: &Place<'_>,
     segment: Option<DirtyFile>,
@@ -30,8 +34,11 @@ pub(super) fn make_durable(
     let path = place.dir.join(MANIFEST);
     copies.extend(unless_full(place, || manifest.stage(disk, &path))?.map(|copy| (copy, path)));
     let path = place.dir.join(CHECKPOINT);
+    // A checkpoint gets its name only after its contents are durable, so only the name is in doubt. In a small folder, the
+    // replacement of the manifest writes all names again.
+    let is_in_doubt = has_checkpoint && manifest.next_segment.get() > SMALL_FOLDER_SEGMENTS;
     // A damaged checkpoint is left unchanged; reading it reports the damage.
-    if has_checkpoint && let Ok(Some(checkpoint)) = sealed_file::read(disk, &path, FileKind::Checkpoint) {
+    if is_in_doubt && let Ok(Some(checkpoint)) = sealed_file::read(disk, &path, FileKind::Checkpoint) {
         let stage = || sealed_file::stage(disk, &path, FileKind::Checkpoint, checkpoint.version, &checkpoint.payload);
         copies.extend(unless_full(place, stage)?.map(|copy| (copy, path)));
     }
