@@ -411,6 +411,8 @@ impl QueueRecord {
 
 #[cfg(test)]
 mod tests {
+    use highwater_types::Holes;
+
     use super::*;
     use crate::queue::DeathCause;
 
