@@ -33,7 +33,7 @@ const GROUP: &str = "secret-group";
 const USER: &str = "stranger";
 
 /// The operations that need no permission. They return only what the client may see, or nothing about the cluster's data.
-const FOR_EVERYBODY: [&str; 22] = [
+const FOR_EVERYBODY: [&str; 23] = [
     "allowed_operations",
     "cluster_view",
     "count_named_queues",
@@ -77,7 +77,7 @@ macro_rules! rows {
     (@ $call:expr) => { $call.await };
 }
 
-const RECORDS: [Row; 20] = rows! { id;
+const RECORDS: [Row; 21] = rows! { id;
     produce(produce_call());
     check_publish(TOPIC) sync;
     publish(publish());
