@@ -1,4 +1,4 @@
-//! A queue that frees what is acked, under the same faults as the other runs.
+//! A queue that frees what is acked, under the same faults as the other runs, except jumps of the clock.
 //!
 //! Most messages are large, and acked at once. The small ones between them share a key, and stay until the faults are over: some
 //! behind one that keeps failing, and some delayed, in greater number than the window holds. By then every replica must have
