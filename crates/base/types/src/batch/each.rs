@@ -8,7 +8,7 @@ use super::error::BatchError;
 use super::header::BatchHeader;
 use super::records::{Record, Records, records};
 use super::valid::check_one_batch;
-use crate::Offset;
+use crate::{Offset, OffsetRange};
 
 /// Returns an iterator over the records of `bytes`, which must be exactly one batch. After an invalid record it
 /// continues with the next one, unless the position of that one is unknown.
@@ -38,6 +38,16 @@ enum State {
         offset_delta: u32,
         error: BatchError,
     },
+}
+
+impl EachRecord {
+    /// Returns only the offsets in a range. The other records are not built, so a few of a large batch cost little.
+    pub fn within(mut self, range: OffsetRange) -> impl Iterator<Item = (Offset, Result<Record, BatchError>)> {
+        if let State::Reading(records) = &mut self.0 {
+            records.skip_to(range.start);
+        }
+        self.skip_while(move |(offset, _)| *offset < range.start).take_while(move |(offset, _)| *offset < range.end)
+    }
 }
 
 impl Iterator for EachRecord {
@@ -91,6 +101,10 @@ mod tests {
     /// Returns each offset with the value of its record, or `None` if the record cannot be read.
     fn read(bytes: Vec<u8>) -> Vec<(u64, Option<Vec<u8>>)> {
         let each = each_record(bytes.into()).unwrap();
+        for start in (0..4).filter_map(Offset::new) {
+            let range = OffsetRange::new(start, start.saturating_add(2));
+            assert!(each.clone().within(range).eq(each.clone().filter(|(offset, _)| range.contains(*offset))));
+        }
         each.map(|(offset, record)| (offset.get(), record.ok().map(|record| record.value.unwrap().to_vec()))).collect()
     }
 

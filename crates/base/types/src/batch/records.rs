@@ -152,6 +152,19 @@ impl Records {
         true
     }
 
+    /// Skips the records before an offset, up to the first whose place is unclear.
+    pub(super) fn skip_to(&mut self, offset: Offset) {
+        let end =
+            u32::try_from(offset.min(self.header.next_offset()).records_since(self.header.base_offset)).unwrap_or(0);
+        let mut cursor = Cursor::new(self.data.get(self.position..).unwrap_or_default());
+        while self.offset_delta_next < end && self.taken < self.header.record_count {
+            let delta = RawRecord::take(&mut cursor).ok().and_then(|raw| u32::try_from(raw.offset_delta).ok());
+            let Some(delta) = delta.filter(|delta| (self.offset_delta_next..end).contains(delta)) else { return };
+            self.position = self.data.len() - cursor.remaining();
+            (self.taken, self.offset_delta_next) = (self.taken + 1, delta + 1);
+        }
+    }
+
     fn take(&mut self) -> Result<Record, RecordProblem> {
         let mut cursor = Cursor::new(self.data.get(self.position..).unwrap_or_default());
         let raw = RawRecord::take(&mut cursor)?;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_types::Offset;
 use highwater_types::batch::{BatchError, BatchHeader, Record, each_record};
+use highwater_types::{Offset, OffsetRange};
 
 use super::decode_batches::decode_batches;
 use super::error::ReadError;
@@ -129,8 +129,10 @@ fn holding(batches: Vec<Bytes>, requested: &[Offset]) -> Vec<Bytes> {
 
 fn taken(batches: Vec<Bytes>, requested: &[Offset]) -> Result<Vec<Record>, BatchError> {
     let mut taken = Vec::with_capacity(requested.len());
+    let Some((first, last)) = requested.first().zip(requested.last()) else { return Ok(taken) };
+    let range = OffsetRange::new(*first, last.saturating_add(1));
     for bytes in batches {
-        let found = each_record(bytes)?.filter(|(offset, _)| requested.binary_search(offset).is_ok());
+        let found = each_record(bytes)?.within(range).filter(|(offset, _)| requested.binary_search(offset).is_ok());
         taken.extend(found.filter_map(|(_, record)| record.ok()));
     }
     Ok(taken)

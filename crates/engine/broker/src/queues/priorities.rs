@@ -20,7 +20,7 @@ pub(super) fn index(batches: Vec<Bytes>, range: OffsetRange) -> Result<PriorityI
             continue;
         }
         let mut runs: Vec<(Priority, OffsetRange)> = Vec::new();
-        for (offset, record) in each_record(bytes)?.filter(|(offset, _)| range.contains(*offset)) {
+        for (offset, record) in each_record(bytes)?.within(range) {
             let (priority, end) = (record.map_or(Priority::DEFAULT, |it| priority_of(&it)), offset.saturating_add(1));
             match runs.last_mut().filter(|(last, _)| *last == priority) {
                 Some((_, run)) => run.end = end,

@@ -104,7 +104,7 @@ fn taken(batches: Vec<Bytes>, range: OffsetRange, name: &ScannedGroup) -> Result
     });
     let mut scan = Scan { range, record_bytes: bytes / records.max(1), ..Scan::default() };
     for bytes in batches {
-        for (offset, record) in each_record(bytes)?.filter(|(offset, _)| range.contains(*offset)) {
+        for (offset, record) in each_record(bytes)?.within(range) {
             match record {
                 Ok(record) => scan.messages.extend(name.message_of(&record)),
                 Err(error) => scan.unreadable.push(unreadable(offset, &error)),
