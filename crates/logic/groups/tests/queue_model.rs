@@ -373,7 +373,8 @@ impl World {
         let restored = |(at, lease): (Offset, Lease)| {
             let left_ms = lease.deadline.get().saturating_sub(then_ms + passed_ms);
             let deadline = Moment::new(self.leader.now_ms + left_ms);
-            (left_ms > 0 && !self.leader.queue().is_done(at)).then_some((at, Lease { deadline, ..lease }))
+            let behind_ms = u64::try_from(then_wall_ms - self.leader.wall_ms).unwrap_or(0);
+            (left_ms > behind_ms && !self.leader.queue().is_done(at)).then_some((at, Lease { deadline, ..lease }))
         };
         self.leases = leases.into_iter().filter_map(restored).collect();
         let stats = self.leader.leases().stats(self.leader.queue(), &self.leader.context(), &Holes::default());

@@ -80,9 +80,12 @@ impl LeaseTable {
         let Some(handover) = view.queue.handover() else { return };
         self.handed.is_recorded = true;
         let passed_ms = view.wall().ms_since(handover.at);
+        // A clock that is behind by more than the rest of a lease cannot tell whether that has expired.
+        let distance_ms = passed_ms.max(handover.at.ms_since(view.wall()));
         for (worker, leases) in &handover.workers {
             // Retention may have removed a message since.
-            let is_valid = |lease: &&HandedLease| lease.left_ms > passed_ms && !view.queue.is_done(lease.token.offset);
+            let is_valid =
+                |lease: &&HandedLease| lease.left_ms > distance_ms && !view.queue.is_done(lease.token.offset);
             leases.iter().filter(is_valid).for_each(|lease| self.restore(view.now(), worker, lease, passed_ms));
         }
     }
