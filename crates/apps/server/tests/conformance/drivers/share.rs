@@ -155,7 +155,10 @@ impl Driver for Kafka {
         self.session.take_if(|_| answer.error_code != 0);
         let partition = answer.responses.first()?.partitions.first()?;
         let receipt = partition.acquired_records.first()?.first_offset.to_string();
-        let record = records(partition.records.clone()?).unwrap().next()?.unwrap();
+        let record = records(partition.records.clone()?)
+            .unwrap()
+            .map(Result::unwrap)
+            .find(|it| it.offset.to_string() == receipt)?;
         Some(Taken { body: String::from_utf8(record.value?.to_vec()).unwrap(), receipt })
     }
 
