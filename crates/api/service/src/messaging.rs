@@ -20,6 +20,7 @@ pub(crate) mod mailbox;
 mod operate;
 pub(crate) mod protocol;
 mod reservation;
+mod series;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

@@ -74,18 +74,30 @@ impl VirtualHost {
     /// Creates a queue, or checks the existing one. Returns the queue, and whether it is new.
     pub fn declare_queue(&self, declare: DeclareQueue) -> BoxFuture<'_, Result<(Arc<Queue>, bool)>> {
         Box::pin(async move {
-            self.service.drop_if_orphaned(&self.name, &declare.name).await?;
-            if declare.is_passive {
-                return Ok((self.queue_for("declare_queue", Operation::Describe, &declare.name)?, false));
-            }
-            let Reply::Queue { queue, is_new } = self.submit(self.queue_request(declare)?).await? else {
-                return Err(ApiError::from(ControllerError::WrongReply).into());
-            };
-            if let Some(topic) = queue.topic().filter(|_| is_new) {
-                self.service.until_led(vec![TopicPartition { topic, partition: PartitionId::new(0) }]).await;
+            let (queue, is_new) = self.record_queue(declare).await?;
+            if is_new {
+                self.until_led(&queue).await;
             }
             Ok((queue, is_new))
         })
+    }
+
+    /// Does the same without waiting for the partition of a new queue.
+    pub(crate) async fn record_queue(&self, declare: DeclareQueue) -> Result<(Arc<Queue>, bool)> {
+        self.service.drop_if_orphaned(&self.name, &declare.name).await?;
+        if declare.is_passive {
+            return Ok((self.queue_for("declare_queue", Operation::Describe, &declare.name)?, false));
+        }
+        let Reply::Queue { queue, is_new } = self.submit(self.queue_request(declare)?).await? else {
+            return Err(ApiError::from(ControllerError::WrongReply).into());
+        };
+        Ok((queue, is_new))
+    }
+
+    pub(crate) async fn until_led(&self, queue: &Queue) {
+        if let Some(topic) = queue.topic() {
+            self.service.until_led(vec![TopicPartition { topic, partition: PartitionId::new(0) }]).await;
+        }
     }
 
     /// Checks a declaration by itself, and returns the request that carries it out.

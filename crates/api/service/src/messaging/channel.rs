@@ -34,6 +34,7 @@ use self::transaction::Transaction;
 use super::links::{Links, Report};
 use super::protocol::{Call, ConsumerId, NO_CONSUMER};
 use super::reservation::Reservation;
+use super::series::Series;
 use super::{Connection, QueueStatus, Result};
 use crate::Budget;
 use crate::service::Service;
@@ -72,6 +73,7 @@ pub struct Channel {
     service: Service,
     number: u16,
     links: Links,
+    series: Series,
     events: VecDeque<Event>,
     confirms: Confirms,
     transaction: Option<Transaction>,
@@ -98,6 +100,7 @@ impl Channel {
             service,
             number,
             links,
+            series: Series::default(),
             events,
             confirms,
             transaction,
@@ -115,7 +118,7 @@ impl Channel {
         if replies::is_reply_queue(&request.name) {
             return Box::pin(self.declare_replies(request.name));
         }
-        Box::pin(self.connection.virtual_host().declare(&mut self.links, request))
+        Box::pin(self.connection.virtual_host().declare(&mut self.links, &mut self.series, request))
     }
 
     /// Removes the messages that wait in a queue, and returns their number.
@@ -166,6 +169,7 @@ impl Channel {
             self.links.until_stored_or_held_back().await;
             self.stop_consuming().await;
             self.until_stored().await;
+            self.series.until_at_most(0).await;
         })
     }
 

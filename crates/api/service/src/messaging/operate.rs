@@ -10,6 +10,7 @@ use highwater_types::{ErrorCode, Operation, TopicPartition};
 
 use super::links::Links;
 use super::protocol::{Address, Answer, Call};
+use super::series::Series;
 use super::{QueueStatus, Result};
 use crate::topology::VirtualHost;
 use crate::{ApiError, Service};
@@ -37,11 +38,23 @@ impl VirtualHost {
         Links::new(self.service.clone(), String::new())
     }
 
-    pub(super) async fn declare(&self, links: &mut Links, request: DeclareQueue) -> Result<(Arc<Queue>, QueueStatus)> {
+    pub(super) async fn declare(
+        &self,
+        links: &mut Links,
+        series: &mut Series,
+        request: DeclareQueue,
+    ) -> Result<(Arc<Queue>, QueueStatus)> {
         loop {
-            let (queue, is_new) = self.declare_queue(request.clone()).await?;
+            let (queue, is_new) = self.record_queue(request.clone()).await?;
             if is_new && queue.topic().is_none() {
                 return Ok((queue, QueueStatus::default()));
+            }
+            if is_new && !queue.is_adopted() && series.admit(self.service.clock.instant()).await {
+                series.add(self.service.shutdown.spawn_background(self.clone().start_queue(Arc::clone(&queue))));
+                return Ok((queue, QueueStatus::default()));
+            }
+            if is_new {
+                self.until_led(&queue).await;
             }
             match self.status(links, &queue, true).await {
                 // The queue was just expiring, or had lost its last consumer.
@@ -49,6 +62,12 @@ impl VirtualHost {
                 status => return Ok((queue, status?)),
             }
         }
+    }
+
+    /// Has the host of a new queue create its queue group. If that fails, its first use or the check of hosts does it.
+    async fn start_queue(self, queue: Arc<Queue>) {
+        self.until_led(&queue).await;
+        let _repeated_later = self.status(&mut self.new_links(), &queue, true).await;
     }
 
     async fn status(&self, links: &mut Links, queue: &Queue, is_use: bool) -> Result<QueueStatus> {

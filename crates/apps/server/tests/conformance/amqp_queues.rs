@@ -283,3 +283,26 @@ fn a_new_leader_knows_which_targets_have_a_dead_letter_that_waits_for_another() 
         assert!(matches!(client.call(delete).await, Method::ChannelClose { .. }));
     });
 }
+
+#[test]
+fn the_last_queue_of_a_long_series_serves_at_once_and_survives_a_power_loss() {
+    for (size, loses_power) in [(1, false), (1, true), (3, false), (3, true)] {
+        simulate(size, async |cluster| {
+            let mut client = connect(cluster, size - 1).await.unwrap();
+            for name in (0..70).map(|number| format!("queue-{number}")).chain([QUEUE.to_owned()]) {
+                assert_eq!(client.declare(&name).await, 0);
+            }
+            if loses_power {
+                (0..size).for_each(|node| cluster.set(node, Power::Off));
+                pass_seconds(1).await;
+                cluster.mend().await;
+            }
+            let mut worker = amqp::new(cluster.clone(), 0, "one");
+            worker.publish_all(&["a"]).await;
+            assert_eq!(worker.ack_next().await, "a");
+            let has_group =
+                async || cluster.replica(0, "queue-69").is_some_and(|it| it.queues().image().queues().len() == 1);
+            until("the other queues have started without a client", has_group).await;
+        });
+    }
+}
