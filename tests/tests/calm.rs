@@ -103,7 +103,7 @@ async fn a_full_disk_is_one_message_for_all_partitions() {
             return;
         }
     };
-    let mut cluster = Cluster::new(&highwater_binary(), 1, &[("data.free_bytes_min", "16MiB")]).await;
+    let mut cluster = Cluster::new(&highwater_binary(), 1, &[]).await;
     cluster.put_data_on(1, disk.path());
     cluster.start().await;
     run(&cluster, "topic create orders -p 24", "").ok();

@@ -106,8 +106,10 @@ impl Cluster {
         let http_address = format!("127.0.0.1:{}", ports::free());
         let file = |kind: &str| self.folder.path().join(format!("node-{id}{kind}"));
         let (data, config, log) = (file(""), file(".toml"), file(".log"));
+        // The default floor is a share of the machine's disk, so its other files would decide whether a node is healthy.
         let text = format!(
-            "[data]\ndir = {data:?}\n[node]\nadvertised = {client_address:?}\n[grpc]\nlisten = \"127.0.0.1:{client_port}\"\n\
+            "[data]\ndir = {data:?}\nfree_bytes_min = \"16MiB\"\n\
+             [node]\nadvertised = {client_address:?}\n[grpc]\nlisten = \"127.0.0.1:{client_port}\"\n\
              [http]\nlisten = {http_address:?}\n[kafka]\nlisten = \"127.0.0.1:{kafka_port}\"\nadvertised = {kafka_address:?}\n\
              [cluster]\nlisten = \"127.0.0.1:{peer_port}\"\nadvertised = {peer_address:?}\n"
         );

@@ -62,7 +62,7 @@ impl Client<'_> {
 
 async fn nothing_confirmed_is_lost(filesystem: &str) {
     let Some((disk, mut dice)) = set_up(filesystem) else { return };
-    let mut cluster = Cluster::new(&highwater_binary(), 1, &[("data.free_bytes_min", "16MiB")]).await;
+    let mut cluster = Cluster::new(&highwater_binary(), 1, &[]).await;
     cluster.put_data_on(1, &disk.path());
     cluster.start().await;
     let http = Http::new(cluster.http_address(1));

@@ -85,6 +85,8 @@ pub struct NodeReport {
     pub data_free_bytes: u64,
     /// The size of the filesystem that its data is on, in bytes.
     pub data_total_bytes: u64,
+    /// The free space below which it refuses records, unless it runs an earlier release.
+    pub data_floor_bytes: Option<u64>,
     /// Set while it refuses records because its disk is too full.
     pub is_disk_full: bool,
     /// The topics whose share of its disk is used up.
@@ -167,6 +169,7 @@ impl ClusterDescription {
             feature_level: FeatureLevel::NEWEST,
             data_free_bytes: gate.free_bytes(),
             data_total_bytes: gate.total_bytes(),
+            data_floor_bytes: Some(gate.floor_bytes()),
             is_disk_full: gate.check().is_err(),
             full_topics: gate.full_topics().iter().copied().collect(),
             leaders: self.local.counts().1,

@@ -77,9 +77,14 @@ pub enum NoRoom {
 }
 
 impl DiskGate {
-    /// Creates a gate for a disk with the given space. The default floor is 5% of the filesystem, and at least 1 GiB.
+    /// Returns 5% of a filesystem, and at least 1 GiB.
+    pub fn default_floor_bytes(total_bytes: u64) -> u64 {
+        (total_bytes / 20).max(GIB)
+    }
+
+    /// Creates a gate for a disk with the given space.
     pub fn new(floor_bytes: Option<u64>, space: DiskSpace) -> Self {
-        let floor_bytes = floor_bytes.unwrap_or_else(|| (space.total_bytes / 20).max(GIB));
+        let floor_bytes = floor_bytes.unwrap_or_else(|| Self::default_floor_bytes(space.total_bytes));
         let (free_bytes, total_bytes) = (AtomicU64::new(space.free_bytes), AtomicU64::new(space.total_bytes));
         let (full_topics, overdraft, others) = Default::default();
         Self(Arc::new(State { floor_bytes, free_bytes, total_bytes, full_topics, overdraft, others }))

@@ -5,11 +5,11 @@
 
 use highwater_broker::cluster_description::NodeReport;
 use highwater_broker::controller::health::{
-    Links, NodeReport as Report, Severity, problems, problems_of_racks, problems_without,
+    Disk, Links, NodeReport as Report, Severity, problems, problems_of_racks, problems_without,
 };
 use highwater_metadata::plan::{PlanLimits, next_steps};
 use highwater_metadata::{Assignment, Command, Member, MetadataImage, NodeState, decide};
-use highwater_proto::internal::v1::{DescribeReplicas, NodeHeartbeat, ReplicasDescribed};
+use highwater_proto::internal::v1::{DescribeReplicas, ReplicasDescribed};
 use highwater_proto::v1;
 use highwater_types::{ErrorCode, NodeId, PartitionId, TopicId, TopicName, TopicPartition};
 
@@ -60,15 +60,9 @@ impl Service {
             let links = described.node.as_ref().map(Links::of).unwrap_or_default();
             let audit_failure = described.node.as_ref().and_then(|node| node.audit_failure.clone());
             let problems = described.node.as_ref().map(|node| node.problems.clone()).unwrap_or_default();
-            let disk = described.node.map(|node| NodeHeartbeat {
-                free_bytes: node.data_free_bytes,
-                total_bytes: node.data_total_bytes,
-                is_disk_full: node.is_disk_full,
-                ..NodeHeartbeat::default()
-            });
             Report {
                 replicas: Some(described.replicas),
-                heartbeat: disk,
+                disk: described.node.as_ref().map(Disk::of),
                 is_leaving: described.is_leaving,
                 certificate_seconds_left,
                 links,

@@ -35,6 +35,7 @@ pub(super) fn node(report: &NodeReport) -> NodeDescription {
         feature_level: report.feature_level.get(),
         data_free_bytes: report.data_free_bytes,
         data_total_bytes: report.data_total_bytes,
+        data_floor_bytes: report.data_floor_bytes,
         is_disk_full: report.is_disk_full,
         full_topics: report.full_topics.iter().map(|id| id.to_bytes().to_vec().into()).collect(),
         leaders: report.leaders,
@@ -58,6 +59,7 @@ pub(super) fn node_report(node: NodeId, described: NodeDescription, heard_ms: u6
         feature_level: FeatureLevel::new(described.feature_level),
         data_free_bytes: described.data_free_bytes,
         data_total_bytes: described.data_total_bytes,
+        data_floor_bytes: described.data_floor_bytes,
         is_disk_full: described.is_disk_full,
         full_topics: described
             .full_topics

@@ -15,12 +15,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use highwater_metadata::{Assignment, Member, MetadataImage, NodeState};
-use highwater_proto::internal::v1::{NodeHeartbeat, PeerDescription, ReplicaDescription, ReportedProblem};
+use highwater_proto::internal::v1::{NodeDescription, PeerDescription, ReplicaDescription, ReportedProblem};
 use highwater_storage::LogKey;
 use highwater_types::NodeId;
 
 use self::Severity::{Critical, Notice, Warning};
 use super::METADATA_LOG;
+use crate::disk_gate::DiskGate;
 use crate::partition::log_key;
 
 pub use self::links::Links;
@@ -39,9 +40,9 @@ const IN_SYNC_MS: u64 = 3_000;
 /// The time at the same step after which a move is stuck, unless a replica is still being filled.
 const MOVE_AGE_MAX: Duration = Duration::from_secs(60);
 
-/// The share of free bytes below which a disk is reported as low. It is not far above the floor at which records are
-/// refused, so that a cluster that has used its disks for years is not reported for that alone.
-const DISK_LOW: f64 = 0.06;
+/// A disk is reported as low within this many percent of its size from the floor at which records are refused. The margin
+/// is small, so that a cluster that has used its disks for years is not reported for that alone.
+const DISK_LOW_PERCENT: u64 = 1;
 
 /// The time before the end of a certificate from which on it is a problem, in seconds.
 const CERTIFICATE_SECONDS_MIN: i64 = 14 * DAY_SECONDS;
@@ -73,12 +74,30 @@ pub struct Problem {
     pub advice: &'static str,
 }
 
+/// The filesystem that holds the data of a node.
+#[derive(Clone, Copy, Debug)]
+pub struct Disk {
+    free_bytes: u64,
+    total_bytes: u64,
+    /// The free space below which the node refuses records.
+    floor_bytes: u64,
+    is_full: bool,
+}
+
+impl Disk {
+    pub fn of(node: &NodeDescription) -> Self {
+        let (free_bytes, total_bytes) = (node.data_free_bytes, node.data_total_bytes);
+        let floor_bytes = node.data_floor_bytes.unwrap_or_else(|| DiskGate::default_floor_bytes(total_bytes));
+        Self { free_bytes, total_bytes, floor_bytes, is_full: node.is_disk_full }
+    }
+}
+
 #[derive(Clone, Debug, Default)]
 pub struct NodeReport {
     /// Its replicas, each with the key of its log; `None` if the node did not answer.
     pub replicas: Option<Vec<ReplicaDescription>>,
-    /// Its last heartbeat, if the controller has one.
-    pub heartbeat: Option<NodeHeartbeat>,
+    /// The state of its disk, if it has reported that.
+    pub disk: Option<Disk>,
     /// Whether it is stopping, or may do so within seconds.
     pub is_leaving: bool,
     /// The time until its certificate expires, in seconds, if it has one.
@@ -198,8 +217,8 @@ impl<'a> Checks<'a> {
             }
             NodeState::Decommissioning => self.decommissioning(node),
         }
-        if let Some(heartbeat) = self.reports.get(&node).and_then(|report| report.heartbeat.as_ref()) {
-            self.disk(node, heartbeat);
+        if let Some(disk) = self.reports.get(&node).and_then(|report| report.disk) {
+            self.disk(node, disk);
         }
         if let Some(seconds) = self.reports.get(&node).and_then(|report| report.certificate_seconds_left) {
             self.certificate(node, seconds);
@@ -236,15 +255,15 @@ impl<'a> Checks<'a> {
         }
     }
 
-    fn disk(&mut self, node: NodeId, heartbeat: &NodeHeartbeat) {
+    fn disk(&mut self, node: NodeId, disk: Disk) {
         let advice = "add disk space, delete topics, or shorten their retention; a full node refuses records";
         let gib = |bytes: u64| format!("{:.1} GiB", bytes as f64 / f64::from(1 << 30));
-        let (free, total) = (gib(heartbeat.free_bytes), gib(heartbeat.total_bytes));
-        let is_low = (heartbeat.free_bytes as f64) < heartbeat.total_bytes as f64 * DISK_LOW;
-        if heartbeat.is_disk_full {
+        let (free, total) = (gib(disk.free_bytes), gib(disk.total_bytes));
+        let is_low = disk.free_bytes < disk.floor_bytes.saturating_add(disk.total_bytes / 100 * DISK_LOW_PERCENT);
+        if disk.is_full {
             let text = format!("the disk of node {node} is full ({free} of {total} free): it refuses records");
             self.note(Critical, "disk-full", text, advice);
-        } else if heartbeat.total_bytes > 0 && is_low {
+        } else if disk.total_bytes > 0 && is_low {
             let text = format!("the disk of node {node} is nearly full: {free} of {total} free");
             self.note(Warning, "disk-low", text, advice);
         }

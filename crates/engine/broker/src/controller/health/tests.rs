@@ -51,11 +51,16 @@ fn partition_key() -> LogKey {
     LogKey::new(TOPIC, 0)
 }
 
+/// Returns a disk of 100 GiB.
+fn disk(free_gib: u64, floor_gib: Option<u64>) -> Disk {
+    let (data_free_bytes, data_floor_bytes) = (free_gib << 30, floor_gib.map(|gib| gib << 30));
+    Disk::of(&NodeDescription { data_free_bytes, data_total_bytes: 100 << 30, data_floor_bytes, ..Default::default() })
+}
+
 fn reports() -> BTreeMap<NodeId, NodeReport> {
-    let heartbeat = NodeHeartbeat { free_bytes: 50 << 30, total_bytes: 100 << 30, ..NodeHeartbeat::default() };
     let report = |on| NodeReport {
         replicas: Some(vec![replica(METADATA_LOG, on), replica(partition_key(), on)]),
-        heartbeat: Some(heartbeat.clone()),
+        disk: Some(disk(50, None)),
         ..NodeReport::default()
     };
     (1..=3).map(|number| (node(number), report(number))).collect()
@@ -205,13 +210,22 @@ fn replicas_that_need_not_share_a_rack_are_warned_of() {
 #[test]
 fn disks_and_damage_are_told() {
     let (image, mut reports) = (image(), reports());
-    reports.get_mut(&node(2)).unwrap().heartbeat.as_mut().unwrap().free_bytes = 5 << 30;
+    reports.get_mut(&node(2)).unwrap().disk = Some(disk(5, None));
     let third = reports.get_mut(&node(3)).unwrap();
-    third.heartbeat.as_mut().unwrap().is_disk_full = true;
+    third.disk.as_mut().unwrap().is_full = true;
     third.replicas.as_mut().unwrap()[1].is_recovering = true;
     let found = kinds(&image, &reports);
     let warning = |kind| (Warning, kind);
     assert_eq!(found, [(Critical, "disk-full"), warning("disk-low"), warning("replica-recovering")]);
+}
+
+#[test]
+fn a_disk_is_low_shortly_before_its_own_floor() {
+    for (free_gib, floor_gib, is_low) in [(5, 1, false), (1, 1, true), (20, 20, true), (22, 20, false)] {
+        let mut reports = reports();
+        reports.get_mut(&node(2)).unwrap().disk = Some(disk(free_gib, Some(floor_gib)));
+        assert_eq!(kinds(&image(), &reports) == [(Warning, "disk-low")], is_low, "{free_gib} GiB above {floor_gib}");
+    }
 }
 
 #[test]
