@@ -73,6 +73,8 @@ pub(super) enum Role {
     Leader {
         /// The other members.
         others: Vec<NodeId>,
+        /// Those that have not acknowledged the last entry of an idle log.
+        behind: Vec<NodeId>,
         /// Set if every entry is committed.
         idle: Option<IdleState>,
         /// The time since a majority last answered the core.
@@ -150,8 +152,8 @@ impl ElectionTimer {
     /// Returns the action that is due in the current role. `seed` is any number that differs between replicas.
     pub(super) fn check(&mut self, role: &Role, now: Instant, seed: u64) -> Action {
         (self.is_idle, self.is_quiet) = (false, false);
-        if let Role::Leader { others, idle, quorum_age } = role {
-            return self.check_leader(others, *idle, *quorum_age, now);
+        if let Role::Leader { others, behind, idle, quorum_age } = role {
+            return self.check_leader(others, behind, *idle, *quorum_age, now);
         }
         self.note_idle(None, now);
         let due = match role {
@@ -192,6 +194,7 @@ impl ElectionTimer {
     fn check_leader(
         &mut self,
         others: &[NodeId],
+        behind: &[NodeId],
         idle: Option<IdleState>,
         quorum_age: Option<Duration>,
         now: Instant,
@@ -202,7 +205,9 @@ impl ElectionTimer {
             && !others.is_empty();
         let agrees = |node: &&NodeId| self.agreed.get(node).is_some_and(|at| now.duration_since(*at) < AGREEMENT_VALID);
         let agreeing = 1 + others.iter().filter(agrees).count();
-        self.is_quiet = self.is_idle && self.disagreed.is_empty() && 2 * agreeing > 1 + others.len();
+        // The acknowledgement of such a member was lost. Without another one, it would never count as in sync.
+        let owes_answer = behind.iter().any(|node| agrees(&node));
+        self.is_quiet = self.is_idle && self.disagreed.is_empty() && !owes_answer && 2 * agreeing > 1 + others.len();
         if self.is_quiet {
             self.needs_renewal = true;
         } else if quorum_age.is_some_and(|age| age < LEASE) {

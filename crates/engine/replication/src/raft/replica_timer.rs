@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::election_timer::{Action, ElectionTimer, IdleState, Role};
 use super::recovery::Recovery;
-use super::view::{SharedView, View};
+use super::view::{PeerView, SharedView, View};
 use crate::clock::Clock;
 use crate::sync::lock;
 
@@ -73,7 +73,9 @@ fn role(view: &View, rotation: u64, now: Instant) -> Role {
         view.last.filter(|_| view.committed.map(|id| id.index) == view.last).map(|last| IdleState { term, last });
     if view.is_leader {
         let others = view.peers.iter().map(|peer| peer.node).collect();
-        return Role::Leader { others, idle, quorum_age: view.quorum_at.map(|at| now.duration_since(at)) };
+        let lacks = |peer: &&PeerView| idle.is_some() && peer.matched.map(|id| id.index) != view.last;
+        let behind = view.peers.iter().filter(lacks).map(|peer| peer.node).collect();
+        return Role::Leader { others, behind, idle, quorum_age: view.quorum_at.map(|at| now.duration_since(at)) };
     }
     let leader = view.leader.filter(|_| view.vote.committed);
     match (leader.filter(|leader| *leader != view.node), rank(view, leader, rotation)) {

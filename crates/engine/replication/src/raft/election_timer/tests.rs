@@ -8,7 +8,7 @@ const OTHERS: [NodeId; 2] = [NodeId::new(2), NodeId::new(3)];
 const IDLE: IdleState = IdleState { term: Term::new(4), last: LogIndex::new(9) };
 
 fn leads(idle: Option<IdleState>) -> Role {
-    Role::Leader { others: OTHERS.to_vec(), idle, quorum_age: Some(Duration::from_millis(150)) }
+    Role::Leader { others: OTHERS.to_vec(), behind: Vec::new(), idle, quorum_age: Some(Duration::from_millis(150)) }
 }
 
 fn follows(rank: u32) -> Role {
@@ -62,7 +62,7 @@ async fn a_leader_with_work_sends_heartbeats_and_no_pulse() {
     let beats: Vec<_> = beats.map(|action| action == Action::Heartbeat).collect();
     assert_eq!(beats, [true, false].repeat(5));
     assert_eq!(timer.idle_state(), None);
-    let alone = Role::Leader { others: Vec::new(), idle: Some(IDLE), quorum_age: None };
+    let alone = Role::Leader { others: Vec::new(), behind: Vec::new(), idle: Some(IDLE), quorum_age: None };
     assert_eq!(timer.check(&alone, after(start, 9_000), 0), Action::Nothing, "it has no peers");
 }
 
@@ -71,6 +71,19 @@ async fn a_member_that_disagrees_wakes_the_leader_at_once() {
     let (mut timer, now) = quiet(Instant::now());
     timer.heartbeat_answered(OTHERS[1], IDLE, now, false);
     assert_eq!(timer.check(&leads(Some(IDLE)), now, 0), Action::Heartbeat);
+}
+
+#[tokio::test]
+async fn a_member_whose_acknowledgement_was_lost_is_asked_again_once_it_agrees() {
+    let (mut timer, now) = quiet(Instant::now());
+    let role = Role::Leader { others: OTHERS.to_vec(), behind: vec![OTHERS[1]], idle: Some(IDLE), quorum_age: None };
+    timer.agreed.remove(&OTHERS[1]);
+    timer.heartbeat_answered(OTHERS[0], IDLE, now, true);
+    assert_eq!(timer.check(&role, now, 0), Action::Nothing, "it may be down");
+    timer.heartbeat_answered(OTHERS[1], IDLE, now, true);
+    assert_eq!(timer.check(&role, now, 0), Action::Heartbeat);
+    timer.check(&leads(Some(IDLE)), now, 0);
+    assert!(timer.is_quiet());
 }
 
 #[tokio::test]
@@ -89,7 +102,12 @@ async fn the_first_write_after_a_quiet_time_renews_the_lease_before() {
     assert_eq!(timer.check(&leads(Some(IDLE)), now, 0), Action::Heartbeat, "an entry was just written");
     assert!(!timer.begin_write(now), "the core heard from a majority in the meantime");
     let (mut timer, now) = quiet(Instant::now());
-    let unheard = Role::Leader { others: OTHERS.to_vec(), idle: None, quorum_age: Some(Duration::from_secs(9)) };
+    let unheard = Role::Leader {
+        others: OTHERS.to_vec(),
+        behind: Vec::new(),
+        idle: None,
+        quorum_age: Some(Duration::from_secs(9)),
+    };
     timer.check(&unheard, now, 0);
     assert!(timer.begin_write(now), "the lease is not renewed yet");
     timer.lease_renewed();
