@@ -44,6 +44,14 @@ struct Target {
     is_open: bool,
 }
 
+impl Target {
+    fn among(files: &LogFiles, file: &SegmentFile) -> Self {
+        // A file that the manifest does not list is prepared for later entries, or is being written or removed.
+        let is_unlisted = files.manifest.is_some() && file.facts.is_none();
+        Self { file: file.clone(), is_open: is_unlisted || Some(file.number) == last_listed(files) }
+    }
+}
+
 /// Prints or checks all segments that the path refers to.
 pub(crate) fn run(args: DumpArgs) -> Result<(), CliError> {
     let mut printer = Printer::new(args.output.output, args.verify);
@@ -88,14 +96,23 @@ fn each_segment(folder: &Path, dump: &mut dyn FnMut(Target) -> Result<bool, CliE
     if files.manifest.is_none() && files.segments.is_empty() {
         return Err(CliError::NoLog(folder.to_owned()));
     }
-    let last_listed = last_listed(&files);
-    for file in files.segments {
-        let is_open = Some(file.number) == last_listed;
-        if !dump(Target { file, is_open })? {
-            return Ok(false);
+    for file in &files.segments {
+        if !file.exists && !is_listed(folder, file.number)? {
+            continue;
+        }
+        match dump(Target::among(&files, file)) {
+            Ok(true) => {}
+            Err(error) if error.is_not_found() && !is_listed(folder, file.number)? => {}
+            ended => return ended,
         }
     }
     Ok(true)
+}
+
+/// Returns whether the manifest lists a segment now. A server removes the segments that it has purged or rewritten.
+fn is_listed(folder: &Path, number: SegmentNumber) -> Result<bool, CliError> {
+    let files = inspect::log_files(&OsDisk::default(), folder)?;
+    Ok(files.segments.iter().any(|file| file.number == number && file.facts.is_some()))
 }
 
 /// Returns whether a server deleted the log in the meantime, which is not an error.
@@ -124,14 +141,9 @@ fn one_segment(path: &Path) -> Result<Target, CliError> {
         return Err(CliError::NoLog(path.to_owned()));
     };
     let beside = path.parent().and_then(|dir| inspect::log_files(&OsDisk::default(), dir).ok());
-    let (is_open, known) = match beside {
-        Some(files) => {
-            (last_listed(&files) == Some(number), files.segments.into_iter().find(|file| file.number == number))
-        }
-        None => (true, None),
-    };
+    let known = |files: &LogFiles| Some(Target::among(files, files.segments.iter().find(|it| it.number == number)?));
     let alone = SegmentFile { number, path: path.to_owned(), exists: true, facts: None };
-    Ok(Target { file: known.unwrap_or(alone), is_open })
+    Ok(beside.as_ref().and_then(known).unwrap_or(Target { file: alone, is_open: beside.is_none() }))
 }
 
 /// Prints or checks one segment. Returns the number of problems.

@@ -78,6 +78,15 @@ fn a_directory_in_use_is_refused_by_name() {
 }
 
 #[test]
+fn a_file_that_is_prepared_for_the_next_segment_is_no_damage() {
+    let left = Left::behind(true);
+    std::fs::write(left.log.join("00000000000000000009.segment"), [0; 32 << 10]).unwrap();
+    left.dump(&["--verify"]).ok();
+    change(&left.segment(), |bytes| bytes[..64].fill(0));
+    assert_eq!(left.dump(&["--verify"]).code, Some(1), "the manifest lists this one");
+}
+
+#[test]
 fn small_files_that_are_garbled_or_cut_short_are_refused_by_name() {
     for name in ["format", "identity", "votes"] {
         let left = Left::behind(false);
