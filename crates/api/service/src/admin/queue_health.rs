@@ -9,7 +9,7 @@ use highwater_proto::internal::v1::queue_finding::Cause;
 use highwater_proto::internal::v1::{QueueFinding, ReplicasDescribed};
 use highwater_proto::v1;
 use highwater_routing::topology::QueueId;
-use highwater_types::{NodeId, Operation, TopicId};
+use highwater_types::{NodeId, Operation, TopicId, open_transaction};
 
 use crate::Service;
 use crate::queues::Declared;
@@ -83,6 +83,7 @@ fn describe(name: &str, finding: &QueueFinding, why: &str) -> String {
         }
         Cause::Paused | Cause::Breaker if reason.is_empty() => format!("{name} delivers nothing: {why}"),
         Cause::Paused | Cause::Breaker => format!("{name} delivers nothing: {why} ({reason})"),
+        Cause::Transaction => format!("{name} delivers nothing: {why} for {seconds} s"),
         _ => format!("{name} has delivered nothing for {seconds} s: {why}"),
     }
 }
@@ -121,6 +122,7 @@ const fn explain(cause: Cause) -> (&'static str, &'static str) {
             "its messages are ordered behind others that are not finished",
             "check the workers of the first messages that `highwater queue peek` shows",
         ),
+        Cause::Transaction => ("its next messages wait for a transaction that has been open", open_transaction::ADVICE),
         Cause::Idle => ("it has no workers", "start its workers, or remove it with `highwater queue delete`"),
         Cause::Unspecified => {
             ("its leader knows a cause that this version does not", "ask a node of the newer version")

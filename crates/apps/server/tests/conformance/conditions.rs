@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 
 use super::cluster::{Cluster, pass_seconds};
 use super::drivers::{Outcome, QUEUE, Scene};
+use super::health::health;
 use super::machine::Power;
 use super::promises::LEASE_SECONDS;
 use crate::batches::forged_from;
@@ -80,13 +81,15 @@ pub(super) async fn only_committed_transactions_are_delivered(scene: &Scene) {
         let producer =
             cluster.admin(node, async move |admin| admin.init_transactions(id, 60_000, None).await).await.unwrap();
         cluster.admin(0, move |admin| write_in_transaction(admin, id, producer)).await;
-        assert_eq!(client.take_within(1).await, None);
+        let is_named = until("health names the queue", async || health(cluster).await.contains("for a transaction"));
+        assert_eq!(tokio::join!(client.take_within(12), is_named).0, None);
         cluster
             .admin(node, async move |admin| admin.end_transaction(id, producer, is_commit, true).await)
             .await
             .unwrap();
     }
     assert_eq!(client.ack_next().await.trim_matches('"'), "committed");
+    assert_eq!(health(cluster).await, "");
 }
 
 async fn write_in_transaction(admin: Client, id: &'static str, producer: Producer) {

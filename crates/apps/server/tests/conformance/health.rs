@@ -15,7 +15,7 @@ use super::machine::Power;
 use crate::amqp::harness::declare;
 
 /// Returns the lines about queues.
-async fn health(cluster: &Cluster) -> String {
+pub(super) async fn health(cluster: &Cluster) -> String {
     let found = cluster.admin(cluster.size() - 1, async |admin| admin.cluster_health(Default::default()).await);
     let v1::ClusterHealthResponse { problems, notices } = found.await.unwrap();
     let problems = problems.into_iter().map(|problem| format!("problem: {}\n", problem.text));

@@ -19,6 +19,8 @@ use crate::queues::Activity;
 
 /// The size from which the part of a log that a queue group without workers keeps is reported.
 const KEPT_BYTES_MIN: u64 = 32 << 20;
+/// The age from which an open transaction counts as the cause of a stall.
+const TRANSACTION_AGE_MIN: Duration = Duration::from_secs(10);
 /// The most findings in the report of a node, which bounds its size.
 const FINDINGS_MAX: usize = 10_000;
 /// The most characters of the reason of a pause in a finding.
@@ -84,7 +86,21 @@ fn stalls(id: TopicPartition, handle: &PartitionHandle) -> Vec<QueueFinding> {
         let has_messages = handle.open_messages(queue) > (load.delayed + load.leased) as u64;
         has_messages.then(|| in_partition(id, QueueFinding { reason, ..finding(&stall) }))
     };
-    activity.stalls().into_iter().filter_map(with_messages).collect()
+    activity.stalls().into_iter().filter_map(with_messages).chain(behind_transaction(id, handle)).collect()
+}
+
+/// Returns the queue groups whose workers have got everything before an open transaction.
+fn behind_transaction(id: TopicPartition, handle: &PartitionHandle) -> Vec<QueueFinding> {
+    let open_for = handle.oldest_transaction().map(|open| Duration::from_millis(open.open_ms));
+    let has_more = || handle.last_stable() < handle.watermarks().committed;
+    let Some(open_for) = open_for.filter(|age| *age >= TRANSACTION_AGE_MIN && has_more()) else { return Vec::new() };
+    let (image, activity) = (handle.queues().image(), handle.queues().activity());
+    let waits = |(group, queue): &(&GroupId, &Queue)| {
+        let taken = activity.load(group).map_or(0, |load| load.delayed + load.leased) as u64;
+        !queue.config().reads_uncommitted() && activity.is_attended(group) && handle.open_messages(queue) <= taken
+    };
+    let found = |(group, _): (&GroupId, _)| in_partition(id, finding(&(group.clone(), Cause::Transaction, open_for)));
+    image.queues().filter(waits).map(found).collect()
 }
 
 /// Returns the queue groups without workers that keep much of what another one has finished. May wait for the disk.
