@@ -37,6 +37,8 @@ struct State {
     floor_bytes: u64,
     free_bytes: AtomicU64,
     total_bytes: AtomicU64,
+    /// The bytes of records that may be appended before the next measurement.
+    credit: AtomicU64,
     full_topics: RwLock<Arc<BTreeSet<TopicId>>>,
     overdraft: Mutex<Overdraft>,
     others: RwLock<Others>,
@@ -70,8 +72,8 @@ pub enum NoRoom {
     )]
     Majority(NodeId),
     #[error(
-        "moved messages have used their half of data.free_bytes_min; consume or purge the queues that they go to, or \
-         free space"
+        "moved messages have used their part of the free space; consume or purge the queues that they go to, or free \
+         space"
     )]
     Moves,
 }
@@ -86,8 +88,11 @@ impl DiskGate {
     pub fn new(floor_bytes: Option<u64>, space: DiskSpace) -> Self {
         let floor_bytes = floor_bytes.unwrap_or_else(|| Self::default_floor_bytes(space.total_bytes));
         let (free_bytes, total_bytes) = (AtomicU64::new(space.free_bytes), AtomicU64::new(space.total_bytes));
-        let (full_topics, overdraft, others) = Default::default();
-        Self(Arc::new(State { floor_bytes, free_bytes, total_bytes, full_topics, overdraft, others }))
+        let (credit, full_topics, overdraft, others) = Default::default();
+        let gate =
+            Self(Arc::new(State { floor_bytes, free_bytes, total_bytes, credit, full_topics, overdraft, others }));
+        gate.observe(space);
+        gate
     }
 
     /// Creates a gate that never closes.
@@ -150,9 +155,26 @@ impl DiskGate {
 
     /// Updates the gate with a new measurement.
     pub fn observe(&self, space: DiskSpace) {
-        self.0.free_bytes.store(space.free_bytes, Ordering::Relaxed);
+        let free_before = self.0.free_bytes.swap(space.free_bytes, Ordering::Relaxed);
         self.0.total_bytes.store(space.total_bytes, Ordering::Relaxed);
-        self.renew_overdraft();
+        // Until a batch is committed, later reservations include it again, so it can take twice its size.
+        self.0.credit.store(space.free_bytes.saturating_sub(self.0.floor_bytes / 4 * 3) / 2, Ordering::Relaxed);
+        self.renew_overdraft(free_before);
+    }
+
+    /// Returns how many of the `wanted` bytes may be appended on the strength of one check. Calls `measure` if the last
+    /// measurement does not cover them. So records take no more than a quarter of the floor, however fast they come.
+    pub fn take_credit(&self, wanted: u64, measure: impl FnOnce() -> Option<DiskSpace>) -> u64 {
+        if self.0.floor_bytes == 0 || self.check().is_err() {
+            return wanted;
+        }
+        if self.0.credit.load(Ordering::Relaxed) < wanted
+            && let Some(space) = measure()
+        {
+            self.observe(space);
+        }
+        let take = |left: u64| Some(left.saturating_sub(wanted));
+        self.0.credit.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).map_or(0, |left| left.min(wanted))
     }
 }
 
@@ -179,6 +201,30 @@ mod tests {
         assert_eq!(gate.check(), Err(BelowFloor { free_bytes: 499, floor_bytes: 500 }));
         gate.observe(space(500));
         assert_eq!(gate.check(), Ok(()));
+    }
+
+    #[test]
+    fn a_burst_is_measured_before_it_takes_a_quarter_of_the_floor() {
+        let gate = DiskGate::new(Some(400), space(1_000));
+        assert_eq!(gate.take_credit(300, || unreachable!("the first measurement covers it")), 300);
+        assert_eq!(gate.take_credit(300, || Some(space(500))), 100);
+        gate.take_credit(1, || Some(space(399)));
+        assert!(gate.check().is_err());
+    }
+
+    #[test]
+    fn moves_take_a_third_of_what_another_program_has_left_and_again_what_they_free() {
+        const MIB: u64 = 1 << 20;
+        let (gate, topic) = (DiskGate::new(Some(64 * MIB), space(60 * MIB)), TopicId::from_bytes([1; 16]));
+        let settle = |free_mib| (0..2).for_each(|_| gate.observe(space(free_mib * MIB)));
+        assert_eq!(gate.move_bytes(), 28 * MIB);
+        settle(12);
+        assert_eq!(gate.move_bytes(), 4 * MIB);
+        gate.admit_move(topic, 3 * MIB).unwrap();
+        settle(9);
+        assert_eq!((gate.move_bytes(), gate.admit_move(topic, MIB)), (MIB, Err(NoRoom::Moves)));
+        settle(12);
+        assert_eq!(gate.move_bytes(), 4 * MIB);
     }
 
     #[test]

@@ -90,6 +90,36 @@ fn a_retry_queue_that_has_filled_the_disks_drains_in_order() {
 }
 
 #[test]
+fn a_retry_queue_drains_on_what_another_program_has_left_and_counts_its_messages() {
+    for size in [1, 3] {
+        simulate(size, async |cluster| {
+            let mut worker = Scene::new(cluster, amqp::new).await.client("one");
+            cluster.configure(QUEUE, &[("segment.bytes", "1MiB")]).await;
+            let mut client = delay(cluster, "", 60).await;
+            (0..size).for_each(|node| cluster.machine(node).leave_free(FLOOR_BYTES / 3));
+            pass_seconds(15).await;
+            for number in 0..60 {
+                let taken = worker.take_within(30).await.expect("a dead letter arrives");
+                assert!(taken.body == large(number), "{:.3} instead of {number}", taken.body);
+                assert_eq!(worker.settle(&taken, true).await, Outcome::Done);
+                let counted = count(&mut client, DELAY).await + count(&mut client, QUEUE).await;
+                // The worker's prefetch, and the copies that are on their way, are in neither count.
+                assert!(counted + 20 >= 59 - number, "{counted} after {number}");
+            }
+        });
+    }
+}
+
+async fn count(client: &mut Client, queue: &str) -> usize {
+    let mut passive = declare(queue, Table::default());
+    if let Method::QueueDeclare { is_passive, .. } = &mut passive {
+        *is_passive = true;
+    }
+    let Method::QueueDeclareOk { messages, .. } = client.call(passive).await else { panic!("{queue} exists") };
+    messages as usize
+}
+
+#[test]
 fn a_fan_out_of_dead_letters_leaves_a_part_of_the_floor() {
     for (size, full) in [(1, &[0][..]), (3, &[1, 2])] {
         simulate(size, async |cluster| {

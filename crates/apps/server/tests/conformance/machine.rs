@@ -101,6 +101,13 @@ impl Machine {
         self.disk.space("/data".as_ref()).unwrap().free_bytes
     }
 
+    /// Returns the size of the largest checkpoint of a log.
+    pub(super) fn checkpoint_bytes(&self) -> u64 {
+        let logs = std::path::Path::new("/data/logs");
+        let size = |name| self.disk.open_read_only(&logs.join(name).join("checkpoint")).ok()?.size().ok();
+        self.disk.list(logs).unwrap().into_iter().filter_map(|log| size(log.name)).max().unwrap()
+    }
+
     /// Lets another program take the rest of the disk.
     pub(super) fn leave_free(&self, bytes: u64) {
         self.disk.fill();

@@ -119,6 +119,33 @@ fn an_operator_configures_and_purges_a_queue_as_sqs_does() {
 }
 
 #[test]
+fn an_idle_fifo_queue_keeps_its_deduplication_ids_for_their_time_and_no_longer() {
+    simulate(3, async |cluster| {
+        let (client, name) = (Sqs(cluster.clone(), 2), "jobs.fifo");
+        client.call("CreateQueue", json!({"QueueName": name, "Attributes": {"FifoQueue": "true"}})).await;
+        let send = async |first: usize| {
+            let entry = |id: usize| {
+                let id = id.to_string();
+                json!({"Id": id, "MessageBody": "x", "MessageGroupId": "g", "MessageDeduplicationId": id})
+            };
+            let request = json!({"QueueUrl": name, "Entries": (first..first + 10).map(entry).collect::<Vec<_>>()});
+            assert_eq!(client.call("SendMessageBatch", request).await.0, Outcome::Done);
+        };
+        for first in (0..2_000).step_by(10) {
+            send(first).await;
+        }
+        client.call("PurgeQueue", json!({"QueueUrl": name})).await;
+        let sizes = || [0, 1, 2].map(|node| cluster.machine(node).checkpoint_bytes());
+        pass_seconds(200).await;
+        send(0).await;
+        assert_eq!(cluster.replica(0, name).unwrap().last_stable().get(), 2_000, "the repetitions are dropped");
+        assert!(sizes().iter().all(|bytes| *bytes > 80_000), "{:?}", sizes());
+        pass_seconds(160).await;
+        assert!(sizes().iter().all(|bytes| *bytes < 20_000), "{:?}", sizes());
+    });
+}
+
+#[test]
 fn later_dead_letters_pass_one_that_is_too_large() {
     simulate(3, async |cluster| {
         let client = create(cluster, "source", QUEUE).await;

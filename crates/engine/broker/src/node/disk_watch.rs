@@ -1,5 +1,5 @@
-//! Measures the free space of the disk and updates the gate: every second, and more often while little is left, so that
-//! a fast producer cannot use up the floor between two measurements. Also keeps the space that is set aside for a full
+//! Measures the free space of the disk and updates the gate: every second, and more often while little is left. A burst
+//! of records causes further measurements ([`DiskGate::take_credit`](crate::disk_gate::DiskGate::take_credit)). Also keeps the space that is set aside for a full
 //! disk.
 
 use std::sync::Arc;
@@ -34,17 +34,19 @@ pub(super) async fn run(data: Arc<DataDir>, shares: DiskShares, upkeep: Upkeep, 
         let (disk, is_filling) =
             (Arc::clone(&data), gate.free_bytes() < gate.floor_bytes().saturating_mul(2).max(SPARES_NEED_BYTES));
         // A filesystem that hangs must not block the runtime.
+        let told = gate.clone();
         let measured = blocking(move || {
             if is_filling {
                 disk.remove_spares();
             }
             // The disk may fill up again soon.
             disk.refill_reserve();
-            disk.space()
+            // At once, because a late result would replace a newer one.
+            disk.space().map(|space| told.observe(space))
         });
         match measured.await {
             // If the space cannot be measured, the last value holds.
-            Ok(space) => upkeep.note("measuring the free space of the disk", space.map(|space| gate.observe(space))),
+            Ok(result) => upkeep.note("measuring the free space of the disk", result),
             Err(_stopping) => return,
         }
     }

@@ -5,7 +5,8 @@
 //! the log has the same term and the checksum that the entry names. So a key and its batch are stored together or not at
 //! all, and readers see the records as the client sent them.
 //!
-//! Invariant: the table depends on the log alone. Its time is that of the entries.
+//! Invariant: the table depends on the log alone. Its time is that of the entries. So the leader of an idle partition writes a key
+//! without a batch when many keys have expired.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -23,6 +24,8 @@ const BRIEF_MS: u64 = 5 * 60 * 1_000;
 const BRIEF: u64 = u64::from_le_bytes(*b"5minutes");
 /// The size of a full table. Keys in flight may come on top.
 pub(super) const KEYS_MAX: usize = if cfg!(test) { 100 } else { 1_000_000 };
+/// Fewer expired keys than this, which take 10 KiB of a checkpoint, are not worth an entry.
+const EXPIRED_MIN: usize = if cfg!(test) { 10 } else { 256 };
 
 const FORMAT: u8 = 1;
 /// The size of the payload of a key's entry.
@@ -60,6 +63,11 @@ pub(super) struct KeyEntry {
 }
 
 impl KeyEntry {
+    /// Returns an entry that only advances the time of the table. No client's text has its digest.
+    pub(super) const fn without_batch(at: Timestamp) -> Self {
+        Self { key: IdempotencyKey { digest: [0; 16], fingerprint: 0 }, at, batch_crc: 0 }
+    }
+
     pub(super) fn encode(&self) -> Bytes {
         let mut out = BytesMut::with_capacity(ENTRY_BYTES);
         out.put_u8(FORMAT);
@@ -117,10 +125,12 @@ impl Expiring {
     }
 
     fn may_forget_oldest(&self, now: Timestamp) -> bool {
+        self.is_expired(0, now)
+    }
+
+    fn is_expired(&self, place: usize, now: Timestamp) -> bool {
         let kept_ms = if self.stored.len() < KEYS_MAX { KEPT_MS } else { KEPT_MS_MIN };
-        self.stored
-            .front()
-            .is_some_and(|oldest| oldest.age_ms(now) >= if oldest.key.is_brief() { BRIEF_MS } else { kept_ms })
+        self.stored.get(place).is_some_and(|it| it.age_ms(now) >= if it.key.is_brief() { BRIEF_MS } else { kept_ms })
     }
 
     fn forget(&mut self, now: Timestamp) {
@@ -132,6 +142,10 @@ impl Expiring {
                 self.places.remove(&oldest.key.digest);
             }
             self.forgotten += 1;
+        }
+        if self.stored.capacity() > 4 * self.stored.len().max(EXPIRED_MIN) {
+            self.stored.shrink_to_fit();
+            self.places.shrink_to_fit();
         }
     }
 }
@@ -149,6 +163,16 @@ impl IdempotencyKeys {
     pub(super) fn has_room(&self, key: IdempotencyKey, now: Timestamp) -> bool {
         let keys = if key.is_brief() { &self.brief } else { &self.lasting };
         keys.stored.len() < KEYS_MAX || keys.may_forget_oldest(now)
+    }
+
+    /// Returns whether the table is so large that its keys should not outlast their time.
+    pub(super) fn is_large(&self) -> bool {
+        self.lasting.stored.len().max(self.brief.stored.len()) >= EXPIRED_MIN
+    }
+
+    /// Returns whether the next key would make the table forget many others.
+    pub(super) fn has_many_expired(&self, now: Timestamp) -> bool {
+        [&self.lasting, &self.brief].iter().any(|keys| (0..EXPIRED_MIN).all(|place| keys.is_expired(place, now)))
     }
 
     pub(super) fn apply_key(&mut self, term: Term, entry: KeyEntry) {
@@ -257,6 +281,18 @@ mod tests {
         assert!(!table.has_room(key, hour(24)) && table.has_room(key, hour(25)));
         store(&mut table, 101, hour(30));
         assert_eq!([1, 2, 101].map(|number| offset(&table, number)), [None, Some(2), Some(101)]);
+    }
+
+    #[test]
+    fn an_entry_without_a_batch_removes_only_expired_keys() {
+        let mut table = IdempotencyKeys::default();
+        (1..=50).for_each(|number| store(&mut table, number, hour(0)));
+        store(&mut table, 51, hour(5));
+        assert!(table.is_large() && !table.has_many_expired(hour(23)) && table.has_many_expired(hour(24)));
+        table.apply_key(TERM, KeyEntry::without_batch(hour(24)));
+        store(&mut table, 52, hour(24));
+        assert_eq!([50, 51, 52].map(|number| offset(&table, number)), [None, Some(51), Some(52)]);
+        assert!(!table.is_large() && table.lasting.stored.capacity() < 10);
     }
 
     #[test]

@@ -217,6 +217,7 @@ impl Writer {
                 !led.serves_writes && self.election.is_completing(led, self.replica.node(), self.clock.instant());
             let has_room = self.in_flight.len() < IN_FLIGHT_BATCHES_MAX && !is_paused && !is_elected;
             let waits = self.in_flight.len() > self.given_up || is_elected;
+            let has_keys = led.serves_writes && has_room && self.in_flight.is_empty() && self.keys.lock().is_large();
             tokio::select! {
                 biased;
                 (identity, outcome) = self.in_flight.next() => self.settle(identity, outcome),
@@ -231,9 +232,13 @@ impl Writer {
                         break;
                     }
                     gather(&mut self.queue, &mut taken, QUEUE_BATCHES_MAX).await;
-                    self.propose(taken).await;
+                    while !taken.is_empty() {
+                        let rest = taken.split_off(self.count_for_one_check(&taken));
+                        self.propose(std::mem::replace(&mut taken, rest)).await;
+                    }
                 }
                 _ = self.checks.tick(), if waits => self.give_up_if_timed_out(),
+                () = keys::until_idle(), if has_keys => Box::pin(self.expire_keys()).await,
             }
         }
         self.queue.close();
@@ -261,6 +266,10 @@ impl Writer {
                 }
             }
         }
+        self.submit(accepted).await;
+    }
+
+    async fn submit(&mut self, accepted: Vec<Accepted>) {
         let since = self.clock.instant();
         for Accepted { proposal, identity, bytes } in accepted {
             while self.in_flight.len() > self.given_up && self.in_flight.bytes() + bytes > IN_FLIGHT_BYTES_MAX {

@@ -1,8 +1,9 @@
 //! The records that may go below the floor: messages that move from one queue to another, because that frees their
 //! originals, and those without which a follower would keep its partition from committing anything.
 //!
-//! Invariant: moves leave half of the floor, and a follower half of what is left then. Their bytes are counted as they are
-//! admitted, because a fan-out could write any amount between two measurements.
+//! Invariant: moves leave half of the floor, or two thirds of the free space that they have found if that is less. A follower leaves
+//! half of what is left then. Their bytes are counted as they are admitted, because a fan-out could write any amount between two
+//! measurements.
 
 use std::collections::BTreeSet;
 use std::sync::{MutexGuard, PoisonError};
@@ -22,7 +23,9 @@ pub(super) struct Overdraft {
     admitted: u64,
     /// Those of the interval before, which that measurement may have missed.
     admitted_before: u64,
-    /// What a follower may still store below half of the floor, once it has got there.
+    /// The space that would be free without the records that were admitted here, up to the floor.
+    found_bytes: u64,
+    /// What a follower may still store below the limit of moves, once it has got there.
     last_bytes: Option<u64>,
     /// The topics that are too far beyond their share even for moves.
     closed_topics: BTreeSet<TopicId>,
@@ -34,7 +37,8 @@ impl Overdraft {
     }
 
     fn move_bytes(&self, gate: &DiskGate) -> u64 {
-        self.free_bytes(gate.free_bytes()).saturating_sub(gate.floor_bytes() / 2)
+        let kept = (gate.floor_bytes() / 2).min(self.found_bytes / 3 * 2);
+        self.free_bytes(gate.free_bytes()).saturating_sub(kept)
     }
 
     fn admit(&mut self, gate: &DiskGate, bytes: u64) -> bool {
@@ -83,8 +87,10 @@ impl DiskGate {
     }
 
     /// Follows a measurement.
-    pub(super) fn renew_overdraft(&self) {
-        let mut overdraft = self.overdraft();
+    pub(super) fn renew_overdraft(&self, free_before: u64) {
+        let (mut overdraft, free) = (self.overdraft(), self.free_bytes());
+        let taken_by_others = overdraft.free_bytes(free_before.min(self.floor_bytes())).saturating_sub(free);
+        overdraft.found_bytes = overdraft.found_bytes.saturating_sub(taken_by_others).max(free.min(self.floor_bytes()));
         overdraft.admitted_before = std::mem::take(&mut overdraft.admitted);
         overdraft.last_bytes.take_if(|_| self.check().is_ok());
     }

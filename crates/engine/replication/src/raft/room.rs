@@ -10,6 +10,11 @@ use super::status::Members;
 use crate::disk_gate::NoRoom;
 
 impl Replica {
+    /// Returns how many of these bytes of records the next [`Replica::check_room`] holds for. May measure the disk.
+    pub fn take_credit(&self, wanted: u64) -> u64 {
+        self.raft_group().take_credit(wanted)
+    }
+
     /// Checks whether this node and a majority have room for new records.
     ///
     /// # Errors
@@ -38,11 +43,16 @@ impl Replica {
 impl RaftGroup {
     /// Checks whether this follower takes records. Returns true if it does so only because its leader needs it.
     pub(super) fn admit_records(&self, bytes: u64) -> Result<bool, NoRoom> {
+        self.take_credit(bytes);
         let Err(refusal) = self.disk_gate.check_topic(self.topic()) else { return Ok(false) };
         let voters = self.voters();
         let is_needed =
             voters.contains(&self.view.read(|view| view.node)) && self.disk_gate.is_needed(&voters, self.topic());
         if is_needed && self.disk_gate.admit_for_majority(bytes) { Ok(true) } else { Err(refusal) }
+    }
+
+    fn take_credit(&self, wanted: u64) -> u64 {
+        self.disk_gate.take_credit(wanted, || self.log.disk_space())
     }
 
     fn admit_at_others(&self, moved: Option<u64>) -> Result<(), NoRoom> {

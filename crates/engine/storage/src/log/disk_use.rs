@@ -7,6 +7,7 @@
 use highwater_types::Timestamp;
 
 use super::{Log, LogState};
+use crate::disk::DiskSpace;
 use crate::locks::lock;
 
 /// The longest time for which a measurement is used, in milliseconds.
@@ -38,6 +39,11 @@ impl Log {
         let unchanged_since = last.map_or(now, |last| last.unchanged_since.min(now));
         let used = inner.disk.used_bytes(&inner.dir);
         *lock(&inner.measurement) = used.map(|bytes| Measurement { bytes, at: now, of, unchanged_since });
+    }
+
+    /// Returns the space of the log's filesystem, if it can be measured. That takes no longer than a reservation.
+    pub fn disk_space(&self) -> Option<DiskSpace> {
+        self.inner.disk.space(&self.inner.dir).ok()
     }
 
     /// Returns the space that the log took on its disk when it was last measured, if it could be.

@@ -102,11 +102,11 @@ impl Inner {
 
     /// Returns the files that are much larger than their entries and `reserved` need, each with the size that it needs.
     pub(super) fn oversized(&self, writer: &Writer, reserved: u64) -> Vec<(Arc<Space>, u64)> {
-        let least = self.options().allocate_bytes_min;
+        let margin = self.options().allocate_bytes_min / 2;
         let active = writer.active.iter().map(|active| (&active.space, active.position));
         let prepared = writer.prepared.iter().map(|prepared| (&prepared.space, super::roll::header_bytes(writer)));
-        let needs = active.chain(prepared).map(|(space, used)| (space, used + reserved.max(least / 2)));
-        let large = needs.filter(|(space, needed)| !space.is_recycled() && space.occupied() > needed + least);
+        let needs = active.chain(prepared).map(|(space, used)| (space, used + reserved.max(margin)));
+        let large = needs.filter(|(space, needed)| !space.is_recycled() && space.occupied() > needed + margin);
         large.map(|(space, needed)| (Arc::clone(space), needed)).collect()
     }
 

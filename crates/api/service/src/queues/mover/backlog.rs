@@ -58,6 +58,8 @@ pub(super) struct Backlog {
     pause: Option<BoxFuture<'static, ()>>,
     /// True if the last attempt has left a letter. The next one then sends only that.
     is_held_up: bool,
+    /// True if any attempt has. A target with little room takes some letters in between, and the others still wait.
+    was_held_up: bool,
     /// The start of the last attempt.
     sent_at: Instant,
 }
@@ -76,6 +78,7 @@ impl Backlog {
             attempt: None,
             pause: None,
             is_held_up: false,
+            was_held_up: false,
             sent_at: service.clock.instant(),
         }
     }
@@ -90,7 +93,7 @@ impl Backlog {
 
     /// Returns the letters that wait because their target does not take them.
     pub(super) fn stalled(&self, now: Instant) -> impl Iterator<Item = &Letter> {
-        let is_stalled = self.is_held_up || (self.attempt.is_some() && self.sent_at + LATE_AFTER <= now);
+        let is_stalled = self.was_held_up || (self.attempt.is_some() && self.sent_at + LATE_AFTER <= now);
         self.letters.iter().take_while(move |_| is_stalled).chain(&self.set_aside)
     }
 
@@ -125,6 +128,7 @@ impl Backlog {
             }
         }
         self.is_held_up = !left.is_empty();
+        self.was_held_up |= self.is_held_up;
         if self.is_held_up || (self.set_aside.len() > aside_before && self.letters.is_empty()) {
             self.pause = Some(tokio::time::sleep(self.backoff.next_pause()).boxed());
         } else if self.set_aside.is_empty() {

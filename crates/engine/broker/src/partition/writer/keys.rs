@@ -1,13 +1,33 @@
-//! Judges batches by their idempotency keys.
+//! Judges batches by their idempotency keys, and removes the expired keys of an idle partition.
 
-use highwater_storage::EntryKind;
+use std::time::Duration;
+
+use highwater_storage::{EntryKind, framed_bytes};
 
 use super::{Accepted, Writer};
 use crate::partition::error::AppendError;
-use crate::partition::idempotency_keys::{IdempotencyKey, KeyEntry};
+use crate::partition::idempotency_keys::{ENTRY_BYTES, IdempotencyKey, KeyEntry};
 use crate::partition::producers::Place;
 
+/// The time without a batch after which the writer looks for expired keys.
+const IDLE_PAUSE: Duration = Duration::from_secs(20);
+
+/// Resolves when a writer has been idle for long enough. On the heap, because few partitions need the timer.
+pub(super) async fn until_idle() {
+    Box::pin(tokio::time::sleep(IDLE_PAUSE)).await;
+}
+
 impl Writer {
+    /// Has every replica forget the expired keys, which would otherwise stay in its memory and checkpoint until the next key.
+    pub(super) async fn expire_keys(&mut self) {
+        let (led, now) = (self.update_leadership(), self.clock.now());
+        let is_due = self.keys.lock().has_many_expired(now);
+        if is_due && self.refusal(led).is_none() && self.reserve_in_log(0, framed_bytes(ENTRY_BYTES)).is_ok() {
+            let accepted = self.accept_own(EntryKind::IdempotencyKey, KeyEntry::without_batch(now).encode());
+            self.submit(vec![accepted]).await;
+        }
+    }
+
     /// Returns the place of the earlier batch with this key; `None` if the key is new.
     pub(super) fn check_key(&self, key: IdempotencyKey) -> Result<Option<Place>, AppendError> {
         let (table, now) = (self.keys.lock(), self.clock.now());

@@ -46,6 +46,16 @@ impl Refusals {
 }
 
 impl Writer {
+    /// Returns for how many of the first batches one check of the disk holds, and at least one.
+    pub(super) fn count_for_one_check(&self, taken: &[Box<Append>]) -> usize {
+        let mut credit = Some(self.replica.take_credit(taken.iter().map(|append| framed(append)).sum()));
+        let covered = taken.iter().take_while(|append| {
+            credit = credit.and_then(|left| left.checked_sub(framed(append)));
+            credit.is_some()
+        });
+        covered.count().max(1)
+    }
+
     /// Reserves space for everything in flight, and for the batches that are not refused.
     pub(super) fn make_room(&self, taken: &[Box<Append>]) -> Refusals {
         let mut reserved = self.in_flight.bytes();
@@ -60,6 +70,11 @@ impl Writer {
     fn reserve(&self, before: u64, bytes: u64, is_move: bool) -> Result<(), AppendError> {
         // Until a batch is committed, later reservations include it again, so it can take twice its size.
         if is_move { self.replica.admit_move(2 * bytes) } else { self.replica.check_room() }?;
+        self.reserve_in_log(before, bytes)
+    }
+
+    /// Reserves space without regard to the disk's floor.
+    pub(super) fn reserve_in_log(&self, before: u64, bytes: u64) -> Result<(), AppendError> {
         let in_flight_bytes = self.space.claim(Writes::Records, before.saturating_add(bytes));
         let needed = in_flight_bytes.saturating_add(OWN_BYTES_MAX).min(APPEND_BYTES_MAX);
         self.log.reserve(needed).map_err(|error| {

@@ -62,6 +62,15 @@ fn an_idle_log_gives_back_what_it_or_an_earlier_process_has_allocated() {
 }
 
 #[test]
+fn a_small_log_keeps_little_of_the_space_of_its_first_growth() {
+    let dir = tempfile::tempdir().unwrap();
+    let running = open(OsDisk::new(), dir.path());
+    running.append(&[entry(1, 0, EntryKind::Data, batch([(0, vec![1; 28_000])]))]).unwrap();
+    assert!(surplus_after(&running, dir.path(), 1, NOW) > 32 << 10);
+    assert!(surplus_after(&running, dir.path(), 3, NOW) < 28 << 10 && running.log.is_at_rest());
+}
+
+#[test]
 fn a_segment_that_is_sealed_by_its_age_keeps_no_unused_space() {
     let dir = tempfile::tempdir().unwrap();
     let running = open(OsDisk::new(), dir.path());
