@@ -194,7 +194,8 @@ impl Mover {
 
     async fn take_steps(&mut self) -> Result<()> {
         if let Some(start) = self.search_from.filter(|_| self.download.is_none()) {
-            self.search_from = self.route_some(start).await?;
+            // The first message of a FIFO group may have died behind the search, together with later ones before it.
+            self.search_from = self.route_some(if self.rule.is_fifo() { Offset::ZERO } else { start }).await?;
             self.is_resuming &= self.search_from.is_some();
             let evicted = self.evict();
             self.finished.extend(evicted);

@@ -39,6 +39,10 @@ impl Rule {
         !matches!(self, Self::Exchange(queue) if queue.topic().is_none())
     }
 
+    pub(super) fn is_fifo(&self) -> bool {
+        matches!(self, Self::Queue { source, .. } if source.is_fifo)
+    }
+
     /// Returns the targets of a letter, and sets its delay.
     pub(super) fn route(&self, image: &MetadataImage, body: Body, letter: &mut Letter) -> Vec<Address> {
         match self {
