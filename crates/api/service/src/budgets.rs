@@ -127,6 +127,10 @@ budgets! {
     FrontConnections "front_connections" = |sizes| only_shares(nearly_all(sizes.front_connections));
     /// The connections of all fronts.
     NodeConnections "node_connections" = |sizes| only_shares(nearly_all(sizes.node_connections));
+    /// Blocked connections of AMQP whose clients have left, and whose messages wait for room. Each keeps its place.
+    AbandonedConnections "abandoned_connections" = |sizes| {
+        a_quarter_beyond((sizes.front_connections.min(sizes.node_connections) / 5).max(1))
+    };
     /// The receive windows of gRPC, which are promised before a login.
     ReceiveWindows "receive_windows" = |sizes| ByteBudget::with_share(sizes.window_bytes, nearly_all(sizes.window_bytes));
     /// Passwords that are being hashed. Each takes a few milliseconds of a processor.

@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use highwater_amqp_wire::{Code, Exception, Frame, FrameKind, Method};
 use highwater_runtime::clock::Clock;
-use highwater_service::Guest;
 use highwater_service::messaging::Connection;
+use highwater_service::{Budget, Guest};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -22,7 +22,7 @@ use crate::channel::{self, Command, Queued};
 use crate::connection::End;
 use crate::input::Input;
 use crate::limits::BACKLOG_BYTES_MAX;
-use crate::link::Link;
+use crate::link::{Link, abandoned};
 use crate::login;
 
 pub(crate) struct Dispatcher {
@@ -72,11 +72,26 @@ impl Dispatcher {
         tokio::select! {
             biased;
             () = async { while self.tasks.join_next().await.is_some() {} } => {}
-            // The client may need the names of its exclusive queues again.
-            () = self.link.until_abandoned() => self.connection.clone().close().await,
+            () = self.link.until_abandoned() => self.finish_abandoned().await,
+        }
+        self.connection.close().await;
+    }
+
+    /// Waits until the messages of a blocked client that has left are stored. Drops them if too many connections wait like
+    /// this, because the consumers that would make room need places too.
+    async fn finish_abandoned(&mut self) {
+        // The client may need the names of its exclusive queues again.
+        self.connection.clone().close().await;
+        let place = self.link.session.budget(Budget::AbandonedConnections).try_acquire(1);
+        if place.is_none() {
+            tracing::warn!(
+                "dropped the unconfirmed messages of a blocked AMQP client that has left, because too many such \
+                 connections wait for room; free disk space, and use confirms"
+            );
+            self.link.fail(abandoned());
+            self.tasks.abort_all();
         }
         while self.tasks.join_next().await.is_some() {}
-        self.connection.close().await;
     }
 
     /// Waits for bytes, until the client has missed two heartbeats.

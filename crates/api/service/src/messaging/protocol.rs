@@ -309,7 +309,7 @@ message! { Lost { open = 1, finished = 2 } }
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Stored {
     Yes {},
-    /// The queue was deleted.
+    /// The queue was deleted. For a dead letter also: it is in memory, full, and not consumed.
     Gone {},
     /// The queue is at the length limit of its declaration, or is in memory, full, and not consumed.
     Full {},

@@ -147,10 +147,15 @@ impl Report for Vec<ConnectionRow> {
             let since = time(Timestamp::from_ms(it.connected_at_ms));
             (&it.address, it.node, &it.vhost, &it.user, it.channels, it.consumers, since, &it.name, &it.product)
         });
-        Table::new(["CLIENT", "NODE", "VHOST", "USER", "CHANNELS", "CONSUMERS", "SINCE", "NAME", "LIBRARY"])
+        let all = Table::new(["CLIENT", "NODE", "VHOST", "USER", "CHANNELS", "CONSUMERS", "SINCE", "NAME", "LIBRARY"])
             .cut(["NAME", "LIBRARY"])
             .rows(rows)
-            .render(page)
+            .render(page);
+        let blocked: Vec<_> = self.iter().filter_map(|it| Some((&it.address, it.blocked_by.as_ref()?))).collect();
+        match blocked.is_empty() {
+            true => all,
+            false => format!("{all}\n{}", Table::new(["BLOCKED", "REASON"]).rows(blocked).render(page)),
+        }
     }
 }
 

@@ -10,7 +10,7 @@ use highwater_tests::wait::until;
 use serde_json::Value;
 use tokio::time::{sleep, timeout};
 
-use super::amqp_queues::{bind_to_fanout, transient};
+use super::amqp_queues::{DELAY, bind_to_fanout, declare_with, delaying, transient};
 use super::cluster::{Cluster, pass_seconds, simulate};
 use super::drivers::{Outcome, QUEUE, Scene, amqp};
 use super::full_disks::{WITHOUT_MAJORITY, enlarge, fill};
@@ -185,6 +185,73 @@ fn a_blocked_client_that_leaves_returns_its_deliveries_and_loses_no_message() {
             }
         });
     }
+}
+
+#[test]
+fn blocked_clients_that_have_left_keep_only_a_part_of_the_connections() {
+    simulate(1, async |cluster| {
+        let mut worker = Scene::new(cluster, amqp::new).await.client("one");
+        let places = cluster.machine(0).serving().unwrap().budgets.whole(Budget::AbandonedConnections).clone();
+        let _others = places.try_acquire(places.total() - 1).unwrap();
+        fill(cluster, &[0]).await;
+        for body in ["kept", "dropped"] {
+            let mut client = plain(cluster).await;
+            client.publish(QUEUE, body.as_bytes()).await;
+            expect_blocked(&mut client, "low on disk").await;
+            drop(client);
+            pass_seconds(10).await;
+        }
+        let listed = cluster.http_text(0, "GET /api/connections", "", &Value::Null).await.unwrap().1;
+        assert_eq!(listed.matches(r#""state":"blocked""#).count(), 1, "{listed}");
+        enlarge(cluster);
+        assert_eq!((worker.ack_next().await.as_str(), worker.take_within(3).await), ("kept", None));
+        assert_eq!(places.available(), 1);
+    });
+}
+
+#[test]
+fn a_burst_of_publishers_leaves_most_of_the_floor() {
+    simulate(1, async |cluster| {
+        let mut clients = vec![with_two_queues(cluster).await];
+        clients[0]
+            .call(Method::QueueDelete { queue: IN_MEMORY.into(), if_unused: false, if_empty: false, no_wait: false })
+            .await;
+        fill(cluster, &[0]).await;
+        for _ in 0..4 {
+            let mut client = plain(cluster).await;
+            fan_out(&mut client, 8, 500_000).await;
+            clients.push(client);
+        }
+        pass_seconds(1).await;
+        cluster.machine(0).leave_free(FLOOR_BYTES + (1 << 20));
+        for _ in 0..300 {
+            sleep(Duration::from_millis(10)).await;
+            assert!(cluster.machine(0).free_bytes() > FLOOR_BYTES / 3 * 2);
+        }
+        enlarge(cluster);
+        until("all are stored", async || clients[0].declare(QUEUE).await == 32).await;
+    });
+}
+
+#[test]
+fn a_forgotten_queue_in_memory_holds_up_neither_dead_letters_nor_a_small_queue() {
+    simulate(1, async |cluster| {
+        let mut client = with_two_queues(cluster).await;
+        let memory = cluster.machine(0).serving().unwrap().budgets.whole(Budget::MessagesInMemory).clone();
+        let _others = memory.try_acquire(memory.total() / 8 * 7 - (5 << 20)).unwrap();
+        fan_out(&mut client, 50, 1 << 20).await;
+        client.call(transient("small", Table::default())).await;
+        client.publish("small", &vec![0; 2 << 20]).await;
+        client.send(get("small")).await;
+        assert_eq!(client.message().await.len(), 2 << 20);
+
+        let mut retry = declare_with(cluster, DELAY, delaying("amq.fanout")).await;
+        client.publish(DELAY, &vec![0; 1 << 20]).await;
+        pass_seconds(5).await;
+        assert_eq!(client.declare(QUEUE).await, 51);
+        let left = retry.call(declare(DELAY, delaying("amq.fanout"))).await;
+        assert!(matches!(left, Method::QueueDeclareOk { messages: 0, .. }), "{left:?}");
+    });
 }
 
 #[test]

@@ -79,6 +79,8 @@ fn case_of(budget: Budget, keys: &[String]) -> Case {
         Budget::Channels => (&[Channel], 2_000, user),
         Budget::FrontConnections => (&[HttpConnection], ALL, user.part("http")),
         Budget::NodeConnections => (&[AmqpConnection, HttpConnection], 5, user),
+        // It needs a full disk, so `conformance::blocked_publishers` fills it.
+        Budget::AbandonedConnections => (&[], 0, user),
         Budget::ReceiveWindows => (&[IdleGrpcConnection], ALL, address),
         Budget::PasswordChecks => (&[WrongPassword], 0, address),
         Budget::Decompressions => (&[CompressedBatch], 0, user),

@@ -1,7 +1,7 @@
 //! Stores the publications of an exclusive or transient queue, within the limits of its memory.
 //!
 //! A full queue holds publishers without confirms back only while it is consumed. One that is forgotten would stop them for
-//! ever, and with them the other queues of their exchange, so it misses their messages instead.
+//! ever, and with them the other queues of their exchange, so it misses their messages instead. The same holds for dead letters.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,6 +24,8 @@ use crate::{Result, Service};
 
 /// What the store and the engine need for each message beside the message itself.
 const OVERHEAD_BYTES: usize = 256;
+/// A larger queue leaves an eighth of its user's memory, so that forgotten queues stop neither healthy ones nor transactions.
+const SMALL_BYTES_MAX: usize = 4 << 20;
 /// The time without progress of a consumer after which a full queue holds no publisher back.
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -85,8 +87,15 @@ impl MemoryStore {
 
     /// Ends the report of a full queue once it has plenty of room.
     pub(super) fn review(&mut self) {
-        let half = MEMORY_SHARE_BYTES / 2;
-        self.full.take_if(|_| self.messages.lock().bytes < half && self.memory.available() > half);
+        let has_room = |used| used < MEMORY_SHARE_BYTES / 2 && self.available(used) > SMALL_BYTES_MAX;
+        if self.full.is_some() && has_room(self.messages.lock().bytes) {
+            self.full = None;
+        }
+    }
+
+    /// Returns the memory of its user that a queue of this size may still take.
+    fn available(&self, used: usize) -> usize {
+        self.memory.available().saturating_sub(if used > SMALL_BYTES_MAX { self.memory.total() / 8 } else { 0 })
     }
 
     fn is_consumed(&self) -> bool {
@@ -94,12 +103,15 @@ impl MemoryStore {
     }
 
     fn refuse(&mut self, incoming: &Incoming, reason: &str, links: &Attached) {
-        // A dead letter comes again.
-        if !incoming.publication.is_dead_letter {
-            let report = || FullQueue::new(self.service.clone(), self.queue.id, self.queue.to_string(), reason);
-            self.full.get_or_insert_with(report).missed += 1;
-        }
-        let outcome = if incoming.waits_for_room() { Stored::Full {} } else { Stored::failed(reason) };
+        let outcome = match incoming.publication.is_dead_letter {
+            // It comes again.
+            true if self.is_consumed() => return links.confirm(&[incoming.receipt()], &Stored::failed(reason)),
+            true => Stored::Gone {},
+            false if incoming.waits_for_room() => Stored::Full {},
+            false => Stored::failed(reason),
+        };
+        let report = || FullQueue::new(self.service.clone(), self.queue.id, self.queue.to_string(), reason);
+        self.full.get_or_insert_with(report).missed += 1;
         links.confirm(&[incoming.receipt()], &outcome);
     }
 
@@ -130,7 +142,8 @@ impl MemoryStore {
         if *used + bytes > MEMORY_SHARE_BYTES {
             return Err(full("a queue", MEMORY_SHARE_BYTES));
         }
-        let permit = self.memory.try_acquire(bytes).inspect(|_| *used += bytes);
+        let permit = (bytes <= self.available(*used)).then(|| self.memory.try_acquire(bytes)).flatten();
+        let permit = permit.inspect(|_| *used += bytes);
         permit.ok_or_else(|| full("the queues of a user on a node", self.memory.total()))
     }
 }
