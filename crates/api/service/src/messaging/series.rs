@@ -13,8 +13,8 @@ use tokio::time::Instant;
 const AWAITED: usize = 64;
 /// The pause that ends a series.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
-/// The most queues of a channel that are declared and do not serve yet.
-const STARTING_MAX: usize = 32;
+/// The most queues of a channel that are declared and do not serve yet. It allows for two full batches of partitions.
+const STARTING_MAX: usize = 160;
 
 #[derive(Debug, Default)]
 pub(super) struct Series {

@@ -24,7 +24,7 @@ use futures_util::{StreamExt, stream};
 use highwater_groups::consumer::Config;
 use highwater_metadata::MetadataImage;
 use highwater_storage::{DataDir, LogKey, LogOptions, give_back_free_memory};
-use highwater_types::{NodeId, TopicPartition};
+use highwater_types::{LogIndex, NodeId, TopicPartition};
 use tokio::sync::{Semaphore, watch};
 
 use super::bucket_waits::BucketWaits;
@@ -58,12 +58,17 @@ const RETRY_PAUSE: Duration = Duration::from_secs(5);
 
 /// The time without a change after which the memory of closed partitions and of stopped Raft cores is returned to the system.
 const SETTLED_AFTER: Duration = Duration::from_secs(5);
+/// The same time while partitions keep coming and going.
+const UNSETTLED_MAX: Duration = Duration::from_secs(30);
 
 /// The time that closing a partition waits for its task, which has shorter timeouts of its own.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The time that a start waits for the logs of restored partitions. Those that take longer open afterwards.
 const SEEDING_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The pause between two changes of the image that ends a series of them.
+const SERIES_PAUSE: Duration = Duration::from_millis(3);
 
 /// A partition that runs on this node.
 #[derive(Debug)]
@@ -176,10 +181,13 @@ impl Partitions {
         let (mut images, mut is_current) = (self.spec.images.clone(), self.is_current.subscribe());
         let (mut has_freed_memory, mut to_reopen) = (self.running().len() > CONCURRENT_MAX, self.to_reopen.subscribe());
         // Partitions that come one at a time leave as much free memory as those that come together.
-        let mut settled = self.running().len();
+        let (mut settled, mut settled_at) = (self.running().len(), self.spec.clock.instant());
         // The revision of the last current image that was carried out completely.
-        let mut reached = None;
+        let (mut reached, mut is_in_series) = (None, false);
         loop {
+            if let Some(reached) = reached.filter(|_| is_in_series) {
+                gather_changes(&mut images, reached).await;
+            }
             let damaged = self.to_reopen.send_replace(Vec::new());
             reached = reached.filter(|_| damaged.is_empty());
             stream::iter(damaged).for_each_concurrent(CONCURRENT_MAX, |id| self.close(id)).await;
@@ -188,6 +196,7 @@ impl Partitions {
             let was_current = *is_current.borrow_and_update();
             let image = Arc::clone(&images.borrow_and_update());
             let created = image.only_created_since(reached).map(|topics| desired_among(topics, &image, self.spec.node));
+            is_in_series = created.as_ref().is_some_and(|created| created.len() > 1);
             let failed = match created {
                 Some(created) => self.open_all(created).await,
                 None => self.reconcile(&image).await,
@@ -196,7 +205,10 @@ impl Partitions {
             reached = image.revision().filter(|_| was_current && !is_failed);
             self.spec.failures.upkeep.note("opening partitions", failed.map_or(Ok(()), Err));
             let count = self.running().len();
+            let now = self.spec.clock.instant();
+            settled_at = if has_freed_memory { settled_at } else { now };
             has_freed_memory |= count < before || count > settled + CONCURRENT_MAX;
+            let until_settled = SETTLED_AFTER.min((settled_at + UNSETTLED_MAX).saturating_duration_since(now));
             tokio::select! {
                 () = &mut stop => return,
                 changed = images.changed() => if changed.is_err() { return },
@@ -204,7 +216,7 @@ impl Partitions {
                 () = self.bucket_waits.ended.notified() => reached = None,
                 _asked = to_reopen.wait_for(|ids| !ids.is_empty()).map(drop) => {},
                 () = tokio::time::sleep(RETRY_PAUSE), if is_failed => {},
-                () = tokio::time::sleep(SETTLED_AFTER), if has_freed_memory && !is_simulated() => {
+                () = tokio::time::sleep(until_settled), if has_freed_memory && !is_simulated() => {
                     (has_freed_memory, settled) = (false, count);
                     let _stopping = blocking(give_back_free_memory).await;
                 },
@@ -315,4 +327,13 @@ impl Partitions {
         // Each change is a single step, so a panic elsewhere leaves the map intact.
         self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Waits while changes follow each other closely, until there are enough for a batch. Each batch of new partitions takes
+/// several syncs, which would delay the next changes.
+async fn gather_changes(images: &mut watch::Receiver<Arc<MetadataImage>>, reached: LogIndex) {
+    let enough = Some(LogIndex::new(reached.get() + CONCURRENT_MAX as u64));
+    while images.borrow_and_update().revision() < enough
+        && matches!(tokio::time::timeout(SERIES_PAUSE, images.changed()).await, Ok(Ok(())))
+    {}
 }
