@@ -84,7 +84,8 @@ fn by(args: &WhereArgs) -> (LocateBy, String) {
         (None, None) => {
             // Clap requires one of the three.
             let (partition, offset) = (args.partition.unwrap_or_default(), args.offset.unwrap_or_default());
-            return (LocateBy::Offset(PartitionId::new(partition), offset), format!("at {partition} {offset}"));
+            let what = format!("at {partition} {offset}; retention or compaction may have deleted it");
+            return (LocateBy::Offset(PartitionId::new(partition), offset), what);
         }
     };
     (by, format!("{what} among the newest {} of a partition; --look-back searches more", args.look_back))
