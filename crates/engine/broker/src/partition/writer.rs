@@ -232,10 +232,7 @@ impl Writer {
                         break;
                     }
                     gather(&mut self.queue, &mut taken, QUEUE_BATCHES_MAX).await;
-                    while !taken.is_empty() {
-                        let rest = taken.split_off(self.count_for_one_check(&taken));
-                        self.propose(std::mem::replace(&mut taken, rest)).await;
-                    }
+                    self.propose_in_steps(taken).await;
                 }
                 _ = self.checks.tick(), if waits => self.give_up_if_timed_out(),
                 () = keys::until_idle(), if has_keys => Box::pin(self.expire_keys()).await,

@@ -46,14 +46,29 @@ impl Refusals {
 }
 
 impl Writer {
-    /// Returns for how many of the first batches one check of the disk holds, and at least one.
-    pub(super) fn count_for_one_check(&self, taken: &[Box<Append>]) -> usize {
-        let mut credit = Some(self.replica.take_credit(taken.iter().map(|append| framed(append)).sum()));
+    /// Proposes batches in steps for which one check of the disk holds. That is a single step unless the disk is nearly full.
+    #[allow(clippy::vec_box, reason = "the queue holds boxes")]
+    pub(super) async fn propose_in_steps(&mut self, mut taken: Vec<Box<Append>>) {
+        while !taken.is_empty() {
+            match self.count_for_one_check(&taken) {
+                0 if self.in_flight.len() > self.given_up => self.wait_for_one().await,
+                count => {
+                    let rest = taken.split_off(count.max(1));
+                    self.propose(std::mem::replace(&mut taken, rest)).await;
+                }
+            }
+        }
+    }
+
+    /// The batches in flight count too, because each reservation includes them again.
+    fn count_for_one_check(&self, taken: &[Box<Append>]) -> usize {
+        let (in_flight, bytes) = (self.in_flight.bytes(), taken.iter().map(|append| framed(append)).sum::<u64>());
+        let mut credit = self.replica.take_credit(in_flight + bytes).checked_sub(in_flight);
         let covered = taken.iter().take_while(|append| {
             credit = credit.and_then(|left| left.checked_sub(framed(append)));
             credit.is_some()
         });
-        covered.count().max(1)
+        covered.count()
     }
 
     /// Reserves space for everything in flight, and for the batches that are not refused.
