@@ -23,6 +23,7 @@ use highwater_storage::LogKey;
 use highwater_types::NodeId;
 use tokio::time::Instant;
 
+use super::campaign_limit::CampaignLimit;
 use super::election_timer::{Action, IdleState};
 use super::inbox::Input;
 use super::network::PeerNetwork;
@@ -68,10 +69,12 @@ impl PeerNetwork {
         drop(self);
         // The messages that are not answered yet, and the nodes that they went to.
         let (mut unanswered, mut busy) = (FuturesUnordered::new(), BTreeSet::new());
-        let mut sends = false;
+        let (mut sends, mut campaigns, mut checked_at) = (false, CampaignLimit::new(), clock.instant());
         while let Some(groups) = groups.upgrade() {
             sends = !sends;
-            for (node, idle) in check_all(&groups, clock.instant()) {
+            let now = clock.instant();
+            campaigns.begin_check(now.duration_since(std::mem::replace(&mut checked_at, now)));
+            for (node, idle) in check_all(&groups, &mut campaigns, now) {
                 if let Some(peers) = peers.clone().filter(|_| sends && busy.insert(node)) {
                     unanswered.push(send(peers, node, idle, clock.instant()));
                 }
@@ -98,13 +101,13 @@ impl PeerNetwork {
 }
 
 /// Checks the timers of all replicas, and does what is due. Returns the idle Raft groups to report to each other node.
-fn check_all(groups: &RaftGroups, now: Instant) -> BTreeMap<NodeId, IdleGroups> {
+fn check_all(groups: &RaftGroups, campaigns: &mut CampaignLimit, now: Instant) -> BTreeMap<NodeId, IdleGroups> {
     let mut to_report = BTreeMap::<_, IdleGroups>::new();
     groups.for_each_timed(|key, group| {
         let (action, idle) = group.timer.check(now);
         match action {
             Action::Heartbeat => group.inbox.notify(Input::Heartbeat),
-            Action::Campaign if group.is_able_to_lead() => group.inbox.notify(Input::Campaign),
+            Action::Campaign if group.is_able_to_lead() && campaigns.admit() => group.inbox.notify(Input::Campaign),
             Action::Campaign | Action::Nothing => {}
         }
         if let Some((idle, others)) = idle {

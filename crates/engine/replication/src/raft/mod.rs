@@ -25,6 +25,7 @@
 //! | `types`, `config`, `runtime` | how openraft is configured |
 
 mod admission;
+mod campaign_limit;
 mod catch_up;
 mod checkpoint;
 mod coalesced_heartbeats;
