@@ -19,7 +19,7 @@
 //! | `joined`, `state_transfer` | entries that compaction has joined, and the state that includes them |
 //! | `network`, `wire`, `catch_up` | requests to the other replicas |
 //! | `raft_groups`, `raft_group`, `incoming_snapshot` | the answers to their requests |
-//! | `election_timer`, `replica_timer`, `coalesced_heartbeats`, `voting` | when a replica campaigns or sends heartbeats |
+//! | `election_timer`, `replica_timer`, `campaign_limit`, `coalesced_heartbeats`, `voting` | when a replica campaigns or sends heartbeats |
 //! | `damage`, `recovery`, `power_loss` | replicas that lack what they acknowledged |
 //! | `offline`, `seed` | the files of a replica that does not run |
 //! | `types`, `config`, `runtime` | how openraft is configured |
