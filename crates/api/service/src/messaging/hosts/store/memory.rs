@@ -87,15 +87,17 @@ impl MemoryStore {
 
     /// Ends the report of a full queue once it has plenty of room.
     pub(super) fn review(&mut self) {
-        let has_room = |used| used < MEMORY_SHARE_BYTES / 2 && self.available(used) > SMALL_BYTES_MAX;
+        let has_room = |used| {
+            used < MEMORY_SHARE_BYTES / 2 && self.memory.available() > self.left_to_others(used) + SMALL_BYTES_MAX
+        };
         if self.full.is_some() && has_room(self.messages.lock().bytes) {
             self.full = None;
         }
     }
 
-    /// Returns the memory of its user that a queue of this size may still take.
-    fn available(&self, used: usize) -> usize {
-        self.memory.available().saturating_sub(if used > SMALL_BYTES_MAX { self.memory.total() / 8 } else { 0 })
+    /// Returns the memory of its user that a queue of this size must not take.
+    fn left_to_others(&self, used: usize) -> usize {
+        if used > SMALL_BYTES_MAX { self.memory.total() / 8 } else { 0 }
     }
 
     fn is_consumed(&self) -> bool {
@@ -142,7 +144,7 @@ impl MemoryStore {
         if *used + bytes > MEMORY_SHARE_BYTES {
             return Err(full("a queue", MEMORY_SHARE_BYTES));
         }
-        let permit = (bytes <= self.available(*used)).then(|| self.memory.try_acquire(bytes)).flatten();
+        let permit = self.memory.try_acquire(bytes).filter(|_| self.memory.available() >= self.left_to_others(*used));
         let permit = permit.inspect(|_| *used += bytes);
         permit.ok_or_else(|| full("the queues of a user on a node", self.memory.total()))
     }
