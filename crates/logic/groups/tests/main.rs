@@ -10,6 +10,7 @@ mod model;
 mod queue_backlog;
 mod queue_delays;
 mod queue_formats;
+mod queue_gaps;
 mod queue_leader;
 mod queue_model;
 mod queue_ops;

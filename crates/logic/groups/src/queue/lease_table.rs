@@ -102,6 +102,8 @@ pub struct LeaseTable {
     claimed_end: Offset,
     /// Messages whose headers have to be read again, such as redriven ones.
     rescans: RangeSet,
+    /// The offsets in which a scan has found no message, until that is committed.
+    absent: RangeSet,
     /// Messages without a slot, not scanned or dead, about which a record is in flight.
     locked: BTreeSet<Offset>,
     /// The number of messages leased since the last one that went first because of its age.
@@ -139,6 +141,7 @@ impl LeaseTable {
             cursor: queue.start(),
             claimed_end: Offset::ZERO,
             rescans: RangeSet::default(),
+            absent: RangeSet::default(),
             locked: BTreeSet::new(),
             leased_since_oldest: 0,
             first_attempts: BTreeMap::new(),

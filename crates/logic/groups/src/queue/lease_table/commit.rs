@@ -28,6 +28,7 @@ impl LeaseTable {
         match change {
             Change::Acked { ranges } | Change::Dropped { ranges, .. } => {
                 for range in ranges {
+                    self.absent.remove(*range);
                     self.remove_range(view, *range);
                 }
             }

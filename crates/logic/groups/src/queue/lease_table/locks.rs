@@ -54,7 +54,8 @@ impl LeaseTable {
     fn locks_in<'a>(&self, view: View<'_>, worker: &WorkerId, outcomes: &'a [(OffsetRange, Outcome)]) -> Found<'a> {
         let (index, mut found) = (self.locking_index(worker), Vec::with_capacity(self.workers.in_flight(worker)));
         for (range, outcome) in outcomes {
-            let offsets = view.queue.unfinished(*range).flat_map(|part| part.start.get()..part.end.get());
+            let parts = view.queue.unfinished(*range).flat_map(|part| self.absent.missing(part));
+            let offsets = parts.flat_map(|part| part.start.get()..part.end.get());
             for offset in offsets.filter_map(Offset::new) {
                 let lease = index.and_then(|index| self.lock_at(view, index, offset));
                 found.push((lease.ok_or((offset, SettleError::Stale))?, outcome));

@@ -121,6 +121,7 @@ impl LeaseTable {
         }
         let absent = absent(queue, scan, &accepted);
         if !absent.is_empty() {
+            self.absent.extend(absent.iter().copied());
             step.record(Change::Dropped { cause: DropCause::Absent, ranges: absent });
         }
         step.finish()
