@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use highwater_proto::v1;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
@@ -142,6 +143,36 @@ fn an_idle_fifo_queue_keeps_its_deduplication_ids_for_their_time_and_no_longer()
         assert!(sizes().iter().all(|bytes| *bytes > 80_000), "{:?}", sizes());
         pass_seconds(160).await;
         assert!(sizes().iter().all(|bytes| *bytes < 20_000), "{:?}", sizes());
+    });
+}
+
+#[test]
+fn dead_letters_keep_the_order_of_their_groups() {
+    simulate(1, async |cluster| {
+        let (client, target) = (Sqs(cluster.clone(), 0), "arn:aws:sqs:us-east-1:123456789012:dead.fifo");
+        let policy = json!({"deadLetterTargetArn": target, "maxReceiveCount": 1}).to_string();
+        let attributes = json!({"FifoQueue": "true", "RedrivePolicy": policy});
+        client.call("CreateQueue", json!({"QueueName": "dead.fifo", "Attributes": {"FifoQueue": "true"}})).await;
+        client.call("CreateQueue", json!({"QueueName": "jobs.fifo", "Attributes": attributes})).await;
+        // They are so large that the mover needs many steps for them.
+        for number in 0..120 {
+            let (id, group) = (format!("{number:03}"), (number % 12).to_string());
+            let request = json!({"QueueUrl": "jobs.fifo", "MessageBody": id.repeat(80_000), "MessageGroupId": group,
+                "MessageDeduplicationId": id});
+            assert_eq!(client.call("SendMessage", request).await.0, Outcome::Done);
+        }
+        while cluster.replica(0, "dead.fifo").unwrap().record_count() < 120 {
+            join_all((0..3).map(|_| fail_all(&client, "jobs.fifo"))).await;
+        }
+        let mut numbers: Vec<usize> = Vec::new();
+        while numbers.len() < 120 {
+            let received = client.call("ReceiveMessage", json!({"QueueUrl": "dead.fifo"})).await.1;
+            let message = &received["Messages"][0];
+            numbers.push(message["Body"].as_str().unwrap()[..3].parse().unwrap());
+            let request = json!({"QueueUrl": "dead.fifo", "ReceiptHandle": message["ReceiptHandle"]});
+            client.call("DeleteMessage", request).await;
+        }
+        assert!((0..12).all(|group| numbers.iter().filter(|number| *number % 12 == group).is_sorted()), "{numbers:?}");
     });
 }
 

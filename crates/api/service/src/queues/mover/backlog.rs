@@ -56,12 +56,31 @@ pub(super) struct Backlog {
     /// Returns the outcomes of the first letters.
     attempt: Option<BoxFuture<'static, (Links, Vec<Stored>)>>,
     pause: Option<BoxFuture<'static, ()>>,
-    /// True if the last attempt has left a letter. The next one then sends only that.
-    is_held_up: bool,
-    /// True if any attempt has. A target with little room takes some letters in between, and the others still wait.
-    was_held_up: bool,
+    hold_up: HoldUp,
     /// The start of the last attempt.
     sent_at: Instant,
+}
+
+/// Tells the letters that a target has kept waiting from those that are just on their way.
+#[derive(Default)]
+struct HoldUp {
+    /// True if the last attempt has left a letter. The next one then sends only that.
+    lasts: bool,
+    /// The number of first letters that have waited. A target with little room takes some in between, and the others
+    /// still wait.
+    waiting: usize,
+}
+
+impl HoldUp {
+    /// Notes that some of the first letters have gone, and how many remain.
+    fn note(&mut self, gone: usize, remaining: usize, lasts: bool) {
+        self.waiting = if self.lasts || lasts { remaining } else { self.waiting.saturating_sub(gone) };
+        self.lasts = lasts;
+    }
+
+    const fn count(&self) -> usize {
+        if self.lasts { usize::MAX } else { self.waiting }
+    }
 }
 
 impl Backlog {
@@ -77,8 +96,7 @@ impl Backlog {
             links,
             attempt: None,
             pause: None,
-            is_held_up: false,
-            was_held_up: false,
+            hold_up: HoldUp::default(),
             sent_at: service.clock.instant(),
         }
     }
@@ -93,8 +111,8 @@ impl Backlog {
 
     /// Returns the letters that wait because their target does not take them.
     pub(super) fn stalled(&self, now: Instant) -> impl Iterator<Item = &Letter> {
-        let is_stalled = self.was_held_up || (self.attempt.is_some() && self.sent_at + LATE_AFTER <= now);
-        self.letters.iter().take_while(move |_| is_stalled).chain(&self.set_aside)
+        let is_late = self.attempt.is_some() && self.sent_at + LATE_AFTER <= now;
+        self.letters.iter().take(if is_late { usize::MAX } else { self.hold_up.count() }).chain(&self.set_aside)
     }
 
     pub(super) const fn is_idle(&self) -> bool {
@@ -113,7 +131,7 @@ impl Backlog {
     }
 
     fn note(&mut self, outcomes: Vec<Stored>, stored: &mut Vec<Letter>) {
-        let (mut left, aside_before) = (Vec::new(), self.set_aside.len());
+        let (mut left, aside_before, sent) = (Vec::new(), self.set_aside.len(), outcomes.len());
         for (mut letter, outcome) in self.letters.drain(..outcomes.len()).zip(outcomes) {
             if let Stored::Failed { reason, .. } = &outcome {
                 letter.stamp.is_repeated = true;
@@ -127,9 +145,8 @@ impl Backlog {
                 _ => left.push(letter),
             }
         }
-        self.is_held_up = !left.is_empty();
-        self.was_held_up |= self.is_held_up;
-        if self.is_held_up || (self.set_aside.len() > aside_before && self.letters.is_empty()) {
+        self.hold_up.note(sent - left.len(), self.letters.len() + left.len(), !left.is_empty());
+        if self.hold_up.lasts || (self.set_aside.len() > aside_before && self.letters.is_empty()) {
             self.pause = Some(tokio::time::sleep(self.backoff.next_pause()).boxed());
         } else if self.set_aside.is_empty() {
             (self.backoff, self.has_warned) = (BACKOFF, false);
@@ -148,7 +165,7 @@ impl Backlog {
             self.letters.extend(self.set_aside.pop_front());
         }
         let first: Vec<Letter> =
-            self.letters.drain(..self.letters.len().min(if self.is_held_up { 1 } else { MOVED_MAX.0 })).collect();
+            self.letters.drain(..self.letters.len().min(if self.hold_up.lasts { 1 } else { MOVED_MAX.0 })).collect();
         let sorted = queue.inspect(|_, queue, _| {
             first.into_iter().partition(|letter| match letter.source {
                 Source::Stored(offset) => queue
@@ -159,8 +176,6 @@ impl Backlog {
             })
         });
         let (mut dead, mut gone): (Vec<Letter>, Vec<Letter>) = sorted.await?;
-        // It does not take a round for each of many that are gone.
-        self.is_held_up &= gone.is_empty();
         let (mut copies, mut bytes) = (Vec::new(), 0);
         while let Some(letter) = dead.get(copies.len()).filter(|_| bytes <= bytes_max) {
             let Poll::Ready(message) = self.read(queue, records, &letter.source).await? else { break };
@@ -172,6 +187,10 @@ impl Backlog {
             copies.push((letter.clone(), message));
         }
         dead.into_iter().rev().for_each(|letter| self.letters.push_front(letter));
+        if !gone.is_empty() {
+            // It does not take a round for each of many that are gone.
+            self.hold_up.note(gone.len(), self.letters.len(), false);
+        }
         if let Some(links) = self.links.take_if(|_| !copies.is_empty()) {
             self.sent_at = links.service.clock.instant();
             self.attempt = Some(self.rule.store(links, self.address, copies, queue.confirm_leader()));
@@ -191,5 +210,23 @@ impl Backlog {
                 read => read.map(Poll::Ready),
             },
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn letters_that_came_after_a_hold_up_do_not_count_as_waiting() {
+        let mut hold_up = HoldUp::default();
+        hold_up.note(0, 5, true);
+        assert_eq!(hold_up.count(), usize::MAX, "new ones wait too");
+        hold_up.note(1, 9, false);
+        assert_eq!(hold_up.count(), 9);
+        hold_up.note(6, 20, false);
+        assert_eq!(hold_up.count(), 3);
+        hold_up.note(20, 20, false);
+        assert_eq!(hold_up.count(), 0);
     }
 }
