@@ -47,6 +47,9 @@ pub use queues::WatchedQueue;
 pub use replicas::{ReplicaHealth, ReplicaReport, Replicas, Role};
 pub use wire::open_transactions;
 
+/// The age in milliseconds from which health reports an open transaction, and the queues that wait for it.
+pub const TRANSACTION_OVERDUE_MS: u64 = 10_000;
+
 /// The time in which a node has to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The part of that time for which it waits for its disk.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use highwater_broker::cluster_description::open_transactions;
+use highwater_broker::cluster_description::{TRANSACTION_OVERDUE_MS, open_transactions};
 use highwater_metadata::Access;
 use highwater_proto::internal::v1::ReplicasDescribed;
 use highwater_proto::v1;
@@ -11,8 +11,6 @@ use highwater_types::{NodeId, Operation, PartitionId};
 
 use crate::Service;
 
-/// The age from which an open transaction is a problem of the cluster, in milliseconds.
-const PROBLEM_AFTER_MS: u64 = 10_000;
 /// The most transactions that are listed as problems. The rest is counted.
 const LISTED_MAX: usize = 20;
 
@@ -27,7 +25,8 @@ impl Service {
     pub(super) fn transaction_problems(&self, described: &[(NodeId, ReplicasDescribed)]) -> Vec<v1::Problem> {
         let image = self.router.image();
         let mut by_topic: BTreeMap<&str, Vec<(PartitionId, OpenTransaction)>> = BTreeMap::new();
-        for (at, open) in open_transactions(described).into_iter().filter(|(_, open)| open.open_ms >= PROBLEM_AFTER_MS)
+        for (at, open) in
+            open_transactions(described).into_iter().filter(|(_, open)| open.open_ms >= TRANSACTION_OVERDUE_MS)
         {
             let topic = image.topic_by_id(at.topic).map(|topic| topic.name.as_str());
             if let Some(topic) = topic.filter(|topic| self.may(&Access::topic(Operation::Describe, topic))) {

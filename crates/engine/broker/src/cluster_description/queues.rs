@@ -12,15 +12,13 @@ use highwater_proto::internal::v1::QueueFinding;
 use highwater_proto::internal::v1::queue_finding::Cause;
 use highwater_types::{OffsetRange, TopicPartition};
 
-use super::ClusterDescription;
+use super::{ClusterDescription, TRANSACTION_OVERDUE_MS};
 use crate::decisions::SharedImage;
 use crate::partition::PartitionHandle;
 use crate::queues::Activity;
 
 /// The size from which the part of a log that a queue group without workers keeps is reported.
 const KEPT_BYTES_MIN: u64 = 32 << 20;
-/// The age from which an open transaction counts as the cause of a stall.
-const TRANSACTION_AGE_MIN: Duration = Duration::from_secs(10);
 /// The most findings in the report of a node, which bounds its size.
 const FINDINGS_MAX: usize = 10_000;
 /// The most characters of the reason of a pause in a finding.
@@ -80,24 +78,31 @@ fn stalls(id: TopicPartition, handle: &PartitionHandle) -> Vec<QueueFinding> {
     let activity = handle.queues().activity();
     let with_messages = |stall: (GroupId, Cause, Duration)| {
         let (image, (group, ..)) = (handle.queues().image(), &stall);
-        let (queue, load) = (image.queue(group)?, activity.load(group)?);
+        let queue = image.queue(group)?;
         let reason = queue.pause().map_or("", |pause| pause.reason.as_str()).chars().take(REASON_CHARS_MAX).collect();
-        // The offsets that are not scanned may hold nothing but dead messages and markers.
-        let has_messages = handle.open_messages(queue) > (load.delayed + load.leased) as u64;
-        has_messages.then(|| in_partition(id, QueueFinding { reason, ..finding(&stall) }))
+        has_waiting_messages(handle, group, queue).then(|| in_partition(id, QueueFinding { reason, ..finding(&stall) }))
     };
     activity.stalls().into_iter().filter_map(with_messages).chain(behind_transaction(id, handle)).collect()
 }
 
+/// The offsets that are not scanned may hold nothing but dead messages and markers, so this goes by the counts.
+fn has_waiting_messages(handle: &PartitionHandle, group: &GroupId, queue: &Queue) -> bool {
+    let taken = handle.queues().activity().load(group).map_or(0, |load| load.delayed + load.leased);
+    handle.open_messages(queue) > taken as u64
+}
+
 /// Returns the queue groups whose workers have got everything before an open transaction.
 fn behind_transaction(id: TopicPartition, handle: &PartitionHandle) -> Vec<QueueFinding> {
-    let open_for = handle.oldest_transaction().map(|open| Duration::from_millis(open.open_ms));
-    let has_more = || handle.last_stable() < handle.watermarks().committed;
-    let Some(open_for) = open_for.filter(|age| *age >= TRANSACTION_AGE_MIN && has_more()) else { return Vec::new() };
+    let open_ms = handle.oldest_transaction().map_or(0, |open| open.open_ms);
+    if open_ms < TRANSACTION_OVERDUE_MS || handle.last_stable() >= handle.watermarks().committed {
+        return Vec::new();
+    }
+    let open_for = Duration::from_millis(open_ms);
     let (image, activity) = (handle.queues().image(), handle.queues().activity());
     let waits = |(group, queue): &(&GroupId, &Queue)| {
-        let taken = activity.load(group).map_or(0, |load| load.delayed + load.leased) as u64;
-        !queue.config().reads_uncommitted() && activity.is_attended(group) && handle.open_messages(queue) <= taken
+        !queue.config().reads_uncommitted()
+            && activity.is_attended(group)
+            && !has_waiting_messages(handle, group, queue)
     };
     let found = |(group, _): (&GroupId, _)| in_partition(id, finding(&(group.clone(), Cause::Transaction, open_for)));
     image.queues().filter(waits).map(found).collect()

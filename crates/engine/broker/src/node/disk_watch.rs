@@ -1,6 +1,6 @@
 //! Measures the free space of the disk and updates the gate: every second, and more often while little is left. A burst
-//! of records causes further measurements ([`DiskGate::take_credit`](crate::disk_gate::DiskGate::take_credit)). Also keeps the space that is set aside for a full
-//! disk.
+//! of records causes further measurements ([`DiskGate::take_credit`](crate::disk_gate::DiskGate::take_credit)). Also
+//! keeps the space that is set aside for a full disk.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,8 +33,8 @@ pub(super) async fn run(data: Arc<DataDir>, shares: DiskShares, upkeep: Upkeep, 
         }
         let (disk, is_filling) =
             (Arc::clone(&data), gate.free_bytes() < gate.floor_bytes().saturating_mul(2).max(SPARES_NEED_BYTES));
-        // A filesystem that hangs must not block the runtime.
         let told = gate.clone();
+        // A filesystem that hangs must not block the runtime.
         let measured = blocking(move || {
             if is_filling {
                 disk.remove_spares();

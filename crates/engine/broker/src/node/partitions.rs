@@ -13,6 +13,7 @@
 //!   has another ID, and so another log.
 //! - If this node has voted with a log and its folder is gone, that is a loss, not a new log.
 
+mod free_memory;
 mod opening;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,10 +24,11 @@ use futures_util::FutureExt;
 use futures_util::{StreamExt, stream};
 use highwater_groups::consumer::Config;
 use highwater_metadata::MetadataImage;
-use highwater_storage::{DataDir, LogKey, LogOptions, give_back_free_memory};
+use highwater_storage::{DataDir, LogKey, LogOptions};
 use highwater_types::{LogIndex, NodeId, TopicPartition};
 use tokio::sync::{Semaphore, watch};
 
+use self::free_memory::FreeMemory;
 use super::bucket_waits::BucketWaits;
 use super::conditions::{Conditions, DiskProbe, Signs};
 use super::desired_partitions::{DesiredPartition, desired_among, desired_partitions};
@@ -42,7 +44,7 @@ use crate::peer::Peers;
 use crate::raft::PeerNetwork;
 use crate::restore::LastRecords;
 use crate::router::OpenPartitions;
-use crate::runtime::{blocking, is_simulated};
+use crate::runtime::blocking;
 use crate::shutdown::Shutdown;
 use crate::transactions::Transactions;
 
@@ -55,11 +57,6 @@ const COLD_READS_MAX: usize = 32;
 
 /// The pause before a failed step is repeated.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
-
-/// The time without a change after which the memory of closed partitions and of stopped Raft cores is returned to the system.
-const SETTLED_AFTER: Duration = Duration::from_secs(5);
-/// The same time while partitions keep coming and going.
-const UNSETTLED_MAX: Duration = Duration::from_secs(30);
 
 /// The time that closing a partition waits for its task, which has shorter timeouts of its own.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -179,9 +176,7 @@ impl Partitions {
     pub(super) async fn follow(self: Arc<Self>, stop: impl Future<Output = ()>) {
         tokio::pin!(stop);
         let (mut images, mut is_current) = (self.spec.images.clone(), self.is_current.subscribe());
-        let (mut has_freed_memory, mut to_reopen) = (self.running().len() > CONCURRENT_MAX, self.to_reopen.subscribe());
-        // Partitions that come one at a time leave as much free memory as those that come together.
-        let (mut settled, mut settled_at) = (self.running().len(), self.spec.clock.instant());
+        let (mut free_memory, mut to_reopen) = (FreeMemory::default(), self.to_reopen.subscribe());
         // The revision of the last current image that was carried out completely.
         let (mut reached, mut is_in_series) = (None, false);
         loop {
@@ -192,7 +187,6 @@ impl Partitions {
             reached = reached.filter(|_| damaged.is_empty());
             stream::iter(damaged).for_each_concurrent(CONCURRENT_MAX, |id| self.close(id)).await;
 
-            let before = self.running().len();
             let was_current = *is_current.borrow_and_update();
             let image = Arc::clone(&images.borrow_and_update());
             let created = image.only_created_since(reached).map(|topics| desired_among(topics, &image, self.spec.node));
@@ -204,11 +198,7 @@ impl Partitions {
             let is_failed = failed.is_some();
             reached = image.revision().filter(|_| was_current && !is_failed);
             self.spec.failures.upkeep.note("opening partitions", failed.map_or(Ok(()), Err));
-            let count = self.running().len();
-            let now = self.spec.clock.instant();
-            settled_at = if has_freed_memory { settled_at } else { now };
-            has_freed_memory |= count < before || count > settled + CONCURRENT_MAX;
-            let until_settled = SETTLED_AFTER.min((settled_at + UNSETTLED_MAX).saturating_duration_since(now));
+            let due = free_memory.note(self.running().len(), self.spec.clock.instant());
             tokio::select! {
                 () = &mut stop => return,
                 changed = images.changed() => if changed.is_err() { return },
@@ -216,10 +206,7 @@ impl Partitions {
                 () = self.bucket_waits.ended.notified() => reached = None,
                 _asked = to_reopen.wait_for(|ids| !ids.is_empty()).map(drop) => {},
                 () = tokio::time::sleep(RETRY_PAUSE), if is_failed => {},
-                () = tokio::time::sleep(until_settled), if has_freed_memory && !is_simulated() => {
-                    (has_freed_memory, settled) = (false, count);
-                    let _stopping = blocking(give_back_free_memory).await;
-                },
+                () = tokio::time::sleep(due.unwrap_or_default()), if due.is_some() => free_memory.give_back().await,
             }
         }
     }
