@@ -57,6 +57,9 @@ pub(crate) fn not_admitted(error: AdmissionError) -> Exception {
     Exception::new(Code::ConnectionForced, error.to_string())
 }
 
+/// The interval of heartbeats for a client that wants none, while it is blocked.
+const BLOCKED_HEARTBEAT: Duration = Duration::from_secs(20);
+
 fn shutdown() -> Exception {
     Exception::new(Code::ConnectionForced, "broker forced connection closure with reason 'shutdown'")
 }
@@ -89,10 +92,10 @@ pub(crate) async fn serve(front: Arc<Amqp>, connection: Connection) {
             return socket.close(&end, CLOSE_TIMEOUT).await;
         }
     };
-    let mut heart = JoinSet::new();
-    if let Some(interval) = terms.heartbeat {
-        heart.spawn(Arc::clone(outbox).beat(interval));
-    }
+    // The node may have stopped reading from a blocked client. Then only a failed write shows that it has left.
+    let (mut heart, is_agreed, blocking) = (JoinSet::new(), terms.heartbeat.is_some(), connection.blocking());
+    let is_wanted = move || is_agreed || blocking.reason().is_some();
+    heart.spawn(Arc::clone(outbox).beat(terms.heartbeat.unwrap_or(BLOCKED_HEARTBEAT), is_wanted));
 
     let (failures, mut failure) = mpsc::channel(1);
     let (ended, stopping) = (Seldom::new(connection.ended()), Seldom::new(closing.requested()));

@@ -123,12 +123,13 @@ impl Outbox {
         self.emptied.notify_waiters();
     }
 
-    /// Sends two heartbeats in each interval, for ever.
-    pub(crate) async fn beat(self: Arc<Self>, interval: Duration) {
+    /// Sends two heartbeats in each interval, whenever they are wanted. Never ends.
+    pub(crate) async fn beat(self: Arc<Self>, interval: Duration, is_wanted: impl Fn() -> bool) {
         loop {
             sleep(interval / 2).await;
+            let is_wanted = is_wanted();
             self.add(|frames| {
-                if frames.is_empty() {
+                if is_wanted && frames.is_empty() {
                     frames.heartbeat();
                 }
             });

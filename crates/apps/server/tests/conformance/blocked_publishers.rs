@@ -210,6 +210,26 @@ fn blocked_clients_that_have_left_keep_only_a_part_of_the_connections() {
 }
 
 #[test]
+fn a_blocked_client_without_heartbeats_is_missed_although_nothing_reads_from_it() {
+    simulate(1, async |cluster| {
+        Scene::new(cluster, amqp::new).await;
+        let places = cluster.machine(0).serving().unwrap().budgets.whole(Budget::AbandonedConnections).clone();
+        fill(cluster, &[0]).await;
+        let mut client = plain(cluster).await;
+        let publish = async {
+            loop {
+                client.publish(QUEUE, &[0; 100_000]).await;
+                sleep(Duration::from_millis(10)).await;
+            }
+        };
+        timeout(Duration::from_secs(15), publish).await.unwrap_err();
+        drop(client);
+        pass_seconds(15).await;
+        assert_eq!(places.available(), places.total() - 1);
+    });
+}
+
+#[test]
 fn a_burst_of_publishers_leaves_most_of_the_floor() {
     simulate(1, async |cluster| {
         let mut clients = vec![with_two_queues(cluster).await];
