@@ -72,8 +72,8 @@ pub enum NoRoom {
     )]
     Majority(NodeId),
     #[error(
-        "moved messages have used their part of the free space; consume or purge the queues that they go to, or free \
-         space"
+        "moved messages have used their part of the free space; free space, or consume or purge the queues \
+         that they go to"
     )]
     Moves,
 }

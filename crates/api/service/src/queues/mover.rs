@@ -123,6 +123,16 @@ impl Mover {
         offsets
     }
 
+    /// Returns whether some of them may not have been found yet.
+    pub(crate) fn is_counting(&self) -> bool {
+        self.is_resuming && self.queue.dead_count() > 0
+    }
+
+    /// Returns whether some of them are on their way, so that a purge could not keep them from arriving.
+    pub(crate) fn is_retrying(&self) -> bool {
+        self.backlogs.values().any(Backlog::is_retrying)
+    }
+
     /// Drops these messages, and returns their number.
     pub(crate) async fn purge(&mut self) -> Result<u64> {
         let stalled = self.stalled();
@@ -281,7 +291,7 @@ impl Mover {
         for address in &addresses {
             self.backlogs
                 .entry(*address)
-                .or_insert_with(|| Backlog::new(&self.service, self.rule.clone(), *address))
+                .or_insert_with(|| Backlog::new(&self.service, self.rule.clone(), *address, self.is_resuming))
                 .push(letter.clone());
         }
         has_route.then_some(addresses.len())

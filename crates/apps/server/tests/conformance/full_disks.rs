@@ -7,7 +7,7 @@ use highwater_routing::table::{Table, Value};
 use highwater_tests::wait::until;
 use highwater_types::Timestamp;
 use serde_json::json;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::amqp_queues::{DELAY, bind_to_fanout, bounded, declare_with, delaying, transient};
 use super::cluster::{Cluster, pass_seconds, simulate};
@@ -197,6 +197,45 @@ fn dead_letters_that_wait_for_their_target_are_counted_and_purged() {
         pass_seconds(3).await;
         assert_eq!(cluster.ask(&format!("POST /v1/queues/{DELAY}/amqp/purge"), json!(null)).await["messages"], 1);
         assert_eq!((worker.ack_next().await.as_str(), worker.take_within(3).await), ("a", None));
+    });
+}
+
+/// Returns a client of a queue at node 2 with two dead letters, whose target at node 0 is full.
+async fn with_held_up_letters(cluster: &Cluster) -> Client {
+    declare_with(cluster, QUEUE, bounded()).await;
+    let mut client = declare_with(cluster, DELAY, delaying("")).await;
+    cluster.lead(QUEUE, 0).await;
+    cluster.lead(DELAY, 2).await;
+    pass_seconds(15).await;
+    publishing_to(DELAY, cluster.clone(), 2).publish_all(&["a", "b", "c"]).await;
+    sleep(Duration::from_millis(1_050)).await;
+    assert_eq!(count(&mut client, DELAY).await, 2);
+    client
+}
+
+#[test]
+fn a_purge_does_not_count_a_dead_letter_that_its_target_is_about_to_take() {
+    simulate(3, async |cluster| {
+        let (mut client, mut worker) = (with_held_up_letters(cluster).await, amqp::new(cluster.clone(), 0, "one"));
+        assert_eq!(worker.ack_next().await, "a");
+        cluster.set(0, Power::Frozen);
+        sleep(Duration::from_millis(300)).await;
+        client.send(Method::QueuePurge { queue: DELAY.into(), no_wait: false }).await;
+        sleep(Duration::from_millis(50)).await;
+        cluster.set(0, Power::On);
+        assert_eq!(client.next().await, Method::QueuePurgeOk { messages: 1 });
+        assert_eq!((worker.ack_next().await.as_str(), worker.take_within(3).await), ("b", None));
+    });
+}
+
+#[test]
+fn a_new_leader_counts_the_dead_letters_that_wait_at_once() {
+    simulate(3, async |cluster| {
+        let mut client = with_held_up_letters(cluster).await;
+        for leader in [1, 0, 2] {
+            cluster.lead(DELAY, leader).await;
+            assert_eq!(count(&mut client, DELAY).await, 2);
+        }
     });
 }
 

@@ -18,6 +18,7 @@ use tokio::time::{Instant, Sleep, sleep, timeout};
 
 use self::lifetime::Lifetime;
 use self::settle::Settlements;
+use super::CHECK_INTERVAL;
 use super::appender::Incoming;
 use super::attached::Attached;
 use super::consumers::Consumers;
@@ -185,8 +186,19 @@ impl<'a> QueueHost<'a> {
     }
 
     async fn answer_calls(&mut self) -> Result<()> {
-        let waits = |call: &Call| self.claims_until.is_some() && matches!(call, Call::Get {} | Call::Purge {});
-        for (link, call, since) in self.calls.extract_if(.., |(_, call, _)| !waits(call)).collect::<Vec<_>>() {
+        let (is_counting, is_retrying) = (self.dead_letters.is_counting(), self.dead_letters.is_retrying());
+        let waits = |call: &Call, since: Instant| {
+            let is_recent = self.now < since + CHECK_INTERVAL;
+            match call {
+                Call::Get {} | Call::Purge {} if self.claims_until.is_some() => true,
+                Call::Purge {} => is_recent && (is_counting || is_retrying),
+                Call::Status { .. } => is_recent && is_counting,
+                _ => false,
+            }
+        };
+        for (link, call, since) in
+            self.calls.extract_if(.., |(_, call, since)| !waits(call, *since)).collect::<Vec<_>>()
+        {
             let mut answer = Answer::default();
             match call {
                 Call::Get {} => {

@@ -84,7 +84,8 @@ impl HoldUp {
 }
 
 impl Backlog {
-    pub(super) fn new(service: &Service, rule: Rule, address: Address) -> Self {
+    /// Letters that an earlier mover has left count as held up, until an attempt shows otherwise.
+    pub(super) fn new(service: &Service, rule: Rule, address: Address, is_resumed: bool) -> Self {
         let links = Some(Links::new(service.clone(), String::new()));
         Self {
             address,
@@ -96,7 +97,7 @@ impl Backlog {
             links,
             attempt: None,
             pause: None,
-            hold_up: HoldUp::default(),
+            hold_up: HoldUp { lasts: is_resumed, waiting: 0 },
             sent_at: service.clock.instant(),
         }
     }
@@ -113,6 +114,11 @@ impl Backlog {
     pub(super) fn stalled(&self, now: Instant) -> impl Iterator<Item = &Letter> {
         let is_late = self.attempt.is_some() && self.sent_at + LATE_AFTER <= now;
         self.letters.iter().take(if is_late { usize::MAX } else { self.hold_up.count() }).chain(&self.set_aside)
+    }
+
+    /// Returns whether letters that count as waiting are being offered to the target, which may still take them.
+    pub(super) const fn is_retrying(&self) -> bool {
+        self.attempt.is_some() && self.hold_up.count() > 0
     }
 
     pub(super) const fn is_idle(&self) -> bool {
@@ -149,7 +155,7 @@ impl Backlog {
         if self.hold_up.lasts || (self.set_aside.len() > aside_before && self.letters.is_empty()) {
             self.pause = Some(tokio::time::sleep(self.backoff.next_pause()).boxed());
         } else if self.set_aside.is_empty() {
-            (self.backoff, self.has_warned) = (BACKOFF, false);
+            self.backoff = BACKOFF;
         }
         left.into_iter().rev().for_each(|letter| self.letters.push_front(letter));
     }
