@@ -9,6 +9,7 @@
 //!
 //! Invariant: the decompressed output never exceeds the given limit, whatever size the input claims.
 
+mod lz4;
 mod snappy;
 
 use std::io::{self, ErrorKind, Read, Write};
@@ -67,20 +68,10 @@ pub(super) fn compress(compression: Compression, records: &[u8], out: &mut Vec<u
             encoder.write_all(records).and_then(|()| encoder.finish().map(|_| ()))
         }
         Compression::Snappy => snappy::compress(records, out),
-        Compression::Lz4 => compress_lz4(records, out),
+        Compression::Lz4 => lz4::compress(records, out),
         Compression::Zstd => compress_zstd(records, out),
     };
     result.map_err(|error| BatchError::Compress { compression, reason: error.to_string() })
-}
-
-/// Uses independent blocks of 64 KiB: Java's reader supports only independent blocks, and its writer uses this size.
-fn compress_lz4(records: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
-    use lz4_flex::frame::{BlockMode, BlockSize, FrameEncoder, FrameInfo};
-
-    let info = FrameInfo::new().block_size(BlockSize::Max64KB).block_mode(BlockMode::Independent);
-    let mut encoder = FrameEncoder::with_frame_info(info, out);
-    encoder.write_all(records)?;
-    encoder.finish().map(|_| ()).map_err(io::Error::from)
 }
 
 fn compress_zstd(records: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
@@ -116,7 +107,7 @@ pub(super) fn decoder(compression: Compression, compressed: &[u8]) -> io::Result
         Compression::None => Box::new(compressed),
         Compression::Gzip => Box::new(flate2::bufread::MultiGzDecoder::new(compressed)),
         Compression::Snappy => Box::new(snappy::Decoder::new(compressed)),
-        Compression::Lz4 => Box::new(lz4_flex::frame::FrameDecoder::new(compressed)),
+        Compression::Lz4 => lz4::decoder(compressed),
         Compression::Zstd => Box::new(zstd::stream::read::Decoder::with_buffer(compressed)?),
     })
 }
