@@ -48,6 +48,14 @@ impl Client<'_> {
         self.change(&format!("/v1/groups/{topic}/commit"), commit, 204).await
     }
 
+    async fn run(&mut self, steps: u64, value_bytes: usize) {
+        for _ in 0..steps {
+            if self.step(value_bytes).await.is_none() {
+                break;
+            }
+        }
+    }
+
     async fn check(&self) {
         let (topic, get) = (&self.topic, async |path: String| self.http.get(&path).await.is(200));
         for partition in 0..PARTITIONS {
@@ -60,21 +68,34 @@ impl Client<'_> {
     }
 }
 
+/// Never ends, but stops writing before the disk is full.
+async fn write_large_records(http: &Http) {
+    let batch = json!({"messages": [{"value": "x".repeat(100_000)}]});
+    for _ in 0..300 {
+        http.post("/v1/topics/neighbour/batch", batch.clone()).await.is(201);
+    }
+    std::future::pending().await
+}
+
 async fn nothing_confirmed_is_lost(filesystem: &str) {
     let Some((disk, mut dice)) = set_up(filesystem) else { return };
     let mut cluster = Cluster::new(&highwater_binary(), 1, &[]).await;
     cluster.put_data_on(1, &disk.path());
     cluster.start().await;
     let http = Http::new(cluster.http_address(1));
-    // Small records go through the journal, and large ones make a round sync the filesystem.
-    for (number, value_bytes) in (0..cuts()).flat_map(|_| [100, 40_000]).enumerate() {
+    // Small records go through the journal, or the lane beside a neighbour. Large ones make a round sync the filesystem.
+    let cases = (0..cuts()).flat_map(|_| [(100, false), (100, true), (40_000, false)]);
+    for (number, (value_bytes, has_neighbour)) in cases.enumerate() {
         let (http, topic) = (http.clone(), format!("topic-{number}"));
         http.post("/v1/topics", json!({"name": topic, "partitions": PARTITIONS})).await.is(201);
         let mut client = Client { http, disk: &disk, topic, records: 0, acked: 0, dead: 0, committed: 0 };
-        for _ in 0..dice.between(10..=60) {
-            if client.step(value_bytes).await.is_none() {
-                break;
-            }
+        let (neighbour, steps) = (client.http.clone(), dice.between(10..=60));
+        if has_neighbour {
+            neighbour.post("/v1/topics", json!({"name": "neighbour"})).await.is(201);
+        }
+        tokio::select! {
+            () = client.run(steps, value_bytes) => {}
+            () = write_large_records(&neighbour), if has_neighbour => {}
         }
         disk.cut_power();
         cluster.kill(1);
@@ -82,6 +103,9 @@ async fn nothing_confirmed_is_lost(filesystem: &str) {
         cluster.start().await;
         client.check().await;
         client.http.send("DELETE", &format!("/v1/topics/{}", client.topic), ()).await.is(204);
+        if has_neighbour {
+            neighbour.send("DELETE", "/v1/topics/neighbour", ()).await.is(204);
+        }
     }
 }
 

@@ -25,6 +25,8 @@ enum Path {
     /// Small rounds of one log, which are written over zeros.
     OneLog,
     Journal,
+    /// Small writes that pass the large one of the first log.
+    Lane,
     LargeRounds,
     RecycledSegments,
     Votes,
@@ -33,9 +35,10 @@ enum Path {
     Marks,
 }
 
-const PATHS: [Path; 7] = [
+const PATHS: [Path; 8] = [
     Path::OneLog,
     Path::Journal,
+    Path::Lane,
     Path::LargeRounds,
     Path::RecycledSegments,
     Path::Votes,
@@ -65,8 +68,10 @@ impl Store {
         Self { path, logs: (0..if path == Path::OneLog { 1 } else { LOGS }).map(open).collect(), data }
     }
 
-    fn value(&self, number: u64) -> Vec<u8> {
-        let is_large = matches!(self.path, Path::LargeRounds | Path::RecycledSegments);
+    fn value(&self, log: &Log, number: u64) -> Vec<u8> {
+        let is_first = log.key() == self.logs[0].key();
+        let is_large =
+            matches!((self.path, is_first), (Path::LargeRounds | Path::RecycledSegments, _) | (Path::Lane, true));
         number.to_be_bytes().repeat(if is_large { LARGE } else { SMALL } / 8)
     }
 
@@ -83,17 +88,18 @@ impl Store {
     }
 
     fn step(&self, number: u64) {
-        let value = self.value(number);
         for log in &self.logs {
+            let value = self.value(log, number);
             if self.path == Path::Votes {
-                self.data.votes().save(log.key(), value.clone().into(), Box::new(drop));
+                self.data.votes().save(log.key(), value.into(), Box::new(drop));
             } else {
-                let record = entry(1, number, EntryKind::Data, batch([(0, value.clone())]));
+                let record = entry(1, number, EntryKind::Data, batch([(0, value)]));
                 log.append(&[record], NOW, None).expect("an append");
             }
         }
         let flushed = match self.path {
             Path::SharedCheckpoints => {
+                let value = self.value(&self.logs[0], number);
                 self.data.flusher().write_checkpoints(&Vec::from_iter(self.logs.iter().map(|log| (log, &*value))))
             }
             // The first append has no mark yet, and waits for its sync.
@@ -109,7 +115,7 @@ impl Store {
         let first = log.state().purged.map_or(LogIndex::new(0), |purged| purged.index.next());
         for entry in log.read_entries(first, LogIndex::new(u64::MAX), usize::MAX).expect("the log is intact") {
             // A record ends with the number of its headers.
-            assert!(entry.payload[..entry.payload.len() - 1].ends_with(&self.value(entry.id.index.get())));
+            assert!(entry.payload[..entry.payload.len() - 1].ends_with(&self.value(log, entry.id.index.get())));
         }
         let records = log.state().log_end.max(log.lost_below().unwrap_or_default()).get();
         match self.path {
@@ -125,6 +131,7 @@ impl Store {
         let syncs = match self.path {
             Path::OneLog => counts.file_syncs,
             Path::Journal => counts.journal_syncs,
+            Path::Lane => counts.lane_passes,
             Path::Votes => counts.rounds,
             _ => counts.filesystem_syncs,
         };

@@ -12,6 +12,8 @@
 //! batches grow with the load. While many logs are written at the same time ([`gather`]), a round waits until the
 //! writers have run out of appends ([`hold`]); with a few logs, it never waits.
 //!
+//! The small writes of quiet logs do not wait for a round with large writes. They pass it in a `lane` of their own.
+//!
 //! Never: knows the format of a log, retries a failed sync, or runs two rounds at once.
 //!
 //! Invariants:
@@ -42,6 +44,7 @@ use crate::reserve::Reserve;
 mod gather;
 mod hold;
 mod journal;
+mod lane;
 mod open_files;
 mod round;
 mod shared_sync;
@@ -54,6 +57,8 @@ use hold::Holding;
 pub(crate) use journal::COPY_BYTES_MAX;
 use journal::Journal;
 pub use journal::{JournalOptions, PendingCopy};
+use lane::Lane;
+pub(crate) use lane::WriteSize;
 pub(crate) use open_files::{OpenFiles, SegmentFile};
 use shared_sync::SharedSync;
 use syncs::FilesystemSyncs;
@@ -66,7 +71,7 @@ use syncs::FilesystemSyncs;
 /// files, syncing each costs about a tenth of a millisecond more, but does not wait for the writes of other programs.
 pub const DIRTY_FILES_MAX: usize = 3;
 
-/// Callback that runs once, when the data is durable or can no longer become durable. Runs on the flusher's thread: it
+/// Callback that runs once, when the data is durable or can no longer become durable. Runs on a thread of the flusher: it
 /// must not block and must not run a round.
 pub type OnDurable = Box<dyn FnOnce(Result<(), Poisoned>) + Send>;
 
@@ -88,6 +93,12 @@ pub trait Flushable: Send + Sync + 'static {
     ///
     /// It may return a copy of the pending bytes in place of adding their file, which lets the round use the journal.
     fn take_pending(&self, dirty: &mut Vec<DirtyFile>) -> Option<PendingCopy>;
+
+    /// Does the same for the lane, if the source is quiet, is in no round, and needs nothing but this copy to be durable.
+    /// Otherwise it changes nothing. [`Flushable::release`] is then the next call.
+    fn take_small(&self) -> Option<PendingCopy> {
+        None
+    }
 
     /// Runs after the files were synced. Writes, durably, other data that must be durable before the callbacks run,
     /// such as a manifest that lists a new segment. Does nothing if nothing is due.
@@ -134,12 +145,15 @@ pub struct FlushCounts {
     pub file_syncs: u64,
     pub filesystem_syncs: u64,
     pub journal_syncs: u64,
+    /// Groups of small writes that have passed a round.
+    pub lane_passes: u64,
 }
 
-/// Flusher of one data directory. Dropping it runs a last round and stops its thread.
+/// Flusher of one data directory. Dropping it runs a last round and stops its threads.
 pub struct Flusher {
     shared: Arc<Shared>,
-    thread: Mutex<Option<JoinHandle<()>>>,
+    /// That of the rounds, and that of the lane.
+    threads: Mutex<Vec<JoinHandle<()>>>,
     /// Lock of the data directory: every log has a handle of the flusher, so no log outlives the lock.
     pub(crate) held: Option<Box<dyn DiskLock>>,
     /// Space for writes that must succeed on a full disk. Kept here because all of them have access to the flusher.
@@ -168,6 +182,7 @@ impl Flusher {
             filesystem: FilesystemSyncs::new(lock_file),
             opening: SharedSync::default(),
             journal: Journal::default(),
+            lane: Lane::default(),
             counts: Mutex::default(),
             full_writes: AtomicU64::new(0),
         };
@@ -175,7 +190,7 @@ impl Flusher {
         let open_files = OpenFiles::new(&shared, usize::MAX);
         Self {
             shared,
-            thread: Mutex::new(None),
+            threads: Mutex::default(),
             held: None,
             reserve: Arc::default(),
             allowance: Allowance::default(),
@@ -191,13 +206,23 @@ impl Flusher {
     /// Announces pending bytes of a log. Call it after the write, under the lock that orders the log's writes. One call
     /// is enough until the log's next [`Flushable::take_pending`].
     pub fn mark_dirty(&self, log: Arc<dyn Flushable>) {
+        self.announce(log, WriteSize::Ordinary);
+    }
+
+    /// Does the same for a log that knows the size of its pending bytes.
+    pub(crate) fn announce(&self, log: Arc<dyn Flushable>, size: WriteSize) {
         let mut queue = lock(&self.shared.queue);
         // The thread waits only for an empty queue, and each notification is a system call.
         // The end of a hold wakes it, or its timeout does.
         let may_wait =
             queue.is_empty() && !(queue.waits_briefly && self.shared.holding.is_held.load(Ordering::Relaxed));
-        queue.logs.push(log);
+        let wakes_lane = size == WriteSize::Small && queue.is_lane_open && queue.small.is_empty();
+        queue.has_large |= size == WriteSize::Large;
+        if size == WriteSize::Small { &mut queue.small } else { &mut queue.logs }.push(log);
         drop(queue);
+        if wakes_lane {
+            self.shared.lane.woken.notify_one();
+        }
         if may_wait {
             self.shared.woken.notify_one();
         }
@@ -207,6 +232,7 @@ impl Flusher {
     pub(crate) fn note_large_write(&self, file: &Arc<SegmentFile>) {
         let mut queue = lock(&self.shared.queue);
         queue.large.push(Arc::downgrade(file));
+        queue.has_large = true;
         // The thread has to begin the write-back even while the round is held.
         if std::mem::take(&mut queue.waits_briefly) && !queue.is_empty() {
             self.shared.woken.notify_one();
@@ -268,32 +294,32 @@ impl Flusher {
         self.shared.full_writes.load(Ordering::Relaxed)
     }
 
-    /// Starts the thread, which runs rounds whenever a source is dirty. Does nothing if it already runs.
+    /// Starts the thread that runs rounds whenever a source is dirty, and that of the lane. Does nothing if they run.
     ///
     /// # Errors
     /// When the operating system cannot start a thread.
     pub fn start_thread(&self) -> io::Result<()> {
-        let mut thread = lock(&self.thread);
-        if thread.is_none() {
+        let mut threads = lock(&self.threads);
+        if threads.is_empty() {
             lock(&self.shared.queue).is_stopping = false;
-            let shared = Arc::clone(&self.shared);
-            *thread = Some(thread::Builder::new().name("highwater-flush".to_owned()).spawn(move || shared.run())?);
+            for (name, run) in [("highwater-flush", Shared::run as fn(&Shared)), ("highwater-lane", Shared::run_lane)] {
+                let shared = Arc::clone(&self.shared);
+                threads.push(thread::Builder::new().name(name.to_owned()).spawn(move || run(&shared))?);
+            }
         }
         Ok(())
     }
 
-    /// Stops the thread, if it runs, and runs a last round. Later rounds can still be run with [`Flusher::run_round`].
+    /// Stops the threads, if they run, and runs a last round. Later rounds can still be run with [`Flusher::run_round`].
     pub fn stop(&self) {
         lock(&self.shared.queue).is_stopping = true;
         self.shared.woken.notify_all();
-        let Some(thread) = lock(&self.thread).take() else {
-            self.run_round();
-            return;
-        };
-        // A callback may own the last handle of the flusher. Then this is the flusher's own thread, which cannot join
-        // itself and ends after its current round.
-        if thread.thread().id() != thread::current().id() {
-            let _panic_is_already_logged = thread.join();
+        self.shared.lane.woken.notify_all();
+        let threads = std::mem::take(&mut *lock(&self.threads));
+        // A callback may own the last handle of the flusher. Then this is one of the flusher's own threads, for which the
+        // other one may wait. Both end after their current work.
+        if threads.iter().all(|thread| thread.thread().id() != thread::current().id()) {
+            threads.into_iter().for_each(|thread| drop(thread.join()));
             self.run_round();
         }
     }
@@ -353,6 +379,7 @@ struct Shared {
     /// The syncs of logs that are being opened.
     opening: SharedSync,
     journal: Journal,
+    lane: Lane,
     counts: Mutex<FlushCounts>,
     /// Writes that found the disk full, and changed nothing.
     full_writes: AtomicU64,
@@ -362,12 +389,17 @@ struct Shared {
 #[derive(Default)]
 struct Queue {
     logs: Vec<Arc<dyn Flushable>>,
+    /// The logs that may take the lane. The next round takes those that have not.
+    small: Vec<Arc<dyn Flushable>>,
     votes: Vec<Arc<dyn Flushable>>,
     /// The sources that wait for space. A log owns its flusher, so they are not kept alive here.
     postponed_logs: Vec<Weak<dyn Flushable>>,
     postponed_votes: Vec<Weak<dyn Flushable>>,
     /// The files with too many pending bytes for the journal.
     large: Vec<Weak<SegmentFile>>,
+    /// Set if a log has large writes, whether or not anybody waits for them.
+    has_large: bool,
+    is_lane_open: bool,
     /// Set if a [`Hold`] has ended since the last round began.
     is_complete: bool,
     /// Set while the thread waits for work with a timeout.
@@ -377,7 +409,7 @@ struct Queue {
 
 impl Queue {
     fn is_empty(&self) -> bool {
-        self.logs.is_empty() && self.votes.is_empty()
+        self.logs.is_empty() && self.small.is_empty() && self.votes.is_empty()
     }
 
     fn waits_for_space(&self) -> bool {

@@ -38,6 +38,7 @@ mod intact;
 pub mod manifest;
 mod map_cache;
 mod options;
+mod rate;
 mod read;
 mod recovery;
 mod recycle;

@@ -20,6 +20,8 @@ pub enum Bug {
     JournalEmptiedBeforeSync,
     /// A sync of the filesystem is not followed by a flush of the device's cache.
     DeviceCacheNotFlushed,
+    /// Small writes that pass a round are released without a sync.
+    LaneNotSynced,
 }
 
 #[cfg(any(test, debug_assertions))]

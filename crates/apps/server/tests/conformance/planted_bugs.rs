@@ -1,4 +1,4 @@
-//! Shows that the history checker finds a bug behind each kind of client.
+//! Shows that the history checker finds a bug behind each kind of client, and a power loss one in the lane.
 #![cfg(debug_assertions)]
 
 use std::cell::Cell;
@@ -7,7 +7,9 @@ use std::time::Duration;
 use highwater_broker::planted::{Bug, plant};
 use highwater_groups::planted as of_groups;
 use highwater_proto::v1;
+use highwater_storage::planted as of_storage;
 use highwater_tests::history::Finding;
+use serde_json::json;
 
 use super::cluster::{Cluster, pass_seconds, simulate_seed};
 use super::consumer_members::come_and_go_during;
@@ -71,4 +73,33 @@ fn a_member_gets_a_partition_before_it_is_released() {
     is_found(of_groups::plant, of_groups::Bug::GivenBeforeReleased, "one_reader_a_partition", async |cluster| {
         come_and_go_during(cluster, pass_seconds(10)).await
     });
+}
+
+#[test]
+fn a_small_write_passes_a_large_one_without_its_sync() {
+    let kept = |bug| {
+        let count = Cell::new(0);
+        of_storage::plant(bug);
+        simulate_seed(1, 1, async |cluster| {
+            let write = async |topic, bytes| {
+                let batch = json!({"messages": [{"value": "x".repeat(bytes)}]});
+                cluster.ask(&format!("POST /v1/topics/{topic}/batch"), batch).await
+            };
+            for topic in ["large", "small"] {
+                cluster.ask("POST /v1/topics", json!({"name": topic})).await;
+            }
+            for _ in 0..5 {
+                tokio::join!(write("large", 40_000), write("small", 100));
+            }
+            cluster.set(0, Power::Off);
+            pass_seconds(1).await;
+            cluster.mend().await;
+            write("small", 100).await;
+            count.set(cluster.replica(0, "small").unwrap().record_count());
+        });
+        of_storage::plant(None);
+        count.get()
+    };
+    assert_eq!(kept(None), 6);
+    assert!(kept(Some(of_storage::Bug::LaneNotSynced)) < 6);
 }

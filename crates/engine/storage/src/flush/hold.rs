@@ -36,7 +36,8 @@ impl Flusher {
 impl Hold {
     /// Returns whether more logs wait for a round than at the previous call.
     pub fn has_gained(&mut self) -> bool {
-        let logs = lock(&self.flusher.queue).logs.len();
+        let queue = lock(&self.flusher.queue);
+        let logs = queue.logs.len() + queue.small.len();
         logs > std::mem::replace(&mut self.logs, logs)
     }
 }

@@ -193,13 +193,18 @@ impl Shared {
     pub(super) fn write_journal(&self, copies: &[PendingCopy], others: usize) -> Result<bool, FileError> {
         let syncs_all_anyway = others > DIRTY_FILES_MAX.max(copies.len() / FILES_PER_SYNC)
             && self.may_sync_filesystem.load(Ordering::Relaxed);
-        if copies.is_empty() || syncs_all_anyway {
+        // A single segment gains only if its sync would include the appends of earlier rounds.
+        let is_held = |copy: &PendingCopy| self.with_journal(|state| state.holds(copy.key)) == Some(true);
+        if syncs_all_anyway || (copies.len() <= 1 && !copies.iter().any(is_held)) {
             return Ok(false);
         }
+        self.write_to_journal(copies)
+    }
+
+    /// Makes the copies durable in the journal, if there is one with room. Returns whether it did.
+    pub(super) fn write_to_journal(&self, copies: &[PendingCopy]) -> Result<bool, FileError> {
         let mut state = lock(&self.journal.state);
-        // A single segment gains only if its sync would include the appends of earlier rounds.
-        let gains = |state: &&mut State| copies.len() > 1 || copies.iter().any(|copy| state.holds(copy.key));
-        let Some(state) = state.as_mut().filter(gains) else { return Ok(false) };
+        let Some(state) = state.as_mut() else { return Ok(false) };
         let part = match self.part_with_room(state, copies) {
             Ok(Some(part)) => part,
             Err(error) if error.is_failed_sync() => return Err(error),

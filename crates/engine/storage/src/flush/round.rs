@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use super::gather::{self, Gather};
+use super::lane::take_small;
 use super::{DIRTY_FILES_MAX, DirtyFile, Flushable, PendingCopy, Shared};
 use crate::error::{FileError, FileStep};
 use crate::locks::lock;
@@ -20,6 +21,8 @@ pub(super) struct Round {
     votes: Vec<Arc<dyn Flushable>>,
     is_journaled: bool,
     large_writes: usize,
+    /// True if small writes were released ahead of the others.
+    has_passed: bool,
     logs: Vec<Arc<dyn Flushable>>,
     /// The sources that have left the round for lack of space.
     postponed_logs: Vec<Arc<dyn Flushable>>,
@@ -86,6 +89,9 @@ impl Shared {
         let mut started = 0;
         for _ in 0..gather.pauses_max() {
             let large = lock(&self.queue).large.get(started..).unwrap_or_default().to_vec();
+            if started == 0 && !large.is_empty() {
+                self.open_lane();
+            }
             started += large.len();
             for DirtyFile { path, file } in large.iter().filter_map(|file| Some(file.upgrade()?.dirty())) {
                 if let Err(error) = file.start_write_back() {
@@ -109,14 +115,9 @@ impl Shared {
             Err(_panic) => Err(self.poison.set("the flush round panicked; see the log")),
         };
         see(&round);
-        let did_something = round.in_order().next().is_some();
-        for source in round.in_order() {
-            // Data that is durable stays durable even if a callback panics, so the remaining sources get the true
-            // outcome.
-            if catch_unwind(AssertUnwindSafe(|| source.release(outcome.clone()))).is_err() {
-                self.poison.set("a callback of the flush round panicked; see the log");
-            }
-        }
+        let did_something = round.has_passed || round.in_order().next().is_some();
+        self.release(&round.logs, &outcome);
+        self.release(&round.votes, &outcome);
         if round.lacks_space() {
             self.postpone(&round);
         }
@@ -129,6 +130,16 @@ impl Shared {
             self.poison.set(error);
         }
         did_something
+    }
+
+    pub(super) fn release(&self, sources: &[Arc<dyn Flushable>], outcome: &Result<(), Poisoned>) {
+        for source in sources {
+            // Data that is durable stays durable even if a callback panics, so the remaining sources get the true
+            // outcome.
+            if catch_unwind(AssertUnwindSafe(|| source.release(outcome.clone()))).is_err() {
+                self.poison.set("a callback of the flush round panicked; see the log");
+            }
+        }
     }
 
     fn postpone(&self, round: &Round) {
@@ -161,26 +172,40 @@ impl Shared {
         Ok(())
     }
 
-    /// Takes everything that is pending and makes it durable. `round` holds all sources that were taken, even after an
-    /// error.
-    fn make_durable(&self, round: &mut Round) -> Result<(), Poisoned> {
-        let mut dirty = Vec::new();
+    /// Takes everything that is pending. If there are large writes, the small ones pass now, and the lane stays open.
+    fn take_pending(&self, round: &mut Round, dirty: &mut Vec<DirtyFile>) -> Vec<PendingCopy> {
+        let _turn = self.close_lane();
         round.votes = {
             let queue = &mut *lock(&self.queue);
             take_sources(&mut queue.postponed_votes, &mut queue.votes)
         };
         for source in &round.votes {
-            source.take_pending(&mut dirty);
+            source.take_pending(dirty);
         }
         // Take the logs after the votes: a log that was written before one of these votes was saved is in the queue by
         // now.
-        {
+        let has_large = {
             let queue = &mut *lock(&self.queue);
             round.logs = take_sources(&mut queue.postponed_logs, &mut queue.logs);
+            round.logs.append(&mut queue.small);
             round.large_writes = std::mem::take(&mut queue.large).len();
             queue.is_complete = false;
+            std::mem::take(&mut queue.has_large)
+        };
+        if has_large {
+            let (small, copies) = take_small(&mut round.logs);
+            round.has_passed = !small.is_empty();
+            self.pass(&small, &copies);
+            self.open_lane();
         }
-        let copies: Vec<PendingCopy> = round.logs.iter().filter_map(|source| source.take_pending(&mut dirty)).collect();
+        round.logs.iter().filter_map(|source| source.take_pending(dirty)).collect()
+    }
+
+    /// Takes everything that is pending and makes it durable. `round` holds all sources that were taken, even after an
+    /// error.
+    fn make_durable(&self, round: &mut Round) -> Result<(), Poisoned> {
+        let mut dirty = Vec::new();
+        let copies = self.take_pending(round, &mut dirty);
         self.poison.check()?;
         if round.in_order().next().is_some() {
             lock(&self.counts).rounds += 1;

@@ -129,7 +129,7 @@ fn a_round_makes_durable_then_releases_in_order() {
     assert!(lock(&events).is_empty(), "nothing is released before a round");
     assert!(flusher.run_round());
     assert_eq!(*lock(&events), ["a metadata", "b metadata", "a1 durable", "a2 durable", "b1 durable"]);
-    assert_eq!(flusher.counts(), FlushCounts { rounds: 1, file_syncs: 2, filesystem_syncs: 0, journal_syncs: 0 });
+    assert_eq!(flusher.counts(), FlushCounts { rounds: 1, file_syncs: 2, filesystem_syncs: 0, ..Default::default() });
     assert!(!flusher.run_round());
     assert_eq!(size_after_crash(&disk, "a"), 2);
 }
@@ -138,8 +138,8 @@ fn a_round_makes_durable_then_releases_in_order() {
 fn many_dirty_files_are_one_sync_of_the_filesystem() {
     const NAMES: [&str; DIRTY_FILES_MAX + 1] = ["a", "b", "c", "d"];
     for (mode, expected) in [
-        (SyncFilesystem::Auto, FlushCounts { rounds: 1, file_syncs: 0, filesystem_syncs: 1, journal_syncs: 0 }),
-        (SyncFilesystem::Never, FlushCounts { rounds: 1, file_syncs: 4, filesystem_syncs: 0, journal_syncs: 0 }),
+        (SyncFilesystem::Auto, FlushCounts { rounds: 1, file_syncs: 0, filesystem_syncs: 1, ..Default::default() }),
+        (SyncFilesystem::Never, FlushCounts { rounds: 1, file_syncs: 4, filesystem_syncs: 0, ..Default::default() }),
     ] {
         let (disk, _, events) = set_up(1);
         let flusher = Flusher::new(Arc::new(disk.clone()), Path::new(DIR), mode, Arc::default());

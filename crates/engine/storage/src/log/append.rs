@@ -76,6 +76,7 @@ impl Log {
             writer.heads.shrink_to(KEPT_ENTRIES * (FRAME_HEADER_BYTES + STAMP_BYTES));
             inner.publish(writer);
             writer.recent.note_append();
+            writer.rate.note(bytes, now);
             writer.backlog.bytes += bytes;
             writer.backlog.records += writer.next_offset.records_since(base_offset);
         }
@@ -100,7 +101,7 @@ impl Inner {
             || writer.active.as_ref().is_some_and(|active| active.is_dirty);
         if has_something && !writer.is_announced {
             writer.is_announced = true;
-            self.flusher.mark_dirty(self.me());
+            self.flusher.announce(self.me(), writer.write_size());
         }
     }
 

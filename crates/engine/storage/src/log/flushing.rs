@@ -13,7 +13,7 @@ use super::manifest::{Manifest, SegmentFacts, Tail};
 use super::writer::{Active, Flushed, NumberedManifest, Taken, Writer};
 use super::{Inner, Log};
 use crate::error::FileError;
-use crate::flush::{COPY_BYTES_MAX, DirtyFile, Flushable, Hold, OnDurable, PendingCopy};
+use crate::flush::{COPY_BYTES_MAX, DirtyFile, Flushable, Hold, OnDurable, PendingCopy, WriteSize};
 use crate::locks::lock;
 use crate::log_key::LogKey;
 use crate::planted::{Bug, is_planted};
@@ -28,32 +28,13 @@ impl Log {
 
 impl Flushable for Inner {
     fn take_pending(&self, dirty: &mut Vec<DirtyFile>) -> Option<PendingCopy> {
-        let mut guard = lock(&self.writer);
-        let writer = &mut *guard;
-        writer.is_announced = false;
-        let mut files = std::mem::take(&mut writer.unsynced);
-        dirty.extend_from_slice(&files);
-        let mut copy = None;
-        if let Some(active) = writer.active.as_mut().filter(|active| active.is_dirty) {
-            active.is_dirty = false;
-            files.push(active.space.dirty());
-            copy = active.take_copy(self.key);
-            if copy.is_none() {
-                active.synced_space = active.space.allocated();
-                dirty.push(active.space.dirty());
-            }
-        }
-        let manifest = std::mem::take(&mut writer.is_manifest_due).then(|| self.number_manifest(writer));
-        writer.small_rounds.note(std::mem::take(&mut writer.backlog).bytes, !writer.pending.is_empty());
-        writer.taken = Some(Taken {
-            is_awaited: !writer.pending.is_empty() || manifest.is_some(),
-            files,
-            callbacks: release_too_early(Bug::AckBeforeSync, std::mem::take(&mut writer.pending)),
-            generation: writer.generation,
-            mark: writer.mark(),
-            manifest,
-        });
-        copy
+        self.take(&mut lock(&self.writer), dirty)
+    }
+
+    fn take_small(&self) -> Option<PendingCopy> {
+        let mut writer = lock(&self.writer);
+        let may_pass = writer.taken.is_none() && writer.write_size() == WriteSize::Small;
+        may_pass.then(|| self.take(&mut writer, &mut Vec::new()))?
     }
 
     fn write_metadata(&self) -> Result<(), FileError> {
@@ -139,6 +120,18 @@ impl Active {
 }
 
 impl Writer {
+    /// Returns [`WriteSize::Small`] only if a copy covers everything that is pending.
+    pub(super) fn write_size(&self) -> WriteSize {
+        let has_copy = self.active.as_ref().is_some_and(|active| active.is_dirty && !active.copy.is_empty());
+        if has_copy && self.unsynced.is_empty() && !self.is_manifest_due && self.rate.is_quiet() {
+            WriteSize::Small
+        } else if self.backlog.bytes > COPY_BYTES_MAX {
+            WriteSize::Large
+        } else {
+            WriteSize::Ordinary
+        }
+    }
+
     fn advance_flushed(&mut self, mark: Option<Flushed>) {
         let index = |flushed: Option<Flushed>| flushed.map(|flushed| flushed.id.index);
         if index(mark) > index(self.flushed) {
@@ -148,6 +141,33 @@ impl Writer {
 }
 
 impl Inner {
+    fn take(&self, writer: &mut Writer, dirty: &mut Vec<DirtyFile>) -> Option<PendingCopy> {
+        writer.is_announced = false;
+        let mut files = std::mem::take(&mut writer.unsynced);
+        dirty.extend_from_slice(&files);
+        let mut copy = None;
+        if let Some(active) = writer.active.as_mut().filter(|active| active.is_dirty) {
+            active.is_dirty = false;
+            files.push(active.space.dirty());
+            copy = active.take_copy(self.key);
+            if copy.is_none() {
+                active.synced_space = active.space.allocated();
+                dirty.push(active.space.dirty());
+            }
+        }
+        let manifest = std::mem::take(&mut writer.is_manifest_due).then(|| self.number_manifest(writer));
+        writer.small_rounds.note(std::mem::take(&mut writer.backlog).bytes, !writer.pending.is_empty());
+        writer.taken = Some(Taken {
+            is_awaited: !writer.pending.is_empty() || manifest.is_some(),
+            files,
+            callbacks: release_too_early(Bug::AckBeforeSync, std::mem::take(&mut writer.pending)),
+            generation: writer.generation,
+            mark: writer.mark(),
+            manifest,
+        });
+        copy
+    }
+
     /// Creates the manifest of the current log. It must be written only after everything written so far is durable.
     pub(super) fn number_manifest(&self, writer: &mut Writer) -> NumberedManifest {
         let tail = if writer.active.is_some() { Tail::Open } else { Tail::Sealed };

@@ -16,6 +16,7 @@ use highwater_types::{EntryId, LogIndex, Offset, Timestamp};
 use super::deferred_sync::Backlog;
 use super::file_name::SegmentNumber;
 use super::manifest::{Manifest, SegmentEnd};
+use super::rate::Rate;
 use super::release::RecentUse;
 use super::segment::Segment;
 use super::space::Space;
@@ -112,6 +113,7 @@ pub(super) struct Writer {
     pub(super) taken: Option<Taken>,
     pub(super) backlog: Backlog,
     pub(super) small_rounds: SmallRounds,
+    pub(super) rate: Rate,
     pub(super) recent: RecentUse,
     /// The durable mark below which records may be released before their sync.
     pub(super) marked_below: Option<Offset>,

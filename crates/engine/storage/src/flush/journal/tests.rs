@@ -102,7 +102,7 @@ fn damaged(mode: CrashMode, positions: &[usize]) -> SimDisk {
 fn small_writes_share_one_sync_and_large_ones_are_written_once() {
     let node = Node::new(1 << 20);
     assert_eq!(node.round(&[100]), [0, 1, 0], "one log gains nothing");
-    assert_eq!(node.round(&[40_000, 40_000, 40_000, 40_000, 100, 100]), [0, 0, 1]);
+    assert_eq!(node.round(&[40_000, 40_000, 40_000, 40_000, 100, 100]), [1, 0, 1], "small ones take the lane");
     assert_eq!(node.round(&[100; 6]), [1, 0, 0]);
     assert_eq!(node.round(&[100, 100, 100, 100, 100, 40_000]), [1, 1, 0]);
     let disk = node.crash(CrashMode::LosePending);

@@ -66,11 +66,16 @@ impl Machine {
         Ok(Self { data_dir, log, report, companion: companion.map(|(log, _)| log) })
     }
 
-    fn run_round(&self) -> Outcome {
+    fn append_to_companion(&self, kind: EntryKind, bytes: usize) -> Outcome {
         if let Some(log) = &self.companion {
             let index = log.state().last.map_or(0, |last| last.index.next().get());
-            log.append(&[entry(1, index, EntryKind::Blank, "")], NOW, None)?;
+            log.append(&[entry(1, index, kind, vec![7; bytes])], NOW, None)?;
         }
+        Ok(())
+    }
+
+    fn run_round(&self) -> Outcome {
+        self.append_to_companion(EntryKind::Blank, 0)?;
         self.data_dir.flusher().run_round();
         Ok(self.data_dir.flusher().poison().check()?)
     }
@@ -256,7 +261,8 @@ fn no_failed_call_loses_what_was_acknowledged() {
 #[test]
 fn injected_bugs_are_caught() {
     let bugs = [Bug::AckBeforeSync, Bug::AckBeforeManifest, Bug::ForgetTruncation, Bug::AppendBehindTornTail];
-    for (bug, seed) in bugs.map(|bug| (bug, 1)).into_iter().chain([(Bug::JournalEmptiedBeforeSync, WITH_JOURNAL)]) {
+    let of_journal = [Bug::JournalEmptiedBeforeSync, Bug::LaneNotSynced].map(|bug| (bug, WITH_JOURNAL));
+    for (bug, seed) in bugs.map(|bug| (bug, 1)).into_iter().chain(of_journal) {
         plant(Some(bug));
         let caught = catch_unwind(|| explore(seed, 4000));
         plant(None);

@@ -77,6 +77,12 @@ impl World {
                 self.append(machine)?;
                 self.run_round(machine)?;
             }
+            // Beside a large write, they take the lane.
+            8..11 if machine.companion.is_some() => {
+                self.append(machine)?;
+                machine.append_to_companion(EntryKind::GroupDelta, 33_000)?;
+                self.run_round(machine)?;
+            }
             15..18 if machine.companion.is_some() => machine.data_dir.flusher().maintain_journal()?,
             0..15 => self.append(machine)?,
             15..23 => self.run_round(machine)?,
