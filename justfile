@@ -135,6 +135,10 @@ bench-groups *OPTIONS:
 bench-sqs *OPTIONS:
     bench/sqs {{ OPTIONS }}
 
+# measure busy neighbours, compression and a network volume beside Kafka for two hours, and write docs/mixed-performance.md
+bench-mixed *OPTIONS:
+    bench/mixed {{ OPTIONS }}
+
 # measure tiered storage with MinIO for 5 minutes, and write docs/tiered-performance.md
 bench-tiered *OPTIONS:
     bench/tiered {{ OPTIONS }}

@@ -1,6 +1,6 @@
 // Command load puts one load on one server, and prints its figures as a line of JSON:
 //
-//	load -protocol kafka|nats|amqp|sqs|http -servers ADDRESSES [OPTIONS] first|produce|consume|queue|batches|polls|declare|pass|delay|probe
+//	load -protocol kafka|nats|amqp|sqs|http -servers ADDRESSES [OPTIONS] first|produce|consume|queue|batches|acks|polls|declare|pass|delay|probe
 //
 // Any error ends it with a status other than 0, so that a run with errors never counts as a result.
 package main
@@ -28,6 +28,9 @@ var (
 	clients    = flag.Int("clients", 1, "producers or workers, each with its own connections")
 	inFlight   = flag.Int("in-flight", 20000, "unacknowledged records for each client")
 	rate       = flag.Int("rate", 0, "records per second of all producers together, which a consumer then reads; 0 is unlimited")
+	unread     = flag.Bool("unread", false, "with -rate, start no consumer")
+	codec      = flag.String("codec", "none", "compression of batches: none, lz4 or zstd")
+	diskOf     = flag.String("disk-of", "", "a directory of the server, to report the bytes that are written to its disk")
 	size       = flag.Int("size", 1024, "bytes of each value")
 	count      = flag.Int("count", 300000, "records that consume and queue write before they read")
 	linger     = flag.Duration("linger", time.Millisecond, "time that a producer waits for a batch to fill")
@@ -53,6 +56,7 @@ var loads = map[string]func(context.Context) figures{
 	"amqp probe":    probe,
 	"sqs batches":   func(context.Context) figures { return batches(newSQSQueue()) },
 	"sqs polls":     func(context.Context) figures { return longPolls() },
+	"http acks":     acks,
 	"http batches":  func(context.Context) figures { return batches(newHTTPQueue()) },
 }
 

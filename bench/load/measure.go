@@ -2,6 +2,8 @@ package main
 
 import (
 	"crypto/rand"
+	"errors"
+	"fmt"
 	"iter"
 	"log"
 	"os"
@@ -9,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 )
 
@@ -59,6 +62,22 @@ func peakAnonymousMiB(until time.Time) float64 {
 		time.Sleep(min(100*time.Millisecond, time.Until(until)))
 	}
 	return float64(peak) / 1024
+}
+
+// diskBytesWritten returns the bytes that all programs have written to the device of -disk-of; 0 if it has no block device.
+func diskBytesWritten() float64 {
+	const sectorBytes = 512
+	var status syscall.Stat_t
+	if *diskOf == "" {
+		return 0
+	}
+	check(syscall.Stat(*diskOf, &status))
+	major, minor := status.Dev>>8&0xfff, status.Dev&0xff|status.Dev>>12&0xfff00
+	counters, err := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", major, minor))
+	if errors.Is(err, os.ErrNotExist) {
+		return 0
+	}
+	return sectorBytes * float64(must(strconv.Atoi(strings.Fields(string(must(counters, err)))[6])))
 }
 
 func serverPIDs() iter.Seq[string] {

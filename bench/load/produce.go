@@ -18,7 +18,8 @@ func produce(ctx context.Context) figures {
 	from, until := began.Add(*warmUp), began.Add(*warmUp+*length)
 	var sent, acknowledged, read atomic.Int64
 	var endToEnd latencies
-	if *rate > 0 {
+	isRead := *rate > 0 && !*unread
+	if isRead {
 		reading, stopReading := context.WithCancel(ctx)
 		defer stopReading()
 		go readAlong(reading, created, from, &endToEnd, &read)
@@ -30,12 +31,16 @@ func produce(ctx context.Context) figures {
 
 	time.Sleep(time.Until(from))
 	started, before, cpuBefore := time.Now(), acknowledged.Load(), serverCPUSeconds()
+	writtenBefore := diskBytesWritten()
 	peak := peakAnonymousMiB(until)
 	result := throughput(acknowledged.Load()-before, time.Since(started), serverCPUSeconds()-cpuBefore)
 	result["anonymous_mib"] = peak
+	if *diskOf != "" {
+		result["disk_bytes_per_byte"] = (diskBytesWritten() - writtenBefore) / float64((acknowledged.Load()-before)*int64(*size))
+	}
 
 	producers.Wait()
-	if *rate > 0 {
+	if isRead {
 		for read.Load() < created.before+sent.Load() {
 			time.Sleep(retryPause)
 		}
@@ -53,9 +58,9 @@ func sendUntil(ctx context.Context, to topic, number int, began, until time.Time
 		check(err)
 		acknowledged.Add(1)
 	}
-	value := randomValue()
+	values := producedValues()
 	for n := int64(number); ; n += int64(*clients) {
-		due := time.Now()
+		due, value := time.Now(), values[n%int64(len(values))]
 		if *rate > 0 {
 			// A record is sent even if it is overdue, and its latency counts from here, so that a stall hides nothing.
 			due = began.Add(time.Duration(n * int64(time.Second) / int64(*rate)))
@@ -88,7 +93,8 @@ func readAlong(ctx context.Context, source topic, from time.Time, endToEnd *late
 }
 
 func newProducer(to topic) *kgo.Client {
-	return newClient(kgo.DefaultProduceTopic(to.name), kgo.MaxBufferedRecords(*inFlight), kgo.ProducerLinger(*linger))
+	return newClient(kgo.DefaultProduceTopic(to.name), kgo.MaxBufferedRecords(*inFlight), kgo.ProducerLinger(*linger),
+		kgo.ProducerBatchCompression(compression()))
 }
 
 // keyedRecord returns a record with a key of its own, whose hash spreads consecutive records over all partitions.

@@ -1,0 +1,179 @@
+"""Measure busy neighbours, compression and a network volume beside Kafka, and write docs/mixed-performance.md."""
+
+import argparse
+import contextlib
+import re
+from collections.abc import Mapping
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path
+
+from . import cells, install, machine, options, pages, plan, systems, volume
+from .commands import REPOSITORY, RunError, log, run
+from .loads import Generator
+from .performance import build_release
+from .plan import HIGHWATER, KAFKA
+from .results import Figures, Results
+from .rounds import interleave
+from .server import Server
+
+PAGE = REPOSITORY / "docs" / "mixed-performance.md"
+BASELINE = "baseline"
+LOCAL, VOLUME = "local", "volume"
+JVM_WARM_UP_SECONDS = 15
+NEIGHBOUR_LEAD_SECONDS = 1
+"""A neighbour runs this much longer at both ends than the load that is measured beside it."""
+
+FIGURES = {
+    "records_per_s": "records/s",
+    "server_cpu_s_per_gib": "CPU seconds per GiB",
+    "p50_ms": "p50, ms",
+    "p99_ms": "p99, ms",
+    "disk_bytes_per_byte": "bytes written per byte",
+    "neighbour_per_s": "its neighbour, records/s",
+}
+RATE, LATENCY = ("records_per_s",), ("p50_ms", "p99_ms")
+BESIDE, STEADY = (*LATENCY, "neighbour_per_s"), (*LATENCY, "disk_bytes_per_byte")
+SMALL, ACKS = "-rate 200 -linger 0", "-protocol http -rate 200"
+
+
+@dataclass(frozen=True)
+class Load:
+    """A run of bench/load, and the figures of it that are shown."""
+
+    options: str
+    figures: tuple[str, ...]
+    neighbour: str = ""
+    """The options of producers that write to another topic meanwhile."""
+    verb: str = "produce"
+
+
+def _small_loads(megabytes_per_s: int, linger: str) -> dict[str, Load]:
+    neighbour = f"-partitions 16 -rate {megabytes_per_s * 1000} -linger {linger} -unread"
+    return {
+        "200 records/s alone": Load(SMALL, LATENCY),
+        f"200 records/s beside {megabytes_per_s} MB/s": Load(SMALL, BESIDE, neighbour),
+        "acks alone": Load(ACKS, LATENCY, verb="acks"),
+        f"acks beside {megabytes_per_s} MB/s": Load(ACKS, BESIDE, neighbour, "acks"),
+    }
+
+
+LOADS = {
+    LOCAL: {
+        **_small_loads(100, "1ms"),
+        "5 MB/s, 100 partitions": Load("-partitions 100 -clients 4 -rate 5000", STEADY),
+        "lz4, 16 partitions": Load("-partitions 16 -codec lz4", (*RATE, "server_cpu_s_per_gib")),
+        "eight producers, 48 partitions": Load("-partitions 48 -clients 8 -in-flight 5000 -linger 5ms", RATE),
+        "100 bytes, 16 partitions": Load("-partitions 16 -size 100", RATE),
+        "full speed, 100 partitions": Load("-partitions 100", RATE),
+    },
+    VOLUME: {
+        **_small_loads(60, "5ms"),
+        "40 MB/s, 100 partitions": Load("-partitions 100 -clients 4 -rate 40000 -linger 5ms", STEADY),
+        "full speed, 100 partitions": Load("-partitions 100", RATE),
+    },
+}
+
+
+def measure_load(generator: Generator, server: Server, load: Load) -> Figures:
+    """Run a load, and its neighbour if it has one."""
+    target = f"-servers {server.addresses['http'][0]}" if load.verb == "acks" else ""
+    own = f"{load.options} {target} -disk-of {server.directory}"
+    if not load.neighbour:
+        return generator.run(server, load.verb, own)
+    lead = generator.warm_up_seconds + NEIGHBOUR_LEAD_SECONDS
+    longer = replace(generator, seconds=generator.seconds + 2 * NEIGHBOUR_LEAD_SECONDS)
+    with ThreadPoolExecutor() as threads:
+        neighbour = threads.submit(longer.run, server, "produce", load.neighbour)
+        figures = replace(generator, warm_up_seconds=lead).run(server, load.verb, own)
+        return {**figures, "neighbour_per_s": neighbour.result()["records_per_s"]}
+
+
+@dataclass(frozen=True)
+class Run:
+    """What is compared, and how."""
+
+    binaries: Mapping[str, Path]
+    kafka: install.Installed
+    generator: Generator
+    rounds: int
+    jvm_warm_up_seconds: float
+
+    def measure(self, data: Path, loads: Mapping[str, Load]) -> Results:
+        """Start all servers on the disk of `data`, and give them the loads in turns."""
+        results = Results({"Machine": machine.describe(data)})
+        with contextlib.ExitStack() as stack:
+            servers = {name: stack.enter_context(contextlib.closing(Server(data))) for name in (*self.binaries, KAFKA)}
+            for name, binary in self.binaries.items():
+                systems.highwater(servers[name], binary)
+            systems.kafka(servers[KAFKA], self.kafka.path)
+            log("warming up Kafka")
+            for verb, warm_up in plan.ONE_NODE_WARM_UP:
+                replace(self.generator, seconds=self.jvm_warm_up_seconds).run(servers[KAFKA], verb, warm_up)
+            cases = {
+                label: {
+                    name: partial(measure_load, self.generator, server, load)
+                    for name, server in servers.items()
+                    if name != KAFKA or load.verb == "produce"
+                }
+                for label, load in loads.items()
+            }
+            interleave(cases, results, self.rounds)
+        return results
+
+    def block(self, results: Results, loads: Mapping[str, Load]) -> str:
+        """Format the setup and the table of one disk."""
+        versions = (
+            f"Highwater {run([self.binaries[HIGHWATER], '--version'], 10).split()[1]}, Kafka {self.kafka.version}"
+        )
+        rounds = cells.rounds(results.series(label, HIGHWATER) for label in loads)
+        rows = [(f"{label}: {FIGURES[name]}", label, name) for label, load in loads.items() for name in load.figures]
+        columns = [HIGHWATER, KAFKA, *(name for name in self.binaries if name != HIGHWATER)]
+        table = cells.comparison(results, f"{rounds} of {self.generator.seconds:g} s", columns, rows)
+        return f"{versions}; {results.about['Machine']}.\n\n{table}"
+
+
+def parse_arguments() -> argparse.Namespace:
+    """Parse the command line."""
+    parser = options.new_parser("mixed", __doc__, rounds=5)
+    add = parser.add_argument
+    add("--binary", type=options.executable, help="Highwater's binary (default: that of `cargo build --release`)")
+    add("--baseline", type=options.executable, help="another binary, which gets a column; writes no page")
+    add("--seconds", type=options.positive, default=30, help="measured time of each run (default: %(default)s)")
+    add("--disk", choices=LOADS, help="measure on one disk only")
+    add("--filesystem", choices=volume.FORMATS, default="ext4", help="that of the volume (default: %(default)s)")
+    add("--only", type=re.compile, default="", metavar="REGEX", help="measure the loads that match; writes no page")
+    return parser.parse_args()
+
+
+def main() -> int:
+    """Return 1 if a run failed, after all other runs were measured and written."""
+    arguments = parse_arguments()
+    data, has_failures = options.data_directory(arguments.cache), False
+    chosen = {disk: {name: it for name, it in LOADS[disk].items() if arguments.only.search(name)} for disk in LOADS}
+    chosen = {disk: loads for disk, loads in chosen.items() if loads and arguments.disk in (None, disk)}
+    if not chosen:
+        raise RunError(f"no load matches --only {arguments.only.pattern}; the rows of {PAGE.name} have their names")
+    try:
+        kafka = install.java_program("kafka", arguments.cache)
+    except install.SkippedError as reason:
+        raise RunError(str(reason)) from None
+    binaries = {HIGHWATER: arguments.binary or build_release()}
+    binaries |= {BASELINE: arguments.baseline} if arguments.baseline else {}
+    rounds, seconds, warm_up = (
+        (1, 1, 1) if arguments.smoke else (arguments.rounds, arguments.seconds, JVM_WARM_UP_SECONDS)
+    )
+    planned = Run(binaries, kafka, Generator(install.load_generator(arguments.cache), 1, seconds, 0), rounds, warm_up)
+    is_trial = arguments.smoke or arguments.baseline or arguments.only.pattern
+    for disk, loads in chosen.items():
+        with contextlib.nullcontext(data) if disk == LOCAL else volume.mounted(data, arguments.filesystem) as directory:
+            results = planned.measure(directory, loads)
+        results.save(arguments.cache / f"mixed-{disk}.json")
+        pages.report(PAGE, {disk: planned.block(results, loads)}, is_smoke=bool(is_trial))
+        has_failures |= results.has_failures()
+    return int(has_failures)
+
+
+if __name__ == "__main__":
+    options.run_main(main)
