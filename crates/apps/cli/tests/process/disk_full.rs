@@ -49,6 +49,8 @@ fn a_full_disk_refuses_reads_deletes_and_recovers() {
     fixture.produce("small", b"before\n");
 
     let filled = fill(&fixture);
+    // An idle log gives back the space that it has allocated ahead, which could take the disk above its floor again.
+    std::fs::write(disk.path().join("other"), vec![0; 8 << 20]).unwrap();
     let kept = fixture.text(&["consume", "big", "--offset", "start", "--exit-at-end", "-f", "%S\\n"]).lines().count();
     assert!(kept >= filled.acknowledged, "acknowledged records are kept: {kept} of {filled:?}");
     assert!(kept <= filled.acknowledged + filled.unknown, "refused records are not stored: {kept} of {filled:?}");
