@@ -49,11 +49,11 @@ impl View {
         self.segments.iter().skip(place)
     }
 
-    /// Returns whether reading a segment may have to wait for the disk. Does not query the kernel: recent data that
-    /// this process wrote is assumed to be in memory.
-    fn is_cold(&self, segment: &Arc<Segment>) -> bool {
+    /// Returns whether reading a segment from an offset on may have to wait for the disk. Does not query the kernel: recent
+    /// data that this process wrote is assumed to be in memory.
+    fn is_cold(&self, segment: &Arc<Segment>, from: Offset) -> bool {
         let is_recent = self.segments.iter().rev().take(2).any(|recent| Arc::ptr_eq(recent, segment));
-        !(is_recent && segment.written_from == 0)
+        !(is_recent && from >= segment.written_from_offset)
     }
 }
 
@@ -194,7 +194,7 @@ impl Log {
                 if end > below || end <= frame.base_offset.max(from) || is_full {
                     return Ok(slices);
                 }
-                slices.is_cold |= view.is_cold(segment);
+                slices.is_cold |= view.is_cold(segment, from);
                 slices.batches.extend(match frame.joined {
                     Some(joined) => joined.batch(frame.header.id.term, OffsetRange::new(frame.base_offset, end)),
                     None => Some(cursor.payload(&frame)),
@@ -265,12 +265,12 @@ impl Log {
         segments.take_while(|segment| segment.header.base_offset < range.end).map(within).sum()
     }
 
-    /// Returns whether a read at `from` may have to wait for the disk. Only the two newest segments count as warm, and
-    /// only if this process created them.
+    /// Returns whether a read at `from` may have to wait for the disk. Only records in the two newest segments count as
+    /// warm, and only if this process wrote them.
     pub fn is_cold(&self, from: Offset) -> bool {
         let view = self.inner.view();
         let place = view.holder_of_offset(from);
-        place.and_then(|place| view.segments.get(place)).is_some_and(|segment| view.is_cold(segment))
+        place.and_then(|place| view.segments.get(place)).is_some_and(|segment| view.is_cold(segment, from))
     }
 
     /// Reads the data into memory that a read of `bytes` at `from` will access. Waits for the disk, so it must not run

@@ -283,7 +283,7 @@ fn share(place: &Place<'_>, opened: Opened, last: Option<LastSegment>) -> Segmen
         segment.index = Slot::new(last.index);
         if last.is_active {
             segment.map_bytes = options.segment_bytes_max.max(end.position);
-            segment.written_from = end.position;
+            (segment.written_from, segment.written_from_offset) = (end.position, end.next_offset);
             segment.is_sealed = false.into();
         }
     }

@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard, Weak};
 
-use highwater_types::Timestamp;
+use highwater_types::{Offset, Timestamp};
 
 use super::check::DamagedSegment;
 use super::cursor::Cursor;
@@ -66,6 +66,8 @@ pub(super) struct Segment {
     pub(super) verified_through: AtomicU64,
     /// Position from which on this process writes; `u64::MAX` if it does not.
     pub(super) written_from: u64,
+    /// The offset of the first record at or after that position.
+    pub(super) written_from_offset: Offset,
     /// When this process last appended to the segment, in milliseconds since 1970; [`NEVER`] if it did not.
     appended_ms: AtomicI64,
     pub(super) is_sealed: AtomicBool,
@@ -112,6 +114,7 @@ impl Segment {
             index: Slot::new(None),
             verified_through: first_position.into(),
             written_from: u64::MAX,
+            written_from_offset: Offset::MAX,
             appended_ms: NEVER.into(),
             is_sealed: true.into(),
             damage: OnceLock::new(),

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 mod checkpoints;
+mod cold;
 mod damage;
 mod deferred_sync;
 mod full_disk;
