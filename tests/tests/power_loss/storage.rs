@@ -25,6 +25,8 @@ enum Path {
     /// Small rounds of one log, which are written over zeros.
     OneLog,
     Journal,
+    /// A journal that fills, so that its segments are written back. Now and then it takes large writes too.
+    WriteBack,
     /// Small writes that pass the large one of the first log.
     Lane,
     LargeRounds,
@@ -35,9 +37,10 @@ enum Path {
     Marks,
 }
 
-const PATHS: [Path; 8] = [
+const PATHS: [Path; 9] = [
     Path::OneLog,
     Path::Journal,
+    Path::WriteBack,
     Path::Lane,
     Path::LargeRounds,
     Path::RecycledSegments,
@@ -57,7 +60,7 @@ impl Store {
     fn open(disk: &CachedDisk, path: Path) -> Self {
         let options = DataDirOptions { starts_flusher: false, ..DataDirOptions::default() };
         let data = data_dir(Arc::new(OsDisk::new()), &disk.path().join("store"), options).expect("it opens");
-        data.enable_journal(JournalOptions::new(7)).expect("a journal");
+        data.enable_journal(JournalOptions { nonce: 7, file_bytes_max: 4 << 20 }).expect("a journal");
         let deferred = DeferredSync { records_max: u64::MAX, delay_max: std::time::Duration::MAX };
         let options = LogOptions {
             segment_bytes_max: 1 << 20,
@@ -72,7 +75,13 @@ impl Store {
         let is_first = log.key() == self.logs[0].key();
         let is_large =
             matches!((self.path, is_first), (Path::LargeRounds | Path::RecycledSegments, _) | (Path::Lane, true));
-        number.to_be_bytes().repeat(if is_large { LARGE } else { SMALL } / 8)
+        let bytes = match self.path {
+            Path::WriteBack if number.is_multiple_of(10) => LARGE,
+            Path::WriteBack => LARGE / 2,
+            _ if is_large => LARGE,
+            _ => SMALL,
+        };
+        number.to_be_bytes().repeat(bytes / 8)
     }
 
     /// Does the work between two steps, which may flush the device.
@@ -131,7 +140,8 @@ impl Store {
         let syncs = match self.path {
             Path::OneLog => counts.file_syncs,
             Path::Journal => counts.journal_syncs,
-            Path::Lane => counts.lane_passes,
+            Path::WriteBack => counts.paced_writes,
+            Path::Lane => counts.lane_passes.min(counts.paced_writes),
             Path::Votes => counts.rounds,
             _ => counts.filesystem_syncs,
         };

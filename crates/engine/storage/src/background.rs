@@ -1,7 +1,8 @@
-//! Background thread that prepares work for appends: it reserves disk space and writes the indexes of sealed segments.
+//! Background threads. One prepares work for appends: it reserves disk space and writes the indexes of sealed segments.
+//! The other one writes back and syncs the segments that rely on the journal.
 //!
-//! Owns: the queue of logs that need such work, and the thread that does it. Never: is needed for correctness. An
-//! append does itself whatever the thread has not done in time.
+//! Owns: the queues of such work, and the threads that do it. Never: is needed for correctness. An append or a round does
+//! itself whatever was not done in time.
 //!
 //! Invariant: a log is queued at most once, so the queue is bounded by the number of logs.
 
@@ -22,11 +23,13 @@ pub trait BackgroundTask: Send + Sync + 'static {
 }
 
 /// Background work of one data directory. It has no thread at first: call [`Background::run_pending`] or
-/// [`Background::start_thread`] to run tasks. Dropping it stops its thread and leaves queued work undone.
+/// [`Background::start_thread`] to run tasks. Dropping it stops its threads and leaves queued work undone.
 #[derive(Default)]
 pub struct Background {
     shared: Arc<Shared>,
-    thread: Mutex<Option<JoinHandle<()>>>,
+    /// The tasks that take so long that appends would overtake the work for them.
+    slow: Arc<Shared>,
+    threads: Mutex<Vec<JoinHandle<()>>>,
     pub(crate) damaged_logs: Mutex<BTreeSet<LogKey>>,
     pub(crate) due_marks: DueMarks,
 }
@@ -49,8 +52,12 @@ struct Queue {
 impl Background {
     /// Queues a task. The caller must not queue the same task again before its `work` has begun.
     pub fn submit(&self, task: Weak<dyn BackgroundTask>) {
-        lock(&self.shared.queue).tasks.push_back(task);
-        self.shared.woken.notify_one();
+        self.shared.submit(task);
+    }
+
+    /// Does the same for a task that may take seconds. If there are threads, it delays only others of its kind.
+    pub(crate) fn submit_slow(&self, task: Weak<dyn BackgroundTask>) {
+        if lock(&self.threads).is_empty() { &self.shared } else { &self.slow }.submit(task);
     }
 
     /// Returns the logs in which damage was noted since the last call. Their repair is left to the caller, because it
@@ -68,29 +75,32 @@ impl Background {
         did_something
     }
 
-    /// Starts the thread. Does nothing if it already runs.
+    /// Starts the threads. Does nothing if they already run.
     ///
     /// # Errors
     /// When the operating system cannot start a thread.
     pub fn start_thread(&self) -> io::Result<()> {
-        let mut thread = lock(&self.thread);
-        if thread.is_none() {
-            lock(&self.shared.queue).is_stopping = false;
-            let shared = Arc::clone(&self.shared);
-            let builder = thread::Builder::new().name("highwater-ahead".to_owned());
-            *thread = Some(builder.spawn(move || shared.run())?);
+        let mut threads = lock(&self.threads);
+        if threads.is_empty() {
+            for (name, shared) in [("highwater-ahead", &self.shared), ("highwater-write", &self.slow)] {
+                lock(&shared.queue).is_stopping = false;
+                let shared = Arc::clone(shared);
+                threads.push(thread::Builder::new().name(name.to_owned()).spawn(move || shared.run())?);
+            }
         }
         Ok(())
     }
 
-    /// Stops the thread after its current task.
+    /// Stops the threads after their current tasks.
     pub fn stop(&self) {
-        lock(&self.shared.queue).is_stopping = true;
-        self.shared.woken.notify_all();
-        let thread = lock(&self.thread).take();
-        // A task may own the last handle. Then this is the background thread itself, which cannot join itself and ends
-        // after that task.
-        if let Some(thread) = thread.filter(|thread| thread.thread().id() != thread::current().id()) {
+        for shared in [&self.shared, &self.slow] {
+            lock(&shared.queue).is_stopping = true;
+            shared.woken.notify_all();
+        }
+        let threads = std::mem::take(&mut *lock(&self.threads));
+        // A task may own the last handle. Then this is a background thread, which cannot join itself and ends after that
+        // task.
+        for thread in threads.into_iter().filter(|thread| thread.thread().id() != thread::current().id()) {
             let _panic_is_already_logged = thread.join();
         }
     }
@@ -103,6 +113,11 @@ impl Drop for Background {
 }
 
 impl Shared {
+    fn submit(&self, task: Weak<dyn BackgroundTask>) {
+        lock(&self.queue).tasks.push_back(task);
+        self.woken.notify_one();
+    }
+
     fn run(&self) {
         loop {
             {

@@ -181,11 +181,24 @@ pub trait DiskFile: Debug + Send + Sync + 'static {
     /// Final, as for every sync.
     fn sync_data(&self) -> io::Result<()>;
 
-    /// Has the disk begin with the written bytes, so that the next sync takes less time. Makes nothing durable.
+    /// Returns the range of the written bytes whose write-back has not begun, if the file keeps track of it.
+    fn unwritten(&self) -> Range<u64> {
+        0..0
+    }
+
+    /// Has the disk begin with the written bytes in `range`, so that the next sync takes less time. Makes nothing durable.
     ///
     /// # Errors
     /// Final, as for every sync.
-    fn start_write_back(&self) -> io::Result<()> {
+    fn start_write_back(&self, _range: Range<u64>) -> io::Result<()> {
+        Ok(())
+    }
+
+    /// Waits for the write-back that has begun in `range`. Makes nothing durable.
+    ///
+    /// # Errors
+    /// Final, as for every sync. It may concern any part of the file, and no sync reports it again.
+    fn await_write_back(&self, _range: Range<u64>) -> io::Result<()> {
         Ok(())
     }
 

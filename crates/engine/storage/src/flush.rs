@@ -38,9 +38,11 @@ use crate::disk::{Disk, DiskFile, DiskLock};
 use crate::error::{FileError, FileStep};
 use crate::files;
 use crate::locks::lock;
+use crate::log::GroupMeters;
 use crate::poison::{Poison, PoisonHook, Poisoned};
 use crate::reserve::Reserve;
 
+mod copy_limit;
 mod gather;
 mod hold;
 mod journal;
@@ -51,10 +53,12 @@ mod shared_sync;
 mod syncs;
 #[cfg(test)]
 mod tests;
+mod write_back;
 
+use copy_limit::CopyLimit;
+pub(crate) use copy_limit::SMALL_WRITE_BYTES_MAX;
 pub use hold::Hold;
 use hold::Holding;
-pub(crate) use journal::COPY_BYTES_MAX;
 use journal::Journal;
 pub use journal::{JournalOptions, PendingCopy};
 use lane::Lane;
@@ -89,7 +93,7 @@ pub struct DirtyFile {
 pub trait Flushable: Send + Sync + 'static {
     /// Begins the round: adds every file with pending bytes to `dirty` and sets aside the callbacks that wait for these
     /// bytes. Anything written after this returns belongs to a later round and must be announced again with
-    /// [`Flusher::mark_dirty`]. Must be fast, because writers may be waiting.
+    /// `Flusher::mark_dirty`. Must be fast, because writers may be waiting.
     ///
     /// It may return a copy of the pending bytes in place of adding their file, which lets the round use the journal.
     fn take_pending(&self, dirty: &mut Vec<DirtyFile>) -> Option<PendingCopy>;
@@ -147,6 +151,8 @@ pub struct FlushCounts {
     pub journal_syncs: u64,
     /// Groups of small writes that have passed a round.
     pub lane_passes: u64,
+    /// Pieces that were written back ahead of a sync, one after the other.
+    pub paced_writes: u64,
 }
 
 /// Flusher of one data directory. Dropping it runs a last round and stops its threads.
@@ -160,6 +166,8 @@ pub struct Flusher {
     pub(crate) reserve: Arc<Reserve>,
     /// Kept here for the same reason.
     pub(crate) allowance: Allowance,
+    pub(crate) group_meters: GroupMeters,
+    pub(crate) copy_limit: CopyLimit,
     /// The descriptors of the logs' segments. Kept here because only a sync allows one to be closed.
     pub(crate) open_files: Arc<OpenFiles>,
 }
@@ -194,6 +202,8 @@ impl Flusher {
             held: None,
             reserve: Arc::default(),
             allowance: Allowance::default(),
+            group_meters: GroupMeters::default(),
+            copy_limit: CopyLimit::default(),
             open_files,
         }
     }
@@ -205,12 +215,7 @@ impl Flusher {
 
     /// Announces pending bytes of a log. Call it after the write, under the lock that orders the log's writes. One call
     /// is enough until the log's next [`Flushable::take_pending`].
-    pub fn mark_dirty(&self, log: Arc<dyn Flushable>) {
-        self.announce(log, WriteSize::Ordinary);
-    }
-
-    /// Does the same for a log that knows the size of its pending bytes.
-    pub(crate) fn announce(&self, log: Arc<dyn Flushable>, size: WriteSize) {
+    pub(crate) fn mark_dirty(&self, log: Arc<dyn Flushable>, size: WriteSize) {
         let mut queue = lock(&self.shared.queue);
         // The thread waits only for an empty queue, and each notification is a system call.
         // The end of a hold wakes it, or its timeout does.

@@ -71,6 +71,7 @@ pub use file_name::{FileName, SegmentNumber};
 pub(crate) use handle::LogWatch;
 pub use handle::{Log, LogState};
 pub use options::{APPEND_BYTES_MAX, DeferredSync, LogOptions, SEGMENT_BYTES_LIMIT};
+pub(crate) use rate::GroupMeters;
 pub use read::{BatchSlices, first_record};
 pub(crate) use recovery::{Draft, Place};
 pub use recovery::{RecoveryReport, TornTail};
@@ -108,6 +109,8 @@ struct Inner {
     flusher: Arc<Flusher>,
     background: Arc<Background>,
     writer: Mutex<Writer>,
+    /// Shared with the other logs of its group. No other lock is taken while this one is held.
+    group_meter: Arc<Mutex<rate::Meter>>,
     view: RwLock<Arc<View>>,
     state: RwLock<LogState>,
     /// Sequence number of the last manifest that was written. Locked during the write. A thread that needs the writer's

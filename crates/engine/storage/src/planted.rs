@@ -22,6 +22,8 @@ pub enum Bug {
     DeviceCacheNotFlushed,
     /// Small writes that pass a round are released without a sync.
     LaneNotSynced,
+    /// A segment that was written back counts as synced.
+    WriteBackTakenForSync,
 }
 
 #[cfg(any(test, debug_assertions))]

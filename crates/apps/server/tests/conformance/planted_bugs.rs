@@ -1,7 +1,8 @@
-//! Shows that the history checker finds a bug behind each kind of client, and a power loss one in the lane.
+//! Shows that the history checker finds a bug behind each kind of client, and a power loss those of the flusher.
 #![cfg(debug_assertions)]
 
 use std::cell::Cell;
+use std::panic::catch_unwind;
 use std::time::Duration;
 
 use highwater_broker::planted::{Bug, plant};
@@ -16,6 +17,8 @@ use super::consumer_members::come_and_go_during;
 use super::drivers::{QUEUE, Scene, amqp, share, sqs};
 use super::machine::Power;
 use super::random::work_during;
+
+const WRITES: u64 = 24;
 
 /// Finds a seed with a violation, which has none without the bug.
 fn is_found<B: Copy>(
@@ -75,31 +78,44 @@ fn a_member_gets_a_partition_before_it_is_released() {
     });
 }
 
+/// Writes to two topics together, cuts the power after some seconds, and returns how many records the second one has kept.
+fn kept_by_a_power_loss(bug: Option<of_storage::Bug>, sizes: [usize; 2], seconds: u64) -> u64 {
+    let count = Cell::new(0);
+    of_storage::plant(bug);
+    simulate_seed(1, 1, async |cluster| {
+        let write = async |topic, bytes| {
+            let batch = json!({"messages": [{"value": "x".repeat(bytes)}]});
+            cluster.ask(&format!("POST /v1/topics/{topic}/batch"), batch).await
+        };
+        for topic in ["first", "second"] {
+            cluster.ask("POST /v1/topics", json!({"name": topic})).await;
+        }
+        for _ in 0..WRITES {
+            tokio::join!(write("first", sizes[0]), write("second", sizes[1]));
+        }
+        pass_seconds(seconds).await;
+        cluster.set(0, Power::Off);
+        pass_seconds(1).await;
+        cluster.mend().await;
+        write("second", 100).await;
+        count.set(cluster.replica(0, "second").unwrap().record_count() - 1);
+    });
+    of_storage::plant(None);
+    count.get()
+}
+
 #[test]
 fn a_small_write_passes_a_large_one_without_its_sync() {
-    let kept = |bug| {
-        let count = Cell::new(0);
-        of_storage::plant(bug);
-        simulate_seed(1, 1, async |cluster| {
-            let write = async |topic, bytes| {
-                let batch = json!({"messages": [{"value": "x".repeat(bytes)}]});
-                cluster.ask(&format!("POST /v1/topics/{topic}/batch"), batch).await
-            };
-            for topic in ["large", "small"] {
-                cluster.ask("POST /v1/topics", json!({"name": topic})).await;
-            }
-            for _ in 0..5 {
-                tokio::join!(write("large", 40_000), write("small", 100));
-            }
-            cluster.set(0, Power::Off);
-            pass_seconds(1).await;
-            cluster.mend().await;
-            write("small", 100).await;
-            count.set(cluster.replica(0, "small").unwrap().record_count());
-        });
-        of_storage::plant(None);
-        count.get()
-    };
-    assert_eq!(kept(None), 6);
-    assert!(kept(Some(of_storage::Bug::LaneNotSynced)) < 6);
+    let kept = |bug| kept_by_a_power_loss(bug, [40_000, 100], 0);
+    assert_eq!(kept(None), WRITES);
+    assert!(kept(Some(of_storage::Bug::LaneNotSynced)) < WRITES);
+}
+
+#[test]
+fn the_journal_is_emptied_after_a_write_back_without_a_sync() {
+    let kept = |bug| kept_by_a_power_loss(bug, [10_000; 2], 6);
+    assert_eq!(kept(None), WRITES);
+    // The checkpoint shows the loss, so the node refuses to start.
+    let failure = catch_unwind(|| kept(Some(of_storage::Bug::WriteBackTakenForSync))).unwrap_err();
+    assert!(failure.downcast_ref::<String>().unwrap().ends_with("all nodes are ready"));
 }

@@ -86,18 +86,30 @@ const fn populate(_map: &Mmap, _range: &Range<usize>) -> bool {
     false
 }
 
-/// Starts writing the dirty pages of a file. It does not wait for them, so the next sync still reports their errors.
+/// A step of a write-back, with its flag for sync_file_range(2).
 #[cfg(target_os = "linux")]
-pub(super) fn start_write_back(file: &File) -> io::Result<()> {
+#[derive(Clone, Copy)]
+pub(super) enum WriteBack {
+    Await = 1,
+    Start = 2,
+}
+
+/// Starts writing the dirty pages in a range of a file, or waits for those that are being written.
+#[cfg(target_os = "linux")]
+pub(super) fn write_back(file: &File, range: Range<u64>, step: WriteBack) -> io::Result<()> {
     use std::ffi::{c_int, c_uint};
     use std::os::fd::AsRawFd;
 
-    const SYNC_FILE_RANGE_WRITE: c_uint = 2;
     unsafe extern "C" {
         fn sync_file_range(descriptor: c_int, offset: i64, bytes: i64, flags: c_uint) -> c_int;
     }
+    // A length of 0 would stand for the rest of the file.
+    if range.is_empty() {
+        return Ok(());
+    }
+    let (offset, bytes) = (range.start.cast_signed(), (range.end - range.start).cast_signed());
     // SAFETY: sync_file_range(2) takes no pointer, and the borrow keeps the descriptor open.
-    let result = unsafe { sync_file_range(file.as_raw_fd(), 0, 0, SYNC_FILE_RANGE_WRITE) };
+    let result = unsafe { sync_file_range(file.as_raw_fd(), offset, bytes, step as c_uint) };
     if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 

@@ -230,6 +230,14 @@ impl OsFile {
         Ok(filled)
     }
 
+    #[cfg(target_os = "linux")]
+    fn write_back(&self, range: Range<u64>, step: map::WriteBack) -> io::Result<()> {
+        // Some sandboxes and filesystems lack the call.
+        let lacks_it = [ErrorKind::Unsupported, ErrorKind::PermissionDenied, ErrorKind::InvalidInput];
+        map::write_back(&self.file, range, step)
+            .or_else(|error| if lacks_it.contains(&error.kind()) { Ok(()) } else { Err(error) })
+    }
+
     /// Reserves space on a filesystem that has no `fallocate`, by writing zeros. Only writes beyond the end of the
     /// file, where no other thread writes yet. The sync is needed because such a filesystem may notice a full disk only
     /// then.
@@ -282,11 +290,13 @@ impl DiskFile for OsFile {
     }
 
     #[cfg(target_os = "linux")]
-    fn start_write_back(&self) -> io::Result<()> {
-        // Some sandboxes and filesystems lack the call.
-        let lacks_it = [ErrorKind::Unsupported, ErrorKind::PermissionDenied, ErrorKind::InvalidInput];
-        map::start_write_back(&self.file)
-            .or_else(|error| if lacks_it.contains(&error.kind()) { Ok(()) } else { Err(error) })
+    fn start_write_back(&self, range: Range<u64>) -> io::Result<()> {
+        self.write_back(range, map::WriteBack::Start)
+    }
+
+    #[cfg(target_os = "linux")]
+    fn await_write_back(&self, range: Range<u64>) -> io::Result<()> {
+        self.write_back(range, map::WriteBack::Await)
     }
 
     fn size(&self) -> io::Result<u64> {
@@ -349,8 +359,8 @@ mod tests {
     #[cfg(target_os = "linux")]
     fn a_write_back_starts_for_a_file_and_reports_errors() {
         let file = |file| OsFile { is_direct: false, file, residency: Arc::default() };
-        file(tempfile::tempfile().unwrap()).start_write_back().unwrap();
-        let error = file(File::open("/dev/null").unwrap()).start_write_back().unwrap_err();
+        file(tempfile::tempfile().unwrap()).start_write_back(0..1).unwrap();
+        let error = file(File::open("/dev/null").unwrap()).await_write_back(0..1).unwrap_err();
         assert_eq!(error.kind(), ErrorKind::NotSeekable);
     }
 

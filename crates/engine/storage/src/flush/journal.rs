@@ -1,7 +1,8 @@
 //! The journal of a data directory: one sync for the small writes of a round to many logs (`docs/adr/016`).
 //!
 //! Appends go to their segments as always. The round also writes a copy of them to the journal, and syncs only that.
-//! The segments are synced later, with the appends of many rounds, and a start writes the copies to them again.
+//! The segments are written back and synced later, with the appends of many rounds, and a start writes the copies to
+//! them again.
 //!
 //! ```text
 //!   current ── full, or at maintenance ──► old ── its segments are synced ──► emptied: the spare ──► current
@@ -14,6 +15,7 @@
 //! - No copy outlives its log, because a later log with the same key has segments with the same names.
 
 mod block;
+mod catch_up;
 mod file;
 mod replay;
 #[cfg(test)]
@@ -23,6 +25,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 
+use self::catch_up::Lag;
 use self::file::JournalFile;
 use super::syncs::UNHURRIED_FILES_MAX;
 use super::{DIRTY_FILES_MAX, Flusher, SegmentFile, Shared};
@@ -36,8 +39,6 @@ use crate::poison::Poisoned;
 
 /// The name of a file of the journal in the data directory, before its number.
 const JOURNAL: &str = "journal.";
-/// The most bytes of one log in one round that are copied. Above it, writing them twice costs more than their own sync.
-pub(crate) const COPY_BYTES_MAX: u64 = 32 << 10;
 /// A sync of one file costs about as much as this many files add to a sync of the filesystem.
 const FILES_PER_SYNC: usize = 8;
 
@@ -80,8 +81,10 @@ pub(super) struct Journal {
 
 struct State {
     options: JournalOptions,
-    /// The thread that empties a full file, and the task for it.
+    /// The thread that writes segments back and empties a full file, and the task for it.
     background: (Weak<Background>, Weak<Shared>),
+    is_task_queued: bool,
+    lag: Lag,
     current: Option<Part>,
     other: Other,
     /// The number of generations that were given, and of maintenances.
@@ -132,6 +135,14 @@ impl State {
         true
     }
 
+    fn queue_task(&mut self) {
+        if !std::mem::replace(&mut self.is_task_queued, true)
+            && let Some(background) = self.background.0.upgrade()
+        {
+            background.submit_slow(self.background.1.clone());
+        }
+    }
+
     fn holds(&self, key: LogKey) -> bool {
         let holds = |part: &Part| part.segments.range((key, 0)..=(key, u64::MAX)).next().is_some();
         self.current.as_ref().is_some_and(holds) || matches!(&self.other, Other::Old(old) if holds(old))
@@ -142,7 +153,16 @@ impl Flusher {
     /// Lets rounds use the journal from now on. A second call has no effect.
     pub(crate) fn enable_journal(&self, options: JournalOptions, background: &Arc<Background>) {
         let background = (Arc::downgrade(background), Arc::downgrade(&self.shared));
-        let state = State { options, background, current: None, other: Other::None, generations: 0, maintenances: 0 };
+        let state = State {
+            options,
+            background,
+            is_task_queued: false,
+            lag: Lag::default(),
+            current: None,
+            other: Other::None,
+            generations: 0,
+            maintenances: 0,
+        };
         lock(&self.shared.journal.state).get_or_insert(state);
         self.shared.journal.is_enabled.store(true, Ordering::Relaxed);
     }
@@ -216,6 +236,10 @@ impl Shared {
             part.segments.entry((copy.key, copy.file.number())).or_insert_with(|| Arc::clone(&copy.file));
         }
         part.file.append(copies)?;
+        let (bytes, segments) = (copies.iter().map(|copy| copy.bytes.len() as u64).sum(), part.segments.len());
+        if state.lag.grow(bytes, segments) {
+            state.queue_task();
+        }
         lock(&self.counts).journal_syncs += 1;
         Ok(true)
     }
@@ -227,11 +251,8 @@ impl Shared {
     ) -> Result<Option<&'s mut Part>, FileError> {
         let bytes_max = state.options.file_bytes_max;
         let is_full = |part: &Part| !part.segments.is_empty() && part.file.end_after(copies) > bytes_max;
-        if state.current.as_ref().is_some_and(is_full)
-            && state.rotate()
-            && let Some(background) = state.background.0.upgrade()
-        {
-            background.submit(state.background.1.clone());
+        if state.current.as_ref().is_some_and(is_full) && state.rotate() {
+            state.queue_task();
         }
         if state.current.is_none() {
             let generation = state.next_generation();
@@ -265,6 +286,7 @@ impl Shared {
         });
         let Some((mut part, generation, maintenances)) = taken.flatten() else { return Ok(()) };
         let segments: Vec<Arc<SegmentFile>> = std::mem::take(&mut part.segments).into_values().collect();
+        self.catch_up_before_sync(&segments)?;
         let is_unhurried = occasion == Occasion::Maintenance && segments.len() <= UNHURRIED_FILES_MAX;
         if !is_planted(Bug::JournalEmptiedBeforeSync) {
             segments.chunks(if is_unhurried { 1 } else { usize::MAX }).try_for_each(|some| self.sync_segments(some))?;
@@ -287,7 +309,15 @@ impl Shared {
 
 impl BackgroundTask for Shared {
     fn work(&self) {
-        let _one_at_a_time = lock(&self.journal.emptying);
-        let _poison_reports_it = self.empty_old(Occasion::Full);
+        let has_old = self.with_journal(|state| {
+            state.is_task_queued = false;
+            matches!(state.other, Other::Old(_))
+        });
+        let _poison_reports_it = if has_old == Some(true) {
+            let _one_at_a_time = lock(&self.journal.emptying);
+            self.empty_old(Occasion::Full)
+        } else {
+            self.catch_up()
+        };
     }
 }

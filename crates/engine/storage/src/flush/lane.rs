@@ -1,7 +1,7 @@
 //! The lane: the small writes of quiet logs pass a round that has large ones (`docs/adr/017`).
 //!
 //! Such a round first makes them durable in the journal and releases them. While it then waits for the disk, a second thread
-//! does the same for those that arrive.
+//! does the same for those that arrive, and the round keeps the disk's queue short for them.
 //!
 //! Invariants:
 //! - A log is in a round or in the lane, never in both, so its callbacks keep their order.
@@ -9,12 +9,18 @@
 //!   [`Flusher::run_round`](super::Flusher::run_round), has either passed or is part of the round.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 
-use super::{Flushable, PendingCopy, Shared};
+use super::{DirtyFile, Flushable, PendingCopy, Shared};
 use crate::locks::lock;
 use crate::planted::{Bug, is_planted};
 use crate::poison::Poisoned;
+
+/// The number of rounds with large writes that leave room in the disk's queue after a pass.
+const PACED_ROUNDS: u32 = 16;
+/// What such a round keeps in that queue, unless it is very large. A cloud's default volume writes it in 1 ms.
+const QUEUED_BYTES_MIN: u64 = 128 << 10;
 
 /// What a log expects its pending bytes to need. It is checked again when they are taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,6 +38,8 @@ pub(super) struct Lane {
     turn: Mutex<()>,
     /// Belongs to the lock of the queue.
     pub(super) woken: Condvar,
+    /// The number of rounds with large writes during which further passes are expected.
+    paced_rounds: AtomicU32,
 }
 
 impl Shared {
@@ -48,6 +56,23 @@ impl Shared {
     pub(super) fn close_lane(&self) -> MutexGuard<'_, ()> {
         lock(&self.queue).is_lane_open = false;
         lock(&self.lane.turn)
+    }
+
+    /// Begins the write-back of large writes. If small ones are expected meanwhile, it leaves them room, and blocks.
+    pub(super) fn write_back_early(&self, files: &[DirtyFile]) -> Result<(), Poisoned> {
+        match self.lane.paced_rounds.load(Ordering::Relaxed) {
+            0 => self.start_write_back(files),
+            _ => self.pace_write_back(files, QUEUED_BYTES_MIN),
+        }
+    }
+
+    /// Writes the files of a round with large writes in pieces, if small writes are expected meanwhile. Blocks.
+    pub(super) fn leave_room_for_lane(&self, files: &[DirtyFile]) -> Result<(), Poisoned> {
+        let one_less = |rounds: u32| rounds.checked_sub(1);
+        match self.lane.paced_rounds.fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_less) {
+            Ok(_) => self.pace_write_back(files, QUEUED_BYTES_MIN),
+            Err(_) => Ok(()),
+        }
     }
 
     /// Main loop of the lane's thread.
@@ -78,6 +103,7 @@ impl Shared {
         if !logs.is_empty() {
             let outcome = catch_unwind(AssertUnwindSafe(|| self.sync_copies(copies)));
             lock(&self.counts).lane_passes += 1;
+            self.lane.paced_rounds.store(PACED_ROUNDS, Ordering::Relaxed);
             self.release(
                 logs,
                 &outcome.unwrap_or_else(|_| Err(self.poison.set("the flush lane panicked; see the log"))),

@@ -18,6 +18,7 @@ use super::{DirtyFile, Shared};
 use crate::disk::{DiskFile, FileView};
 use crate::error::lacks_descriptors;
 use crate::locks::lock;
+use crate::planted::{Bug, is_planted};
 use crate::poison::Poisoned;
 
 /// This fraction of the descriptors is closed at once, so that the whole list is rarely sorted.
@@ -39,6 +40,8 @@ pub(crate) struct SegmentFile {
     number: u64,
     path: Arc<Path>,
     state: Mutex<State>,
+    /// Held during a wait for a write-back, and set if one has failed. The kernel reports that only once.
+    has_failed: Mutex<bool>,
     me: Weak<Self>,
 }
 
@@ -50,6 +53,9 @@ struct State {
     synced: u64,
     /// The number of writes at the last copy to the journal, until the file itself is synced.
     journaled: Option<u64>,
+    /// The range of the bytes whose write-back has not begun, and the number of the first sync of the filesystem that covers
+    /// them. Only a hint: nothing is durable because of it.
+    unwritten: (Range<u64>, u64),
     /// The end of the last allocation, and the number of the first sync of the filesystem that covers it.
     allocated: (u64, u64),
     /// The end of the last allocation before a sync of the file itself.
@@ -62,6 +68,19 @@ struct State {
 impl State {
     const fn is_dirty(&self) -> bool {
         self.synced < self.writes || self.journaled.is_some()
+    }
+
+    /// Returns the range of the bytes that no write-back has reached, given the number of the next sync of the filesystem.
+    fn unwritten(&self, next_sync: u64) -> Range<u64> {
+        let (range, sync) = &self.unwritten;
+        if *sync == next_sync && !range.is_empty() { range.clone() } else { 0..0 }
+    }
+
+    fn note_write(&mut self, written: Range<u64>, next_sync: u64) {
+        let before = self.unwritten(next_sync);
+        let start = if before.is_empty() { written.start } else { before.start.min(written.start) };
+        self.unwritten = (start..before.end.max(written.end), next_sync);
+        self.writes += 1;
     }
 }
 
@@ -79,6 +98,7 @@ impl OpenFiles {
             number,
             path: Arc::clone(path),
             state: Mutex::new(State { descriptor: Some(descriptor), used: number, ..State::default() }),
+            has_failed: Mutex::new(false),
             me: me.clone(),
         });
         lock(&self.open).insert(number, Arc::downgrade(&file));
@@ -171,6 +191,12 @@ impl SegmentFile {
         if self.files.flusher.filesystem.has_succeeded(sync) { end } else { synced_space }
     }
 
+    /// Returns whether the file has space that only a sync would make durable.
+    pub(super) fn has_new_space(&self) -> bool {
+        let allocated = lock(&self.state).allocated.0;
+        self.durable_space() < allocated
+    }
+
     /// Returns the descriptor, and opens the file if it has none. Writes must not go through the result, because they
     /// would not be known to need a sync.
     pub(crate) fn open(&self) -> io::Result<Arc<dyn DiskFile>> {
@@ -181,7 +207,8 @@ impl SegmentFile {
     pub(crate) fn write_at(&self, position: u64, slices: &mut [IoSlice<'_>]) -> io::Result<()> {
         // The lock is held during the write, so that no sync that began before its end is taken to cover it.
         let (mut state, descriptor) = self.lock_open()?;
-        state.writes += 1;
+        let end = position + slices.iter().map(|slice| slice.len() as u64).sum::<u64>();
+        state.note_write(position..end, self.files.flusher.filesystem.next());
         descriptor.write_at(position, slices)
     }
 
@@ -255,21 +282,45 @@ impl DiskFile for SegmentFile {
 
     fn sync_data(&self) -> io::Result<()> {
         let (descriptor, writes, (allocated, _)) = {
-            let state = lock(&self.state);
+            let mut state = lock(&self.state);
+            state.unwritten.0 = 0..0;
             (state.descriptor.clone(), state.writes, state.allocated)
         };
         // A file without a descriptor was synced before it was closed.
         if let Some(descriptor) = descriptor {
             descriptor.sync_data()?;
+            if *lock(&self.has_failed) {
+                return Err(io::Error::other("an earlier write-back has failed"));
+            }
             lock(&self.state).synced_space = allocated;
         }
         self.note_synced_through(writes);
         Ok(())
     }
 
-    fn start_write_back(&self) -> io::Result<()> {
-        let descriptor = lock(&self.state).descriptor.clone();
-        descriptor.map_or(Ok(()), |descriptor| descriptor.start_write_back())
+    fn unwritten(&self) -> Range<u64> {
+        lock(&self.state).unwritten(self.files.flusher.filesystem.next())
+    }
+
+    fn start_write_back(&self, range: Range<u64>) -> io::Result<()> {
+        let descriptor = {
+            let mut state = lock(&self.state);
+            if range.contains(&state.unwritten.0.start) {
+                state.unwritten.0.start = range.end;
+            }
+            state.descriptor.clone()
+        };
+        descriptor.map_or(Ok(()), |descriptor| descriptor.start_write_back(range))
+    }
+
+    fn await_write_back(&self, range: Range<u64>) -> io::Result<()> {
+        let Some(descriptor) = lock(&self.state).descriptor.clone() else { return Ok(()) };
+        let mut has_failed = lock(&self.has_failed);
+        if is_planted(Bug::WriteBackTakenForSync) {
+            let writes = lock(&self.state).writes;
+            self.note_synced_through(writes);
+        }
+        descriptor.await_write_back(range).inspect_err(|_| *has_failed = true)
     }
 
     fn size(&self) -> io::Result<u64> {

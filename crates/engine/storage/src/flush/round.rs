@@ -8,7 +8,6 @@ use std::time::Duration;
 use super::gather::{self, Gather};
 use super::lane::take_small;
 use super::{DIRTY_FILES_MAX, DirtyFile, Flushable, PendingCopy, Shared};
-use crate::error::{FileError, FileStep};
 use crate::locks::lock;
 use crate::poison::Poisoned;
 
@@ -21,6 +20,7 @@ pub(super) struct Round {
     votes: Vec<Arc<dyn Flushable>>,
     is_journaled: bool,
     large_writes: usize,
+    has_large: bool,
     /// True if small writes were released ahead of the others.
     has_passed: bool,
     logs: Vec<Arc<dyn Flushable>>,
@@ -93,11 +93,8 @@ impl Shared {
                 self.open_lane();
             }
             started += large.len();
-            for DirtyFile { path, file } in large.iter().filter_map(|file| Some(file.upgrade()?.dirty())) {
-                if let Err(error) = file.start_write_back() {
-                    self.poison.set(FileError::io(FileStep::Sync, &path)(error));
-                }
-            }
+            let files: Vec<DirtyFile> = large.iter().filter_map(|file| Some(file.upgrade()?.dirty())).collect();
+            let _the_round_reports_it = self.write_back_early(&files);
             let queue = lock(&self.queue);
             if queue.is_complete || !self.holding.is_held.load(Ordering::Relaxed) {
                 return;
@@ -184,7 +181,7 @@ impl Shared {
         }
         // Take the logs after the votes: a log that was written before one of these votes was saved is in the queue by
         // now.
-        let has_large = {
+        round.has_large = {
             let queue = &mut *lock(&self.queue);
             round.logs = take_sources(&mut queue.postponed_logs, &mut queue.logs);
             round.logs.append(&mut queue.small);
@@ -192,7 +189,7 @@ impl Shared {
             queue.is_complete = false;
             std::mem::take(&mut queue.has_large)
         };
-        if has_large {
+        if round.has_large {
             let (small, copies) = take_small(&mut round.logs);
             round.has_passed = !small.is_empty();
             self.pass(&small, &copies);
@@ -213,6 +210,9 @@ impl Shared {
         round.is_journaled = self.write_journal(&copies, dirty.len()).map_err(|error| self.poison.set(error))?;
         if !round.is_journaled {
             dirty.extend(copies.iter().map(|copy| copy.file.dirty()));
+        }
+        if round.has_large {
+            self.leave_room_for_lane(&dirty)?;
         }
         if !dirty.is_empty() {
             if round.is_journaled { self.sync_files(&dirty) } else { self.sync(&dirty) }?;

@@ -67,7 +67,7 @@ impl Source {
         state.bytes += 1;
         state.pending.push(on_durable);
         if state.pending.len() == 1 {
-            flusher.mark_dirty(Arc::clone(self) as Arc<dyn Flushable>);
+            flusher.mark_dirty(Arc::clone(self) as Arc<dyn Flushable>, WriteSize::Ordinary);
         }
     }
 }
@@ -298,7 +298,7 @@ fn a_panic_poisons_and_still_releases() {
     assert_eq!(*lock(&events), ["a1 refused"], "b panicked before it set its callback aside");
     assert!(flusher.poisoned().is_some());
     b.append(&flusher, "b2");
-    flusher.mark_dirty(b);
+    flusher.mark_dirty(b, WriteSize::Ordinary);
     flusher.run_round();
     assert_eq!(lock(&events)[1..], ["b1 refused", "b2 refused"]);
 }

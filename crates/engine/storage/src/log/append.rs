@@ -20,7 +20,7 @@ use super::writer::{Active, Planned, Writer};
 use super::{Inner, Log};
 use crate::entry::{EntryKind, NewEntry};
 use crate::error::{FileError, FileStep};
-use crate::flush::{COPY_BYTES_MAX, OnDurable};
+use crate::flush::OnDurable;
 use crate::frame::{FRAME_ALIGN, FRAME_HEADER_BYTES, FrameHeader, PAYLOAD_BYTES_MAX};
 use crate::joined::Joined;
 use crate::locks::lock;
@@ -76,7 +76,7 @@ impl Log {
             writer.heads.shrink_to(KEPT_ENTRIES * (FRAME_HEADER_BYTES + STAMP_BYTES));
             inner.publish(writer);
             writer.recent.note_append();
-            writer.rate.note(bytes, now);
+            writer.rate.note(bytes, now, &inner.group_meter);
             writer.backlog.bytes += bytes;
             writer.backlog.records += writer.next_offset.records_since(base_offset);
         }
@@ -101,7 +101,7 @@ impl Inner {
             || writer.active.as_ref().is_some_and(|active| active.is_dirty);
         if has_something && !writer.is_announced {
             writer.is_announced = true;
-            self.flusher.announce(self.me(), writer.write_size());
+            self.flusher.mark_dirty(self.me(), writer.write_size());
         }
     }
 
@@ -157,7 +157,10 @@ impl Inner {
         let start = active.position - header_bytes;
         let options = self.options();
         // A deferred sync gains nothing from the journal: it is rare, and nobody waits for it.
-        active.extend_copy(&slices, bytes, self.flusher.has_journal() && options.deferred_sync.is_none());
+        let is_copied = self.flusher.has_journal() && options.deferred_sync.is_none();
+        let copy_bytes_max = if is_copied { self.flusher.copy_limit.bytes_max(writer.rate.is_quiet()) } else { 0 };
+        let was_large = active.is_large(writer.backlog.bytes);
+        active.extend_copy(&slices, bytes, copy_bytes_max);
         if active.space.is_recycled() {
             let end = start + slices.iter().map(|slice| slice.len() as u64).sum::<u64>();
             slices.push(IoSlice::new(active.space.zeros_after(end)));
@@ -169,8 +172,8 @@ impl Inner {
             return Err(self.flusher.poison().set(error).into());
         }
         active.is_dirty = true;
-        let pending = writer.backlog.bytes;
-        if options.deferred_sync.is_none() && (pending..pending + bytes).contains(&COPY_BYTES_MAX) {
+        let is_large = active.is_large(writer.backlog.bytes + bytes);
+        if options.deferred_sync.is_none() && is_large && !was_large {
             self.flusher.note_large_write(&active.space.file);
         }
         let new_segment = header.map(|_| Arc::clone(&active.segment));

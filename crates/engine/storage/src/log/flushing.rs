@@ -13,7 +13,7 @@ use super::manifest::{Manifest, SegmentFacts, Tail};
 use super::writer::{Active, Flushed, NumberedManifest, Taken, Writer};
 use super::{Inner, Log};
 use crate::error::FileError;
-use crate::flush::{COPY_BYTES_MAX, DirtyFile, Flushable, Hold, OnDurable, PendingCopy, WriteSize};
+use crate::flush::{DirtyFile, Flushable, Hold, OnDurable, PendingCopy, SMALL_WRITE_BYTES_MAX, WriteSize};
 use crate::locks::lock;
 use crate::log_key::LogKey;
 use crate::planted::{Bug, is_planted};
@@ -95,21 +95,26 @@ fn release_too_early(bug: Bug, callbacks: Vec<OnDurable>) -> Vec<OnDurable> {
 
 impl Active {
     /// Adds the frames of an append, which take `bytes` with their padding, to the copy for the journal, or gives it up.
-    pub(super) fn extend_copy(&mut self, frames: &[IoSlice<'_>], bytes: u64, is_wanted: bool) {
+    pub(super) fn extend_copy(&mut self, frames: &[IoSlice<'_>], bytes: u64, bytes_max: u64) {
         let (is_whole, total) = (!self.is_dirty || !self.copy.is_empty(), self.copy.len() as u64 + bytes);
         // The first round of a segment always syncs it, for its header. Another sync may have covered later space.
-        if is_wanted && self.synced_space > 0 && self.position + bytes > self.synced_space {
+        if total <= bytes_max && self.synced_space > 0 && self.position + bytes > self.synced_space {
             self.synced_space = self.synced_space.max(self.space.file.durable_space());
         }
         // A start has to be able to write the copy even if the disk is full by then.
-        let fits = total <= COPY_BYTES_MAX && self.position + bytes <= self.synced_space;
-        let Some(total) = usize::try_from(total).ok().filter(|_| is_wanted && is_whole && fits) else {
+        let fits = total <= bytes_max && self.position + bytes <= self.synced_space;
+        let Some(total) = usize::try_from(total).ok().filter(|_| is_whole && fits) else {
             self.copy = Vec::new();
             return;
         };
         self.copy.reserve(total - self.copy.len());
         frames.iter().for_each(|part| self.copy.extend_from_slice(part));
         self.copy.resize(total, 0);
+    }
+
+    /// Returns whether these pending bytes make the log's next round slow.
+    pub(super) const fn is_large(&self, pending_bytes: u64) -> bool {
+        pending_bytes > SMALL_WRITE_BYTES_MAX && self.copy.is_empty()
     }
 
     fn take_copy(&mut self, key: LogKey) -> Option<PendingCopy> {
@@ -123,9 +128,10 @@ impl Writer {
     /// Returns [`WriteSize::Small`] only if a copy covers everything that is pending.
     pub(super) fn write_size(&self) -> WriteSize {
         let has_copy = self.active.as_ref().is_some_and(|active| active.is_dirty && !active.copy.is_empty());
-        if has_copy && self.unsynced.is_empty() && !self.is_manifest_due && self.rate.is_quiet() {
+        let is_small = self.backlog.bytes <= SMALL_WRITE_BYTES_MAX;
+        if has_copy && is_small && self.unsynced.is_empty() && !self.is_manifest_due && self.rate.may_pass() {
             WriteSize::Small
-        } else if self.backlog.bytes > COPY_BYTES_MAX {
+        } else if self.active.as_ref().is_some_and(|active| active.is_large(self.backlog.bytes)) {
             WriteSize::Large
         } else {
             WriteSize::Ordinary
@@ -156,6 +162,9 @@ impl Inner {
             }
         }
         let manifest = std::mem::take(&mut writer.is_manifest_due).then(|| self.number_manifest(writer));
+        if self.options().deferred_sync.is_none() {
+            self.flusher.copy_limit.note_write(writer.backlog.bytes);
+        }
         writer.small_rounds.note(std::mem::take(&mut writer.backlog).bytes, !writer.pending.is_empty());
         writer.taken = Some(Taken {
             is_awaited: !writer.pending.is_empty() || manifest.is_some(),

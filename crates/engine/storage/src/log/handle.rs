@@ -95,6 +95,7 @@ impl Log {
             flusher: Arc::clone(flusher),
             background: Arc::clone(background),
             writer: Mutex::new(writer),
+            group_meter: flusher.group_meters.of(key),
             view: RwLock::new(Arc::new(view)),
             state: RwLock::new(LogState::default()),
             manifest_written: Mutex::new(0),

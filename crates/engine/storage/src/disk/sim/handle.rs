@@ -80,6 +80,10 @@ impl DiskFile for SimFile {
         lock(&self.state).sync(self.boot, sync, |_| lock(&self.data).sync_failed())
     }
 
+    fn await_write_back(&self, _range: Range<u64>) -> io::Result<()> {
+        lock(&self.state).sync(self.boot, |_| Ok(()), |_| lock(&self.data).sync_failed())
+    }
+
     fn size(&self) -> io::Result<u64> {
         lock(&self.state).alive(self.boot)?;
         Ok(lock(&self.data).bytes())

@@ -28,8 +28,8 @@ pub enum Fault {
     WriteError,
     /// A read fails with EIO.
     ReadError,
-    /// A sync (of a file, a folder or the filesystem) fails with EIO. As on Linux, the pending data then counts as
-    /// written: the next sync returns `Ok`, but the data is lost in a crash.
+    /// A sync (of a file, a folder or the filesystem) or a write-back fails with EIO. As on Linux, the pending data then counts
+    /// as written: the next sync returns `Ok`, but the data is lost in a crash.
     SyncError,
     /// Like `SyncError`, but with ENOSPC, as on a filesystem that allocates space only during write-back.
     SyncNoSpace,

@@ -29,7 +29,7 @@ impl Node {
         let options = DataDirOptions { starts_flusher: false, ..DataDirOptions::default() };
         let data = data_dir(Arc::new(disk.clone()), Path::new("/data"), options).unwrap();
         data.enable_journal(JournalOptions::new(77)).unwrap();
-        let logs = [0, 1].map(|nth| data.open_log(LogKey::new([9; 16], nth), LogOptions::default()).unwrap().0);
+        let logs = [0, 1].map(|nth| data.open_log(LogKey::new([nth; 16], 0), LogOptions::default()).unwrap().0);
         Self { disk, data, logs }
     }
 
@@ -110,6 +110,20 @@ fn a_busy_log_stays_in_the_rounds() {
         node.data.flusher().run_round();
     }
     assert_eq!(node.data.flusher().counts().lane_passes, 1);
+}
+
+#[test]
+fn large_writes_are_paced_only_while_small_ones_pass() {
+    let node = Node::new();
+    let is_paced = || {
+        let before = node.data.flusher().counts().paced_writes;
+        node.append(0, LARGE);
+        node.data.flusher().run_round();
+        node.data.flusher().counts().paced_writes > before
+    };
+    assert!(!is_paced());
+    node.append(1, 100);
+    assert_eq!((0..100).take_while(|_| is_paced()).count(), super::PACED_ROUNDS as usize);
 }
 
 #[test]
