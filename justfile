@@ -135,7 +135,7 @@ bench-groups *OPTIONS:
 bench-sqs *OPTIONS:
     bench/sqs {{ OPTIONS }}
 
-# measure busy neighbours, compression and a network volume beside Kafka for two hours, and write docs/mixed-performance.md
+# measure busy neighbours, compression and a network volume beside Kafka for four hours, and write docs/mixed-performance.md
 bench-mixed *OPTIONS:
     bench/mixed {{ OPTIONS }}
 

@@ -3,13 +3,13 @@
 import argparse
 import contextlib
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
-from . import cells, install, machine, options, pages, plan, systems, volume
+from . import cells, install, machine, options, pages, plan, syncs, systems, volume
 from .commands import REPOSITORY, RunError, log, run
 from .loads import Generator
 from .performance import build_release
@@ -20,7 +20,7 @@ from .server import Server
 
 PAGE = REPOSITORY / "docs" / "mixed-performance.md"
 BASELINE = "baseline"
-LOCAL, VOLUME = "local", "volume"
+DISKS = "disks"
 JVM_WARM_UP_SECONDS = 15
 NEIGHBOUR_LEAD_SECONDS = 1
 """A neighbour runs this much longer at both ends than the load that is measured beside it."""
@@ -59,27 +59,51 @@ def _small_loads(megabytes_per_s: int, linger: str) -> dict[str, Load]:
     }
 
 
-LOADS = {
-    LOCAL: {
-        **_small_loads(100, "1ms"),
-        "5 MB/s, 100 partitions": Load("-partitions 100 -clients 4 -rate 5000", STEADY),
-        "lz4, 16 partitions": Load("-partitions 16 -codec lz4", (*RATE, "server_cpu_s_per_gib")),
-        "eight producers, 48 partitions": Load("-partitions 48 -clients 8 -in-flight 5000 -linger 5ms", RATE),
-        "100 bytes, 16 partitions": Load("-partitions 16 -size 100", RATE),
-        "full speed, 100 partitions": Load("-partitions 100", RATE),
-    },
-    VOLUME: {
-        **_small_loads(60, "5ms"),
-        "40 MB/s, 100 partitions": Load("-partitions 100 -clients 4 -rate 40000 -linger 5ms", STEADY),
-        "full speed, 100 partitions": Load("-partitions 100", RATE),
-    },
+def _full_speed(partitions: int, options: str = "") -> dict[str, Load]:
+    return {f"full speed, {partitions:,} partitions": Load(f"-partitions {partitions} {options}", RATE)}
+
+
+ON_LOCAL = {
+    **_small_loads(100, "1ms"),
+    "5 MB/s, 100 partitions": Load("-partitions 100 -clients 4 -rate 5000", STEADY),
+    "lz4, 16 partitions": Load("-partitions 16 -codec lz4", (*RATE, "server_cpu_s_per_gib")),
+    "eight producers, 48 partitions": Load("-partitions 48 -clients 8 -in-flight 5000 -linger 5ms", RATE),
+    "200 waiting producers": Load("-partitions 12 -clients 200 -in-flight 1 -linger 0", RATE),
+    "100 bytes, 16 partitions": Load("-partitions 16 -size 100", RATE),
+    **_full_speed(16),
+    **_full_speed(100),
+    **_full_speed(1000),
+}
+ON_VOLUME = {
+    **_small_loads(60, "5ms"),
+    "40 MB/s, 100 partitions": Load("-partitions 100 -clients 4 -rate 40000 -linger 5ms", STEADY),
+    **_full_speed(100),
+}
+
+
+@dataclass(frozen=True)
+class Table:
+    """The loads that share their servers, and where these run."""
+
+    loads: Mapping[str, Load]
+    mount: Callable[[Path], contextlib.AbstractContextManager[Path]] = contextlib.nullcontext
+    nodes: int = 1
+
+
+TABLES = {
+    "local": Table(ON_LOCAL),
+    "local-xfs": Table(ON_LOCAL, partial(volume.local, filesystem="xfs")),
+    "volume": Table(ON_VOLUME, partial(volume.network, filesystem="ext4")),
+    "volume-xfs": Table(ON_VOLUME, partial(volume.network, filesystem="xfs")),
+    "three-nodes": Table({**_full_speed(16, "-replicas 3"), **_full_speed(100, "-replicas 3")}, nodes=3),
 }
 
 
 def measure_load(generator: Generator, server: Server, load: Load) -> Figures:
     """Run a load, and its neighbour if it has one."""
     target = f"-servers {server.addresses['http'][0]}" if load.verb == "acks" else ""
-    own = f"{load.options} {target} -disk-of {server.directory}"
+    disk = f"-disk-of {server.directory}" if "disk_bytes_per_byte" in load.figures else ""
+    own = f"{load.options} {target} {disk}"
     if not load.neighbour:
         return generator.run(server, load.verb, own)
     lead = generator.warm_up_seconds + NEIGHBOUR_LEAD_SECONDS
@@ -100,16 +124,16 @@ class Run:
     rounds: int
     jvm_warm_up_seconds: float
 
-    def measure(self, data: Path, loads: Mapping[str, Load]) -> Results:
+    def measure(self, data: Path, table: Table) -> Results:
         """Start all servers on the disk of `data`, and give them the loads in turns."""
         results = Results({"Machine": machine.describe(data)})
         with contextlib.ExitStack() as stack:
             servers = {name: stack.enter_context(contextlib.closing(Server(data))) for name in (*self.binaries, KAFKA)}
             for name, binary in self.binaries.items():
-                systems.highwater(servers[name], binary)
-            systems.kafka(servers[KAFKA], self.kafka.path)
+                systems.highwater(servers[name], binary, table.nodes)
+            systems.kafka(servers[KAFKA], self.kafka.path, table.nodes)
             log("warming up Kafka")
-            for verb, warm_up in plan.ONE_NODE_WARM_UP:
+            for verb, warm_up in plan.ONE_NODE_WARM_UP if table.nodes == 1 else plan.THREE_NODES_WARM_UP:
                 replace(self.generator, seconds=self.jvm_warm_up_seconds).run(servers[KAFKA], verb, warm_up)
             cases = {
                 label: {
@@ -117,7 +141,7 @@ class Run:
                     for name, server in servers.items()
                     if name != KAFKA or load.verb == "produce"
                 }
-                for label, load in loads.items()
+                for label, load in table.loads.items()
             }
             interleave(cases, results, self.rounds)
         return results
@@ -141,37 +165,57 @@ def parse_arguments() -> argparse.Namespace:
     add("--binary", type=options.executable, help="Highwater's binary (default: that of `cargo build --release`)")
     add("--baseline", type=options.executable, help="another binary, which gets a column; writes no page")
     add("--seconds", type=options.positive, default=30, help="measured time of each run (default: %(default)s)")
-    add("--disk", choices=LOADS, help="measure on one disk only")
-    add("--filesystem", choices=volume.FORMATS, default="ext4", help="that of the volume (default: %(default)s)")
+    add("--table", choices=[*TABLES, DISKS], action="append", help="measure only this one; may be repeated")
     add("--only", type=re.compile, default="", metavar="REGEX", help="measure the loads that match; writes no page")
     return parser.parse_args()
 
 
-def main() -> int:
-    """Return 1 if a run failed, after all other runs were measured and written."""
-    arguments = parse_arguments()
-    data, has_failures = options.data_directory(arguments.cache), False
-    chosen = {disk: {name: it for name, it in LOADS[disk].items() if arguments.only.search(name)} for disk in LOADS}
-    chosen = {disk: loads for disk, loads in chosen.items() if loads and arguments.disk in (None, disk)}
-    if not chosen:
-        raise RunError(f"no load matches --only {arguments.only.pattern}; the rows of {PAGE.name} have their names")
+def compare(arguments: argparse.Namespace, tables: Mapping[str, Table]) -> bool:
+    """Measure and write these tables. Return whether a run failed."""
     try:
         kafka = install.java_program("kafka", arguments.cache)
     except install.SkippedError as reason:
         raise RunError(str(reason)) from None
     binaries = {HIGHWATER: arguments.binary or build_release()}
     binaries |= {BASELINE: arguments.baseline} if arguments.baseline else {}
-    rounds, seconds, warm_up = (
-        (1, 1, 1) if arguments.smoke else (arguments.rounds, arguments.seconds, JVM_WARM_UP_SECONDS)
-    )
-    planned = Run(binaries, kafka, Generator(install.load_generator(arguments.cache), 1, seconds, 0), rounds, warm_up)
-    is_trial = arguments.smoke or arguments.baseline or arguments.only.pattern
-    for disk, loads in chosen.items():
-        with contextlib.nullcontext(data) if disk == LOCAL else volume.mounted(data, arguments.filesystem) as directory:
-            results = planned.measure(directory, loads)
-        results.save(arguments.cache / f"mixed-{disk}.json")
-        pages.report(PAGE, {disk: planned.block(results, loads)}, is_smoke=bool(is_trial))
+    generator = Generator(install.load_generator(arguments.cache), 1, arguments.seconds, 0)
+    planned = Run(binaries, kafka, generator, arguments.rounds, 1 if arguments.smoke else JVM_WARM_UP_SECONDS)
+    is_trial, has_failures = arguments.smoke or arguments.baseline or arguments.only.pattern, False
+    for name, table in tables.items():
+        with table.mount(options.data_directory(arguments.cache)) as directory:
+            results = planned.measure(directory, table)
+        results.save(arguments.cache / f"mixed-{name}.json")
+        pages.report(PAGE, {name: planned.block(results, table.loads)}, is_smoke=bool(is_trial))
         has_failures |= results.has_failures()
+    return has_failures
+
+
+def measure_disks(arguments: argparse.Namespace) -> bool:
+    """Measure and write the table without servers. Return whether a run failed."""
+    data = options.data_directory(arguments.cache)
+    with volume.network(data, "ext4") as network:
+        places = {"local, 16 files": (data, 16), "local, 100 files": (data, 100), "volume, 100 files": (network, 100)}
+        results = syncs.measure(arguments.cache, places, arguments.rounds, arguments.seconds)
+    pages.report(PAGE, {DISKS: syncs.block(results, list(places), arguments.seconds)}, is_smoke=arguments.smoke)
+    return results.has_failures()
+
+
+def main() -> int:
+    """Return 1 if a run failed, after all other runs were measured and written."""
+    arguments = parse_arguments()
+    if arguments.smoke:
+        arguments.rounds = arguments.seconds = 1
+    names = arguments.table or [*TABLES, DISKS]
+    tables = {
+        name: replace(table, loads=loads)
+        for name, table in TABLES.items()
+        if name in names and (loads := {it: load for it, load in table.loads.items() if arguments.only.search(it)})
+    }
+    if arguments.only.pattern and not tables:
+        raise RunError(f"no load matches --only {arguments.only.pattern}; the rows of {PAGE.name} have their names")
+    has_failures = bool(tables) and compare(arguments, tables)
+    if DISKS in names and not arguments.only.pattern:
+        has_failures |= measure_disks(arguments)
     return int(has_failures)
 
 

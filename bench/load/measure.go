@@ -64,7 +64,7 @@ func peakAnonymousMiB(until time.Time) float64 {
 	return float64(peak) / 1024
 }
 
-// diskBytesWritten returns the bytes that all programs have written to the device of -disk-of; 0 if it has no block device.
+// diskBytesWritten returns the bytes that all programs have written to the device of -disk-of.
 func diskBytesWritten() float64 {
 	const sectorBytes = 512
 	var status syscall.Stat_t
@@ -75,7 +75,7 @@ func diskBytesWritten() float64 {
 	major, minor := status.Dev>>8&0xfff, status.Dev&0xff|status.Dev>>12&0xfff00
 	counters, err := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", major, minor))
 	if errors.Is(err, os.ErrNotExist) {
-		return 0
+		log.Fatalf("%s is not on a block device, so the bytes that are written to it cannot be counted", *diskOf)
 	}
 	return sectorBytes * float64(must(strconv.Atoi(strings.Fields(string(must(counters, err)))[6])))
 }
