@@ -295,3 +295,23 @@ fn no_write_hangs_when_both_followers_fill_up_under_load() {
         });
     }
 }
+
+#[test]
+fn a_start_on_a_full_disk_allocates_no_space_ahead() {
+    simulate(1, async |cluster| {
+        cluster.ask("POST /v1/topics", json!({"name": "large"})).await;
+        // Twice this much is more than the segment has allocated.
+        for _ in 0..11 {
+            cluster.ask("POST /v1/topics/large/batch", json!({"messages": [{"value": "x".repeat(500_000)}]})).await;
+        }
+        fill(cluster, &[0]).await;
+        let before = cluster.machine(0).free_bytes();
+        cluster.set(0, Power::Off);
+        pass_seconds(1).await;
+        cluster.set(0, Power::On);
+        until("the partition is led", async || cluster.leader("large").is_some()).await;
+        pass_seconds(1).await;
+        let taken = before.saturating_sub(cluster.machine(0).free_bytes());
+        assert!(taken < MIB, "{taken} bytes");
+    });
+}

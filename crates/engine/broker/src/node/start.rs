@@ -19,7 +19,7 @@ use super::partitions::{Partitions, PartitionsSpec};
 use super::peer_requests::{PeerRequestHandler, PeerRequestService, Running};
 use super::reassignment::ReassignmentExecutor;
 use super::supervise::Failures;
-use super::{Node, NodeOptions, address_book, clock_watch};
+use super::{Node, NodeOptions, address_book, clock_watch, disk_watch};
 use crate::cluster_description::ClusterDescription;
 use crate::disk_gate::DiskGate;
 use crate::peer::Peers;
@@ -89,6 +89,7 @@ impl Node {
         peers.set_me(local.hello());
         peers.set_addresses(address_book::of_first_voters(local.options()));
         let gate = DiskGate::new(options.free_bytes_min, data.space()?);
+        disk_watch::limit_preallocation(data, &gate);
         let network = PeerNetwork::new(peers.clone())
             .with_catch_up_rate(options.catch_up_bytes_per_second)
             .with_disk_gate(gate.clone())

@@ -109,8 +109,13 @@ pub(super) fn write_back(file: &File, range: Range<u64>, step: WriteBack) -> io:
     }
     let (offset, bytes) = (range.start.cast_signed(), (range.end - range.start).cast_signed());
     // SAFETY: sync_file_range(2) takes no pointer, and the borrow keeps the descriptor open.
-    let result = unsafe { sync_file_range(file.as_raw_fd(), offset, bytes, step as c_uint) };
-    if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+    while unsafe { sync_file_range(file.as_raw_fd(), offset, bytes, step as c_uint) } != 0 {
+        let error = io::Error::last_os_error();
+        if error.kind() != io::ErrorKind::Interrupted {
+            return Err(error);
+        }
+    }
+    Ok(())
 }
 
 /// Returns the allocator's free memory to the system. The C library does that by itself only for memory at the end of a
