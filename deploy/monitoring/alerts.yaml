@@ -95,10 +95,12 @@ groups:
           summary: "Group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }} ({{ $labels.job }})"
           description: It has too few or slow readers, or meets a record that it cannot process.
 
+      # Dead-letter and retry queues need no workers. Nodes of earlier releases have no highwater_queue_info.
       - alert: HighwaterQueueWithoutWorkers
         expr: |
           sum by (job, topic, group) (
             (highwater_queue_messages_open - highwater_queue_messages_delayed) and highwater_queue_workers == 0
+            unless on (job, topic, partition, group) highwater_queue_info{role!="work"}
           ) > 0
         for: 10m
         labels: {severity: warning}
@@ -106,16 +108,46 @@ groups:
           summary: "Messages of {{ $labels.topic }} wait in queue group {{ $labels.group }}, which has no workers ({{ $labels.job }})"
           description: Start a worker, or delete the queue group if it is no longer used.
 
-      # More than ten minutes ago. A partition's leader reports them, and another node may lead by now.
+      - alert: HighwaterQueueLag
+        expr: |
+          max by (job, topic, group, queue) (
+            highwater_queue_oldest_message_age_seconds
+            unless on (job, topic, partition, group) highwater_queue_info{role!="work"}
+          ) > 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The oldest message of queue {{ $labels.queue }} has been due for {{ $value | humanizeDuration }} ({{ $labels.job }})"
+          description: >-
+            The queue has too few or slow workers, or a message keeps failing.
+            `highwater queue peek {{ $labels.topic }} --group {{ $labels.group }}` shows the oldest messages.
+
+      - alert: HighwaterQueueConsumerStuck
+        expr: max by (job, topic, group, queue) (highwater_queue_stuck) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A consumer of queue {{ $labels.queue }} holds messages and settles none ({{ $labels.job }})"
+          description: >-
+            `highwater queue stats {{ $labels.topic }} --group {{ $labels.group }}` names it. Restart it, or close its
+            connection (docs/queue-operations.md, "Stuck consumers").
+
+      # More than ten minutes ago. A partition's leader reports them, and another node may lead by now. The count includes
+      # the messages in dead-letter queues. The first factor is 1, and adds the name of the queue if the node reports it.
       - alert: HighwaterDeadLetters
         expr: |
-          max by (job, topic, partition, group) (highwater_queue_messages_dead) > (
-            max by (job, topic, partition, group) (last_over_time(highwater_queue_messages_dead[5m] offset 10m))
-            or 0 * max by (job, topic, partition, group) (highwater_queue_messages_dead)
+          (
+            group by (job, topic, partition, group, queue) (highwater_queue_info)
+            or on (job, topic, partition, group) group by (job, topic, partition, group) (highwater_queue_messages_dead)
+          ) * on (job, topic, partition, group) group_left () (
+            max by (job, topic, partition, group) (highwater_queue_messages_dead) > (
+              max by (job, topic, partition, group) (last_over_time(highwater_queue_messages_dead[5m] offset 10m))
+              or 0 * max by (job, topic, partition, group) (highwater_queue_messages_dead)
+            )
           )
         labels: {severity: warning}
         annotations:
-          summary: "Messages of {{ $labels.topic }} died in queue group {{ $labels.group }} ({{ $labels.job }})"
+          summary: "Queue {{ or $labels.queue $labels.group }} of topic {{ $labels.topic }} has new dead letters ({{ $labels.job }})"
           description: >-
             `highwater dlq list {{ $labels.topic }} --group {{ $labels.group }}` shows them and their reasons
             (docs/queues.md, "When messages die").

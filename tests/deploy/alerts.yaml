@@ -164,6 +164,57 @@ tests:
         exp_samples:
           - {labels: '{group="left"}', value: 1}
 
+  - name: dead-letter and retry queues need no workers, and their messages may be old
+    interval: 1m
+    input_series:
+      - {series: 'highwater_queue_info{job="highwater", group="amqp", topic="mail", partition="0", queue="mail", role="work"}', values: '1x20'}
+      - {series: 'highwater_queue_messages_open{job="highwater", group="amqp", topic="mail", partition="0"}', values: '9x20'}
+      - {series: 'highwater_queue_messages_delayed{job="highwater", group="amqp", topic="mail", partition="0"}', values: '0x20'}
+      - {series: 'highwater_queue_workers{job="highwater", group="amqp", topic="mail", partition="0"}', values: '0x20'}
+      - {series: 'highwater_queue_oldest_message_age_seconds{job="highwater", group="amqp", topic="mail", partition="0", queue="mail"}', values: '7200x20'}
+      - {series: 'highwater_queue_messages_dead{job="highwater", group="amqp", topic="mail", partition="0"}', values: '0x20'}
+      - {series: 'highwater_queue_info{job="highwater", group="amqp", topic="wait", partition="0", queue="wait", role="retry"}', values: '1x20'}
+      - {series: 'highwater_queue_messages_open{job="highwater", group="amqp", topic="wait", partition="0"}', values: '9x20'}
+      - {series: 'highwater_queue_messages_delayed{job="highwater", group="amqp", topic="wait", partition="0"}', values: '0x20'}
+      - {series: 'highwater_queue_workers{job="highwater", group="amqp", topic="wait", partition="0"}', values: '0x20'}
+      - {series: 'highwater_queue_oldest_message_age_seconds{job="highwater", group="amqp", topic="wait", partition="0", queue="wait"}', values: '7200x20'}
+      - {series: 'highwater_queue_info{job="highwater", group="amqp", topic="failed", partition="0", queue="failed", role="dead-letters"}', values: '1x20'}
+      - {series: 'highwater_queue_messages_open{job="highwater", group="amqp", topic="failed", partition="0"}', values: '9x20'}
+      - {series: 'highwater_queue_messages_delayed{job="highwater", group="amqp", topic="failed", partition="0"}', values: '0x20'}
+      - {series: 'highwater_queue_workers{job="highwater", group="amqp", topic="failed", partition="0"}', values: '0x20'}
+      - {series: 'highwater_queue_oldest_message_age_seconds{job="highwater", group="amqp", topic="failed", partition="0", queue="failed"}', values: '7200x20'}
+      - {series: 'highwater_queue_messages_dead{job="highwater", group="amqp", topic="failed", partition="0"}', values: '4x12 9x8'}
+    alert_rule_test:
+      - alertname: HighwaterDeadLetters
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: highwater, group: amqp, topic: failed, partition: "0", queue: failed}
+            exp_annotations:
+              summary: Queue failed of topic failed has new dead letters (highwater)
+              description: >-
+                `highwater dlq list failed --group amqp` shows them and their reasons (docs/queues.md, "When messages die").
+    promql_expr_test:
+      - expr: count by (alertname, topic) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="HighwaterQueueWithoutWorkers", topic="mail"}', value: 1}
+          - {labels: '{alertname="HighwaterQueueLag", topic="mail"}', value: 1}
+          - {labels: '{alertname="HighwaterDeadLetters", topic="failed"}', value: 1}
+
+  - name: a consumer that stays stuck, and one that recovers
+    interval: 1m
+    input_series:
+      - {series: 'highwater_queue_info{job="highwater", group="amqp", topic="mail", partition="0", queue="mail", role="work"}', values: '1x20'}
+      - {series: 'highwater_queue_stuck{job="highwater", group="amqp", topic="mail", partition="0", queue="mail"}', values: '0x4 1x16'}
+      - {series: 'highwater_queue_oldest_message_age_seconds{job="highwater", group="amqp", topic="mail", partition="0", queue="mail"}', values: '0+60x20'}
+      - {series: 'highwater_queue_info{job="highwater", group="amqp", topic="reports", partition="0", queue="reports", role="work"}', values: '1x20'}
+      - {series: 'highwater_queue_stuck{job="highwater", group="amqp", topic="reports", partition="0", queue="reports"}', values: '0x8 1x3 0x8'}
+    promql_expr_test:
+      - expr: count by (alertname, queue) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{alertname="HighwaterQueueConsumerStuck", queue="mail"}', value: 1}
+
   - name: a node that cannot keep up
     interval: 1m
     input_series:
