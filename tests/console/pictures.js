@@ -41,7 +41,7 @@ async function play(second) {
   const browser = await launch();
   for (const [name, path, colorScheme, height, unfolded] of [
     ["overview", "", "light", 860],
-    ["queue", "/queue?topic=orders&group=invoice", "light", 860],
+    ["queue", "/queue?topic=orders&group=invoice", "light", 910],
     ["messages", "/messages?topic=orders", "dark", 800, "total"],
     ["dead-letters", "/dead-letters?topic=orders&group=invoice", "light", 1000, "attempts"],
   ]) {

@@ -31,9 +31,9 @@ async function fill() {
 
 (async () => {
   if ((await api("groups")).groups.length === 0) await fill();
-  const lists = ["", "/topics", "/groups", "/queues", "/dead", "/nodes", "/users", "/tokens", "/permissions", "/audit"];
+  const lists = ["", "/topics", "/groups", "/queues", "/dead", "/connections", "/nodes", "/users", "/tokens", "/permissions", "/audit"];
   const ofTopic = ["/topic", "/messages", "/queue", "/dead-letters"].map((page) => `${page}?topic=topic-0&group=billing`);
-  for (const page of [...lists, ...ofTopic, "/message?topic=topic-0&partition=0&offset=0", "/group?group=group-0"]) {
+  for (const page of [...lists, ...ofTopic, "/find?id=unknown", "/message?topic=topic-0&partition=0&offset=0", "/group?group=group-0"]) {
     const times = [];
     while (times.length < 11) {
       const started = performance.now();

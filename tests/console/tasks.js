@@ -1,4 +1,5 @@
 // The daily tasks of an operator, in Chromium, on three nodes of which one is killed: tasks.js HTTP OTHER_HTTP PID.
+// HIGHWATER_BINARY, HIGHWATER_SERVER and HIGHWATER_AMQP name the program, and a node's addresses for gRPC and AMQP.
 "use strict";
 const assert = require("node:assert/strict");
 const { execFileSync } = require("node:child_process");
@@ -212,7 +213,7 @@ const tasks = {
     await person.follow("Overview");
     await person.reloadsUntil(/print on jobs has no workers for 60 waiting messages/);
     await person.follow("Queues");
-    await person.sees("print no workers 60 0 0 3 0");
+    assert.match(await person.text(), /print no workers 60 \d[\w ]*s 0 0 3 0/);
     await person.checkAccessibility();
   },
 
@@ -235,7 +236,7 @@ const tasks = {
     await work(30, (messages) => ({
       reject: messages.map(({ lease, value: { number } }) => ({ lease, reason: CAUSES[number % 3](number) })),
     }));
-    await person.reloadsUntil(/Waiting 30 Workers 1 In progress 0 Delayed 3 Dead 30.*Backlog Drained in about \d/);
+    await person.reloadsUntil(/Waiting 30 Oldest [\w ]+ Workers 1 In progress 0 Delayed 3 Dead 30.*Backlog Drained in about \d/);
   },
 
   async "run and cancel delayed messages"(person) {
@@ -243,7 +244,7 @@ const tasks = {
     assert.deepEqual(await delayed(), ["in 2h", "in 3h", "in 4h"]);
     await person.send("Run now");
     await person.sees("Message 1 / 0 is due now", "--partition 1 --offset 0 --at now");
-    await person.reloadsUntil(/Waiting 31 Workers \d In progress 0 Delayed 2/);
+    await person.reloadsUntil(/Waiting 31 Oldest [\w ]+ Workers \d In progress 0 Delayed 2/);
     await person.activate(person.page.locator("#delayed").getByRole("button", { name: "Cancel…" }));
     await person.sees("in 3h");
     await person.send("Cancel the message");
@@ -316,6 +317,8 @@ const tasks = {
     await person.sees("49 48 44 52 .PNG........IHDR");
     assert.deepEqual(await person.download("Download", null), bytes);
   },
+
+  ...require("./queues")({ address: otherAddress, amqpAddress: process.env.HIGHWATER_AMQP, markup, shell }),
 
   async "manage users, tokens and permissions"(person) {
     await person.follow("Users");
