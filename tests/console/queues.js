@@ -99,8 +99,10 @@ module.exports = ({ address, amqpAddress, markup, shell }) => {
       await open(person, thumbnails);
       await person.sees("Its dead letters go to the queue 'unreadable' after 1 receive", "VisibilityTimeout 5", '"maxReceiveCount":1');
       await person.act("Subscribe to an SNS topic", { source: "uploads", arguments: '{"RawMessageDelivery": "true"}' });
+      await person.sees("thumbnails is subscribed to uploads");
       await person.follow("uploads");
-      await person.sees("SNS topic uploads");
+      await person.sees("SNS topic uploads", "Subscriptions");
+      assert.doesNotMatch(await person.page.locator("main").innerText(), /Routing key|Bindings|x-sns/);
       await person.act("Publish a message", { body: "published", headers: '{"format": "png"}' });
       thumbnails.snsId = (await person.text()).match(/Published with the ID ([\w-]+)/)[1];
       await open(person, thumbnails);
@@ -140,9 +142,9 @@ module.exports = ({ address, amqpAddress, markup, shell }) => {
       await person.follow(emails.name);
       await person.sees("A consumer needs attention", HUNG);
       await person.follow("Connections");
-      await person.sees("mailer", HUNG);
+      await person.sees("mailer", `${HUNG.slice(0, 60)}…`);
       await person.checkAccessibility();
-      await person.activate(rowOf(person, HUNG).getByRole("button"));
+      await person.activate(rowOf(person, HUNG.slice(0, 60)).getByRole("button"));
       await person.sees(`(${HUNG}) is closed`);
       assert.ok(!hung.isClosed, "a preview changes nothing");
       await person.send("Close the connection");
@@ -220,7 +222,10 @@ module.exports = ({ address, amqpAddress, markup, shell }) => {
     async "be warned before the dead letters of a dead-letter queue are lost"(person) {
       await open(person, { name: "parked" });
       await shows(person, "Dead 1");
+      await person.sees("Waiting 0", "Show the dead letters");
+      assert.doesNotMatch(await person.text(), /waits for a worker|not shrinking/i);
       await person.send("Purge…");
+      await person.sees("can no longer be redriven: 1 dead letter now");
       assert.doesNotMatch(await person.text(), /dead letters remain/);
       await person.follow("Go back");
       await person.send("Delete…");

@@ -75,6 +75,7 @@ async fn a_browser_does_the_daily_tasks_while_a_node_is_killed() {
     cluster.start().await;
     let mut node = Command::new("node");
     node.arg(root().join("tests/console/tasks.js")).env("NODE_PATH", packages.join("node_modules"));
+    node.env("HIGHWATER_AMQP", cluster.amqp_address(2));
     node.args([cluster.http_address(2), cluster.http_address(3), &cluster.pid(1).to_string()]);
     node.env("HIGHWATER_BINARY", cluster.binary()).env("HIGHWATER_SERVER", cluster.address(2));
     let printed = output(node).await;

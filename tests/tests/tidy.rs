@@ -13,6 +13,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("notation", &["types"]),
     ("net", &["types"]),
     ("oidc", &["types"]),
+    ("schemas", &["types", "notation", "runtime"]),
     ("storage", &["types"]),
     ("bucket", &["types"]),
     ("tier", &["types", "bucket"]),
@@ -25,13 +26,16 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("runtime", &["types"]),
     ("replication", &["types", "runtime", "net", "storage", "proto"]),
     ("broker", &["types", "runtime", "net", "storage", "bucket", "tier", "metadata", "groups", "proto", "replication"]),
-    ("service", &["types", "runtime", "net", "oidc", "storage", "routing", "metadata", "groups", "proto", "broker"]),
-    ("server", &["types", "runtime", "net", "storage", "bucket", "tier", "metadata", "broker", "service"]),
+    (
+        "service",
+        &["types", "notation", "runtime", "net", "oidc", "storage", "routing", "metadata", "groups", "proto", "broker"],
+    ),
+    ("server", &["types", "runtime", "net", "storage", "bucket", "tier", "metadata", "broker", "schemas", "service"]),
     (
         "cli",
         &[
             "types", "notation", "runtime", "storage", "bucket", "tier", "metadata", "broker", "service", "server",
-            "client",
+            "schemas", "client",
         ],
     ),
 ];
@@ -42,7 +46,7 @@ const SYNC: &[&str] = &["types", "storage", "routing", "amqp-wire", "metadata", 
 
 /// What a front may depend on. A crate that `ARROWS` does not list is a front, and only `server` may use it.
 const OF_FRONTS: &[&str] =
-    &["types", "notation", "runtime", "net", "routing", "amqp-wire", "definitions", "proto", "service"];
+    &["types", "notation", "runtime", "net", "routing", "amqp-wire", "definitions", "schemas", "proto", "service"];
 
 /// The only file that may contain `unsafe`.
 const UNSAFE_FILE: &str = "crates/engine/storage/src/disk/map.rs";

@@ -24,8 +24,9 @@ use std::time::Duration;
 pub(crate) use answers::AnswerReader;
 pub(crate) use connections::Traffic;
 pub(crate) use effect::{Effect, done_in_part};
+use futures_util::future::join_all;
 use highwater_proto::Method;
-use highwater_types::{ErrorCode, NodeId, TopicPartition};
+use highwater_types::{ErrorCode, FeatureLevel, NodeId, TopicPartition};
 pub(crate) use nodes::{Leader, Nodes, RemoteStream, forwarded_user, repeatable, stream_key};
 use prost::Message;
 
@@ -154,6 +155,31 @@ impl Service {
                 return Ok(answer);
             }
         }
+    }
+
+    /// Sends a request to all other nodes, unless one has sent it or the cluster is below a level. Returns the answers, and the
+    /// nodes that gave none.
+    pub(crate) async fn ask_other_nodes<Q, A>(
+        &self,
+        level: FeatureLevel,
+        method: Method<Q, A>,
+        request: &Q,
+        timeout: Duration,
+    ) -> (Vec<A>, Vec<u64>)
+    where
+        Q: Message + Clone + 'static,
+        A: Message + Default + 'static,
+    {
+        let (image, nodes) = (self.router.image(), self.nodes());
+        let asks = self.may_ask_others() && image.feature_level() >= level;
+        let others = image.nodes().filter(|it| asks && it.node != self.router.node());
+        let others: Vec<_> = others.map(|it| Leader { node: it.node, address: it.address.clone() }).collect();
+        let calls: Vec<_> =
+            others.iter().map(|it| nodes.call(it, Traffic::Other, method, request.clone(), timeout)).collect();
+        let results = join_all(calls).await;
+        let silent =
+            others.iter().zip(&results).filter(|(_, result)| result.is_err()).map(|(it, _)| it.node.get()).collect();
+        (results.into_iter().flatten().collect(), silent)
     }
 
     /// Returns the leader that the error of an attempt on this node names, or the last known one. Returns the error if

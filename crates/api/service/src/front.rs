@@ -55,6 +55,20 @@ pub trait SignedFront: Debug + Send + Sync + 'static {
 
     /// Puts a refusal by the HTTP front into the form that the client understands.
     fn refusal(&self, head: &Parts, status: StatusCode, text: String) -> Reply;
+
+    /// Does a task of the console as a client of this front would. Returns names and values in the words of its protocol.
+    fn manage(&self, client: Client, task: Task) -> BoxFuture<'static, crate::Result<Vec<(String, String)>>>;
+}
+
+/// What the console asks of a [`SignedFront`], which has the rules and the names for its queues and topics.
+#[derive(Debug)]
+pub enum Task {
+    /// Returns the attributes of a queue.
+    Describe { queue: String },
+    /// Creates a queue. `dead_letters` is the target, and the number of receives after which a message goes there.
+    Create { queue: String, attributes: Vec<(String, String)>, dead_letters: Option<(String, u32)> },
+    /// Publishes a message to a topic, and returns its id.
+    Publish { topic: String, body: String, attributes: Vec<(String, String)>, group: Option<String> },
 }
 
 /// The answer of a [`SignedFront`].

@@ -76,6 +76,11 @@ impl Guest {
         self.behind_proxy.or(self.state.identity.address).map(Holder::at)
     }
 
+    /// Has operators see the connection under another protocol than that of its port.
+    pub fn speaks(&self, protocol: &'static str) {
+        self.state.identity.notes.iter().for_each(|notes| _ = notes.protocol.set(protocol));
+    }
+
     /// Returns the name of the listener; `None` for the main one.
     pub fn listener(&self) -> Option<Arc<str>> {
         self.state.identity.listener.clone()
@@ -216,7 +221,7 @@ impl Guest {
         Ok(Service::of(self.state.host.shared().ok_or_else(starting)?, self.identity()))
     }
 
-    fn identity(&self) -> Identity {
+    pub(crate) fn identity(&self) -> Identity {
         Identity { address: self.behind_proxy.or(self.state.identity.address), ..self.state.identity.clone() }
     }
 
@@ -225,6 +230,7 @@ impl Guest {
     }
 
     fn session_in(&self, shared: Arc<Shared>, login: Login) -> Session {
+        self.state.identity.notes.iter().for_each(|notes| notes.note_login(&login));
         // A connection beyond the share stays among those without a login, which are closed to make room.
         let has_place = self.take_places(&shared, &login).is_some();
         self.state.pending.get().into_iter().filter(|_| has_place).for_each(PendingLogin::end);

@@ -1,6 +1,6 @@
 //! The service as the server holds it: opens and closes it, and turns connections into guests. No front gets a [`Host`].
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::metrics::{GroupSource, LinkSource, NodeSource, ScrubSource, Source, S
 use crate::queues::QueueSource;
 use crate::service::{Service, Shared};
 use crate::session::Identity;
-use crate::{Budget, Client, Guest, Result, TrustedProxies, audit, traces};
+use crate::{Budget, Client, Guest, Registration, Result, TrustedProxies, audit, traces};
 
 /// The protocol of what the node asks of itself.
 pub(crate) const INTERNAL: Protocol = Protocol {
@@ -80,7 +80,7 @@ impl Host {
         let (router, metadata) = (node.router().clone(), node.controller_leadership());
         let [produce, readers] = [Budget::ProduceRequests, Budget::Answers].map(|budget| service.budget(budget));
         self.add_metrics(Arc::new(shared.budgets.clone()));
-        self.add_metrics(Arc::new(QueueSource::new(router.clone())));
+        self.add_metrics(Arc::new(QueueSource::new(service.clone())));
         self.add_metrics(Arc::new(NodeSource::new(node.identity(), router, metadata, produce, readers)));
         self.add_metrics(Arc::new(LinkSource(node.peers().clone())));
         self.add_metrics(Arc::new(ScrubSource(node.scrub_counts())));
@@ -103,17 +103,24 @@ impl Host {
 
     /// Returns the guest of a new connection. `listener` is the name of the listener, unless that is the main one.
     pub fn guest(&self, protocol: &'static Protocol, listener: Option<Arc<str>>, address: IpAddr) -> Guest {
-        Guest::new(self.clone(), Identity { login: Login::Anonymous, address: Some(address), protocol, listener })
+        let (address, notes) = (Some(address), Some(Arc::default()));
+        Guest::new(self.clone(), Identity { login: Login::Anonymous, address, protocol, listener, notes })
+    }
+
+    /// Lists the connection of a guest for operators; `None` before the node runs.
+    pub fn register(&self, guest: &Guest, stream: &Stream, peer: SocketAddr) -> Option<Registration> {
+        let Identity { notes, protocol, .. } = guest.identity();
+        Some(self.shared()?.register(notes?, protocol.port.name, stream, peer))
     }
 
     /// Returns the guest of a connection to the socket in the data directory, who needs no login.
     pub fn local_guest(&self, protocol: &'static Protocol) -> Guest {
-        Guest::new(self.clone(), Identity { login: Login::Local, address: None, protocol, listener: None })
+        Guest::new(self.clone(), Identity { login: Login::Local, ..Identity::of_node(protocol) })
     }
 
     /// Returns the guest of a connection that another node has opened over its link. It has to log in like any other.
     pub fn tunnel_guest(&self, protocol: &'static Protocol) -> Guest {
-        Guest::new(self.clone(), Identity { login: Login::Anonymous, address: None, protocol, listener: None })
+        Guest::new(self.clone(), Identity { login: Login::Anonymous, ..Identity::of_node(protocol) })
     }
 
     /// Charges a new connection to the quota of its address, and returns how long it has to wait; `None` if it has to be

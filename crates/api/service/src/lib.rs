@@ -25,6 +25,7 @@ mod append;
 mod audit;
 mod budgets;
 mod client;
+mod connections;
 mod convert;
 mod coordinators;
 mod error;
@@ -71,6 +72,7 @@ pub use client::{
     GroupOffset, GroupOffsets, InTransaction, KnownProducer, LedPartition, LeftMembers, LogStart, OffsetTopics,
     PendingBatch, Queued, ReadableTopic, Received, StoredBatch,
 };
+pub use connections::Registration;
 pub use coordinators::COORDINATORS;
 pub use error::{ApiError, Result};
 pub use fetch::{FetchSession, FetchedPartition, ReaderRack};

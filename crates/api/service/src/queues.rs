@@ -12,9 +12,12 @@
 
 mod added_partitions;
 mod calls;
+mod conditions;
 mod dead;
 mod declared;
 mod delayed;
+mod history;
+pub mod ids;
 mod inspect;
 mod jobs;
 mod limits;
@@ -22,15 +25,20 @@ mod local;
 mod locate;
 mod metrics;
 mod mover;
+mod names;
 mod operate;
 mod outcomes;
 mod partitions;
 mod receive;
 mod records;
 mod redrive;
+mod replay;
 mod restart;
+mod roles;
+mod room;
 mod router;
 mod settings;
+mod setup;
 mod status;
 mod token;
 mod watch;
@@ -41,14 +49,18 @@ pub use highwater_groups::queue::{AckToken, Batching, Terms};
 
 pub(crate) use self::calls::{Call, answer_to_wire};
 pub use self::calls::{Counts, Delivery, Proto, Verdict};
+pub(crate) use self::conditions::{Conditions, Oldest};
 pub(crate) use self::declared::Declared;
 pub(crate) use self::local::{
     Batches, Body, Download, LocalQueue, MemoryQueue, Pending, Presence, Records, Taken, Taking,
 };
 pub(crate) use self::metrics::QueueSource;
 pub(crate) use self::mover::{Mover, Movers, OVER_LENGTH, Rule};
+pub(crate) use self::names::listing;
+pub use self::names::{AMQP_KIND, OWN_KIND, SQS_KIND};
 pub(crate) use self::partitions::CALLS_MAX;
 pub(crate) use self::router::{route, route_message};
 pub use self::settings::default_queue_settings;
+pub(crate) use self::setup::stuck_text;
 pub(crate) use self::watch::Watches;
 pub use self::worker::{Deliveries, Worker};

@@ -10,6 +10,7 @@ use highwater_runtime::admission::{ByteBudget, Holder};
 use highwater_types::{ErrorCode, QuotaKind};
 use tokio::sync::watch;
 
+use crate::connections::Notes;
 use crate::front::Protocol;
 use crate::login::{Login, withdrawn};
 use crate::quotas::Throttle;
@@ -42,6 +43,8 @@ pub(crate) struct Identity {
     pub(crate) protocol: &'static Protocol,
     /// The name of the listener; `None` for the main one. The client is told the nodes' addresses for this listener.
     pub(crate) listener: Option<Arc<str>>,
+    /// Set for a connection that operators see.
+    pub(crate) notes: Option<Arc<Notes>>,
 }
 
 /// What a request says about itself.
@@ -51,6 +54,8 @@ pub struct RequestHead<'a> {
     pub origin: Origin,
     /// The name that the client gives itself, which selects quotas.
     pub client_id: &'a str,
+    /// The value of the header `user-agent`, which only operators see.
+    pub user_agent: &'a str,
     /// The value of the header that marks a forwarded request.
     pub forwarded: Option<&'a [u8]>,
     /// The value of the header that names the user of a forwarded request.
@@ -73,7 +78,7 @@ pub enum Origin {
 
 impl Identity {
     pub(crate) const fn of_node(protocol: &'static Protocol) -> Self {
-        Self { login: Login::Node, address: None, protocol, listener: None }
+        Self { login: Login::Node, address: None, protocol, listener: None, notes: None }
     }
 }
 
@@ -120,10 +125,16 @@ impl Session {
                 );
                 return Err(ApiError::new(ErrorCode::Overloaded, text));
             }
+            if let Some(notes) = &self.state.identity.notes {
+                notes.note_name(if head.client_id.is_empty() { head.user_agent } else { head.client_id });
+            }
             self.throttled().await;
             let service = Service::new(Arc::clone(&self.shared), Arc::clone(&self.state), head);
             if !service.has_valid_login(&service.router.image()) {
                 return Err(withdrawn());
+            }
+            if let Some(notes) = self.state.identity.notes.as_ref().filter(|_| head.forwarded.is_some()) {
+                notes.note_forwarding(service.login());
             }
             service.pay(QuotaKind::RequestRate, || 1).await;
             Ok(Client::new(service))

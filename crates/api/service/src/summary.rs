@@ -7,15 +7,22 @@ use futures_util::stream::{self, StreamExt as _};
 use highwater_broker::cluster_description::PartitionCounts;
 use highwater_broker::queues::WorkerCount;
 use highwater_metadata::Access;
+use highwater_notation::text::count;
 use highwater_proto::internal::v1::{LedGroup, LedQueue};
 use highwater_proto::v1;
 use highwater_types::{Operation, PartitionId, TopicName, TopicPartition};
 
 use super::Service;
+use crate::queues::{AMQP_KIND, Conditions, listing, stuck_text};
 
 /// The time that queue groups get to read their messages for a summary, and the partitions that do so at once.
 const WAKE_TIMEOUT: Duration = Duration::from_secs(2);
 const WAKES_MAX: usize = 16;
+/// With more partitions to wake than this, a list does not wait for all of them, and says so.
+const WAKES_AWAITED_MAX: usize = 100;
+const MANY_WAKES_TIMEOUT: Duration = Duration::from_millis(250);
+/// The most stuck workers whose addresses a summary looks up.
+const STUCK_LOOKUPS_MAX: usize = 10;
 
 /// The counts of a cluster.
 #[derive(Clone, Debug, Default)]
@@ -29,6 +36,8 @@ pub struct Summary {
     pub queues: BTreeMap<(TopicName, String), QueueSummary>,
     /// The consumer groups, if they were requested.
     pub groups: BTreeMap<String, GroupSummary>,
+    /// True if the ages, roles and stuck workers of some queues are missing.
+    pub lacks_conditions: bool,
 }
 
 /// The counts of a topic, over the partitions that have a leader.
@@ -53,13 +62,20 @@ pub struct TopicSummary {
 /// The counts of a queue group.
 #[derive(Clone, Debug, Default)]
 pub struct QueueSummary {
+    /// Its names.
+    pub listing: v1::QueueListing,
+    pub role: v1::QueueRole,
+    /// For how long its first due message has been due.
+    pub oldest_age_ms: Option<u64>,
+    /// A worker that has messages and settles none.
+    pub stuck: Option<v1::QueueConsumer>,
     /// The messages that are neither done nor dead.
     pub open: u64,
     /// Those of the open messages that are known not to be due yet.
     pub delayed: u64,
     /// Those of the open messages that workers have.
     pub leased: u64,
-    /// The due messages in partitions that have no worker.
+    /// The due messages in partitions that have no worker, unless the queue is not for workers.
     pub unattended: u64,
     /// The dead messages.
     pub dead: u64,
@@ -80,6 +96,43 @@ pub struct GroupSummary {
     pub members: u32,
     /// The records behind its committed offsets, by topic.
     pub lag_records: BTreeMap<String, u64>,
+}
+
+impl Summary {
+    /// Returns what the counts of the queues lack, as sentences.
+    pub fn omissions(&self) -> Vec<String> {
+        let leaderless = self.topics.values().filter(|topic| topic.leaderless > 0).count();
+        let unread = self.queues.values().filter(|queue| !queue.unread.is_empty()).count();
+        let all = [
+            (
+                leaderless > 0,
+                format!(
+                    "queues or counts are missing for {} with a partition that has no leader",
+                    count(leaderless, "topic")
+                ),
+            ),
+            (
+                unread > 0,
+                format!(
+                    "delayed messages count as waiting in {} that could not be read in time",
+                    count(unread, "queue")
+                ),
+            ),
+            (
+                self.lacks_conditions,
+                "some queues were not examined in time for their age, dead letters and stuck consumers".to_owned(),
+            ),
+        ];
+        all.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect()
+    }
+
+    fn add_conditions(&mut self, conditions: Conditions) {
+        self.lacks_conditions = conditions.is_incomplete;
+        for condition in conditions.queues {
+            let Ok(topic) = TopicName::new(&condition.topic) else { continue };
+            self.queues.entry((topic, condition.group.clone())).and_modify(|queue| queue.add_condition(&condition));
+        }
+    }
 }
 
 impl GroupSummary {
@@ -114,6 +167,57 @@ impl QueueSummary {
         self.workers.iter().copied().collect::<Option<Vec<_>>>().map(WorkerCount::total)
     }
 
+    /// Returns the number of dead letters: those of the queue, and those of other queues that wait in it.
+    pub fn dead_letters(&self) -> u64 {
+        self.dead + if self.role == v1::QueueRole::DeadLetters { self.due() } else { 0 }
+    }
+
+    /// Returns the counts and the state, as every list shows them.
+    pub fn overview(&self) -> v1::QueueOverview {
+        let state = match self.role {
+            _ if self.pause.is_some() => "paused",
+            _ if self.stuck.is_some() => "stuck",
+            v1::QueueRole::DeadLetters => "dead-letters",
+            v1::QueueRole::Retry => "retry",
+            _ if self.unattended > 0 => "no-workers",
+            _ if self.backlog() == 0 => "idle",
+            _ => "working",
+        };
+        v1::QueueOverview {
+            due: self.due(),
+            delayed: self.delayed,
+            leased: self.leased,
+            dead: self.dead_letters(),
+            workers: self.workers(),
+            state: state.to_owned(),
+            oldest_age_ms: self.oldest_age_ms,
+            attention: self.stuck.as_ref().map(stuck_text).unwrap_or_default(),
+        }
+    }
+
+    pub(crate) fn of_description(listing: v1::QueueListing, described: &v1::DescribeQueueResponse) -> Self {
+        let mut sum = Self { listing, ..Self::default() };
+        for it in &described.partitions {
+            let (open, delayed, workers) = (it.waiting + it.leased, Some(it.delayed), it.connected_workers);
+            let v1::QueuePartition { dead, acked, leased, pinned_workers, .. } = *it;
+            let (group, pause) = (String::new(), it.pause.as_ref().map(|pause| pause.reason.clone()));
+            sum.add(
+                PartitionId::new(it.partition),
+                &LedQueue { group, open, dead, acked, pause, workers, pinned_workers, delayed, leased },
+            );
+        }
+        sum
+    }
+
+    pub(crate) fn add_condition(&mut self, condition: &v1::QueueCondition) {
+        self.oldest_age_ms = self.oldest_age_ms.max(condition.oldest_age_ms);
+        let stuck = condition.holders.iter().filter(|holder| holder.is_stuck).cloned();
+        self.stuck = stuck.chain(self.stuck.take()).max_by_key(|holder| holder.silent_ms);
+        if condition.role() != v1::QueueRole::Unspecified {
+            (self.role, self.unattended) = (condition.role(), 0);
+        }
+    }
+
     fn add(&mut self, partition: PartitionId, queue: &LedQueue) {
         let delayed = queue.delayed.unwrap_or(0);
         self.open += queue.open;
@@ -135,8 +239,26 @@ impl QueueSummary {
 impl Service {
     /// Returns the same as [`Service::summary`], after every queue group with open messages has read them. Only then are
     /// delayed messages known. That takes memory at the leaders, so it is not for periodic callers.
-    pub(crate) async fn summary_with_delays(&self, with_groups: bool) -> Summary {
-        let summary = self.summary(with_groups).await;
+    pub(crate) async fn summary_for_lists(&self, with_groups: bool, with_disk_use: bool) -> Summary {
+        let (mut summary, conditions) =
+            tokio::join!(self.count_with_delays(with_groups, with_disk_use), self.all_conditions());
+        summary.add_conditions(conditions);
+        // The name of an AMQP consumer has its address.
+        let stuck = summary.queues.values_mut().filter(|it| it.stuck.is_some() && it.listing.kind != AMQP_KIND);
+        let lookups: Vec<_> = stuck.take(STUCK_LOOKUPS_MAX).map(|queue| self.add_addresses(queue)).collect();
+        futures_util::future::join_all(lookups).await;
+        summary
+    }
+
+    async fn add_addresses(&self, queue: &mut QueueSummary) {
+        let known = queue.stuck.iter().map(|worker| (worker.name.clone(), worker.clone())).collect();
+        if let Ok((workers, _)) = self.with_connections(&queue.listing.topic, &queue.listing.group, known).await {
+            queue.stuck = workers.into_iter().next();
+        }
+    }
+
+    async fn count_with_delays(&self, with_groups: bool, with_disk_use: bool) -> Summary {
+        let summary = self.summarize(with_groups, with_disk_use).await;
         let mut requests = Vec::new();
         for ((topic, group), counts) in &summary.queues {
             requests.extend(counts.unread.iter().map(|partition| v1::DescribeQueueRequest {
@@ -150,18 +272,20 @@ impl Service {
         }
         // A partition that fails or is late keeps its counts without delays.
         let wake = |request| async move { drop(self.describe_queue(request).await) };
-        let _late =
-            tokio::time::timeout(WAKE_TIMEOUT, stream::iter(requests).for_each_concurrent(WAKES_MAX, wake)).await;
-        self.summary(with_groups).await
+        let limit = if requests.len() > WAKES_AWAITED_MAX { MANY_WAKES_TIMEOUT } else { WAKE_TIMEOUT };
+        let _late = tokio::time::timeout(limit, stream::iter(requests).for_each_concurrent(WAKES_MAX, wake)).await;
+        self.summarize(with_groups, with_disk_use).await
     }
 
     /// Returns the counts of topics and queue groups, and on request those of consumer groups, which take a second
     /// request to each node.
     pub(crate) async fn summary(&self, with_groups: bool) -> Summary {
-        self.summarize(with_groups, true).await
+        let (mut summary, conditions) = tokio::join!(self.summarize(with_groups, true), self.all_conditions());
+        summary.add_conditions(conditions);
+        summary
     }
 
-    /// Returns the same without measuring the use of the disks, for periodic callers.
+    /// Returns the same without the use of the disks and the conditions of queues, for periodic callers.
     pub(crate) async fn summary_of_counts(&self, with_groups: bool) -> Summary {
         self.summarize(with_groups, false).await
     }
@@ -181,7 +305,13 @@ impl Service {
                 };
                 counts.add(led);
                 for queue in &led.queues {
-                    summary.queues.entry((topic.name.clone(), queue.group.clone())).or_default().add(partition, queue);
+                    let new =
+                        || QueueSummary { listing: listing(&image, topic, &queue.group), ..QueueSummary::default() };
+                    summary
+                        .queues
+                        .entry((topic.name.clone(), queue.group.clone()))
+                        .or_insert_with(new)
+                        .add(partition, queue);
                 }
             }
         }

@@ -1,18 +1,20 @@
-//! `highwater amqp queues|connections|consumers|export|import`: shows what AMQP's clients use, and moves definitions.
+//! `highwater amqp queues|declare|delete|connections|consumers|export|import`: shows what AMQP's clients use, and moves definitions.
 
 mod definitions;
 pub(crate) mod exchange;
-mod report;
+pub(crate) mod report;
 pub(crate) mod vhost;
 
 use clap::{Args, Subcommand};
 use highwater_client::{Admin, AmqpConnection};
+use serde_json::json;
 
 use self::definitions::ImportArgs;
 use self::report::{ConnectionRow, ConsumerRow, QueueRow};
 use crate::args::OnCluster;
 use crate::console::remark;
 use crate::error::CliError;
+use crate::key_value::KeyValue;
 use crate::output::{OutputArgs, print_line};
 
 /// The subcommands of `highwater amqp`.
@@ -20,6 +22,22 @@ use crate::output::{OutputArgs, print_line};
 pub(crate) enum AmqpVerb {
     /// List the named queues, with their messages and their topics
     Queues(ListArgs),
+    /// Create a durable queue, unless it exists
+    Declare {
+        #[command(flatten)]
+        queue: Named,
+        /// An argument, such as x-message-ttl=60000; VALUE is JSON or text; can be repeated
+        #[arg(long, value_name = "NAME=VALUE")]
+        argument: Vec<KeyValue>,
+    },
+    /// Delete a queue of any type with its messages and bindings
+    Delete {
+        #[command(flatten)]
+        queue: Named,
+        /// Confirm the deletion
+        #[arg(short, long)]
+        yes: bool,
+    },
     /// List the connections to all nodes
     Connections(ListArgs),
     /// List the consumers on all nodes
@@ -28,6 +46,19 @@ pub(crate) enum AmqpVerb {
     Export(ListArgs),
     /// Create what a file of RabbitMQ's definitions describes
     Import(ImportArgs),
+}
+
+/// The arguments of every subcommand about one queue.
+#[derive(Debug, Args)]
+pub(crate) struct Named {
+    /// The queue
+    #[arg(value_name = "QUEUE")]
+    name: String,
+    /// Its virtual host
+    #[arg(long, value_name = "NAME", default_value = "/")]
+    vhost: String,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 /// The options of every list.
@@ -42,8 +73,19 @@ pub(crate) struct ListArgs {
 
 /// Runs a subcommand of `highwater amqp`.
 pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<AmqpVerb>) -> Result<(), CliError> {
+    if let AmqpVerb::Delete { queue, yes: false } = &verb {
+        return Err(CliError::NeedsYes(format!("deletes queue {:?} with its messages and bindings", queue.name)));
+    }
     let admin = connect.admin().await?;
     match verb {
+        AmqpVerb::Declare { queue: Named { name, vhost, output }, argument } => {
+            let is_new = admin.declare_named_queue(&vhost, &name, &exchange::object(argument)).await?;
+            output.done(declared(&format!("queue {name:?}"), is_new), &json!({"queue": name, "created": is_new}))
+        }
+        AmqpVerb::Delete { queue: Named { name, vhost, output }, .. } => {
+            admin.remove_named_queue(&vhost, &name).await?;
+            output.done(format_args!("deleted queue {name:?}"), &json!({"queue": name, "deleted": true}))
+        }
         AmqpVerb::Queues(ListArgs { vhost, output }) => {
             let queues = admin.list_named_queues(vhost.as_deref()).await?;
             output.print(&queues.into_iter().map(QueueRow::new).collect::<Vec<_>>())

@@ -60,7 +60,7 @@ pub(crate) enum Verb {
     /// Show consumer groups and their lag, reset offsets, delete groups
     #[command(alias = "groups")]
     Group(OnCluster<group::GroupVerb>),
-    /// Process a topic as a queue, and manage queue groups
+    /// Work on queues of every protocol, inspect and replay them
     #[command(alias = "queues")]
     Queue(OnCluster<queue::QueueVerb>),
     /// Show, retry and drop dead letters
@@ -79,6 +79,9 @@ pub(crate) enum Verb {
     /// Find a message and show its state
     #[command(alias = "messages")]
     Message(OnCluster<message::MessageVerb>),
+    /// List the clients of all protocols, and close a connection
+    #[command(alias = "connections")]
+    Connection(OnCluster<crate::connection::ConnectionVerb>),
     /// Write records: the lines of standard input, values or files
     #[command(alias = "publish", alias = "pub")]
     Produce(produce::ProduceArgs),

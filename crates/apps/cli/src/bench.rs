@@ -156,17 +156,17 @@ impl Target {
     async fn create(admin: &Admin, common: &CommonArgs, has_group: bool) -> Result<Self, CliError> {
         let group = clock::unique_name("bench");
         if let Some(topic) = common.topic.clone() {
-            return Ok(Self { queue: QueueName { topic, group }, is_new_topic: false, has_group });
+            return Ok(Self { queue: QueueName::new(topic, group), is_new_topic: false, has_group });
         }
         let topic = TopicName::new(&group)?;
         let new = NewTopic::new(topic.as_str()).partitions(common.partitions).replicas(common.replicas);
         admin.create_topic(new).await.about(&topic)?;
-        Ok(Self { queue: QueueName { topic, group }, is_new_topic: true, has_group })
+        Ok(Self { queue: QueueName::new(topic, group), is_new_topic: true, has_group })
     }
 
     /// Deletes what the run has created. A topic is deleted with its queue groups.
     async fn delete(&self, admin: &Admin) -> Result<(), CliError> {
-        let QueueName { topic, group } = &self.queue;
+        let QueueName { topic, group, .. } = &self.queue;
         let (deleted, subject) = if self.is_new_topic {
             (admin.delete_topic(topic.as_str()).await, Subject::from(topic))
         } else if self.has_group {

@@ -21,7 +21,10 @@ const SECTIONS: [(&str, &[&str]); 6] = [
     ("Records", &["produce", "consume"]),
     ("Topics, groups and queues", &["topic", "group", "queue", "dlq", "webhook", "message", "transaction"]),
     ("RabbitMQ's clients", &["vhost", "exchange", "amqp"]),
-    ("Nodes and clusters", &["dev", "server", "cluster", "health", "config", "dump", "restore", "recover"]),
+    (
+        "Nodes and clusters",
+        &["dev", "server", "cluster", "health", "connection", "config", "dump", "restore", "recover"],
+    ),
     ("Security", &["cert", "user", "token", "access-key", "acl", "quota"]),
     ("Tools", &["bench", "profile", "completions", "man", "help"]),
 ];

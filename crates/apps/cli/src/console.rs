@@ -59,6 +59,13 @@ impl Progress {
         });
     }
 
+    /// Does the same, given the number of records that are left to examine.
+    pub(crate) fn show_part(&mut self, messages: u64, left: u64) {
+        self.update(|progress, now| {
+            format!("{messages} messages {} in {:.0} s; up to {left} to go", progress.verb, progress.seconds(now))
+        });
+    }
+
     fn update(&mut self, text: impl FnOnce(&Self, Instant) -> String) {
         let now = clock::now();
         if self.next_at.is_none_or(|at| now < at) {

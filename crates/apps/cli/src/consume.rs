@@ -16,6 +16,7 @@ use std::time::Duration;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, ValueEnum};
 use highwater_client::{Client, PartitionId, Position, ReadError, ReadRecord};
+use highwater_notation::condition::Condition;
 use highwater_types::TopicName;
 
 use crate::args::ConnectArgs;
@@ -23,7 +24,8 @@ use crate::console::{Progress, remark};
 use crate::error::CliError;
 use crate::position::{PositionError, parse_position};
 use crate::record_format::RecordFormat;
-use crate::record_json::{self, Printable};
+use crate::record_json::{self, DecodedFields, JsonBytes, Printable};
+use crate::schemas::{SchemaArgs, Schemas};
 use crate::sink::Sink;
 
 /// How long no records arrive before a person is told that the command waits for them.
@@ -42,7 +44,7 @@ Parts of --format:
 
 Without --exit-at-end and -n, the command waits for more records until Ctrl-C.
 With -o json, each record is an object with topic, partition, offset, time, key, value and headers. Bytes that are not \
-UTF-8 become {\"base64\":\"...\"} instead of a string.
+UTF-8 become {\"base64\":\"...\"} instead of a string. With a schema, the object also has decoded and decoded_key.
 With --group, Ctrl-C commits the printed records and leaves the group. If the command is killed, the group's next \
 reader may print the last records again.")]
 pub(crate) struct ConsumeArgs {
@@ -53,6 +55,13 @@ pub(crate) struct ConsumeArgs {
     /// ago. With --group, this applies only to partitions that the group has not read yet [default: start]
     #[arg(long, value_name = "POSITION", value_parser = parse_from, allow_hyphen_values = true, alias = "from")]
     offset: Option<Start>,
+    /// Where to stop: before this offset or @TIME
+    #[arg(long, value_name = "POSITION", value_parser = parse_position, conflicts_with_all = ["group", "exit_at_end"])]
+    until: Option<Position>,
+    /// Only records that match: key=KEY, header.NAME=VALUE, value~TEXT or .FIELD=VALUE, also with !=, < and >; may be
+    /// repeated
+    #[arg(long = "where", value_name = "CONDITION", conflicts_with = "group")]
+    conditions: Vec<Condition>,
     /// Read from the first record that the topic still has, which is the default
     #[arg(long, hide = true, conflicts_with = "offset")]
     from_beginning: bool,
@@ -86,6 +95,8 @@ pub(crate) struct ConsumeArgs {
     /// Read to the end, then print only the newest record of each key that is not deleted
     #[arg(long, conflicts_with = "group")]
     latest_by_key: bool,
+    #[command(flatten)]
+    schemas: SchemaArgs,
     #[command(flatten)]
     pub(crate) connect: ConnectArgs,
 }
@@ -145,10 +156,13 @@ struct Printer {
     format: Option<RecordFormat>,
     /// The number of records that remain to be printed.
     left: u64,
+    conditions: Vec<Condition>,
+    schemas: Schemas,
     sink: Sink,
     read: Read,
     /// Whether the user knows that the command waits for records.
     is_waiting_told: bool,
+    are_bytes_told: bool,
 }
 
 /// Tells a person who sees no records for a second that the command waits. Never ends.
@@ -169,26 +183,56 @@ struct Read {
 }
 
 impl Printer {
-    fn new(args: &mut ConsumeArgs) -> Self {
-        Self {
+    fn new(args: &mut ConsumeArgs) -> Result<Self, CliError> {
+        Ok(Self {
+            conditions: std::mem::take(&mut args.conditions),
+            schemas: args.schemas.load()?,
             // A profile may say JSON, but a format counts more.
             format: args.format.take().or_else(|| (args.output == Form::Text).then(RecordFormat::default)),
             left: args.count.unwrap_or(u64::MAX),
             sink: Sink::stdout(),
             read: Read { records: 0, bytes: 0, progress: Progress::beside_output("read") },
             is_waiting_told: false,
+            are_bytes_told: false,
+        })
+    }
+
+    /// Tells once that a value has no fields to compare.
+    fn tell_of_bytes(&mut self, value: Option<&[u8]>) {
+        let is_no_json = |value| serde_json::from_slice::<serde::de::IgnoredAny>(value).is_err();
+        if !self.are_bytes_told && self.conditions.iter().any(Condition::is_of_field) && value.is_some_and(is_no_json) {
+            remark(
+                "warning: a value that is not JSON meets no condition on a field; for Avro and Protobuf, add --schema-registry or --schemas",
+            );
+            self.are_bytes_told = true;
         }
     }
 
     /// Formats one record into the buffer of the sink; the next write sends it to standard output.
-    fn print(&mut self, record: &ReadRecord) {
+    async fn print(&mut self, record: &ReadRecord) {
+        let decoded = self.schemas.decode(Some(record)).await;
+        let key = decoded.key.as_deref().map(str::as_bytes).or(record.key.as_deref());
+        let value = decoded.value.as_deref().map(str::as_bytes).or(record.value.as_deref());
+        let headers = || record.headers.iter().map(|header| (header.name.as_str(), header.value.as_deref()));
+        // A key that is decoded to a string is compared without its quotes.
+        let text = decoded.key.as_deref().and_then(|json| serde_json::from_str::<String>(json).ok());
+        let compared = text.as_deref().map(str::as_bytes).or(key);
+        if !self.conditions.iter().all(|condition| condition.holds(compared, value, headers())) {
+            self.tell_of_bytes(value);
+            return;
+        }
         self.left = self.left.saturating_sub(1);
         self.read.records += 1;
         self.read.bytes += record.value.as_ref().map_or(0, |value| value.len() as u64);
         let record = Printable::new(record);
         match &self.format {
-            Some(format) => format.print(&mut self.sink.buffer, &record),
-            None => record_json::print(&mut self.sink.buffer, &record),
+            Some(format) => format.print(
+                &mut self.sink.buffer,
+                &Printable { key: key.map(JsonBytes), value: value.map(JsonBytes), ..record },
+            ),
+            None => {
+                record_json::print(&mut self.sink.buffer, &Printable { decoded: DecodedFields::of(decoded), ..record })
+            }
         }
     }
 
@@ -201,7 +245,7 @@ impl Printer {
             if self.left == 0 {
                 break;
             }
-            self.print(&record?);
+            self.print(&record?).await;
             if self.sink.is_full() && !self.sink.write().await {
                 return Ok(false);
             }

@@ -12,21 +12,22 @@ mod show;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
-use highwater_client::{Admin, DeadFilter, DeadMessage, OffsetRange};
-use highwater_types::TopicName;
+use highwater_client::{Admin, DeadFilter, DeadMessage, DeadPages, OffsetRange};
 
 use self::change::{Change, ChangeArgs};
 use self::filter::{Condition, combine, parse_condition, parse_offsets};
 use crate::args::OnCluster;
 use crate::error::{About as _, CliError};
-use crate::output::OutputArgs;
-use crate::queue::QueueName;
+use crate::output::{OutputArgs, OutputForm};
+use crate::queue::{QueueArg, QueueName};
+use crate::schemas::SchemaArgs;
 
 const WHERE: &str = "\
 Conditions, which may be combined:
   reason~TEXT        the reason of the last failed attempt contains TEXT
   pattern=REASON     that reason is REASON, apart from numbers and ids (*)
   key=KEY            the message has this key
+  died-in=QUEUE      in a dead-letter queue: it came from this queue
   cause=CAUSE        attempts (failed too often), rejected, or expired
   age>1h, age<2d     dead for at least, or at most, this long
   offset=A..B        offsets from A up to but not including B; also A.., ..B, A
@@ -35,18 +36,22 @@ Conditions, which may be combined:
 /// The subcommands of `highwater dlq`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum DlqVerb {
-    /// List dead messages with their reasons; without --group, count them
+    /// List the dead messages of a queue; for several queues, count them
     #[command(after_help = WHERE, visible_alias = "ls")]
     List {
-        /// The topic [default: all]
-        topic: Option<TopicName>,
-        /// The queue group [default: all that have dead messages]
+        /// The queue, or a topic [default: all]
+        #[arg(value_name = "QUEUE")]
+        topic: Option<String>,
+        /// The queue group of that topic
         #[arg(short, long, value_name = "GROUP", requires = "topic", value_parser = NonEmptyStringValueParser::new())]
         group: Option<String>,
+        /// The virtual host of an AMQP queue, if several have this name
+        #[arg(long, value_name = "NAME", requires = "topic", conflicts_with = "group")]
+        vhost: Option<String>,
         #[command(flatten)]
         selection: Selection,
         /// Maximum number of messages [default: 100 in a table, all as JSON]
-        #[arg(short = 'n', long, value_name = "COUNT", requires = "group",
+        #[arg(short = 'n', long, value_name = "COUNT", requires = "topic",
               value_parser = clap::value_parser!(u64).range(1..))]
         max: Option<u64>,
         #[command(flatten)]
@@ -62,9 +67,11 @@ pub(crate) enum DlqVerb {
               value_parser = clap::value_parser!(u64).range(1..))]
         max: u64,
         #[command(flatten)]
+        schemas: SchemaArgs,
+        #[command(flatten)]
         output: OutputArgs,
     },
-    /// Retry dead messages; without --yes, only count them
+    /// Retry dead messages in their queue; without --yes, only count them
     #[command(after_help = WHERE, alias = "retry")]
     Redrive(ChangeArgs),
     /// Drop dead messages; without --yes, only count them
@@ -78,14 +85,14 @@ pub(crate) enum DlqVerb {
 #[derive(Clone, Debug, Args)]
 pub(crate) struct DeadArgs {
     #[command(flatten)]
-    queue: QueueName,
+    queue: QueueArg,
     #[command(flatten)]
     selection: Selection,
 }
 
 /// The conditions for the dead messages of a queue group.
 #[derive(Clone, Debug, Args)]
-#[group(requires = "group")]
+#[group(requires = "topic")]
 pub(crate) struct Selection {
     /// Only messages that match, such as 'reason~timed out' or 'age>1h'; may be repeated, all conditions must hold
     #[arg(long = "where", value_name = "CONDITION", value_parser = parse_condition)]
@@ -100,23 +107,35 @@ pub(crate) struct Selection {
 
 /// Runs a subcommand of `highwater dlq`.
 pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<DlqVerb>) -> Result<(), CliError> {
-    let (queue, Selection { conditions, partition, offset }) = match &verb {
-        DlqVerb::List { topic: Some(topic), group: Some(group), selection, .. } => {
-            (QueueName { topic: topic.clone(), group: group.clone() }, selection)
-        }
-        DlqVerb::List { topic, output, .. } => {
-            return list::overview(&connect.admin().await?, topic.as_ref(), output.output).await;
+    let (DlqVerb::List { selection, .. }
+    | DlqVerb::Show { dead: DeadArgs { selection, .. }, .. }
+    | DlqVerb::Redrive(ChangeArgs { dead: DeadArgs { selection, .. }, .. })
+    | DlqVerb::Drop(ChangeArgs { dead: DeadArgs { selection, .. }, .. })) = &verb;
+    let flags =
+        selection.partition.map(Condition::Partition).into_iter().chain(selection.offset.map(Condition::Offsets));
+    let filter = combine(selection.conditions.iter().cloned().chain(flags)).map_err(CliError::Usage)?;
+    let admin = connect.admin().await?;
+    let queue = match &verb {
+        DlqVerb::List { topic: None, output, .. } => return list::overview(&admin, None, output.output).await,
+        DlqVerb::List { topic: Some(name), group, vhost, max, output, .. } => {
+            let is_bare = group.is_none() && vhost.is_none() && max.is_none() && filter == DeadFilter::new();
+            // For programs, a topic alone always means the counts of its queues.
+            if is_bare
+                && let Ok(queues) = admin.list_queues(Some(name)).await
+                && (queues.len() != 1 || output.output == OutputForm::Json)
+            {
+                return list::overview(&admin, Some(&name.parse()?), output.output).await;
+            }
+            QueueArg { topic: name.clone(), group: group.clone(), vhost: vhost.clone() }.resolve(&admin).await?
         }
         DlqVerb::Show { dead, .. }
         | DlqVerb::Redrive(ChangeArgs { dead, .. })
-        | DlqVerb::Drop(ChangeArgs { dead, .. }) => (dead.queue.clone(), &dead.selection),
+        | DlqVerb::Drop(ChangeArgs { dead, .. }) => dead.queue.resolve(&admin).await?,
     };
-    let flags = partition.map(Condition::Partition).into_iter().chain(offset.map(Condition::Offsets));
-    let filter = combine(conditions.iter().cloned().chain(flags)).map_err(CliError::Usage)?;
-    let dead = DeadMessages { queue, filter, admin: connect.admin().await? };
+    let dead = DeadMessages { queue, filter, admin };
     match verb {
         DlqVerb::List { max, output, .. } => list::run(&dead, max, output.output).await,
-        DlqVerb::Show { max, output, .. } => show::run(&dead, max, output.output).await,
+        DlqVerb::Show { max, schemas, output, .. } => show::run(&dead, max, schemas.load()?, output.output).await,
         DlqVerb::Redrive(args) => change::run(&dead, &args, Change::Redrive).await,
         DlqVerb::Drop(args) => change::run(&dead, &args, Change::Drop).await,
     }
@@ -130,27 +149,32 @@ struct DeadMessages {
 }
 
 impl DeadMessages {
-    /// Calls `print` for each message, up to `max` messages. Returns their number.
-    async fn print_each(
-        &self,
-        max: u64,
-        mut print: impl FnMut(&DeadMessage) -> Result<(), CliError>,
-    ) -> Result<u64, CliError> {
+    /// Returns up to `max` messages.
+    async fn read(&self, max: u64) -> Result<Reading<'_>, CliError> {
         /// The maximum number of messages per request.
         const PAGE_MAX: u32 = 200;
-        let QueueName { topic, group } = &self.queue;
+        let QueueName { topic, group, .. } = &self.queue;
         let page = u32::try_from(max).unwrap_or(u32::MAX).min(PAGE_MAX);
         let pages = self.admin.dead_messages(topic.as_str(), group, self.filter.clone(), page, true).await;
-        let mut pages = pages.about(&self.queue)?;
-        let mut count = 0;
-        while count < max
-            && let Some(messages) = pages.next_page().await.about(&self.queue)?
-        {
-            for message in messages.iter().take(usize::try_from(max - count).unwrap_or(usize::MAX)) {
-                print(message)?;
-                count += 1;
-            }
+        Ok(Reading { queue: &self.queue, pages: pages.about(&self.queue)?, page: Vec::new().into_iter(), left: max })
+    }
+}
+
+/// The messages that are left to show.
+struct Reading<'a> {
+    queue: &'a QueueName,
+    pages: DeadPages,
+    page: std::vec::IntoIter<DeadMessage>,
+    left: u64,
+}
+
+impl Reading<'_> {
+    async fn next(&mut self) -> Result<Option<DeadMessage>, CliError> {
+        let Some(left) = self.left.checked_sub(1) else { return Ok(None) };
+        if self.page.len() == 0 {
+            self.page = self.pages.next_page().await.about(self.queue)?.unwrap_or_default().into_iter();
         }
-        Ok(count)
+        self.left = left;
+        Ok(self.page.next())
     }
 }

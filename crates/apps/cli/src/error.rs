@@ -56,6 +56,9 @@ pub(crate) enum CliError {
     /// The command line, or something that it names, cannot be used.
     #[error("{0}")]
     Usage(String),
+    /// A part of the work could not be done.
+    #[error("{0}")]
+    Incomplete(String),
     /// No such message or profile.
     #[error("{0}")]
     NotThere(String),

@@ -132,8 +132,10 @@ pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<GroupVerb>) -> Re
             output.done(text, &json!({"group": group, "member": member, "removed": true}))
         }
         GroupVerb::Pause { group, topic, reason, output } => {
-            queue::pause(&admin, &QueueName { topic, group }, &reason, output).await
+            queue::pause(&admin, &QueueName::new(topic, group), &reason, output).await
         }
-        GroupVerb::Resume { group, topic, output } => queue::resume(&admin, &QueueName { topic, group }, output).await,
+        GroupVerb::Resume { group, topic, output } => {
+            queue::resume(&admin, &QueueName::new(topic, group), output).await
+        }
     }
 }

@@ -16,6 +16,7 @@ mod cluster;
 mod command;
 mod completions;
 mod config;
+mod connection;
 mod console;
 mod consume;
 mod dev;
@@ -45,6 +46,7 @@ mod record_format;
 mod record_json;
 mod recover;
 mod restore;
+mod schemas;
 mod server;
 mod serving;
 mod signals;
@@ -120,6 +122,7 @@ fn run(verb: Verb) -> Result<(), CliError> {
         Verb::Exchange(args) => on_cluster(args.connect.clone(), Box::pin(amqp::exchange::run(args))),
         Verb::Amqp(args) => on_cluster(args.connect.clone(), Box::pin(amqp::run(args))),
         Verb::Queue(args) => on_cluster(args.connect.clone(), Box::pin(queue::run(args))),
+        Verb::Connection(args) => on_cluster(args.connect.clone(), Box::pin(connection::run(args))),
         Verb::Dlq(args) => on_cluster(args.connect.clone(), Box::pin(dlq::run(args))),
         Verb::Message(args) => on_cluster(args.connect.clone(), Box::pin(message::run(args))),
         Verb::Produce(args) => on_cluster(args.connect.clone(), Box::pin(produce::run(args))),

@@ -5,16 +5,17 @@
 
 use bytes::Bytes;
 use clap::{Args, Subcommand};
-use highwater_client::{LocateBy, LocatedMessage, MessageStatus, Offset, PartitionId, RequestError};
+use highwater_client::{Admin, LocateBy, LocatedMessage, MessageStatus, Offset, PartitionId, RequestError};
 use highwater_types::{ErrorCode, TopicName};
 
 use crate::args::OnCluster;
+use crate::console::remark;
 use crate::error::{About as _, CliError};
 use crate::output::{OutputArgs, Page, Report, Table, row};
 use crate::queue::parse_offset;
 use crate::queue::status::StatusRow;
 use crate::record_json::OwnedJsonBytes;
-use crate::text::time;
+use crate::text::{count, time};
 
 /// The subcommands of `highwater message`.
 #[derive(Debug, Subcommand)]
@@ -27,16 +28,15 @@ pub(crate) enum MessageVerb {
 #[derive(Debug, Args)]
 #[command(override_usage = "\
 highwater message where <TOPIC> --key <KEY>
-       highwater message where <TOPIC> --id <ID>
+       highwater message where [TOPIC] --id <ID>
        highwater message where <TOPIC> --partition <PARTITION> --offset <OFFSET>")]
 #[group(id = "by", required = true, multiple = false, args = ["offset", "key", "id"])]
-#[command(
-    after_help = "--key and --id search the newest records of each partition. The ID of a message is its header \
-                        message-id."
-)]
+#[command(after_help = "--key and --id search the newest records of each partition. The ID of a message is that from \
+                        SQS, SNS, AMQP or Celery, or its header message-id.")]
 pub(crate) struct WhereArgs {
-    /// The topic
-    topic: TopicName,
+    /// The topic [default with --id: all]
+    #[arg(required_unless_present = "id")]
+    topic: Option<TopicName>,
     /// The partition of the message
     #[arg(long, value_name = "PARTITION", requires = "offset")]
     partition: Option<u32>,
@@ -64,16 +64,47 @@ pub(crate) struct WhereArgs {
 pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<MessageVerb>) -> Result<(), CliError> {
     let MessageVerb::Where(args) = verb;
     let (by, what) = by(&args);
-    let found = match connect.admin().await?.locate(args.topic.as_str(), by, args.max, args.look_back).await {
+    let admin = connect.admin().await?;
+    let Some(topic) = &args.topic else { return anywhere(&admin, &args).await };
+    let found = match admin.locate(topic.as_str(), by, args.max, args.look_back).await {
         Err(RequestError::Server(error)) if error.code == ErrorCode::OffsetOutOfRange => {
             return Err(CliError::NotThere(error.to_string()));
         }
-        found => found.about(&args.topic)?,
+        found => found.about(topic)?,
     };
     if found.is_empty() {
-        return Err(CliError::NotThere(format!("topic {} has no message {what}", args.topic)));
+        return Err(CliError::NotThere(format!("topic {topic} has no message {what}")));
     }
     args.output.print(&found.iter().map(FoundRow::new).collect::<Vec<_>>())
+}
+
+/// Searches all topics, and says how far it got.
+async fn anywhere(admin: &Admin, args: &WhereArgs) -> Result<(), CliError> {
+    let (id, mut next) = (args.id.as_deref().unwrap_or_default(), Some(String::new()));
+    let (mut found, mut topics, mut records, mut longer, mut failures) = (Vec::new(), 0, 0, Vec::new(), 0);
+    while let Some(from) = next.take_if(|_| found.len() < args.max as usize) {
+        let part = admin.locate_anywhere(id, &from, args.max, args.look_back).await?;
+        part.failures.iter().for_each(|failure| remark(format_args!("not searched: topic {failure}")));
+        (topics, records, failures, next) =
+            (topics + part.topics, records + part.records, failures + part.failures.len(), part.next_topic);
+        found.extend(part.messages.iter().map(FoundRow::new));
+        longer.extend(part.longer_topics);
+    }
+    remark(format_args!("searched {} in {}", count(records, "record"), count(topics, "topic")));
+    if let Some(first) = longer.first() {
+        remark(format_args!(
+            "older records were not searched in {}, such as {first}; --look-back searches more",
+            count(longer.len(), "topic")
+        ));
+    }
+    next.iter().for_each(|topic| remark(format_args!("the search stopped before topic {topic}; --max finds more")));
+    match (found.is_empty(), failures) {
+        (false, _) => args.output.print(&found),
+        (true, 0) => Err(CliError::NotThere(format!("no message with id {id:?} was found"))),
+        (true, _) => {
+            Err(CliError::Incomplete(format!("no message with id {id:?} was found, but the search is incomplete")))
+        }
+    }
 }
 
 /// Returns the search criterion, and its description for the error message.
@@ -96,31 +127,39 @@ row! {
         topic: String = message.record.topic.as_str().to_owned(),
         partition: u32 = message.record.partition.get(),
         offset: u64 = message.record.offset.get(),
-        timestamp: String = time(message.record.timestamp),
+        /// `null` if the topic no longer has the record.
+        timestamp: Option<String> = (!message.is_freed).then(|| time(message.record.timestamp)),
         key: Option<OwnedJsonBytes> = OwnedJsonBytes::key_of(Some(&message.record)),
-        groups: Vec<GroupRow> = message.groups.iter().map(|(group, status)| GroupRow::new(group, status)).collect(),
+        groups: Vec<GroupRow> = message.groups.iter().map(|(group, status)| GroupRow::new(group, message.names.get(group), status)).collect(),
     }
 }
 
 row! {
-    struct GroupRow(group: &str, status: &MessageStatus) {
+    struct GroupRow(group: &str, name: Option<&String>, status: &MessageStatus) {
         group: String = group.to_owned(),
         #[serde(flatten)]
         status: StatusRow = StatusRow::new(status),
+        name: String = name.map_or(group, |name| name).to_owned(),
     }
 }
 
 impl FoundRow {
     fn text(&self, page: Page) -> String {
         let key = self.key.as_ref().map_or_else(String::new, |key| format!(", key {}", key.line()));
-        let head = format!("{}-{} {}, {}{key}\n\n", self.topic, self.partition, self.offset, self.timestamp);
+        let head = format!(
+            "{}-{} {}, {}{key}\n\n",
+            self.topic,
+            self.partition,
+            self.offset,
+            self.timestamp.as_deref().unwrap_or("no longer in the topic")
+        );
         if self.groups.is_empty() {
             return format!("{head}the topic has no queue groups; consumer groups read the message at its offset\n");
         }
-        let table = Table::new(["GROUP", "STATE", "FAILED", "DETAIL", "LAST REASON"]);
+        let table = Table::new(["QUEUE", "STATE", "FAILED", "DETAIL", "LAST REASON"]);
         let mut table = table.wrap(["DETAIL", "LAST REASON"]);
-        for GroupRow { group, status } in &self.groups {
-            table.row((group, status.state, status.failed_attempts, status.detail(), status.last_reason()));
+        for GroupRow { name, status, .. } in &self.groups {
+            table.row((name, status.state, status.failed_attempts, status.detail(), status.last_reason()));
         }
         head + &table.render(page)
     }
@@ -160,20 +199,21 @@ mod tests {
     fn each_group_says_where_it_is() {
         let group = |group: &str, state| GroupRow {
             group: group.to_owned(),
+            name: group.to_owned(),
             status: StatusRow { state, failed_attempts: 1, ..StatusRow::default() },
         };
         let mut row = FoundRow {
             topic: "orders".to_owned(),
             partition: 2,
             offset: 17,
-            timestamp: "2026-01-31T08:00:00.000Z".to_owned(),
+            timestamp: Some("2026-01-31T08:00:00.000Z".to_owned()),
             key: Some(OwnedJsonBytes::of(b"anna")),
             groups: vec![group("billing", "ready"), group("mail", "done")],
         };
         let shown = "\
 orders-2 17, 2026-01-31T08:00:00.000Z, key anna
 
-GROUP    STATE  FAILED  DETAIL  LAST REASON
+QUEUE    STATE  FAILED  DETAIL  LAST REASON
 billing  ready  1       -       -
 mail     done   1       -       -
 ";

@@ -5,6 +5,7 @@
 //!
 //! Invariant: the reported number of acknowledged records is exact, however the command ends.
 
+mod csv;
 pub(crate) mod deliveries;
 mod header;
 mod record_builder;
@@ -19,6 +20,7 @@ use clap::Args;
 use highwater_client::{Acks, Client, Compression, Producer, TopicDescription};
 use highwater_types::{PartitionId, Timestamp, TopicName, limits};
 
+use self::csv::Rows;
 use self::deliveries::{Deliveries, ProduceStop, Size};
 use self::header::{Header, parse_header};
 use self::record_builder::{Draft, RecordBuilder};
@@ -64,12 +66,19 @@ pub(crate) struct ProduceArgs {
     /// Take the key from each line: the text before this separator; a line without the separator has no key
     #[arg(short = 'K', long, value_name = "SEPARATOR", value_parser = parse_separator)]
     key_separator: Option<Bytes>,
-    /// Read whole records as 'consume -o json' writes them, with their keys, headers, times and partitions
-    #[arg(long, conflicts_with_all = ["files", "delimiter", "key", "key_separator", "tombstone"])]
+    /// Read whole records as 'consume -o json', 'dlq show -o json' and the console write them, with their keys, headers, times and partitions
+    #[arg(long, group = "records", conflicts_with_all = ["files", "delimiter", "key", "key_separator", "tombstone"])]
     from_json: bool,
-    /// With --from-json, choose each partition by the key, for a topic with another number of partitions
-    #[arg(long, requires = "from_json", conflicts_with = "partition")]
+    /// Read whole records from a CSV export of the console
+    #[arg(long, group = "records",
+          conflicts_with_all = ["values", "files", "delimiter", "key", "key_separator", "tombstone", "clean_text"])]
+    from_csv: bool,
+    /// For whole records, choose each partition by the key, for a topic with another number of partitions
+    #[arg(long, requires = "records", conflicts_with = "partition")]
     repartition: bool,
+    /// Give whole records the current time, so that retention and queues do not take them for old
+    #[arg(long, requires = "records")]
+    new_time: bool,
     /// The input is text, perhaps from Windows: convert UTF-16, and remove byte-order marks and the \r of line ends
     #[arg(long)]
     clean_text: bool,
@@ -120,7 +129,13 @@ pub(crate) async fn run(args: ProduceArgs) -> Result<(), CliError> {
         .compression(args.sending.compression)
         .delivery_timeout(args.timeout)
         .build();
-    let topic = Topic::new(args.topic.clone(), &found);
+    let mut topic = Topic::new(args.topic.clone(), &found);
+    if (args.from_json || args.from_csv) && !args.new_time {
+        // Without the permission to see the queues, there is only no warning.
+        let queues =
+            signals.interrupt(async { Ok(client.admin().list_queues(Some(args.topic.as_str())).await) }).await?;
+        topic.briefest = queues.into_iter().flatten().filter_map(|queue| Some((queue.ttl?, queue.name?))).min();
+    }
     let source = Source::new(&args, topic.batch_bytes_max);
     let builder = RecordBuilder {
         partition: args.partition.map(PartitionId::new),
@@ -130,6 +145,8 @@ pub(crate) async fn run(args: ProduceArgs) -> Result<(), CliError> {
         headers: args.headers,
         reads_json: args.from_json,
         repartitions: args.repartition,
+        renews_time: args.new_time,
+        csv: args.from_csv.then(Rows::default),
     };
     let mut sender = Sender {
         builder,
@@ -158,6 +175,8 @@ struct Topic {
     batch_bytes_max: usize,
     /// Retention soon deletes records from before this time; `None` if it deletes none, or once that was reported.
     kept_from: Option<Timestamp>,
+    /// The shortest time to live among its queues, with that queue; `None` once an older record was reported.
+    briefest: Option<(Duration, String)>,
 }
 
 impl Topic {
@@ -169,6 +188,7 @@ impl Topic {
         let retention_ms = setting("retention.ms").and_then(|ms| ms.parse::<i64>().ok()).filter(|ms| ages && *ms >= 0);
         Self {
             name,
+            briefest: None,
             partitions: found.topic.partitions.len(),
             batch_bytes_max: batch_bytes_max.unwrap_or(limits::BATCH_BYTES_MAX),
             kept_from: retention_ms.map(|ms| Timestamp::from_ms(clock::wall().as_ms().saturating_sub(ms))),
@@ -200,7 +220,7 @@ impl Sender {
                 }
                 // Cancel-safe: dropping the future loses no input.
                 more = source.wait() => if !more? {
-                    return Ok(());
+                    return self.builder.csv.as_ref().map_or(Ok(()), Rows::end).map_err(|reason| source.invalid(reason));
                 },
             }
             while let Some(value) = source.next_value()? {
@@ -215,13 +235,13 @@ impl Sender {
         Ok(())
     }
 
-    /// Returns the record for the last value of the source, if the topic takes it; `None` for a blank line of JSON.
+    /// Returns the record for the last value of the source, if the topic takes it; `None` for a line that ends none.
     fn draft(&mut self, value: Bytes, source: &Source) -> Result<Option<Draft>, ProduceStop> {
         if self.builder.reads_json && value.trim_ascii().is_empty() {
             return Ok(None);
         }
-        let draft = self.builder.draft(value).map_err(|reason| source.invalid(reason))?;
-        let Topic { name, partitions, batch_bytes_max, kept_from } = &mut self.topic;
+        let Some(draft) = self.builder.draft(value).map_err(|reason| source.invalid(reason))? else { return Ok(None) };
+        let Topic { name, partitions, batch_bytes_max, kept_from, briefest } = &mut self.topic;
         if let Some(size) = draft.too_large(self.compression, *batch_bytes_max) {
             let (which, size) = (source.which(), Size::Record(size));
             return Err(ProduceStop::TooLarge { which, size, size_max: *batch_bytes_max });
@@ -235,7 +255,16 @@ impl Sender {
         if kept_from.take_if(|from| draft.time.is_some_and(|time| time < *from)).is_some() {
             remark(format_args!(
                 "warning: {} is older than the retention of the topic, which deletes such records within an hour; \
-                 'highwater topic alter {name} -c retention.ms=-1' keeps them",
+                 'highwater topic alter {name} -c retention.ms=-1' keeps them, and --new-time renews them",
+                source.which()
+            ));
+        }
+        let has_expired =
+            |ttl: Duration| draft.time.is_some_and(|time| clock::wall().ms_since(time) > crate::text::ms(ttl));
+        if let Some((_, queue)) = briefest.take_if(|(ttl, _)| has_expired(*ttl)) {
+            remark(format_args!(
+                "warning: {} is older than the time to live of queue {queue:?}, so it expires at once and no consumer gets it; \
+                 send it again with --new-time",
                 source.which()
             ));
         }

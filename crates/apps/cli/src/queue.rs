@@ -1,26 +1,26 @@
-//! `highwater queue set|work|peek|stats|list|delete|pause|resume|cancel|reschedule`: manages work queues on topics.
+//! `highwater queue set|work|peek|stats|list|replay|delete|pause|resume|cancel|reschedule`: manages work queues on topics.
 //!
 //! Owns: the subcommands, and the code of those that need only one request. `set`, `work`, `peek`, `stats` and `list`
 //! have their own files.
 
 pub(crate) mod list;
+mod name;
 mod peek;
+mod replay;
 mod set;
 mod settings;
+mod setup;
 mod stats;
 pub(crate) mod status;
 mod work;
 
-use std::fmt;
-
-use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 use highwater_client::{Admin, Offset, PartitionId, Timestamp};
 use highwater_types::TopicName;
-use serde_json::{Value, json};
+use serde_json::json;
 
+pub(crate) use self::name::{QueueArg, QueueName};
 pub(crate) use self::set::STARTS;
-use self::stats::Stats;
 use crate::args::OnCluster;
 use crate::error::{About as _, CliError};
 use crate::output::OutputArgs;
@@ -36,27 +36,29 @@ pub(crate) enum QueueVerb {
     Work(work::WorkArgs),
     /// Show messages that are not done, without leasing them
     Peek(peek::PeekArgs),
-    /// Count the messages in each state, and show why none are delivered
+    /// Show the messages in each state, the consumers and the bindings
     #[command(alias = "describe", alias = "show", alias = "status")]
     Stats {
         #[command(flatten)]
-        queue: QueueName,
+        queue: QueueArg,
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// List the queue groups with their messages and workers
+    /// List the queues of all protocols, with their messages and workers
     #[command(visible_alias = "ls")]
     List {
-        /// Only queue groups of this topic [default: all]
+        /// Only queues of this topic [default: all]
         topic: Option<TopicName>,
         #[command(flatten)]
         output: OutputArgs,
     },
+    /// Deliver finished messages to the workers again
+    Replay(replay::ReplayArgs),
     /// Delete a queue group; its messages stay, unless the topic was created for its AMQP or SQS queue
     #[command(visible_alias = "rm", alias = "remove")]
     Delete {
         #[command(flatten)]
-        queue: QueueName,
+        queue: QueueArg,
         /// Confirm the deletion, which cannot be undone
         #[arg(short, long)]
         yes: bool,
@@ -66,7 +68,7 @@ pub(crate) enum QueueVerb {
     /// Cancel all messages that wait; dead and leased ones stay, except in an SQS queue
     Purge {
         #[command(flatten)]
-        queue: QueueName,
+        queue: QueueArg,
         /// Confirm the purge, which cannot be undone; without it, the messages are only counted
         #[arg(short, long)]
         yes: bool,
@@ -76,7 +78,7 @@ pub(crate) enum QueueVerb {
     /// Stop the delivery of messages until 'queue resume'
     Pause {
         #[command(flatten)]
-        queue: QueueName,
+        queue: QueueArg,
         /// The reason, which 'queue stats' shows
         #[arg(long, value_name = "TEXT", default_value = "")]
         reason: String,
@@ -86,18 +88,18 @@ pub(crate) enum QueueVerb {
     /// Resume delivery after a manual pause, or a pause by the breaker
     Resume {
         #[command(flatten)]
-        queue: QueueName,
+        queue: QueueArg,
         #[command(flatten)]
         output: OutputArgs,
     },
     /// Cancel a message that no worker has
     #[command(override_usage = "\
-highwater queue cancel <TOPIC> --group <GROUP>
+highwater queue cancel <QUEUE> [--group <GROUP>]
            --partition <PARTITION> --offset <OFFSET>")]
     Cancel(MessageArgs),
     /// Change the delivery time of a message that no worker has
     #[command(override_usage = "\
-highwater queue reschedule <TOPIC> --group <GROUP>
+highwater queue reschedule <QUEUE> [--group <GROUP>]
            --partition <PARTITION> --offset <OFFSET> --at <TIME>")]
     Reschedule {
         #[command(flatten)]
@@ -108,38 +110,11 @@ highwater queue reschedule <TOPIC> --group <GROUP>
     },
 }
 
-/// A queue group and its topic.
-#[derive(Clone, Debug, Args)]
-pub(crate) struct QueueName {
-    /// The topic
-    pub(crate) topic: TopicName,
-    /// The queue group
-    #[arg(short, long, value_name = "GROUP", value_parser = NonEmptyStringValueParser::new())]
-    pub(crate) group: String,
-}
-
-impl fmt::Display for QueueName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "queue group {} of topic {}", self.group, self.topic)
-    }
-}
-
-impl QueueName {
-    /// Adds the topic and the group to what is told to programs.
-    fn with(&self, what: Value) -> Value {
-        let mut all = json!({"topic": self.topic.as_str(), "group": self.group});
-        if let (Value::Object(all), Value::Object(what)) = (&mut all, what) {
-            all.extend(what);
-        }
-        all
-    }
-}
-
 /// A message of a queue group.
 #[derive(Debug, Args)]
 pub(crate) struct MessageArgs {
     #[command(flatten)]
-    queue: QueueName,
+    queue: QueueArg,
     /// The partition of the message
     #[arg(long, value_name = "PARTITION")]
     partition: u32,
@@ -168,28 +143,30 @@ pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<QueueVerb>) -> Re
         QueueVerb::Set(args) => set::run(&admin, *args).await,
         QueueVerb::Work(args) => work::run(&client, args).await,
         QueueVerb::Peek(args) => peek::run(&admin, args).await,
-        QueueVerb::Stats { queue, output } => {
-            let mut found = admin.describe_queue(queue.topic.as_str(), &queue.group).await.about(&queue)?;
-            found.partitions.sort_by_key(|partition| partition.partition);
-            output.print(&Stats::new(found))
-        }
+        QueueVerb::Stats { queue, output } => setup::run(&admin, &queue.resolve(&admin).await?, output).await,
         QueueVerb::List { topic, output } => output.print(&list::overview(&admin, topic.as_ref()).await?),
+        QueueVerb::Replay(args) => replay::run(&admin, args).await,
         QueueVerb::Delete { queue, output, .. } => {
+            let queue = queue.resolve(&admin).await?;
             admin.delete_queue(queue.topic.as_str(), &queue.group).await.about(&queue)?;
             output.done(format_args!("deleted {queue}"), &queue.with(json!({"deleted": true})))
         }
-        QueueVerb::Purge { queue, yes, output } => purge(&admin, &queue, yes, output).await,
-        QueueVerb::Pause { queue, reason, output } => pause(&admin, &queue, &reason, output).await,
-        QueueVerb::Resume { queue, output } => resume(&admin, &queue, output).await,
+        QueueVerb::Purge { queue, yes, output } => purge(&admin, &queue.resolve(&admin).await?, yes, output).await,
+        QueueVerb::Pause { queue, reason, output } => {
+            pause(&admin, &queue.resolve(&admin).await?, &reason, output).await
+        }
+        QueueVerb::Resume { queue, output } => resume(&admin, &queue.resolve(&admin).await?, output).await,
         QueueVerb::Cancel(MessageArgs { queue, partition, offset, output }) => {
-            let QueueName { topic, group } = &queue;
+            let queue = queue.resolve(&admin).await?;
+            let QueueName { topic, group, .. } = &queue;
             admin.cancel(topic.as_str(), group, PartitionId::new(partition), offset).await.about(&queue)?;
             let text = format!("message {topic}-{partition} {offset} is cancelled for queue group {group}");
             let what = json!({"partition": partition, "offset": offset.get(), "cancelled": true});
             output.done(text, &queue.with(what))
         }
         QueueVerb::Reschedule { message: MessageArgs { queue, partition, offset, output }, at } => {
-            let QueueName { topic, group } = &queue;
+            let queue = queue.resolve(&admin).await?;
+            let QueueName { topic, group, .. } = &queue;
             let moved = admin.reschedule(topic.as_str(), group, PartitionId::new(partition), offset, at).await;
             moved.about(&queue)?;
             let at = time(at);

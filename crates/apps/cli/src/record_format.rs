@@ -147,6 +147,7 @@ mod tests {
             key: key.map(JsonBytes),
             value: value.map(JsonBytes),
             headers: JsonHeaders(&headers),
+            decoded: Default::default(),
         };
         let mut out = Vec::new();
         format.parse::<RecordFormat>().unwrap().print(&mut out, &record);

@@ -3,7 +3,9 @@
 use highwater_client::{ReadRecord, RecordHeader, Timestamp};
 use highwater_notation::json::{TextOrBase64, serialize_headers};
 use serde::{Serialize, Serializer};
+use serde_json::value::RawValue;
 
+use crate::schemas::Decoded;
 use crate::text::{lossy, time};
 
 /// Bytes of a key, a value or a header.
@@ -68,6 +70,24 @@ pub(crate) struct Printable<'a> {
     pub(crate) key: Option<JsonBytes<&'a [u8]>>,
     pub(crate) value: Option<JsonBytes<&'a [u8]>>,
     pub(crate) headers: JsonHeaders<&'a [RecordHeader]>,
+    #[serde(flatten)]
+    pub(crate) decoded: DecodedFields,
+}
+
+/// What the schemas made of a key and a value. These stay as they are, so that the line can be imported.
+#[derive(Clone, Debug, Default, Serialize)]
+pub(crate) struct DecodedFields {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    decoded_key: Option<Box<RawValue>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) decoded: Option<Box<RawValue>>,
+}
+
+impl DecodedFields {
+    pub(crate) fn of(Decoded { key, value }: Decoded) -> Self {
+        let raw = |json: Option<String>| RawValue::from_string(json?).ok();
+        Self { decoded_key: raw(key), decoded: raw(value) }
+    }
 }
 
 fn serialize_time<S: Serializer>(at: &Timestamp, serializer: S) -> Result<S::Ok, S::Error> {
@@ -85,6 +105,7 @@ impl<'a> Printable<'a> {
             key: record.key.as_deref().map(JsonBytes),
             value: record.value.as_deref().map(JsonBytes),
             headers: JsonHeaders(&record.headers),
+            decoded: DecodedFields::default(),
         }
     }
 }
@@ -117,6 +138,7 @@ mod tests {
             key: Some(JsonBytes(b"\xff\x00")),
             value: Some(JsonBytes("tea \"for\" zwölf\n".as_bytes())),
             headers: JsonHeaders(&headers),
+            decoded: DecodedFields::default(),
         };
         let mut out = Vec::new();
         print(&mut out, &record);

@@ -322,7 +322,8 @@ fn endpoint(server: &str, options: &ConnectOptions) -> Result<Endpoint, ConnectE
     {
         return Err(invalid());
     }
-    let endpoint = Endpoint::from(uri);
+    let name = concat!("highwater-client/", env!("CARGO_PKG_VERSION"));
+    let endpoint = Endpoint::from(uri).user_agent(name).map_err(|_| invalid())?;
     let endpoint = match &options.tls {
         Some(tls) => endpoint
             .tls_config(tls.config())

@@ -79,6 +79,10 @@ pub use admin::{
     AmqpConnection, AmqpConnections, AmqpConsumer, Binding, Exchange, ImportedDefinitions, NamedQueue,
     NamedQueueCounts, Route, SkippedDefinition, VirtualHost,
 };
+pub use admin::{
+    ClientConnection, ClientConnections, Ending, MessageSearch, QueueConsumer, QueueCounts, QueueOverviews, QueueSetup,
+    Replay, ReplayPass, Replayed,
+};
 pub use admin::{DeletedTopic, RestoreTopic, RestoredPartition, RestoredTopic};
 pub use admin::{NewWebhook, RotatedSecret, SavedWebhook, Webhook, WebhookCall, WebhookDescription, WebhookQueue};
 pub use broadcast::{Broadcast, BroadcastBuilder};

@@ -18,7 +18,7 @@ use highwater_net::{Acceptor, Place, Places, Stream};
 use highwater_runtime::shutdown::Shutdown;
 use highwater_service::front::{Connection, Front};
 use highwater_service::login::Expulsion;
-use highwater_service::{Guest, Host};
+use highwater_service::{Guest, Host, Registration};
 use tokio::io::DuplexStream;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::mpsc;
@@ -210,6 +210,7 @@ impl Entrance {
             host.show_certificate(&guest, &stream);
             // The cluster may have got its first user while the connection was silent.
             let expulsion = host.expect_login(&guest);
+            let registration = host.register(&guest, &stream, peer);
             let connection = Connection {
                 stream: stream.taking_turns(),
                 peer: Some(peer),
@@ -218,7 +219,11 @@ impl Entrance {
                 is_reserve: place.is_reserve,
                 closing: closing.clone(),
             };
-            unless_expelled(expulsion, peer, Arc::clone(front).serve(connection)).await;
+            tokio::select! {
+                biased;
+                () = unless_expelled(expulsion, peer, Arc::clone(front).serve(connection)) => {}
+                Some(()) = OptionFuture::from(registration.as_ref().map(Registration::closed)) => {}
+            }
         };
         // Passed by value, the future would take its memory twice.
         unless_expelled(expulsion, peer, Box::pin(served)).await;

@@ -14,6 +14,7 @@ mod drivers;
 mod full_disks;
 mod health;
 mod machine;
+mod operating;
 mod planted_bugs;
 mod promises;
 mod queue_groups;
@@ -77,6 +78,10 @@ table! {
         carried::carried_messages_survive_a_restore: [1],
         carried::delayed_messages_wait_on_disk_across_a_change_of_leader: [3],
         health::a_pause_is_a_notice_while_messages_and_workers_wait: [3],
+        operating::a_replay_delivers_finished_messages_once_more: [1, 3],
+        operating::a_replay_reads_the_bucket_and_leaves_other_groups_alone: [1],
+        operating::a_replay_that_is_repeated_under_faults_misses_nothing: [3],
+        operating::the_age_of_the_oldest_message_is_known: [3],
         random::random_faults_lose_and_repeat_nothing: [3],
     }
 }

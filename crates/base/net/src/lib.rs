@@ -38,5 +38,5 @@ pub use files::{KeyFiles, TlsError, TlsFiles};
 pub use log_once::LogOnce;
 pub use places::{Place, Places, Pool};
 pub use port::{Port, Trust};
-pub use stream::{ReadHalf, Stream, WriteHalf};
+pub use stream::{ReadHalf, Stream, Traffic, WriteHalf};
 pub use tls::Tls;

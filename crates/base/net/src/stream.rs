@@ -4,7 +4,8 @@ use std::fmt;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -20,18 +21,33 @@ use crate::turns::Turns;
 pub struct Stream {
     inner: Either<TcpStream, Box<dyn Duplex>>,
     turns: Turns,
+    traffic: Arc<Traffic>,
     is_encrypted: bool,
     has_certificate: bool,
     certificate_name: Option<Arc<str>>,
 }
 
+/// The bytes that have passed a connection, without those of its encryption.
+#[derive(Debug, Default)]
+pub struct Traffic {
+    received: AtomicU64,
+    sent: AtomicU64,
+}
+
+impl Traffic {
+    /// Returns the bytes that were received, and those that were sent.
+    pub fn totals(&self) -> (u64, u64) {
+        (self.received.load(Ordering::Relaxed), self.sent.load(Ordering::Relaxed))
+    }
+}
+
 /// The receiving half of a connection.
 #[derive(Debug)]
-pub struct ReadHalf(Either<OwnedReadHalf, tokio::io::ReadHalf<Box<dyn Duplex>>>);
+pub struct ReadHalf(Either<OwnedReadHalf, tokio::io::ReadHalf<Box<dyn Duplex>>>, Arc<Traffic>);
 
 /// The sending half of a connection.
 #[derive(Debug)]
-pub struct WriteHalf(Either<OwnedWriteHalf, tokio::io::WriteHalf<Box<dyn Duplex>>>, Turns);
+pub struct WriteHalf(Either<OwnedWriteHalf, tokio::io::WriteHalf<Box<dyn Duplex>>>, Turns, Arc<Traffic>);
 
 trait Duplex: AsyncRead + AsyncWrite + fmt::Debug + Send + Sync + Unpin {}
 
@@ -60,7 +76,8 @@ impl Stream {
     }
 
     fn new(inner: Either<TcpStream, Box<dyn Duplex>>) -> Self {
-        Self { inner, turns: Turns::default(), is_encrypted: false, has_certificate: false, certificate_name: None }
+        let (turns, traffic) = Default::default();
+        Self { inner, turns, traffic, is_encrypted: false, has_certificate: false, certificate_name: None }
     }
 
     pub(crate) fn accepted(stream: server::TlsStream<TcpStream>) -> Self {
@@ -82,6 +99,11 @@ impl Stream {
         Self { turns: Turns::LIMITED, ..self }
     }
 
+    /// Returns the counts of its bytes, which go on counting after it is split.
+    pub fn traffic(&self) -> Arc<Traffic> {
+        Arc::clone(&self.traffic)
+    }
+
     /// Returns whether the connection is encrypted.
     pub fn is_encrypted(&self) -> bool {
         self.is_encrypted
@@ -99,16 +121,17 @@ impl Stream {
 
     /// Splits the connection, so that two tasks can use it.
     pub fn into_split(self) -> (ReadHalf, WriteHalf) {
-        match self.inner {
+        let (receiving, sending) = match self.inner {
             Either::Plain(stream) => {
                 let (receiving, sending) = stream.into_split();
-                (ReadHalf(Either::Plain(receiving)), WriteHalf(Either::Plain(sending), self.turns))
+                (Either::Plain(receiving), Either::Plain(sending))
             }
             Either::Other(stream) => {
                 let (receiving, sending) = tokio::io::split(stream);
-                (ReadHalf(Either::Other(receiving)), WriteHalf(Either::Other(sending), self.turns))
+                (Either::Other(receiving), Either::Other(sending))
             }
-        }
+        };
+        (ReadHalf(receiving, Arc::clone(&self.traffic)), WriteHalf(sending, self.turns, self.traffic))
     }
 }
 
@@ -145,21 +168,24 @@ impl<P: AsyncWrite + Unpin, T: AsyncWrite + Unpin> Either<P, T> {
 }
 
 macro_rules! reads {
-    ($Type:ty, $($field:tt)+) => {
+    ($Type:ty, $field:tt, $traffic:tt) => {
         impl AsyncRead for $Type {
             fn poll_read(
                 mut self: Pin<&mut Self>,
                 context: &mut Context<'_>,
                 buffer: &mut ReadBuf<'_>,
             ) -> Poll<io::Result<()>> {
-                self.$($field)+.read(context, buffer)
+                let before = buffer.filled().len();
+                ready!(self.$field.read(context, buffer))?;
+                self.$traffic.received.fetch_add((buffer.filled().len() - before) as u64, Ordering::Relaxed);
+                Poll::Ready(Ok(()))
             }
         }
     };
 }
 
 macro_rules! writes {
-    ($Type:ty, $field:tt, $turns:tt) => {
+    ($Type:ty, $field:tt, $turns:tt, $traffic:tt) => {
         impl AsyncWrite for $Type {
             fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
                 self.poll_write_vectored(context, &[IoSlice::new(bytes)])
@@ -171,7 +197,11 @@ macro_rules! writes {
                 slices: &[IoSlice<'_>],
             ) -> Poll<io::Result<usize>> {
                 let this = &mut *self;
-                this.$turns.write(context, slices, |context, slices| this.$field.write_vectored(context, slices))
+                let write =
+                    |context: &mut Context<'_>, slices: &[IoSlice<'_>]| this.$field.write_vectored(context, slices);
+                let bytes = ready!(this.$turns.write(context, slices, write))?;
+                this.$traffic.sent.fetch_add(bytes as u64, Ordering::Relaxed);
+                Poll::Ready(Ok(bytes))
             }
 
             /// Both kinds take several pieces in one call.
@@ -190,7 +220,7 @@ macro_rules! writes {
     };
 }
 
-reads!(Stream, inner);
-writes!(Stream, inner, turns);
-reads!(ReadHalf, 0);
-writes!(WriteHalf, 0, 1);
+reads!(Stream, inner, traffic);
+writes!(Stream, inner, turns, traffic);
+reads!(ReadHalf, 0, 1);
+writes!(WriteHalf, 0, 1, 2);

@@ -3,6 +3,8 @@
 //!
 //! Never: reads a clock.
 
+pub mod cell;
+pub mod condition;
 pub mod json;
 pub mod message;
 pub mod position;

@@ -26,7 +26,7 @@ pub struct JsonMessage<'a> {
     /// The partition.
     pub partition: Option<u32>,
     /// The time: RFC 3339, or milliseconds since 1970.
-    #[serde(default, deserialize_with = "time")]
+    #[serde(default, deserialize_with = "time", alias = "timestamp")]
     pub time: Option<Timestamp>,
     /// The headers, in their order.
     #[serde(default)]
@@ -43,6 +43,19 @@ pub struct JsonMessage<'a> {
     _lease_ms: Option<IgnoredAny>,
     #[serde(rename = "attempt")]
     _attempt: Option<IgnoredAny>,
+    // The history of a dead letter, as the command line writes it.
+    dead_at: Option<IgnoredAny>,
+    #[serde(rename = "died_in")]
+    _died_in: Option<IgnoredAny>,
+    #[serde(rename = "cause")]
+    _cause: Option<IgnoredAny>,
+    #[serde(rename = "attempts")]
+    _attempts: Option<IgnoredAny>,
+    // What a schema made of the bytes.
+    #[serde(rename = "decoded")]
+    _decoded: Option<IgnoredAny>,
+    #[serde(rename = "decoded_key")]
+    _decoded_key: Option<IgnoredAny>,
 }
 
 /// The bytes of a value, by the way they were written.
@@ -84,7 +97,26 @@ impl<'a> Content<'a> {
     }
 }
 
+/// A dead letter, as the HTTP API and the console write it.
+#[derive(Deserialize)]
+struct DeadLetter<'a> {
+    #[serde(borrow)]
+    message: &'a RawValue,
+    #[serde(rename = "died_at")]
+    _died_at: IgnoredAny,
+}
+
 impl<'a> JsonMessage<'a> {
+    /// Reads a line of any export: a message, or a dead letter.
+    pub fn of_line(line: &'a [u8]) -> Result<Self, String> {
+        let read = serde_json::from_slice(line).or_else(|error| match serde_json::from_slice::<DeadLetter<'_>>(line) {
+            Ok(dead) if dead.message.get() == "null" => Err(serde_json::Error::custom("the dead letter has no record")),
+            Ok(dead) => serde_json::from_str(dead.message.get()),
+            Err(_) => Err(error),
+        });
+        read.map_err(|error| format!("{} at column {}", cause(&error), error.column()))
+    }
+
     /// Returns whether the message was read from a topic, so that its headers are complete and stay as they are.
     pub fn is_copy(&self) -> bool {
         self.topic.is_some() || self.offset.is_some()
@@ -93,7 +125,10 @@ impl<'a> JsonMessage<'a> {
     /// Returns the value; `None` for a tombstone.
     pub fn value(&self) -> Result<Option<Content<'a>>, String> {
         let (value, base64) = (self.value.filter(|value| value.get() != "null"), self.value_base64.as_deref());
-        if self.topic.is_some() {
+        if self.dead_at.is_some() && self.value.is_none() {
+            return Err("it is from 'dlq list', which has no values; export with 'dlq show -o json'".to_owned());
+        }
+        if self.topic.is_some() || self.dead_at.is_some() {
             let binary = value.filter(|_| base64.is_none()).and_then(|value| serde_json::from_str(value.get()).ok());
             return match binary {
                 Some(Base64 { base64 }) => Content::of_fields(None, Some(&base64)),

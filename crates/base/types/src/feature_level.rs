@@ -18,6 +18,7 @@
 //! | 13 | the creators of topics, groups and transactional ids |
 //! | 14 | the calls to queues on the stream between two nodes, and the copies of dead letters |
 //! | 15 | the index of delayed messages, logs without their finished messages, and dead letters that move on a full disk |
+//! | 16 | replayed messages, and the calls about dead-letter queues, stuck consumers and connections |
 //!
 //! The level of a cluster is the highest one that all of its nodes support. It never decreases, because data of that
 //! level may already be stored. Code that writes or sends something new must check the level first, and use the old
@@ -64,7 +65,9 @@ impl FeatureLevel {
     pub const FOURTEEN: Self = Self::new(14);
     /// The index of delayed messages, logs without their finished messages, and dead letters that move on a full disk.
     pub const FIFTEEN: Self = Self::new(15);
+    /// Replayed messages, and the calls about dead-letter queues, stuck consumers and connections.
+    pub const SIXTEEN: Self = Self::new(16);
 
     /// Highest level that this version supports.
-    pub const NEWEST: Self = Self::FIFTEEN;
+    pub const NEWEST: Self = Self::SIXTEEN;
 }

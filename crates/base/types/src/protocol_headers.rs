@@ -9,6 +9,10 @@ pub const SQS_MESSAGE_ID: &str = "sqs.message-id";
 pub const SQS_SOURCE: &str = "sqs.source";
 /// How often such a message was received there.
 pub const SQS_RECEIVES: &str = "sqs.receives";
+/// When it died there, in milliseconds since 1970.
+pub const SQS_DIED_AT: &str = "sqs.died-at";
+/// The id that SNS gave to a notification.
+pub const SNS_MESSAGE_ID: &str = "sqs.sns-message-id";
 /// The exchange to which a message of AMQP was published.
 pub const AMQP_EXCHANGE: &str = "amqp.exchange";
 /// Its routing key.

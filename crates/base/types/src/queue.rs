@@ -42,6 +42,8 @@ pub mod headers {
     pub const MESSAGE_ID: &str = "message-id";
     /// The only queue group of a topic that delivers the message, as [`queue_address`] names it.
     pub const QUEUE: &str = "highwater-queue";
+    /// Marks the delivery of a message that an operator has replayed. The stored record does not have it.
+    pub const REPLAYED: &str = "highwater-replayed";
 
     /// Returns the value of [`QUEUE`]. It includes the topic, so that it has no effect on a copy of the message in
     /// another topic.

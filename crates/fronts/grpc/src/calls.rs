@@ -86,7 +86,8 @@ async fn log_in(guest: &Guest, headers: &HeaderMap) -> Result<Client> {
     };
     let session = guest.login_by_header(header("authorization")).await?;
     let (forwarded_user, traceparent) = (header(USER_METADATA_KEY), header(TRACEPARENT));
-    session.request(RequestHead { origin, client_id: "", forwarded, forwarded_user, traceparent }).await
+    let user_agent = headers.get(http::header::USER_AGENT).and_then(|name| name.to_str().ok()).unwrap_or_default();
+    session.request(RequestHead { origin, client_id: "", user_agent, forwarded, forwarded_user, traceparent }).await
 }
 
 fn decode<Q: prost::Message + Default>(bytes: Bytes) -> Result<Q> {
@@ -196,6 +197,17 @@ calls! {
     "/highwater.v1.RoutingService/ListConnections" => Client::list_connections,
     "/highwater.v1.RoutingService/ExportDefinitions" => highwater_definitions::export,
     "/highwater.v1.RoutingService/ImportDefinitions" => highwater_definitions::import,
+    "/highwater.v1.RoutingService/DeclareNamedQueue" => Client::declare_named_queue,
+    "/highwater.v1.RoutingService/RemoveNamedQueue" => Client::remove_named_queue,
+    "/highwater.v1.RoutingService/PublishToExchange" => Client::publish_to_exchange,
+    "/highwater.v1.OperatorService/LookupQueue" => Client::lookup_queue,
+    "/highwater.v1.OperatorService/DescribeQueueSetup" => Client::describe_queue_setup,
+    "/highwater.v1.OperatorService/SetQueueHistory" => Client::set_queue_history,
+    "/highwater.v1.OperatorService/Replay" => Client::replay,
+    "/highwater.v1.OperatorService/LocateAnywhere" => Client::locate_anywhere,
+    "/highwater.v1.OperatorService/ListQueueConditions" => Client::list_queue_conditions,
+    "/highwater.v1.OperatorService/ListClients" => Client::list_clients,
+    "/highwater.v1.OperatorService/CloseClient" => Client::close_client,
 }
 
 pub(crate) fn produce_call(message: Message) -> Result<ProduceCall> {

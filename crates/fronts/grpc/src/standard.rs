@@ -16,7 +16,7 @@ use tonic_reflection::server::Builder as Reflection;
 use crate::CONTROL_MESSAGE_BYTES_MAX;
 
 /// The service names for health checks; "" is the node as a whole.
-const SERVICES: [&str; 7] = [
+const SERVICES: [&str; 8] = [
     "",
     "highwater.v1.ProduceService",
     "highwater.v1.ReadService",
@@ -24,6 +24,7 @@ const SERVICES: [&str; 7] = [
     "highwater.v1.QueueService",
     "highwater.v1.AdminService",
     "highwater.v1.RoutingService",
+    "highwater.v1.OperatorService",
 ];
 
 type Answer = BoxFuture<'static, Result<http::Response<Body>, Infallible>>;

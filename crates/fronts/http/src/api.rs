@@ -1,11 +1,13 @@
 //! The HTTP API under `/v1`. One list gives both the routes and their specification.
 #![allow(unused_qualifications, reason = "in the code that utoipa generates")]
 
+mod connections;
 mod dead;
 mod events;
 mod extract;
 mod groups;
 mod jobs;
+mod operate;
 mod publish;
 mod purge;
 mod queues;
@@ -25,7 +27,7 @@ use self::extract::Json;
 use crate::client::Client;
 use crate::problem::{self, Problem};
 
-pub(crate) use self::dead::History;
+pub(crate) use self::dead::{DeadLetter, History, parse_place, place_text};
 pub(crate) use self::events::keep_event_source;
 pub(crate) use self::extract::parse_form;
 pub(crate) use self::groups::state_name;
@@ -50,6 +52,12 @@ fn described_routes() -> OpenApiRouter {
         .routes(routes!(events::follow))
         .routes(routes!(queues::list_queues))
         .routes(routes!(queues::describe_queue, queues::set_queue, queues::delete_queue))
+        .routes(routes!(operate::find_queue))
+        .routes(routes!(operate::set_history))
+        .routes(routes!(operate::replay))
+        .routes(routes!(operate::find_message))
+        .routes(routes!(connections::list_connections))
+        .routes(routes!(connections::close_connection))
         .routes(routes!(work::receive))
         .routes(routes!(work::settle))
         .routes(routes!(purge::purge_queue))

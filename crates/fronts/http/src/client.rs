@@ -7,6 +7,7 @@ use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use futures_util::future::BoxFuture;
 use highwater_proto::v1;
+use highwater_service::front::Task;
 use highwater_service::{ApiError, Result};
 use highwater_types::ErrorCode;
 
@@ -43,6 +44,11 @@ impl<S: Sync> FromRequestParts<S> for Client {
 }
 
 impl Client {
+    /// Has the front for SQS and SNS do something.
+    pub(crate) fn manage(&self, task: Task) -> BoxFuture<'static, Result<Vec<(String, String)>>> {
+        self.context.signed.manage(self.service.clone(), task)
+    }
+
     pub(crate) fn of(head: &Parts) -> Result<Self, Problem> {
         let missing = || ApiError::new(ErrorCode::Unauthenticated, "this path requires a login").into();
         head.extensions.get().cloned().ok_or_else(missing)

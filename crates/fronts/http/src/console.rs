@@ -12,6 +12,7 @@ mod chart;
 mod command;
 mod cookies;
 mod dead_search;
+mod decoding;
 mod escapes;
 mod export;
 mod forecast;
@@ -62,6 +63,7 @@ pub(crate) fn routes() -> Router {
         page::<pages::Topic>(),
         page::<pages::Messages>(),
         page::<pages::Message>(),
+        page::<pages::Find>(),
         page::<pages::Groups>(),
         page::<pages::Group>(),
         page::<pages::Queues>(),
@@ -77,6 +79,7 @@ pub(crate) fn routes() -> Router {
         page::<pages::NamedQueues>(),
         page::<pages::Connections>(),
         page::<pages::Consumers>(),
+        page::<pages::Clients>(),
         page::<pages::Nodes>(),
         page::<pages::Users>(),
         page::<pages::Tokens>(),
@@ -112,6 +115,13 @@ fn all_actions() -> Vec<(&'static str, MethodRouter)> {
         action::<actions::Pause>(),
         action::<actions::MoveMessage>(),
         action::<actions::MoveDeadLetters>(),
+        action::<actions::ReplayQueue>(),
+        action::<actions::KeepHistory>(),
+        action::<actions::DeclareQueue>(),
+        action::<actions::CreateSqsQueue>(),
+        action::<actions::ChangeBinding>(),
+        action::<actions::PublishToExchange>(),
+        action::<actions::CloseConnection>(),
         action::<actions::Drain>(),
         action::<actions::MovePartition>(),
         action::<actions::Balance>(),

@@ -83,7 +83,8 @@ impl Visitor {
     async fn admit(&self, session: &Session, head: &Parts) -> Result<highwater_service::Client> {
         self.is_admitted.store(true, Ordering::Relaxed);
         let traceparent = head.headers.get(TRACEPARENT).map(HeaderValue::as_bytes);
-        Ok(session.request(RequestHead { traceparent, ..RequestHead::default() }).await?)
+        let user_agent = head.headers.get(header::USER_AGENT).and_then(|name| name.to_str().ok()).unwrap_or_default();
+        Ok(session.request(RequestHead { traceparent, user_agent, ..RequestHead::default() }).await?)
     }
 
     /// Adds the headers that every answer has.

@@ -21,6 +21,7 @@ mod message;
 mod monitoring;
 mod problem;
 mod reading;
+mod replaying;
 mod value;
 mod webhooks;
 mod write_timeout;
@@ -61,6 +62,8 @@ pub struct Options {
     pub allowed_origins: Vec<String>,
     /// The private networks that webhooks may call.
     pub webhook_networks: Vec<ipnet::IpNet>,
+    /// The schemas with which the console decodes records.
+    pub schemas: highwater_schemas::Decoder,
     /// The topic that the console shows as the audit.
     pub audit_topic: Option<String>,
 }

@@ -54,7 +54,24 @@ impl Serialize for Headers<'_> {
 
 impl<'a> Message<'a> {
     pub(crate) fn new(partition: u32, record: &'a v1::Record) -> Self {
-        let (value, mut value_base64) = fields_of(Value::of_record(record));
+        Self::with_value(partition, record, Value::of_record(record))
+    }
+
+    /// Returns a message for a line of an export. JSON with line breaks, or with white space around it, counts as text, so
+    /// that an import gives the same bytes.
+    pub(crate) fn exact(partition: u32, record: &'a v1::Record) -> Self {
+        let text = record.value.as_deref().and_then(|bytes| std::str::from_utf8(bytes).ok());
+        let value = match (Value::of_record(record), text) {
+            (Some(Value::Json(json)), Some(text)) if json.get() != text || text.contains(['\n', '\r']) => {
+                Some(Value::Text(text))
+            }
+            (value, _) => value,
+        };
+        Self::with_value(partition, record, value)
+    }
+
+    fn with_value(partition: u32, record: &'a v1::Record, value: Option<Value<'a>>) -> Self {
+        let (value, mut value_base64) = fields_of(value);
         // Otherwise it could not be told from a string of JSON, whose bytes include the quotes.
         if let Some(Readable::Text(text)) = value
             && value::header(record, CONTENT_TYPE).is_some_and(value::is_json)

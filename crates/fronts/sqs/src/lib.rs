@@ -14,6 +14,7 @@
 mod answer;
 mod attributes;
 mod batch;
+mod console;
 mod dialect;
 mod error;
 mod escape;
@@ -33,7 +34,7 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use highwater_runtime::clock::Clock;
-use highwater_service::front::{Reply, SignedFront};
+use highwater_service::front::{Reply, SignedFront, Task};
 use highwater_service::{Client, Guest, Session};
 use http::StatusCode;
 use http::request::Parts;
@@ -42,7 +43,7 @@ use uuid::Uuid;
 use self::answer::Answer;
 use self::dialect::Dialect;
 pub use self::operations::Account;
-use self::operations::{ErrorKind, SqsError};
+use self::operations::{ErrorKind, Sqs, SqsError};
 use self::request::Request;
 
 #[derive(Debug)]
@@ -88,6 +89,7 @@ impl SignedFront for Front {
         head: &'a Parts,
         body: &'a [u8],
     ) -> BoxFuture<'a, Result<Session, Reply>> {
+        guest.speaks("sqs");
         Box::pin(async move { signature::log_in(guest, head, body).await.map_err(|error| self.refuse(head, &error)) })
     }
 
@@ -102,6 +104,15 @@ impl SignedFront for Front {
 
     fn refusal(&self, head: &Parts, status: StatusCode, text: String) -> Reply {
         self.refuse(head, &SqsError::new(error::kind_of(status), text))
+    }
+
+    fn manage(
+        &self,
+        client: Client,
+        task: Task,
+    ) -> BoxFuture<'static, highwater_service::Result<Vec<(String, String)>>> {
+        let sqs = Sqs { service: client.sqs(), clock: client.clock().clone(), account: self.account.clone() };
+        Box::pin(async move { console::run(&sqs, task).await.map_err(console::api_error) })
     }
 }
 

@@ -25,6 +25,10 @@ const HANDOVER_IMAGE: &str = include_str!("fixtures/v1/queue_handover_image.hex"
 const DELAYS: &str = include_str!("fixtures/v1/queue_delays.hex");
 const DELAYS_IMAGE: &str = include_str!("fixtures/v1/queue_delays_image.hex");
 
+/// With the fields of feature level 16.
+const REPLAYS: &str = include_str!("fixtures/v1/queue_replays.hex");
+const REPLAYS_IMAGE: &str = include_str!("fixtures/v1/queue_replays_image.hex");
+
 fn at(offset: u64) -> Offset {
     Offset::new(offset).unwrap()
 }
@@ -201,6 +205,18 @@ fn the_index_of_delayed_messages_has_the_bytes_of_feature_level_15() {
     let mut image = Leader::new(config(), 0).image;
     image.replay(&records[0]);
     check_bytes(("queue_delays_image", DELAYS_IMAGE), image.clone(), &image.to_bytes(), QueuesImage::from_bytes);
+}
+
+#[test]
+fn replayed_messages_have_the_bytes_of_feature_level_16() {
+    let wall = Timestamp::from_ms(1_700_000_000_000);
+    let records = vec![of("g", Change::Replayed { ranges: vec![range(1, 3), range(7, 8)], at: wall })];
+    check_bytes(("queue_replays", REPLAYS), records.clone(), &record::encode(&records), record::decode);
+    let mut image = Leader::new(config(), 0).image;
+    image.replay(&of("g", Change::Dropped { cause: DropCause::Cancelled, ranges: vec![range(7, 8)] }));
+    image.replay(&of("g", Change::Acked { ranges: vec![range(0, 6)] }));
+    image.replay(&records[0]);
+    check_bytes(("queue_replays_image", REPLAYS_IMAGE), image.clone(), &image.to_bytes(), QueuesImage::from_bytes);
 }
 
 #[test]

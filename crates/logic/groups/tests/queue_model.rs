@@ -1,7 +1,7 @@
 //! Checks invariants of one queue under random workers, operators and crashes of its leader:
 //!
 //! - A leader never leases a message to two workers, nor two messages of one key; no cap is exceeded.
-//! - A message whose ack was confirmed is never leased again; only the token of a valid lease has an effect.
+//! - A message whose ack was confirmed is not leased again unless it is replayed; only the token of a valid lease has an effect.
 //! - Each recorded failure adds one attempt, except that of a probe. Only a redrive resets them; a crash does not.
 //! - Leases survive a planned change of leader, but a lease whose end anybody has learned of never comes back.
 //! - Only a message that was acked reads as acked.
@@ -40,8 +40,8 @@ struct World {
     tokens: Vec<AckToken>,
     /// The leases that have not ended.
     leases: BTreeMap<Offset, Lease>,
-    /// The tokens of each settle request that waits for its answer.
-    settling: BTreeMap<Ticket, Vec<AckToken>>,
+    /// The tokens of each settle request that waits for its answer, and whether their messages were finished already.
+    settling: BTreeMap<Ticket, Vec<(AckToken, bool)>>,
     confirmed: BTreeSet<Offset>,
     /// The messages whose records the image retains.
     retained: BTreeSet<Offset>,
@@ -52,6 +52,10 @@ struct World {
     /// The messages that were ever leased as a probe, and the one that is a probe now.
     probes: (BTreeSet<Offset>, Option<AckToken>),
     endings: BTreeMap<Offset, Ending>,
+    /// The messages that were ever asked to be replayed, whose records stay as in a topic that keeps its history.
+    history: BTreeSet<Offset>,
+    /// The number of messages that were replayed, and so finish more than once.
+    replayed: u64,
     /// The leases in the image, and those in records that are in flight.
     handed: (Option<Handed>, VecDeque<Handed>),
 }
@@ -90,7 +94,11 @@ impl World {
         for Reply { to, answer } in replies {
             let Answer::Settle(Ok(results)) = answer else { continue };
             let tokens = self.settling.remove(&to).unwrap();
-            for (token, _) in tokens.iter().zip(results).filter(|(_, result)| is_ack(result)) {
+            for ((token, was_done), _) in tokens.iter().zip(results).filter(|(_, result)| is_ack(result)) {
+                // The answer to a repeated ack may wait behind the record of a replay.
+                if *was_done && self.leader.queue().entry(token.offset).is_some_and(|entry| entry.is_replayed) {
+                    continue;
+                }
                 self.confirmed.insert(token.offset);
                 assert!(self.leader.queue().is_done(token.offset), "confirmed but not recorded");
             }
@@ -148,7 +156,10 @@ impl World {
                 self.latest_ms = self.latest_ms.max(self.leader.wall_ms);
             }
             Op::CommitLog(count) => (0..count).for_each(|_| self.commit()),
-            Op::Carry => self.log.retain(|message| !self.leader.queue().is_done(message.offset)),
+            Op::Carry => {
+                self.log.retain(|it| !self.leader.queue().is_done(it.offset) || self.history.contains(&it.offset))
+            }
+            Op::Replay { from, count } => self.replay(from.max(self.log_start)..from + count),
             Op::RecordDelays => {
                 let decision = self.leader.record_delays();
                 self.take(decision);
@@ -162,6 +173,14 @@ impl World {
                 }
             }
         }
+    }
+
+    fn replay(&mut self, range: std::ops::Range<u64>) {
+        let readable =
+            self.log.iter().filter(|message| range.contains(&message.offset.get()) && !is_unreadable(message));
+        let offsets: Vec<Offset> = readable.map(|message| message.offset).collect();
+        self.history.extend(&offsets);
+        self.send(Command::Replay { offsets });
     }
 
     fn scan(&mut self) {
@@ -193,6 +212,7 @@ impl World {
         }
         for lease in &acquired.leases {
             assert_eq!(lease.attempt, self.attempts.get(&lease.offset).unwrap_or(&0) + 1);
+            assert!(!lease.is_replayed || self.history.contains(&lease.offset));
             self.check_lease(lease.offset);
             self.tokens.push(lease.token);
             self.leases.insert(lease.offset, Lease { token: lease.token, worker, deadline: lease.deadline });
@@ -243,7 +263,7 @@ impl World {
         self.end_leases();
         let tokens: Vec<_> = outcomes.iter().map(|(token, _)| *token).collect();
         let (ticket, decision) = self.leader.decide(Command::Settle { worker: worker_id(worker), outcomes });
-        self.settling.insert(ticket, tokens.clone());
+        self.settling.insert(ticket, tokens.iter().map(|it| (*it, self.leader.queue().is_done(it.offset))).collect());
         let mut replies = decision.now.iter().chain(&decision.then);
         let Some(Answer::Settle(Ok(results))) = replies.find(|reply| reply.to == ticket).map(|reply| &reply.answer)
         else {
@@ -312,6 +332,14 @@ impl World {
                 let dead = ranges.iter().flat_map(|range| queue.dead(*range)).map(|(offset, _)| offset);
                 self.attempts.extend(dead.map(|offset| (offset, 0)));
             }
+            Change::Replayed { ranges, .. } => {
+                for at in ranges.iter().flat_map(|range| range.start.get()..range.end.get()).map(offset) {
+                    assert!(self.endings.remove(&at).is_some(), "{at} was not finished");
+                    self.confirmed.remove(&at);
+                    self.attempts.remove(&at);
+                    self.replayed += 1;
+                }
+            }
             Change::Retained { offset, .. } if !queue.is_done(*offset) => drop(self.retained.insert(*offset)),
             Change::Acked { ranges } | Change::Dropped { ranges, .. } => {
                 self.retained.retain(|offset| !ranges.iter().any(|range| range.contains(*offset)));
@@ -356,7 +384,7 @@ impl World {
         assert!(!queue.is_done(open) && !queue.entry(open).is_some_and(Entry::is_dead));
         let stats = self.leader.leases().stats(queue, &self.leader.context(), &Holes::default());
         let done = queue.start().get() + queue.done().iter().map(|range| range.len()).sum::<u64>();
-        assert_eq!(stats.acked + stats.dropped + stats.trimmed, done);
+        assert_eq!(stats.acked + stats.dropped + stats.trimmed, done + self.replayed);
         if self.leader.next_records().is_none() {
             let seen = stats.ready + stats.blocked + stats.delayed + stats.resting + stats.leased + stats.settling;
             let all = done + (seen + stats.dead) as u64 + stats.unseen;
@@ -414,7 +442,10 @@ impl World {
             (stats.ready, stats.blocked, stats.delayed, stats.resting, stats.leased, stats.settling),
             Default::default()
         );
-        assert_eq!(stats.acked + stats.dropped + stats.trimmed + stats.dead as u64, self.leader.log_end);
+        assert_eq!(
+            stats.acked + stats.dropped + stats.trimmed + stats.dead as u64,
+            self.leader.log_end + self.replayed
+        );
     }
 }
 

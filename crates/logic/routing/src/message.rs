@@ -11,7 +11,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use highwater_types::wire::{self, DecodeError, Fields, Raw};
 
-pub use death::DeathReason;
+pub use death::{Death, DeathReason};
 pub use properties::Properties;
 
 /// The maximum size of a message's body in bytes, which is RabbitMQ's default.

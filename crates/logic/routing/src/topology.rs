@@ -12,6 +12,7 @@
 mod arguments;
 mod binding;
 mod change;
+mod dead_letters;
 mod equivalence;
 mod exchange;
 pub mod limits;

@@ -493,26 +493,60 @@ class PurgeQueueResponse(_message.Message):
     def __init__(self, purged: _Optional[int] = ...) -> None: ...
 
 class ListQueuesRequest(_message.Message):
-    __slots__ = ("topic", "partition")
+    __slots__ = ("topic", "partition", "with_counts")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     PARTITION_FIELD_NUMBER: _ClassVar[int]
+    WITH_COUNTS_FIELD_NUMBER: _ClassVar[int]
     topic: str
     partition: int
-    def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ...) -> None: ...
+    with_counts: bool
+    def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., with_counts: bool = ...) -> None: ...
 
 class ListQueuesResponse(_message.Message):
-    __slots__ = ("queues",)
+    __slots__ = ("queues", "omissions")
     QUEUES_FIELD_NUMBER: _ClassVar[int]
+    OMISSIONS_FIELD_NUMBER: _ClassVar[int]
     queues: _containers.RepeatedCompositeFieldContainer[QueueListing]
-    def __init__(self, queues: _Optional[_Iterable[_Union[QueueListing, _Mapping]]] = ...) -> None: ...
+    omissions: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, queues: _Optional[_Iterable[_Union[QueueListing, _Mapping]]] = ..., omissions: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class QueueListing(_message.Message):
-    __slots__ = ("topic", "group")
+    __slots__ = ("topic", "group", "name", "kind", "vhost", "ttl_ms", "counts")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    VHOST_FIELD_NUMBER: _ClassVar[int]
+    TTL_MS_FIELD_NUMBER: _ClassVar[int]
+    COUNTS_FIELD_NUMBER: _ClassVar[int]
     topic: str
     group: str
-    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ...) -> None: ...
+    name: str
+    kind: str
+    vhost: str
+    ttl_ms: int
+    counts: QueueOverview
+    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., name: _Optional[str] = ..., kind: _Optional[str] = ..., vhost: _Optional[str] = ..., ttl_ms: _Optional[int] = ..., counts: _Optional[_Union[QueueOverview, _Mapping]] = ...) -> None: ...
+
+class QueueOverview(_message.Message):
+    __slots__ = ("due", "delayed", "leased", "dead", "workers", "state", "oldest_age_ms", "attention")
+    DUE_FIELD_NUMBER: _ClassVar[int]
+    DELAYED_FIELD_NUMBER: _ClassVar[int]
+    LEASED_FIELD_NUMBER: _ClassVar[int]
+    DEAD_FIELD_NUMBER: _ClassVar[int]
+    WORKERS_FIELD_NUMBER: _ClassVar[int]
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    OLDEST_AGE_MS_FIELD_NUMBER: _ClassVar[int]
+    ATTENTION_FIELD_NUMBER: _ClassVar[int]
+    due: int
+    delayed: int
+    leased: int
+    dead: int
+    workers: int
+    state: str
+    oldest_age_ms: int
+    attention: str
+    def __init__(self, due: _Optional[int] = ..., delayed: _Optional[int] = ..., leased: _Optional[int] = ..., dead: _Optional[int] = ..., workers: _Optional[int] = ..., state: _Optional[str] = ..., oldest_age_ms: _Optional[int] = ..., attention: _Optional[str] = ...) -> None: ...
 
 class DescribeQueueRequest(_message.Message):
     __slots__ = ("topic", "group", "partition")
@@ -597,7 +631,7 @@ class QueuePartition(_message.Message):
     def __init__(self, partition: _Optional[int] = ..., waiting: _Optional[int] = ..., ready: _Optional[int] = ..., blocked: _Optional[int] = ..., delayed: _Optional[int] = ..., resting: _Optional[int] = ..., leased: _Optional[int] = ..., dead: _Optional[int] = ..., unseen: _Optional[int] = ..., acked: _Optional[int] = ..., dropped: _Optional[int] = ..., trimmed: _Optional[int] = ..., workers: _Optional[int] = ..., connected_workers: _Optional[int] = ..., pinned_workers: _Optional[int] = ..., is_full: bool = ..., pause: _Optional[_Union[QueuePause, _Mapping]] = ..., oldest_offset: _Optional[int] = ..., oldest_age_ms: _Optional[int] = ..., done_ranges: _Optional[int] = ..., log_end: _Optional[int] = ...) -> None: ...
 
 class MessageStatus(_message.Message):
-    __slots__ = ("state", "attempts", "worker", "held_ms", "left_ms", "deliver_at_ms", "death", "journal", "ending")
+    __slots__ = ("state", "attempts", "worker", "held_ms", "left_ms", "deliver_at_ms", "death", "journal", "ending", "died_in")
     STATE_FIELD_NUMBER: _ClassVar[int]
     ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
     WORKER_FIELD_NUMBER: _ClassVar[int]
@@ -607,6 +641,7 @@ class MessageStatus(_message.Message):
     DEATH_FIELD_NUMBER: _ClassVar[int]
     JOURNAL_FIELD_NUMBER: _ClassVar[int]
     ENDING_FIELD_NUMBER: _ClassVar[int]
+    DIED_IN_FIELD_NUMBER: _ClassVar[int]
     state: MessageState
     attempts: int
     worker: str
@@ -616,7 +651,8 @@ class MessageStatus(_message.Message):
     death: Death
     journal: _containers.RepeatedCompositeFieldContainer[QueueAttempt]
     ending: MessageEnding
-    def __init__(self, state: _Optional[_Union[MessageState, str]] = ..., attempts: _Optional[int] = ..., worker: _Optional[str] = ..., held_ms: _Optional[int] = ..., left_ms: _Optional[int] = ..., deliver_at_ms: _Optional[int] = ..., death: _Optional[_Union[Death, _Mapping]] = ..., journal: _Optional[_Iterable[_Union[QueueAttempt, _Mapping]]] = ..., ending: _Optional[_Union[MessageEnding, str]] = ...) -> None: ...
+    died_in: str
+    def __init__(self, state: _Optional[_Union[MessageState, str]] = ..., attempts: _Optional[int] = ..., worker: _Optional[str] = ..., held_ms: _Optional[int] = ..., left_ms: _Optional[int] = ..., deliver_at_ms: _Optional[int] = ..., death: _Optional[_Union[Death, _Mapping]] = ..., journal: _Optional[_Iterable[_Union[QueueAttempt, _Mapping]]] = ..., ending: _Optional[_Union[MessageEnding, str]] = ..., died_in: _Optional[str] = ...) -> None: ...
 
 class Death(_message.Message):
     __slots__ = ("cause", "at_ms")
@@ -744,7 +780,7 @@ class CancelResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class DeadFilter(_message.Message):
-    __slots__ = ("partition", "start", "end", "reason", "reason_is_pattern", "key", "dead_for_ms_min", "dead_for_ms_max", "cause")
+    __slots__ = ("partition", "start", "end", "reason", "reason_is_pattern", "key", "dead_for_ms_min", "dead_for_ms_max", "cause", "died_in", "offsets")
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     START_FIELD_NUMBER: _ClassVar[int]
     END_FIELD_NUMBER: _ClassVar[int]
@@ -754,6 +790,8 @@ class DeadFilter(_message.Message):
     DEAD_FOR_MS_MIN_FIELD_NUMBER: _ClassVar[int]
     DEAD_FOR_MS_MAX_FIELD_NUMBER: _ClassVar[int]
     CAUSE_FIELD_NUMBER: _ClassVar[int]
+    DIED_IN_FIELD_NUMBER: _ClassVar[int]
+    OFFSETS_FIELD_NUMBER: _ClassVar[int]
     partition: int
     start: int
     end: int
@@ -763,7 +801,9 @@ class DeadFilter(_message.Message):
     dead_for_ms_min: int
     dead_for_ms_max: int
     cause: DeathCause
-    def __init__(self, partition: _Optional[int] = ..., start: _Optional[int] = ..., end: _Optional[int] = ..., reason: _Optional[str] = ..., reason_is_pattern: bool = ..., key: _Optional[bytes] = ..., dead_for_ms_min: _Optional[int] = ..., dead_for_ms_max: _Optional[int] = ..., cause: _Optional[_Union[DeathCause, str]] = ...) -> None: ...
+    died_in: str
+    offsets: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, partition: _Optional[int] = ..., start: _Optional[int] = ..., end: _Optional[int] = ..., reason: _Optional[str] = ..., reason_is_pattern: bool = ..., key: _Optional[bytes] = ..., dead_for_ms_min: _Optional[int] = ..., dead_for_ms_max: _Optional[int] = ..., cause: _Optional[_Union[DeathCause, str]] = ..., died_in: _Optional[str] = ..., offsets: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class ListDeadRequest(_message.Message):
     __slots__ = ("topic", "group", "filter", "messages_max", "with_records")
@@ -772,32 +812,37 @@ class ListDeadRequest(_message.Message):
     FILTER_FIELD_NUMBER: _ClassVar[int]
     MESSAGES_MAX_FIELD_NUMBER: _ClassVar[int]
     WITH_RECORDS_FIELD_NUMBER: _ClassVar[int]
+    FROM_FIELD_NUMBER: _ClassVar[int]
     topic: str
     group: str
     filter: DeadFilter
     messages_max: int
     with_records: bool
-    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., filter: _Optional[_Union[DeadFilter, _Mapping]] = ..., messages_max: _Optional[int] = ..., with_records: bool = ...) -> None: ...
+    def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., filter: _Optional[_Union[DeadFilter, _Mapping]] = ..., messages_max: _Optional[int] = ..., with_records: bool = ..., **kwargs) -> None: ...
 
 class ListDeadResponse(_message.Message):
-    __slots__ = ("messages", "has_more")
+    __slots__ = ("messages", "has_more", "next")
     MESSAGES_FIELD_NUMBER: _ClassVar[int]
     HAS_MORE_FIELD_NUMBER: _ClassVar[int]
+    NEXT_FIELD_NUMBER: _ClassVar[int]
     messages: _containers.RepeatedCompositeFieldContainer[DeadMessage]
     has_more: bool
-    def __init__(self, messages: _Optional[_Iterable[_Union[DeadMessage, _Mapping]]] = ..., has_more: bool = ...) -> None: ...
+    next: DeadCursor
+    def __init__(self, messages: _Optional[_Iterable[_Union[DeadMessage, _Mapping]]] = ..., has_more: bool = ..., next: _Optional[_Union[DeadCursor, _Mapping]] = ...) -> None: ...
 
 class DeadMessage(_message.Message):
-    __slots__ = ("partition", "offset", "status", "record")
+    __slots__ = ("partition", "offset", "status", "record", "topic")
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     OFFSET_FIELD_NUMBER: _ClassVar[int]
     STATUS_FIELD_NUMBER: _ClassVar[int]
     RECORD_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
     partition: int
     offset: int
     status: MessageStatus
     record: _common_pb2.Record
-    def __init__(self, partition: _Optional[int] = ..., offset: _Optional[int] = ..., status: _Optional[_Union[MessageStatus, _Mapping]] = ..., record: _Optional[_Union[_common_pb2.Record, _Mapping]] = ...) -> None: ...
+    topic: str
+    def __init__(self, partition: _Optional[int] = ..., offset: _Optional[int] = ..., status: _Optional[_Union[MessageStatus, _Mapping]] = ..., record: _Optional[_Union[_common_pb2.Record, _Mapping]] = ..., topic: _Optional[str] = ...) -> None: ...
 
 class MoveDeadRequest(_message.Message):
     __slots__ = ("topic", "group", "filter", "messages_max", "validate_only", "rate")
@@ -817,24 +862,30 @@ class MoveDeadRequest(_message.Message):
     def __init__(self, topic: _Optional[str] = ..., group: _Optional[str] = ..., filter: _Optional[_Union[DeadFilter, _Mapping]] = ..., messages_max: _Optional[int] = ..., validate_only: bool = ..., rate: _Optional[int] = ..., **kwargs) -> None: ...
 
 class MoveDeadResponse(_message.Message):
-    __slots__ = ("messages", "has_more", "next")
+    __slots__ = ("messages", "has_more", "next", "left", "left_because")
     MESSAGES_FIELD_NUMBER: _ClassVar[int]
     HAS_MORE_FIELD_NUMBER: _ClassVar[int]
     NEXT_FIELD_NUMBER: _ClassVar[int]
+    LEFT_FIELD_NUMBER: _ClassVar[int]
+    LEFT_BECAUSE_FIELD_NUMBER: _ClassVar[int]
     messages: int
     has_more: bool
     next: DeadCursor
-    def __init__(self, messages: _Optional[int] = ..., has_more: bool = ..., next: _Optional[_Union[DeadCursor, _Mapping]] = ...) -> None: ...
+    left: int
+    left_because: str
+    def __init__(self, messages: _Optional[int] = ..., has_more: bool = ..., next: _Optional[_Union[DeadCursor, _Mapping]] = ..., left: _Optional[int] = ..., left_because: _Optional[str] = ...) -> None: ...
 
 class DeadCursor(_message.Message):
-    __slots__ = ("partition", "offset", "started_at_ms")
+    __slots__ = ("partition", "offset", "started_at_ms", "topic")
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     OFFSET_FIELD_NUMBER: _ClassVar[int]
     STARTED_AT_MS_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
     partition: int
     offset: int
     started_at_ms: int
-    def __init__(self, partition: _Optional[int] = ..., offset: _Optional[int] = ..., started_at_ms: _Optional[int] = ...) -> None: ...
+    topic: str
+    def __init__(self, partition: _Optional[int] = ..., offset: _Optional[int] = ..., started_at_ms: _Optional[int] = ..., topic: _Optional[str] = ...) -> None: ...
 
 class LocateRequest(_message.Message):
     __slots__ = ("topic", "partition", "offset", "key", "message_id", "messages_max", "look_back")
@@ -855,30 +906,40 @@ class LocateRequest(_message.Message):
     def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., offset: _Optional[int] = ..., key: _Optional[bytes] = ..., message_id: _Optional[str] = ..., messages_max: _Optional[int] = ..., look_back: _Optional[int] = ...) -> None: ...
 
 class LocateResponse(_message.Message):
-    __slots__ = ("messages", "has_more")
+    __slots__ = ("messages", "has_more", "searched", "has_older")
     MESSAGES_FIELD_NUMBER: _ClassVar[int]
     HAS_MORE_FIELD_NUMBER: _ClassVar[int]
+    SEARCHED_FIELD_NUMBER: _ClassVar[int]
+    HAS_OLDER_FIELD_NUMBER: _ClassVar[int]
     messages: _containers.RepeatedCompositeFieldContainer[LocatedMessage]
     has_more: bool
-    def __init__(self, messages: _Optional[_Iterable[_Union[LocatedMessage, _Mapping]]] = ..., has_more: bool = ...) -> None: ...
+    searched: int
+    has_older: bool
+    def __init__(self, messages: _Optional[_Iterable[_Union[LocatedMessage, _Mapping]]] = ..., has_more: bool = ..., searched: _Optional[int] = ..., has_older: bool = ...) -> None: ...
 
 class LocatedMessage(_message.Message):
-    __slots__ = ("partition", "record", "groups")
+    __slots__ = ("partition", "record", "groups", "topic", "is_freed")
     PARTITION_FIELD_NUMBER: _ClassVar[int]
     RECORD_FIELD_NUMBER: _ClassVar[int]
     GROUPS_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    IS_FREED_FIELD_NUMBER: _ClassVar[int]
     partition: int
     record: _common_pb2.Record
     groups: _containers.RepeatedCompositeFieldContainer[LocatedStatus]
-    def __init__(self, partition: _Optional[int] = ..., record: _Optional[_Union[_common_pb2.Record, _Mapping]] = ..., groups: _Optional[_Iterable[_Union[LocatedStatus, _Mapping]]] = ...) -> None: ...
+    topic: str
+    is_freed: bool
+    def __init__(self, partition: _Optional[int] = ..., record: _Optional[_Union[_common_pb2.Record, _Mapping]] = ..., groups: _Optional[_Iterable[_Union[LocatedStatus, _Mapping]]] = ..., topic: _Optional[str] = ..., is_freed: bool = ...) -> None: ...
 
 class LocatedStatus(_message.Message):
-    __slots__ = ("group", "status")
+    __slots__ = ("group", "status", "name")
     GROUP_FIELD_NUMBER: _ClassVar[int]
     STATUS_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
     group: str
     status: MessageStatus
-    def __init__(self, group: _Optional[str] = ..., status: _Optional[_Union[MessageStatus, _Mapping]] = ...) -> None: ...
+    name: str
+    def __init__(self, group: _Optional[str] = ..., status: _Optional[_Union[MessageStatus, _Mapping]] = ..., name: _Optional[str] = ...) -> None: ...
 
 class DescribeMessageRequest(_message.Message):
     __slots__ = ("topic", "group", "partition", "offset", "wait_ms_max")

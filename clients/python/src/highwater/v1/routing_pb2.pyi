@@ -205,6 +205,46 @@ class ListNamedQueuesResponse(_message.Message):
     queues: _containers.RepeatedCompositeFieldContainer[NamedQueue]
     def __init__(self, queues: _Optional[_Iterable[_Union[NamedQueue, _Mapping]]] = ...) -> None: ...
 
+class DeclareNamedQueueRequest(_message.Message):
+    __slots__ = ("vhost", "name", "arguments")
+    VHOST_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    ARGUMENTS_FIELD_NUMBER: _ClassVar[int]
+    vhost: str
+    name: str
+    arguments: str
+    def __init__(self, vhost: _Optional[str] = ..., name: _Optional[str] = ..., arguments: _Optional[str] = ...) -> None: ...
+
+class RemoveNamedQueueRequest(_message.Message):
+    __slots__ = ("vhost", "name")
+    VHOST_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    vhost: str
+    name: str
+    def __init__(self, vhost: _Optional[str] = ..., name: _Optional[str] = ...) -> None: ...
+
+class PublishToExchangeRequest(_message.Message):
+    __slots__ = ("vhost", "exchange", "routing_key", "body", "headers", "content_type")
+    VHOST_FIELD_NUMBER: _ClassVar[int]
+    EXCHANGE_FIELD_NUMBER: _ClassVar[int]
+    ROUTING_KEY_FIELD_NUMBER: _ClassVar[int]
+    BODY_FIELD_NUMBER: _ClassVar[int]
+    HEADERS_FIELD_NUMBER: _ClassVar[int]
+    CONTENT_TYPE_FIELD_NUMBER: _ClassVar[int]
+    vhost: str
+    exchange: str
+    routing_key: str
+    body: bytes
+    headers: str
+    content_type: str
+    def __init__(self, vhost: _Optional[str] = ..., exchange: _Optional[str] = ..., routing_key: _Optional[str] = ..., body: _Optional[bytes] = ..., headers: _Optional[str] = ..., content_type: _Optional[str] = ...) -> None: ...
+
+class PublishToExchangeResponse(_message.Message):
+    __slots__ = ("copies",)
+    COPIES_FIELD_NUMBER: _ClassVar[int]
+    copies: int
+    def __init__(self, copies: _Optional[int] = ...) -> None: ...
+
 class AmqpConnection(_message.Message):
     __slots__ = ("node", "number", "vhost", "user", "address", "name", "product", "encrypted", "connected_at_ms", "channels", "consumers", "blocked_by")
     NODE_FIELD_NUMBER: _ClassVar[int]
@@ -234,20 +274,22 @@ class AmqpConnection(_message.Message):
     def __init__(self, node: _Optional[int] = ..., number: _Optional[int] = ..., vhost: _Optional[str] = ..., user: _Optional[str] = ..., address: _Optional[str] = ..., name: _Optional[str] = ..., product: _Optional[str] = ..., encrypted: bool = ..., connected_at_ms: _Optional[int] = ..., channels: _Optional[int] = ..., consumers: _Optional[_Iterable[_Union[AmqpConsumer, _Mapping]]] = ..., blocked_by: _Optional[str] = ...) -> None: ...
 
 class AmqpConsumer(_message.Message):
-    __slots__ = ("channel", "tag", "queue", "prefetch", "needs_ack", "exclusive")
+    __slots__ = ("channel", "tag", "queue", "prefetch", "needs_ack", "exclusive", "unacked")
     CHANNEL_FIELD_NUMBER: _ClassVar[int]
     TAG_FIELD_NUMBER: _ClassVar[int]
     QUEUE_FIELD_NUMBER: _ClassVar[int]
     PREFETCH_FIELD_NUMBER: _ClassVar[int]
     NEEDS_ACK_FIELD_NUMBER: _ClassVar[int]
     EXCLUSIVE_FIELD_NUMBER: _ClassVar[int]
+    UNACKED_FIELD_NUMBER: _ClassVar[int]
     channel: int
     tag: str
     queue: str
     prefetch: int
     needs_ack: bool
     exclusive: bool
-    def __init__(self, channel: _Optional[int] = ..., tag: _Optional[str] = ..., queue: _Optional[str] = ..., prefetch: _Optional[int] = ..., needs_ack: bool = ..., exclusive: bool = ...) -> None: ...
+    unacked: int
+    def __init__(self, channel: _Optional[int] = ..., tag: _Optional[str] = ..., queue: _Optional[str] = ..., prefetch: _Optional[int] = ..., needs_ack: bool = ..., exclusive: bool = ..., unacked: _Optional[int] = ...) -> None: ...
 
 class ListConnectionsRequest(_message.Message):
     __slots__ = ("vhost",)

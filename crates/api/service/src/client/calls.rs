@@ -201,4 +201,22 @@ calls! {
     list_named_queues(ListNamedQueuesRequest) -> ListNamedQueuesResponse;
     /// Lists the AMQP connections of all nodes, or those of this one for another node.
     list_connections(ListConnectionsRequest) -> ListConnectionsResponse;
+    /// Creates a durable queue of AMQP unless it exists.
+    declare_named_queue(DeclareNamedQueueRequest) -> RoutingChange;
+    remove_named_queue(RemoveNamedQueueRequest) -> RoutingChange;
+    publish_to_exchange(PublishToExchangeRequest) -> PublishToExchangeResponse;
+    /// Returns the one queue that a name stands for.
+    lookup_queue(LookupQueueRequest) -> QueueListing;
+    /// Returns the consumers of a queue, its bindings, its declaration and its dead-letter target.
+    describe_queue_setup(DescribeQueueSetupRequest) -> QueueSetup;
+    /// Has the topic of a queue keep finished messages, or free them.
+    set_queue_history(SetQueueHistoryRequest) -> SetQueueHistoryResponse;
+    /// Delivers finished messages again, for about a second.
+    replay(ReplayRequest) -> ReplayResponse;
+    /// Searches all topics that the client may read for a message id.
+    locate_anywhere(LocateAnywhereRequest) -> LocateAnywhereResponse;
+    list_queue_conditions(ListQueueConditionsRequest) -> ListQueueConditionsResponse;
+    /// Lists the connections of all protocols.
+    list_clients(ListClientsRequest) -> ListClientsResponse;
+    close_client(CloseClientRequest) -> CloseClientResponse;
 }

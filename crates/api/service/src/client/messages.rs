@@ -107,7 +107,7 @@ impl Client {
     pub fn summary_with_delays(&self, with_groups: bool) -> BoxFuture<'_, Result<Summary>> {
         Box::pin(async move {
             self.0.check_contact("summary_with_delays")?;
-            Ok(self.0.summary_with_delays(with_groups).await)
+            Ok(self.0.summary_for_lists(with_groups, true).await)
         })
     }
 }

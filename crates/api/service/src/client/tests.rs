@@ -33,13 +33,14 @@ const GROUP: &str = "secret-group";
 const USER: &str = "stranger";
 
 /// The operations that need no permission. They return only what the client may see, or nothing about the cluster's data.
-const FOR_EVERYBODY: [&str; 23] = [
+const FOR_EVERYBODY: [&str; 26] = [
     "allowed_operations",
     "cluster_view",
     "count_named_queues",
     "describe_cluster",
     "has_users",
     "list_bindings",
+    "list_clients",
     "list_connections",
     "list_coordinated_groups",
     "list_coordinated_transactions",
@@ -50,6 +51,8 @@ const FOR_EVERYBODY: [&str; 23] = [
     "list_topics",
     "list_transactions",
     "list_virtual_hosts",
+    "locate_anywhere",
+    "lookup_queue",
     "nodes_with_full_disk",
     "partition_leaders",
     "summary",
@@ -145,13 +148,12 @@ const GROUPS: [Row; 28] = rows! { id;
     list_coordinated_transactions() sync;
 };
 
-const TOPICS: [Row; 21] = rows! { id;
+const TOPICS: [Row; 20] = rows! { id;
     managed_host("secret-vhost") sync;
     count_named_queues(&mut []);
     nodes_with_full_disk();
     virtual_host("secret-vhost") sync;
     virtual_hosts() sync;
-    is_declared_queue(TOPIC, GROUP) sync;
     create_virtual_host("another");
     delete_virtual_host("secret-vhost");
     topic_view(TOPIC) sync;

@@ -22,11 +22,6 @@ impl Client {
         self.0.router.image().topology().vhosts().filter(may_enter).map(str::to_owned).collect()
     }
 
-    /// Returns whether a queue group holds the state of a queue of AMQP or SQS.
-    pub fn is_declared_queue(&self, topic: &str, group: &str) -> crate::Result<bool> {
-        self.topic_view(topic).map(|_| self.0.declared(topic, group).is_some())
-    }
-
     /// Creates a virtual host, unless it exists.
     pub fn create_virtual_host(&self, name: &str) -> BoxFuture<'static, Result<()>> {
         self.change_virtual_host(name, Request::CreateVhost)

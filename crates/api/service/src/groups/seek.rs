@@ -1,6 +1,6 @@
 //! Seeks by an operator: set a consumer group's offsets to a position, or shift them by a number of records.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_broker::coordinator::CoordinatorHandle;
 use highwater_groups::consumer::command::SeekOffsets;
@@ -43,6 +43,9 @@ impl Service {
         }
         handle.confirm().await?;
         let committed = self.committed_offsets(handle, group).await?;
+        if committed.is_empty() && !request.force {
+            self.check_no_queue(group, request).await?;
+        }
         let mut changes = BTreeMap::new();
         for target in &request.targets {
             for change in self.seek_changes(target, &committed).await? {
@@ -61,6 +64,21 @@ impl Service {
             }
         }
         Ok(v1::SeekGroupResponse { changes: changes.into_values().map(|change| change.message).collect() })
+    }
+
+    /// Refuses to create a consumer group under the name of a queue group, whose workers would notice nothing.
+    async fn check_no_queue(&self, group: &GroupId, request: &v1::SeekGroupRequest) -> Result<()> {
+        let node = self.as_node().into_entry_node();
+        for topic in request.targets.iter().map(|target| &target.topic).collect::<BTreeSet<_>>() {
+            // The coordinator refuses a share group itself.
+            if node.queue_config(topic, group).await?.is_some_and(|config| !config.is_share_group()) {
+                return Err(ApiError::invalid(format!(
+                    "'{group}' is a queue group of topic '{topic}', and has no offsets to move; use 'highwater queue replay \
+                     {topic} --group {group} --from TIME', or force the seek to create a consumer group of that name"
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// Computes the new offsets for one target.

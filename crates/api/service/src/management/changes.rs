@@ -1,12 +1,20 @@
 //! Single changes. Unlike those of AMQP, they tell whether something is new, and fail to delete what does not exist.
 
+use bytes::Bytes;
 use highwater_proto::v1;
-use highwater_routing::topology::{Binding, DeclareExchange, Destination, Request, no_vhost};
+use highwater_routing::message::{Message, Properties};
+use highwater_routing::table::NAME_BYTES_MAX;
+use highwater_routing::topology::{Binding, DeclareExchange, DeclareQueue, Destination, Request, no_vhost};
+use highwater_types::{ErrorCode, Operation};
 
 use super::json::{table_of, text_of};
 use super::{missing, unknown};
 use crate::topology::VirtualHost;
 use crate::{ApiError, Client, Result, Service};
+
+/// The properties of a message have to fit into one frame of its consumers.
+const HEADERS_BYTES_MAX: usize = 16 << 10;
+const PERSISTENT: u8 = 2;
 
 type Changed = Result<v1::RoutingChange>;
 
@@ -32,6 +40,55 @@ impl Service {
         let (host, absent) = (self.managed_host(&vhost)?, missing("exchange", &name, &vhost));
         let done = change(&host, Request::DeleteExchange { vhost, name, if_unused }).await?;
         if done.changed { Ok(done) } else { Err(absent) }
+    }
+
+    pub(crate) async fn declare_named_queue(&self, request: v1::DeclareNamedQueueRequest) -> Changed {
+        let (host, arguments) = (self.managed_host(&request.vhost)?, table_of("arguments", &request.arguments)?);
+        if request.name.is_empty() {
+            return Err(ApiError::invalid("a queue needs a name"));
+        }
+        let declare = DeclareQueue { name: request.name, is_durable: true, arguments, ..DeclareQueue::default() };
+        let (queue, changed) = host.declare_queue(declare).await?;
+        // This creates its queue group, so that it is listed at once.
+        host.queue_status(&queue.name).await?;
+        Ok(v1::RoutingChange { changed })
+    }
+
+    pub(crate) async fn remove_named_queue(&self, request: v1::RemoveNamedQueueRequest) -> Changed {
+        let host = self.managed_host(&request.vhost)?;
+        host.remove_queue(&*host.queue_for("delete_queue", Operation::Delete, &request.name)?).await?;
+        Ok(v1::RoutingChange { changed: true })
+    }
+
+    pub(crate) async fn publish_to_exchange(
+        &self,
+        request: v1::PublishToExchangeRequest,
+    ) -> Result<v1::PublishToExchangeResponse> {
+        let v1::PublishToExchangeRequest { vhost, exchange, routing_key, body, headers, content_type } = request;
+        let (host, headers) = (self.managed_host(&vhost)?, table_of("headers", &headers)?);
+        if routing_key.len().max(content_type.len()) > NAME_BYTES_MAX || headers.to_string().len() > HEADERS_BYTES_MAX {
+            let limits = format!("{NAME_BYTES_MAX} bytes, and the headers {HEADERS_BYTES_MAX}");
+            return Err(ApiError::invalid(format!("the routing key and the content type may have {limits}")));
+        }
+        let properties = Properties {
+            content_type: (!content_type.is_empty()).then(|| content_type.into()),
+            headers: Some(headers).filter(|headers| headers.iter().next().is_some()),
+            delivery_mode: Some(PERSISTENT),
+            ..Properties::default()
+        };
+        let (exchange, key, body) = (exchange.into(), routing_key.as_str().into(), Bytes::copy_from_slice(&body));
+        let outcomes = host.publish(Message { exchange, routing_key: key, properties, body }).await?;
+        let copies = outcomes.iter().filter(|outcome| outcome.refusal().is_none()).count();
+        match outcomes.iter().find_map(|outcome| outcome.refusal()) {
+            Some(why) => {
+                let text = format!("{copies} of {} queues have confirmed the message: {why}", outcomes.len());
+                Err(ApiError::new(ErrorCode::OutcomeUnknown, text))
+            }
+            None if copies == 0 => Err(ApiError::invalid(format!(
+                "the message was not sent, because the routing key {routing_key:?} leads to no queue"
+            ))),
+            None => Ok(v1::PublishToExchangeResponse { copies: u32::try_from(copies).unwrap_or(u32::MAX) }),
+        }
     }
 
     pub(crate) async fn declare_binding(&self, binding: v1::Binding) -> Changed {

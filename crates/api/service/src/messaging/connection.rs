@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, OptionFuture};
 use highwater_routing::extensions::REPLY_TO;
 use highwater_routing::misuse::Misuse;
 use highwater_routing::refusal::{Refusal, RefusalKind};
@@ -64,6 +65,8 @@ pub struct ConsumerInfo {
     pub needs_ack: bool,
     /// True if the queue may have no other consumer.
     pub is_exclusive: bool,
+    /// The messages that its client has not settled.
+    pub unacked: Arc<AtomicU64>,
 }
 
 /// The connections of this node.
@@ -91,6 +94,9 @@ impl VirtualHost {
         let id = *self.connection.insert(self.service.new_connection_id());
         let address = peer.address.map_or_else(|| "a local client".to_owned(), |address| address.to_string());
         let client = if peer.name.is_empty() { address } else { format!("{address} ({:.100})", peer.name) };
+        if let Some(notes) = &self.service.identity().notes {
+            notes.note_name(if peer.name.is_empty() { &peer.product } else { &peer.name });
+        }
         let (user, since) = (self.service.login().name().map(str::to_owned), self.service.clock.now());
         let info = ConnectionInfo {
             id,
@@ -127,6 +133,11 @@ impl Connection {
         Ok(Channel::new(self.clone(), number, self.0.client.clone(), place))
     }
 
+    /// Returns the name under which the client has messages.
+    pub(super) fn client(&self) -> &str {
+        &self.0.client
+    }
+
     /// Takes the place of a channel or a consumer.
     pub(super) fn take_place(&self) -> Result<BytePermit> {
         let places = self.0.vhost.service.budget(Budget::Channels);
@@ -138,11 +149,15 @@ impl Connection {
     }
 
     /// Resolves when the connection has to be closed: its virtual host, its login or the permission of one of its consumers
-    /// is gone, or the node is cut off from its cluster.
+    /// is gone, the node is cut off from its cluster, or an administrator closes it.
     pub fn ended(&self) -> BoxFuture<'static, Refusal> {
         let (vhost, id) = (self.0.vhost.clone(), self.0.id);
         Box::pin(async move {
+            let closing = vhost.service.identity().notes.as_ref().map(|notes| notes.closing.cancelled());
             let error = tokio::select! {
+                Some(()) = OptionFuture::from(closing) => {
+                    return Refusal::new(RefusalKind::Unavailable, "an administrator has closed the connection");
+                }
                 error = vhost.service.until_withdrawn() => error,
                 error = vhost.service.until_isolated() => error,
                 refusal = until_refused(&vhost, id) => return refusal,

@@ -140,7 +140,22 @@ impl Links {
         self.until(|links| !links.links.values().any(Link::is_publishing)).await;
     }
 
-    /// Does the same, but only until one of them is held back.
+    /// Does the same, and returns the outcomes of the publications with the first `count` sequence numbers.
+    pub(crate) async fn outcomes(&mut self, count: usize) -> Vec<Stored> {
+        self.until_stored().await;
+        let mut outcomes = vec![Stored::failed("the destination does not answer"); count];
+        while let Some(report) = self.next_report() {
+            let Report::Stored(sequences, outcome) = report else { continue };
+            for sequence in sequences {
+                if let Some(place) = usize::try_from(sequence).ok().and_then(|index| outcomes.get_mut(index)) {
+                    place.clone_from(&outcome);
+                }
+            }
+        }
+        outcomes
+    }
+
+    /// Does the same as [`Self::until_stored`], but only until one of them is held back.
     pub(super) async fn until_stored_or_held_back(&mut self) {
         self.until(|links| links.is_held_back() || !links.links.values().any(Link::is_publishing)).await;
     }

@@ -1,17 +1,20 @@
-//! The operations on a queue that need its host: counting, purging, and deleting on conditions.
+//! The operations on a queue that need its host: counting, publishing, purging, and deleting on conditions.
 
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use highwater_routing::extensions::HIDDEN_KEYS;
+use highwater_routing::message::Message;
 use highwater_routing::misuse::Misuse;
 use highwater_routing::refusal::RefusalKind;
 use highwater_routing::topology::{DeclareQueue, Queue, QueueKind, no_queue};
-use highwater_types::{ErrorCode, Operation, TopicPartition};
+use highwater_types::{ErrorCode, Operation, QuotaKind, TopicPartition};
 
 use super::links::Links;
-use super::protocol::{Address, Answer, Call};
+use super::protocol::{Address, Answer, Call, Publication, Stamp, Stored, WhenFull};
 use super::series::Series;
 use super::{QueueStatus, Result};
+use crate::queues::route_message;
 use crate::topology::VirtualHost;
 use crate::{ApiError, Service};
 
@@ -32,6 +35,28 @@ impl VirtualHost {
     /// Deletes a queue if it exists, and returns the number of messages that waited in it.
     pub fn delete_queue<'a>(&'a self, name: &'a str, if_unused: bool, if_empty: bool) -> BoxFuture<'a, Result<u64>> {
         Box::pin(async move { self.delete(&mut self.new_links(), name, if_unused, if_empty).await })
+    }
+
+    /// Checks and routes a message of the client. Returns where it goes, and its delay in milliseconds.
+    pub(super) fn route_publication(&self, message: &mut Message) -> Result<(Vec<Address>, u64)> {
+        self.check_publish(&message.exchange, &message.routing_key, message.properties.headers.as_ref())?;
+        let routed = route_message(&self.service.router.image(), &self.name, message, false)?;
+        message.properties.headers.iter_mut().for_each(|headers| _ = headers.remove(HIDDEN_KEYS));
+        Ok(routed)
+    }
+
+    /// Publishes a message without a channel, and returns the outcome at each queue or topic that it is routed to.
+    pub(crate) async fn publish(&self, mut message: Message) -> Result<Vec<Stored>> {
+        let ((addresses, delay_ms), mut links) = (self.route_publication(&mut message)?, self.new_links());
+        self.service.pay(QuotaKind::ProducerByteRate, || message.size()).await;
+        let (message, count) = (Arc::new(message), addresses.len());
+        let stamp = Stamp { id: (links.owner, 0), since: self.service.clock.now(), is_repeated: false };
+        for (sequence, address) in (0..).zip(addresses) {
+            let (message, when_full) = (Arc::clone(&message), WhenFull::Refuse);
+            links
+                .publish(address, Publication { sequence, message, delay_ms, is_dead_letter: false, stamp, when_full });
+        }
+        Ok(links.outcomes(count).await)
     }
 
     fn new_links(&self) -> Links {

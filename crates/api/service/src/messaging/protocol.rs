@@ -321,6 +321,16 @@ pub(crate) enum Stored {
 }
 
 impl Stored {
+    /// Returns why the message is not stored.
+    pub(crate) fn refusal(&self) -> Option<&str> {
+        match self {
+            Self::Yes {} => None,
+            Self::Gone {} => Some("the queue was deleted, or is in memory and full"),
+            Self::Full {} => Some("the queue is full"),
+            Self::Failed { reason, .. } => Some(reason),
+        }
+    }
+
     pub(crate) fn failed(reason: impl Into<String>) -> Self {
         Self::Failed { reason: reason.into(), is_of_message: false }
     }

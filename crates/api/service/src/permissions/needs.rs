@@ -110,6 +110,23 @@ needs! {
     MoveDeadRequest(it) [validate_only] about(it) format!("topic:{}", it.topic) => queue!(AlterConfigs, Describe, it);
     DescribeMessageRequest(it) => queue!(Read, Describe, it);
     LocateRequest(it) => [Access::topic(Read, &it.topic)];
+    LocateAnywhereRequest(_) => [];
+    LookupQueueRequest(_) => [];
+    DescribeQueueSetupRequest(it) => queue!(Describe, Describe, it);
+    ListQueueConditionsRequest(it) => match it.topic.as_str() {
+        // The answer is for other nodes, and has all queues.
+        "" => vec![Access::cluster(Alter)],
+        _ => queue!(Describe, Describe, it).to_vec(),
+    };
+    SetQueueHistoryRequest(it) about(it) format!("topic:{} history:{}ms", it.topic, it.keep_ms)
+        => queue!(AlterConfigs, AlterConfigs, it);
+    // Its conditions tell something about the records.
+    ReplayRequest(it) [validate_only] about(it) format!("topic:{}", it.topic) => queue!(AlterConfigs, Read, it);
+    ListClientsRequest(it) => match it.topic.as_str() {
+        "" => Vec::new(),
+        _ => queue!(Describe, Describe, it).to_vec(),
+    };
+    CloseClientRequest(_) about(it) format!("connection:{}", it.id) => [Access::cluster(Alter)];
 
     CreateTopicRequest(it) => [Access::topic(Create, &it.name)];
     DeleteTopicRequest(it) => [Access::topic(Delete, &it.name)];
@@ -185,6 +202,9 @@ needs! {
     RemoveBindingRequest(_) => [];
     LookupRouteRequest(_) => [];
     ListNamedQueuesRequest(_) => [];
+    DeclareNamedQueueRequest(_) => [];
+    RemoveNamedQueueRequest(_) => [];
+    PublishToExchangeRequest(_) => [];
     ListConnectionsRequest(_) => [];
 }
 

@@ -30,7 +30,8 @@ impl Worker {
         router.until(|image| image.topic_by_id(id).is_some_and(|it| it.partition_count() > known)).await;
         sleep(EXTENSION_DELAY).await;
         let grown = Arc::clone(router.image().topic_by_id(id).unwrap_or(&self.topic));
-        let queue = v1::QueueListing { topic: grown.name.to_string(), group: self.group.to_string() };
+        let queue =
+            v1::QueueListing { topic: grown.name.to_string(), group: self.group.to_string(), ..Default::default() };
         let extension = Box::pin(self.service.extend_queue(queue, (known..grown.partition_count()).collect()));
         let _or_workers_meet_the_error = timeout(EXTENSION_TIMEOUT, extension).await;
         grown
@@ -44,7 +45,7 @@ impl Service {
         let extend = async {
             for partitions in added.chunk_by(|one, next| one.topic == next.topic) {
                 let Some(topic) = partitions.first().and_then(|at| image.topic_by_id(at.topic)) else { continue };
-                let request = v1::ListQueuesRequest { topic: topic.name.to_string(), partition: None };
+                let request = v1::ListQueuesRequest { topic: topic.name.to_string(), ..Default::default() };
                 for queue in node.list_queues(request).await?.queues {
                     node.extend_queue(queue, partitions.iter().map(|at| at.partition.get()).collect()).await?;
                 }
@@ -60,7 +61,7 @@ impl Service {
 
     async fn extend_queue(
         &self,
-        v1::QueueListing { topic, group }: v1::QueueListing,
+        v1::QueueListing { topic, group, .. }: v1::QueueListing,
         partitions: Vec<u32>,
     ) -> Result<()> {
         let first = &self.describe_queue(v1::DescribeQueueRequest { topic, group, partition: Some(0) }).await?;

@@ -1,156 +1,210 @@
-//! Dead letters: finds them, and lists them with their journals.
+//! Dead letters: lists them with their journals, whether they are a state of their queue or wait in a dead-letter queue.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod search;
 
-use highwater_groups::queue::{Context, DeathCause, Entry, EntryState, GroupId};
+use std::collections::BTreeMap;
+
+use futures_util::stream::{self, StreamExt as _};
+use highwater_groups::queue::GroupId;
+use highwater_metadata::Access;
 use highwater_proto::{methods, v1};
-use highwater_types::{FeatureLevel, Offset, OffsetRange};
+use highwater_types::{ErrorCode, FeatureLevel, Offset, Operation, TopicName};
 
-use super::limits::{Part, messages_max};
-use super::partitions::{LedPartition, PartitionRequest, offset_of};
-use super::records::{read, read_by_offset};
-use super::status::{cause_to_wire, status_of};
-use crate::Service;
-use crate::error::Result;
-use crate::reasons::pattern;
+pub(super) use self::search::waits;
+use super::Declared;
+use super::limits::{ANSWER_BYTES, Part, messages_max};
+use super::partitions::{CALLS_MAX, LedPartition};
+use super::records::read_by_offset;
+use crate::management::printable;
+use crate::{ApiError, Result, Service};
 
-/// The number of records that are read in one step to compare their keys.
-const KEYS_AT_ONCE: usize = 500;
+/// A partition that may have dead letters of a queue.
+#[derive(Clone)]
+pub(super) struct Place {
+    /// Where to go on in it. The topic is empty for the queue's own one.
+    pub(super) at: v1::DeadCursor,
+    pub(super) topic: String,
+    /// Selects them there.
+    filter: v1::DeadFilter,
+}
+
+impl Place {
+    pub(super) fn filter(&self) -> v1::DeadFilter {
+        let start = Some(self.filter.start.unwrap_or(0).max(self.at.offset));
+        v1::DeadFilter { partition: Some(self.at.partition), start, ..self.filter.clone() }
+    }
+}
 
 impl Service {
     /// Lists the dead letters of a queue group, with their journals.
     pub(crate) async fn list_dead(&self, request: v1::ListDeadRequest) -> Result<v1::ListDeadResponse> {
-        self.check_filter(request.filter.as_ref())?;
-        let request = &request;
-        let max = messages_max(request.messages_max, request.with_records);
-        let list = |led: LedPartition| async move { led.list_dead(request, max).await };
-        let merge = |answers: Vec<v1::ListDeadResponse>| {
-            let parts = answers.into_iter().map(|part| Part { messages: part.messages, has_more: part.has_more });
-            let Part { messages, has_more } = Part::joined(parts, max);
-            v1::ListDeadResponse { messages, has_more }
-        };
-        self.with_answer_place(|| self.at_partitions(methods::LIST_DEAD, request, list, merge)).await
+        let places =
+            self.dead_places(&request.topic, &request.group, request.filter.as_ref(), request.from.as_ref())?;
+        let listed = self.with_answer_place(|| self.list_places(&request, places.clone())).await?;
+        if listed.messages.is_empty() && !listed.has_more && request.from.is_none() {
+            self.check_none_is_hidden(&request.topic, &request.group, request.filter.as_ref())?;
+        }
+        Ok(listed)
+    }
+
+    async fn list_places(&self, request: &v1::ListDeadRequest, places: Vec<Place>) -> Result<v1::ListDeadResponse> {
+        let (max, mut all, mut bytes) = (messages_max(request.messages_max, request.with_records), Vec::new(), 0);
+        let list = |place: Place| async move { (self.list_place(request, &place).await, place) };
+        let (mut parts, mut next, mut is_first) = (stream::iter(places).map(list).buffered(CALLS_MAX), None, true);
+        while next.is_none()
+            && all.len() <= max
+            && bytes <= ANSWER_BYTES
+            && let Some((part, place)) = parts.next().await
+        {
+            let part = match part {
+                // The first partition decides whether the queue group exists.
+                Err(error) if error.code == ErrorCode::UnknownGroup && (!is_first || request.from.is_some()) => {
+                    continue;
+                }
+                part => part?,
+            };
+            // A leader of an older version names no position.
+            let after_last = part.messages.last().filter(|_| part.has_more).map(|last| last.offset + 1);
+            next = part
+                .next
+                .map(|it| it.offset)
+                .or(after_last)
+                .map(|offset| v1::DeadCursor { offset, ..place.at.clone() });
+            bytes += part.messages.iter().map(prost::Message::encoded_len).sum::<usize>();
+            all.extend(part.messages.into_iter().map(|it| v1::DeadMessage { topic: place.at.topic.clone(), ..it }));
+            is_first = false;
+        }
+        let Part { messages, has_more } = Part::of(all, max, false);
+        if let Some(v1::DeadMessage { topic, partition, offset, .. }) =
+            messages.last().filter(|_| has_more || bytes > ANSWER_BYTES)
+        {
+            next = Some(v1::DeadCursor {
+                topic: topic.clone(),
+                partition: *partition,
+                offset: offset + 1,
+                started_at_ms: 0,
+            });
+        }
+        Ok(v1::ListDeadResponse { messages, has_more: next.is_some(), next })
+    }
+
+    async fn list_place(&self, request: &v1::ListDeadRequest, place: &Place) -> Result<v1::ListDeadResponse> {
+        let (topic, filter) = (place.topic.clone(), Some(place.filter()));
+        let part = &v1::ListDeadRequest { topic, filter, from: None, ..request.clone() };
+        let list = |led: LedPartition| async move { led.list_dead(self, part).await };
+        self.at_partition(&part.topic, place.at.partition, methods::LIST_DEAD, part, list).await
+    }
+
+    /// Returns the partitions of a queue and then its dead-letter queues, from a position on.
+    pub(super) fn dead_places(
+        &self,
+        topic: &str,
+        group: &str,
+        filter: Option<&v1::DeadFilter>,
+        from: Option<&v1::DeadCursor>,
+    ) -> Result<Vec<Place>> {
+        let filter = filter.cloned().unwrap_or_default();
+        self.check_filter(&filter)?;
+        let count = self.router.topic(&TopicName::new(topic)?)?.partition_count();
+        let own =
+            filter.partition.map_or(0..=count.saturating_sub(1), |partition| partition..=partition).map(|partition| {
+                let at = v1::DeadCursor { partition, ..Default::default() };
+                Place { at, topic: topic.to_owned(), filter: filter.clone() }
+            });
+        let mut places: Vec<Place> = own.collect();
+        if let Some((queue, topics)) = self.dead_letter_topics(topic, group, &filter) {
+            let readable = topics.into_iter().filter(|topic| self.may(&Access::topic(Operation::Read, topic)));
+            places.extend(readable.map(|topic| Place {
+                at: v1::DeadCursor { topic: topic.clone(), ..Default::default() },
+                topic,
+                filter: v1::DeadFilter { died_in: queue.name().to_owned(), ..filter.clone() },
+            }));
+        }
+        let order = |at: &v1::DeadCursor| (at.topic.clone(), at.partition);
+        places.sort_by_key(|place| order(&place.at));
+        places.retain(|place| from.is_none_or(|from| order(&place.at) >= order(from)));
+        if let Some((first, from)) =
+            places.first_mut().zip(from).filter(|(first, from)| order(&first.at) == order(from))
+        {
+            first.at.offset = from.offset;
+        }
+        Ok(places)
+    }
+
+    /// Returns a declared queue and the topics of its dead-letter queues, unless a filter excludes these.
+    fn dead_letter_topics(&self, topic: &str, group: &str, filter: &v1::DeadFilter) -> Option<(Declared, Vec<String>)> {
+        let image = self.router.image();
+        let names_place =
+            filter.partition.is_some() || filter.start.or(filter.end).is_some() || !filter.offsets.is_empty();
+        let follows = !names_place && self.may_ask_others() && image.feature_level() >= FeatureLevel::SIXTEEN;
+        let queue = self.declared(topic, group).filter(|it| follows && ["", it.name()].contains(&&*filter.died_in))?;
+        let targets = queue.dead_letter_queues(&image);
+        Some((queue, targets.iter().filter_map(|target| target.topic(&image)).map(TopicName::to_string).collect()))
+    }
+
+    /// Refuses the answer that a queue has no dead letters, if they may lie where the client cannot look.
+    pub(super) fn check_none_is_hidden(&self, topic: &str, group: &str, filter: Option<&v1::DeadFilter>) -> Result<()> {
+        let (_, topics) = self.dead_letter_topics(topic, group, &filter.cloned().unwrap_or_default()).unzip();
+        let check = |topic: &String| self.check("list dead letters", &Access::topic(Operation::Read, topic));
+        topics.iter().flatten().try_for_each(check)
+    }
+
+    /// Refuses a redrive from several dead-letter queues, because an exchange may have given a copy to each.
+    pub(super) async fn check_one_source(&self, request: &v1::MoveDeadRequest, places: &[Place]) -> Result<()> {
+        let targets: Vec<&Place> = places.iter().filter(|place| !place.at.topic.is_empty()).collect();
+        let look = v1::ListDeadRequest { group: request.group.clone(), messages_max: 1, ..Default::default() };
+        let mut filled = Vec::new();
+        for place in targets.iter().filter(|_| targets.len() > 1) {
+            match self.list_place(&look, place).await {
+                Err(error) if error.code == ErrorCode::UnknownGroup => {}
+                listed => filled.extend(listed?.messages.first().map(|_| *place)),
+            }
+            if let [one, other] = filled[..] {
+                let name = |place: &Place| self.declared(&place.topic, &request.group).map(|it| it.name().to_owned());
+                let (origin, one, other) =
+                    (&one.filter.died_in, name(one).unwrap_or_default(), name(other).unwrap_or_default());
+                return Err(ApiError::invalid(printable(&format!(
+                    "the dead letters of '{origin}' lie in both '{one}' and '{other}', which may hold copies of the same \
+                     message; redrive one of these queues, with the condition died-in={origin}"
+                ))));
+            }
+        }
+        Ok(())
     }
 
     /// Refuses a filter that an older node would take for another one.
-    pub(super) fn check_filter(&self, filter: Option<&v1::DeadFilter>) -> Result<()> {
-        match filter.is_some_and(|filter| filter.reason_is_pattern) {
+    fn check_filter(&self, filter: &v1::DeadFilter) -> Result<()> {
+        if !filter.died_in.is_empty() || !filter.offsets.is_empty() {
+            self.require(FeatureLevel::SIXTEEN, "selecting dead letters by their queue or by a list of offsets")?;
+        }
+        match filter.reason_is_pattern {
             true => self.require(FeatureLevel::SEVEN, "selecting dead letters by a pattern"),
             false => Ok(()),
         }
     }
 }
 
-/// Implements [`PartitionRequest`] for requests that name their partition in a filter.
-macro_rules! filtered_requests {
-    ($($Request:ident)+) => {
-        $(impl PartitionRequest for v1::$Request {
-            fn topic(&self) -> &str {
-                &self.topic
-            }
-
-            fn partition(&self) -> Option<u32> {
-                self.filter.as_ref().and_then(|filter| filter.partition)
-            }
-
-            fn set_partition(&mut self, partition: u32) {
-                self.filter.get_or_insert_default().partition = Some(partition);
-            }
-        })+
-    };
-}
-
-filtered_requests!(ListDeadRequest MoveDeadRequest);
-
-/// The part of a filter that can be checked without the record.
-#[derive(Clone)]
-struct Filter {
-    range: OffsetRange,
-    fields: v1::DeadFilter,
-}
-
-impl Filter {
-    fn of(filter: Option<&v1::DeadFilter>) -> Result<Self> {
-        let filter = filter.cloned().unwrap_or_default();
-        let offset = |offset: Option<i64>, default| offset.map_or(Ok(default), offset_of);
-        let range = OffsetRange::new(offset(filter.start, Offset::ZERO)?, offset(filter.end, Offset::MAX)?);
-        Ok(Self { range, fields: filter })
-    }
-
-    fn matches(&self, entry: &Entry, context: &Context) -> bool {
-        let EntryState::Dead { cause, at } = entry.state else { return false };
-        let dead_for_ms = u64::try_from(context.wall.as_ms().saturating_sub(at.as_ms())).unwrap_or(0);
-        let last = entry.journal.last().map_or("", |attempt| attempt.reason.as_str());
-        let filter = &self.fields;
-        let is_cause = filter.cause() == v1::DeathCause::Unspecified || filter.cause() == cause_to_wire(cause);
-        let is_reason = || match filter.reason_is_pattern {
-            true => cause != DeathCause::Expired && pattern(last).eq(pattern(&filter.reason)),
-            false => last.contains(&filter.reason),
-        };
-        is_cause
-            && is_reason()
-            && filter.dead_for_ms_min.is_none_or(|min| dead_for_ms >= min)
-            && filter.dead_for_ms_max.is_none_or(|max| dead_for_ms <= max)
-    }
-}
-
 impl LedPartition {
-    /// Returns up to `max` dead messages that match a filter, with their status, and whether more match.
-    pub(super) async fn dead(
+    pub(super) async fn list_dead(
         &self,
-        group: &GroupId,
-        filter: Option<&v1::DeadFilter>,
-        max: usize,
-    ) -> Result<(Vec<(Offset, v1::MessageStatus)>, bool)> {
-        let (key, mut filter) = (filter.and_then(|filter| filter.key.clone()), Filter::of(filter)?);
-        let mut found: Vec<(Offset, v1::MessageStatus)> = Vec::new();
-        loop {
-            // A filter by key needs the records, which are read in parts.
-            let part = if key.is_some() { KEYS_AT_ONCE } else { max.saturating_add(1) };
-            let wanted = filter.clone();
-            let look = self.handle.queues().inspect(group, move |leases, queue, context| {
-                let dead = queue.dead(wanted.range).filter(|(_, entry)| wanted.matches(entry, context));
-                let statuses = dead.map(|(offset, _)| (offset, status_of(leases, queue, offset, context)));
-                statuses.take(part).collect::<Vec<_>>()
-            });
-            let some = look.await?;
-            let Some(key) = &key else {
-                found = some;
-                break;
-            };
-            let is_last = some.len() < part;
-            if let Some((last, _)) = some.last() {
-                filter.range = OffsetRange::new(last.saturating_add(1), filter.range.end);
-            }
-            let offsets: Vec<Offset> = some.iter().map(|(offset, _)| *offset).collect();
-            let has_key = |record: &v1::Record| record.key.as_ref() == Some(key);
-            let records = read(&self.handle, &offsets).await?;
-            let with_key: BTreeSet<i64> = records.iter().filter(|it| has_key(it)).map(|record| record.offset).collect();
-            found.extend(some.into_iter().filter(|(offset, _)| with_key.contains(&offset.to_wire())));
-            if is_last || found.len() > max {
-                break;
-            }
-        }
-        let has_more = found.len() > max;
-        found.truncate(max);
-        Ok((found, has_more))
-    }
-
-    async fn list_dead(&self, request: &v1::ListDeadRequest, max: usize) -> Result<v1::ListDeadResponse> {
-        let (dead, has_more) = self.dead(&GroupId::new(&request.group)?, request.filter.as_ref(), max).await?;
-        let offsets: Vec<Offset> = dead.iter().map(|(offset, _)| *offset).collect();
+        service: &Service,
+        request: &v1::ListDeadRequest,
+    ) -> Result<v1::ListDeadResponse> {
+        let (max, group) = (messages_max(request.messages_max, request.with_records), GroupId::new(&request.group)?);
+        let found = self.find_dead(service, (&request.topic, &group), request.filter.as_ref(), max).await?;
+        let offsets: Vec<Offset> = found.messages.iter().map(|(offset, _)| *offset).collect();
         let (mut records, searched) = match request.with_records {
             true => read_by_offset(&self.handle, &offsets).await?,
-            false => (BTreeMap::new(), dead.len()),
+            false => (BTreeMap::new(), offsets.len()),
         };
-        let has_more = has_more || searched < dead.len();
-        let messages = dead.into_iter().take(searched).map(|(offset, status)| v1::DeadMessage {
-            partition: self.number.get(),
-            offset: offset.to_wire(),
-            status: Some(status),
-            record: records.remove(&offset),
+        let partition = self.number.get();
+        let messages = found.messages.into_iter().take(searched).map(|(offset, status)| {
+            let (record, status) = (records.remove(&offset), Some(status));
+            v1::DeadMessage { partition, offset: offset.to_wire(), status, record, topic: String::new() }
         });
-        let Part { messages, has_more } = Part::of(messages.collect(), max, has_more);
-        Ok(v1::ListDeadResponse { messages, has_more })
+        let messages = Part::of(messages.collect(), max, false).messages;
+        let next = offsets.get(messages.len()).copied().or(found.next);
+        let next = next.map(|offset| v1::DeadCursor { partition, offset: offset.to_wire(), ..Default::default() });
+        Ok(v1::ListDeadResponse { messages, has_more: next.is_some(), next })
     }
 }

@@ -14,6 +14,7 @@ use crate::topology::VirtualHost;
 use crate::{ApiError, Result, Service};
 
 /// The queue that a queue group belongs to.
+#[derive(Clone)]
 pub(crate) enum Declared {
     Amqp(Arc<Queue>),
     Sqs(Arc<SqsQueue>),
@@ -31,6 +32,43 @@ impl Declared {
             SQS_GROUP => image.sqs_queue_of_topic(topic).cloned().map(Self::Sqs),
             _ => None,
         }
+    }
+
+    /// Returns the name by which its clients know it.
+    pub(super) fn name(&self) -> &str {
+        match self {
+            Self::Amqp(queue) => &queue.name,
+            Self::Sqs(queue) => queue.name.as_str(),
+        }
+    }
+
+    /// Returns whether its topic existed before it, and so outlives it.
+    pub(super) fn is_adopted(&self) -> bool {
+        match self {
+            Self::Amqp(queue) => queue.is_adopted(),
+            Self::Sqs(queue) => queue.is_adopted,
+        }
+    }
+
+    /// Returns the topic with its messages.
+    pub(super) fn topic<'a>(&self, image: &'a MetadataImage) -> Option<&'a TopicName> {
+        let id = match self {
+            Self::Amqp(queue) => queue.topic().filter(|_| queue.options.kind != QueueKind::Stream)?,
+            Self::Sqs(queue) => queue.topic,
+        };
+        Some(&image.topic_by_id(id)?.name)
+    }
+
+    /// Returns the other queues that its dead letters can reach.
+    pub(super) fn dead_letter_queues(&self, image: &MetadataImage) -> Vec<Self> {
+        let mut queues: Vec<Self> = match self {
+            Self::Amqp(queue) => image.topology().dead_letter_queues(queue).into_iter().map(Self::Amqp).collect(),
+            Self::Sqs(queue) => {
+                queue.redrive.iter().filter_map(|it| image.sqs_queue(&it.target)).cloned().map(Self::Sqs).collect()
+            }
+        };
+        queues.retain(|other| other.name() != self.name());
+        queues
     }
 
     pub(crate) fn config(&self, existing: Option<QueueConfig>) -> QueueConfig {
@@ -88,13 +126,10 @@ impl Service {
     /// Deletes a queue as its own protocol does, with the same permission. Its group alone would be created again.
     pub(super) async fn delete_declared(&self, declared: &Declared, request: &v1::DeleteQueueRequest) -> Result<()> {
         let v1::DeleteQueueRequest { topic, group, .. } = request;
-        let keeps_topic = match declared {
-            Declared::Amqp(queue) => queue.is_adopted(),
-            Declared::Sqs(queue) => queue.is_adopted,
-        };
-        let all = self.as_node().list_queues(v1::ListQueuesRequest { topic: topic.clone(), partition: None }).await?;
+        let all =
+            self.as_node().list_queues(v1::ListQueuesRequest { topic: topic.clone(), ..Default::default() }).await?;
         // Whoever names one group does not expect the others to go.
-        if !keeps_topic && all.queues.iter().any(|other| other.group != *group) {
+        if !declared.is_adopted() && all.queues.iter().any(|other| other.group != *group) {
             return Err(ApiError::invalid(format!(
                 "the topic of this queue has other queue groups; delete those first, or all with 'highwater topic delete {topic}'"
             )));

@@ -42,7 +42,8 @@ impl LedPartition {
         let seen = self.handle.queues().inspect(group, move |leases, queue, context| {
             (status_of(leases, queue, offset, context), leases.delayed_on_disk().range_of(offset).map(|_| offset))
         });
-        let (status, on_disk) = seen.await?;
+        let (mut status, on_disk) = seen.await?;
+        self.name_holder(group, offset, &mut status);
         Ok(self.read_delayed(on_disk.as_slice()).await?.pop().and_then(|read| read.status).unwrap_or(status))
     }
 

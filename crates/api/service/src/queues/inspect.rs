@@ -12,8 +12,8 @@ use super::delayed::candidates;
 use super::limits::{Part, messages_max};
 use super::partitions::{LedPartition, offset_of};
 use super::records::{read_by_offset, read_in_time};
-use super::settings;
 use super::status::status;
+use super::{listing, settings};
 use crate::Service;
 use crate::error::Result;
 
@@ -24,7 +24,10 @@ impl Service {
     /// Lists the queue groups of one topic or of all topics, as known to the first partition unless the request names
     /// another.
     pub(crate) async fn list_queues(&self, request: v1::ListQueuesRequest) -> Result<v1::ListQueuesResponse> {
-        let image = self.router.image();
+        if request.with_counts {
+            return self.count_queues(&request.topic).await;
+        }
+        let image = &self.router.image();
         let mut topics: Vec<TopicName> = match request.topic.as_str() {
             "" => image.topics().filter(|topic| !topic.is_internal()).map(|topic| topic.name.clone()).collect(),
             name => vec![TopicName::new(name)?],
@@ -34,22 +37,34 @@ impl Service {
         let partition = request.partition.unwrap_or(0);
         let mut queues = Vec::new();
         for topic in topics {
-            let part = v1::ListQueuesRequest { topic: topic.to_string(), partition: Some(partition) };
+            let part =
+                v1::ListQueuesRequest { topic: topic.to_string(), partition: Some(partition), with_counts: false };
             let topic = &part.topic;
             let list = |led: LedPartition| async move {
                 let image = led.handle.queues().image();
-                let listing = |group: &GroupId| v1::QueueListing { topic: topic.clone(), group: group.to_string() };
-                Ok(v1::ListQueuesResponse { queues: image.queues().map(|(group, _)| listing(group)).collect() })
+                let listing = |group: &GroupId| v1::QueueListing {
+                    topic: topic.clone(),
+                    group: group.to_string(),
+                    ..Default::default()
+                };
+                Ok(v1::ListQueuesResponse {
+                    queues: image.queues().map(|(group, _)| listing(group)).collect(),
+                    omissions: Vec::new(),
+                })
             };
             match self.at_partition(topic, partition, methods::LIST_QUEUES, &part, list).await {
-                Ok(answer) => queues.extend(answer.queues),
+                Ok(answer) => {
+                    let found = self.router.topic(&TopicName::new(topic)?);
+                    let named = |it: v1::QueueListing| Some(listing(image, found.as_ref().ok()?, &it.group));
+                    queues.extend(answer.queues.into_iter().filter_map(named));
+                }
                 // The topic was deleted in the meantime.
                 Err(error) if request.topic.is_empty() && error.code == ErrorCode::UnknownTopic => {}
                 Err(error) => return Err(error),
             }
         }
         queues.retain(|queue: &v1::QueueListing| self.sees_group(&queue.group));
-        Ok(v1::ListQueuesResponse { queues })
+        Ok(v1::ListQueuesResponse { queues, omissions: Vec::new() })
     }
 
     /// Describes a queue group: its settings, and the state of each partition.
@@ -159,6 +174,11 @@ impl LedPartition {
             (messages.collect::<Vec<_>>(), candidates(leases, delayed, from, max))
         });
         let (mut messages, on_disk) = peeked.await?;
+        for peeked in &mut messages {
+            if let Some((offset, status)) = Offset::from_wire(peeked.offset).zip(peeked.status.as_mut()) {
+                self.name_holder(&group, offset, status);
+            }
+        }
         self.add_delayed(&mut messages, on_disk, delayed == Some(true), max).await?;
         let mut has_more = false;
         if request.with_records {

@@ -13,7 +13,7 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use highwater_broker::partition::PartitionHandle;
 pub(crate) use highwater_broker::queues::OpenStream as Presence;
-use highwater_broker::queues::{QueueError, QueueHandle, WorkerCount, received};
+use highwater_broker::queues::{Lent, QueueError, QueueHandle, WorkerCount, received};
 use highwater_groups::queue::{Answer, Command, GroupId, QueueConfig, WorkerId};
 use highwater_types::{Offset, OffsetRange};
 use tokio::sync::oneshot::Receiver;
@@ -127,6 +127,13 @@ impl LocalQueue {
             Medium::Log(partition) => partition.queues().activity().open_streams(&self.group, count),
             Medium::Memory(memory) => memory.lock().activity.open_streams(&self.group, count),
         }
+    }
+
+    /// Returns the list for the messages that this worker passes on to a client, in which operators see who has them.
+    pub(crate) fn lend_to(&self, client: String) -> Lent {
+        let lent = Lent::new(client);
+        self.partition().into_iter().for_each(|it| it.queues().activity().add_borrower(&self.group, &lent));
+        lent
     }
 
     /// Cancels the messages that wait at the call, and returns their number.

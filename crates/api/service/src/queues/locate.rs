@@ -1,21 +1,28 @@
 //! Finds messages by offset, key or id, with their status in each queue group of the partition.
 
+mod anywhere;
+
 use std::cmp::Reverse;
 use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_broker::partition::{PartitionHandle, ReadFrom};
+use highwater_metadata::SQS_GROUP;
 use highwater_proto::{methods, v1};
 use highwater_runtime::blocking;
-use highwater_types::queue::headers::MESSAGE_ID;
 use highwater_types::{Offset, OffsetRange, batch};
 
+use super::Declared;
+use super::dead::waits;
+use super::ids::has_id;
 use super::limits::{ANSWER_BYTES, Part, fitting};
 use super::partitions::{LedPartition, offset_of};
-use super::records::read;
+use super::records::{read, stored_form};
+use super::roles::{Past, Targets};
 use crate::Service;
 use crate::error::{ApiError, Result};
 use crate::read::message_of;
+use crate::sqs::record::offset_of_id;
 
 /// The number of records that the search goes back by default, and at most.
 const SEARCHED_DEFAULT: u64 = 100_000;
@@ -29,14 +36,16 @@ impl Service {
     /// Finds messages by offset, key or id, with their status in each queue group.
     pub(crate) async fn locate_messages(&self, request: v1::LocateRequest) -> Result<v1::LocateResponse> {
         let request = &request;
-        let locate = |led: LedPartition| async move { led.locate(request).await };
+        let locate = |led: LedPartition| async move { led.locate(self, request).await };
         let merge = |answers: Vec<v1::LocateResponse>| {
             let has_more = answers.iter().any(|answer| answer.has_more);
+            let (searched, has_older) =
+                (answers.iter().map(|it| it.searched).sum(), answers.iter().any(|it| it.has_older));
             let mut messages: Vec<_> = answers.into_iter().flat_map(|answer| answer.messages).collect();
             let timestamp = |message: &v1::LocatedMessage| message.record.as_ref()?.timestamp_ms;
             messages.sort_by_key(|message| Reverse(timestamp(message)));
             let Part { messages, has_more } = Part::of(messages, found_max(request), has_more);
-            v1::LocateResponse { messages, has_more }
+            v1::LocateResponse { messages, has_more, searched, has_older }
         };
         let mut answer = self.at_partitions(methods::LOCATE, request, locate, merge).await?;
         if request.messages_max > FOUND_MAX && answer.messages.len() >= found_max(request) {
@@ -44,28 +53,58 @@ impl Service {
             return Err(ApiError::invalid(message));
         }
         for message in &mut answer.messages {
+            message.topic.clone_from(&request.topic);
             message.groups.retain(|status| self.sees_group(&status.group));
+            for status in &mut message.groups {
+                let declared = self.declared(&request.topic, &status.group);
+                status.name = declared.as_ref().map_or(&*status.group, Declared::name).to_owned();
+            }
         }
         Ok(answer)
     }
 }
 
 impl LedPartition {
-    async fn locate(&self, request: &v1::LocateRequest) -> Result<v1::LocateResponse> {
-        let records = match request.offset {
-            Some(offset) => self.record_at(offset_of(offset)?).await?,
-            None if request.key.is_some() || !request.message_id.is_empty() => search(request, &self.handle).await?,
-            None => {
-                return Err(ApiError::invalid("name the message by partition and offset, by key, or by message id"));
+    async fn locate(&self, service: &Service, request: &v1::LocateRequest) -> Result<v1::LocateResponse> {
+        let (mut answer, mut freed) = (v1::LocateResponse::default(), None);
+        let records = match (request.offset, self.offset_of_sqs_id(service, request)) {
+            (Some(offset), _) => self.record_at(offset_of(offset)?).await?,
+            (None, Some(offset)) => {
+                let found = self.record_at(offset).await.or_else(|error| {
+                    if offset < self.handle.watermarks().log_start { Ok(Vec::new()) } else { Err(error) }
+                })?;
+                freed = found.is_empty().then_some(offset.to_wire());
+                // A redrive may have brought it back as a new message.
+                let mut copies = search(request, &self.handle, &mut answer).await?;
+                copies.extend(found.into_iter().chain(freed.map(|offset| v1::Record { offset, ..Default::default() })));
+                copies
             }
+            _ if request.key.is_some() || !request.message_id.is_empty() => {
+                search(request, &self.handle, &mut answer).await?
+            }
+            _ => return Err(ApiError::invalid("name the message by partition and offset, by key, or by message id")),
         };
-        let mut messages = Vec::with_capacity(records.len());
+        let (mut messages, partition) = (Vec::with_capacity(records.len()), self.number.get());
         for record in records {
-            let groups = self.statuses(&record).await?;
-            messages.push(v1::LocatedMessage { partition: self.number.get(), record: Some(record), groups });
+            let groups = self.statuses(service, &request.topic, &record).await?;
+            let is_freed = freed == Some(record.offset);
+            messages.push(v1::LocatedMessage {
+                partition,
+                record: Some(record),
+                groups,
+                topic: String::new(),
+                is_freed,
+            });
         }
         let Part { messages, has_more } = Part::of(messages, found_max(request), false);
-        Ok(v1::LocateResponse { messages, has_more })
+        Ok(v1::LocateResponse { messages, has_more, ..answer })
+    }
+
+    /// Returns the offset of the message that has got the id of a request from this SQS queue.
+    fn offset_of_sqs_id(&self, service: &Service, request: &v1::LocateRequest) -> Option<Offset> {
+        let Declared::Sqs(queue) = service.declared(&request.topic, SQS_GROUP)? else { return None };
+        let offset = Offset::new(offset_of_id(&queue, request.message_id.parse().ok()?)?)?;
+        (request.key.is_none() && offset < self.handle.watermarks().committed).then_some(offset)
     }
 
     /// Returns the record at an offset if it is committed, or a queue has failed it or keeps a copy.
@@ -81,13 +120,19 @@ impl LedPartition {
     }
 
     /// Returns the message's status in each queue group.
-    async fn statuses(&self, record: &v1::Record) -> Result<Vec<v1::LocatedStatus>> {
+    async fn statuses(&self, service: &Service, topic: &str, record: &v1::Record) -> Result<Vec<v1::LocatedStatus>> {
         let Some(offset) = Offset::from_wire(record.offset) else { return Ok(Vec::new()) };
         let groups: Vec<_> = self.handle.queues().image().queues().map(|(group, _)| group.clone()).collect();
         let mut statuses = Vec::with_capacity(groups.len());
         for group in groups {
-            let status = self.message_status(&group, offset).await?;
-            statuses.push(v1::LocatedStatus { group: group.to_string(), status: Some(status) });
+            let mut status = self.message_status(&group, offset).await?;
+            if let Some(declared) = service.declared(topic, group.as_str()).filter(|_| waits(status.state())) {
+                let past = Past::of(&declared, &stored_form(record.clone()));
+                if Targets::of(&service.router.image()).is_dead_letter(&declared, &past, self.use_of(&group)) {
+                    status = past.into_status();
+                }
+            }
+            statuses.push(v1::LocatedStatus { group: group.to_string(), status: Some(status), name: String::new() });
         }
         Ok(statuses)
     }
@@ -99,8 +144,12 @@ fn found_max(request: &v1::LocateRequest) -> usize {
     usize::try_from(most).unwrap_or(usize::MAX)
 }
 
-/// Returns the newest records with the key or the id, newest first.
-async fn search(request: &v1::LocateRequest, handle: &PartitionHandle) -> Result<Vec<v1::Record>> {
+/// Returns the newest records with the key or the id, newest first. Notes in `answer` how far it has looked.
+async fn search(
+    request: &v1::LocateRequest,
+    handle: &PartitionHandle,
+    answer: &mut v1::LocateResponse,
+) -> Result<Vec<v1::Record>> {
     let marks = handle.watermarks();
     let back = if request.look_back == 0 { SEARCHED_DEFAULT } else { request.look_back.min(SEARCHED_MAX) };
     let first = handle.holes().before_last(OffsetRange::new(marks.log_start, marks.committed), back);
@@ -108,6 +157,10 @@ async fn search(request: &v1::LocateRequest, handle: &PartitionHandle) -> Result
         let message = format!("the look-back must be at most {SEARCHED_MAX} records, not {}", request.look_back);
         return Err(ApiError::invalid(message));
     }
+    (answer.searched, answer.has_older) = (
+        handle.holes().records(OffsetRange::new(first, marks.committed)),
+        handle.holes().records(OffsetRange::new(marks.log_start, first)) > 0,
+    );
     let most = found_max(request);
     let mut found: Vec<v1::Record> = Vec::new();
     let mut from = first;
@@ -137,11 +190,8 @@ fn matching(batches: Vec<Bytes>, first: Offset, key: Option<&Bytes>, id: &str) -
         // A record that cannot be read has no key to compare.
         for record in batch::each_record(bytes)?.filter_map(|(_, record)| record.ok()) {
             let has_key = key.is_none_or(|key| record.key.as_ref() == Some(key));
-            let is_id = |header: &batch::RecordHeader| {
-                header.name.as_str() == MESSAGE_ID && header.value.as_deref() == Some(id.as_bytes())
-            };
-            let has_id = id.is_empty() || record.headers.iter().any(is_id);
-            if record.offset >= first && has_key && has_id {
+            let headers = record.headers.iter().map(|header| (header.name.as_str(), header.value.as_deref()));
+            if record.offset >= first && has_key && (id.is_empty() || has_id(id, record.value.as_deref(), headers)) {
                 found.push(message_of(record));
             }
         }

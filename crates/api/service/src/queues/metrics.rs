@@ -3,12 +3,17 @@
 //! Never: shows more queue groups than a scrape can handle; a metric of its own counts the omitted ones. Never:
 //! creates a lease table, so a queue group that has had no request in this term shows no delayed messages.
 
+use std::collections::BTreeMap;
+use std::time::Duration;
+
 use futures_util::future::BoxFuture;
 use highwater_broker::partition::PartitionHandle;
 use highwater_broker::queues::Activity;
-use highwater_broker::router::Router;
 use highwater_groups::queue::{GroupId, Queue};
+use highwater_proto::v1::{self, QueueRole};
 
+use super::listing;
+use crate::Service;
 use crate::metrics::{Family, Labels, Source, Value};
 
 /// The most queue groups on one page; a group counts once for each partition.
@@ -16,11 +21,11 @@ const GROUPS_MAX: usize = 5_000;
 
 /// The queue groups for which this node decides.
 #[derive(Clone, Debug)]
-pub(crate) struct QueueSource(Router);
+pub(crate) struct QueueSource(Service);
 
 impl QueueSource {
-    pub(crate) const fn new(router: Router) -> Self {
-        Self(router)
+    pub(crate) const fn new(service: Service) -> Self {
+        Self(service)
     }
 }
 
@@ -31,9 +36,12 @@ impl Source for QueueSource {
 
     fn gather(&self) -> BoxFuture<'_, Vec<Family>> {
         Box::pin(async {
-            let image = self.0.image();
+            let (image, conditions) = (self.0.router.image(), self.0.led_conditions().await.queues);
+            let conditions: BTreeMap<_, _> =
+                conditions.iter().map(|it| ((&*it.topic, &*it.group, it.partition), it)).collect();
+            let (mut named, no_condition) = (Named::new(), v1::QueueCondition::default());
             let (mut metrics, mut activities, mut count) = (METRICS, ACTIVITY_METRICS, 0);
-            for (at, handle) in self.0.open_partitions() {
+            for (at, handle) in self.0.router.open_partitions() {
                 let Some(topic) = image.topic_by_id(at.topic).filter(|_| handle.leadership().serves_writes) else {
                     continue;
                 };
@@ -43,9 +51,17 @@ impl Source for QueueSource {
                     if count > GROUPS_MAX {
                         continue;
                     }
+                    let condition = conditions.get(&(topic.name.as_str(), group.as_str(), at.partition.get()));
+                    let (condition, names) =
+                        (condition.copied().unwrap_or(&no_condition), listing(&image, topic, group.as_str()));
                     let (topic, partition) = (topic.name.to_string(), at.partition.to_string());
                     let labels =
                         Labels::new([("topic", topic), ("partition", partition), ("group", group.to_string())]);
+                    let leased = handle.queues().activity().load(group).map_or(0, |load| load.leased as u64);
+                    let waiting = (condition.role() == QueueRole::DeadLetters)
+                        .then(|| handle.open_messages(queue).saturating_sub(leased));
+                    named.dead.push(labels.clone(), queue.dead_count() as u64 + waiting.unwrap_or(0));
+                    named.add(names, condition, at.partition.to_string());
                     for (family, reading) in &mut metrics {
                         family.push(labels.clone(), reading(queue, &handle));
                     }
@@ -60,9 +76,59 @@ impl Source for QueueSource {
                 .into_iter()
                 .map(|(family, _)| family)
                 .chain(activities.map(|(family, _)| family))
-                .chain([omitted])
+                .chain([named.dead, named.info, named.age, named.silence, named.stuck, omitted])
                 .collect()
         })
+    }
+}
+
+/// The metrics that need the name of a queue, or its condition.
+struct Named {
+    dead: Family,
+    info: Family,
+    age: Family,
+    silence: Family,
+    stuck: Family,
+}
+
+impl Named {
+    const fn new() -> Self {
+        Self {
+            dead: Family::gauge(
+                "queue_messages_dead",
+                "Messages that are not retried unless redriven, also in a dead-letter queue",
+            ),
+            info: Family::gauge(
+                "queue_info",
+                "Always 1; the labels have the name, the protocol and the role of the queue",
+            ),
+            age: Family::gauge("queue_oldest_message_age_seconds", "Time for which the first due message has been due"),
+            silence: Family::gauge(
+                "queue_worker_silence_seconds",
+                "Longest time for which a worker with messages has settled none",
+            ),
+            stuck: Family::gauge("queue_stuck", "1 while that time exceeds two leases and ten seconds, else 0"),
+        }
+    }
+
+    fn add(&mut self, names: v1::QueueListing, condition: &v1::QueueCondition, partition: String) {
+        let v1::QueueListing { topic, group, name, kind, vhost, .. } = names;
+        let role = match condition.role() {
+            QueueRole::Unspecified => "work",
+            QueueRole::DeadLetters => "dead-letters",
+            QueueRole::Retry => "retry",
+        };
+        let place = [("topic", topic), ("partition", partition), ("group", group), ("queue", name)];
+        let (labels, [topic, partition, group, queue]) = (Labels::new(place.clone()), place);
+        self.info.push(
+            Labels::new([topic, partition, group, queue, ("kind", kind), ("vhost", vhost), ("role", role.to_owned())]),
+            true,
+        );
+        let (seconds, holder) =
+            (|ms: Option<u64>| Duration::from_millis(ms.unwrap_or(0)).as_secs_f64(), condition.holders.first());
+        self.age.push(labels.clone(), seconds(condition.oldest_age_ms));
+        self.silence.push(labels.clone(), seconds(holder.map(|it| it.silent_ms)));
+        self.stuck.push(labels, holder.is_some_and(|it| it.is_stuck));
     }
 }
 
@@ -82,14 +148,11 @@ const ACTIVITY_METRICS: [(Family, ActivityReading); 2] = [
 /// Returns a value of a queue, given its partition.
 type Reading = fn(&Queue, &PartitionHandle) -> Value;
 
-const METRICS: [(Family, Reading); 6] = [
+const METRICS: [(Family, Reading); 5] = [
     (
         Family::gauge("queue_messages_open", "Messages that are neither done nor dead, whether leased or not"),
         |queue, partition| partition.open_messages(queue).into(),
     ),
-    (Family::gauge("queue_messages_dead", "Messages that are not retried unless redriven"), |queue, _| {
-        queue.dead_count().into()
-    }),
     (Family::gauge("queue_paused", "1 while the group is paused and delivers nothing, else 0"), |queue, _| {
         queue.pause().is_some().into()
     }),

@@ -2,8 +2,9 @@
 
 use futures_util::stream::{self, FuturesOrdered, StreamExt};
 use highwater_broker::partition::PartitionHandle;
+use highwater_groups::queue::GroupId;
 use highwater_proto::{Method, v1};
-use highwater_types::{ErrorCode, Offset, PartitionId, TopicName};
+use highwater_types::{ErrorCode, Offset, OffsetRange, PartitionId, TopicName};
 use prost::Message;
 
 use crate::Service;
@@ -17,6 +18,37 @@ pub(crate) const CALLS_MAX: usize = 16;
 pub(super) struct LedPartition {
     pub(super) number: PartitionId,
     pub(super) handle: PartitionHandle,
+}
+
+impl LedPartition {
+    /// Returns the first `max` offsets of a range that may have a record. `skip` returns the first one from an offset on that
+    /// is wanted. A gap can have trillions of offsets.
+    pub(super) fn offsets_in(&self, range: OffsetRange, max: usize, skip: impl Fn(Offset) -> Offset) -> Vec<Offset> {
+        let holes = self.handle.holes();
+        let (mut gaps, mut offsets, mut next) = (holes.empty_ranges().peekable(), Vec::new(), range.start);
+        while offsets.len() < max {
+            let at = skip(next);
+            while gaps.next_if(|gap| gap.end <= at).is_some() {}
+            next = match gaps.peek() {
+                _ if at >= range.end => break,
+                Some(gap) if gap.contains(at) => gap.end,
+                _ => {
+                    offsets.push(at);
+                    at.saturating_add(1)
+                }
+            };
+        }
+        offsets
+    }
+
+    /// Replaces the name of a queue's host by that of the client to which it has passed a message on.
+    pub(super) fn name_holder(&self, group: &GroupId, offset: Offset, status: &mut v1::MessageStatus) {
+        if status.state() == v1::MessageState::Leased
+            && let Some(client) = self.handle.queues().activity().borrower_of(group, offset)
+        {
+            status.worker = client;
+        }
+    }
 }
 
 /// A request about the queue groups of a topic that each partition answers for itself.
@@ -50,7 +82,7 @@ macro_rules! partition_requests {
 }
 
 partition_requests! {
-    CancelRequest DeleteQueueRequest DescribeQueueRequest ListQueuesRequest LocateRequest PauseQueueRequest
+    CancelRequest DeleteQueueRequest DescribeQueueRequest ListQueueConditionsRequest ListQueuesRequest LocateRequest PauseQueueRequest
     PeekQueueRequest PurgeQueueRequest RescheduleRequest ResumeQueueRequest SetQueueRequest
 }
 

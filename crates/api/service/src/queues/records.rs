@@ -6,8 +6,8 @@ use std::time::Duration;
 use highwater_broker::partition::PartitionHandle;
 use highwater_broker::queues::retained_record;
 use highwater_proto::v1;
-use highwater_types::Offset;
-use highwater_types::batch::Record;
+use highwater_types::batch::{Record, RecordHeader};
+use highwater_types::{Offset, Timestamp};
 
 use super::limits::ANSWER_BYTES;
 use crate::error::Result;
@@ -37,6 +37,13 @@ pub(super) async fn stored_within(
         }
     }
     Ok((found.into_values().collect(), searched))
+}
+
+/// Reverses [`message_of`].
+pub(super) fn stored_form(record: v1::Record) -> Record {
+    let headers = record.headers.into_iter().map(|it| RecordHeader { name: it.name.into(), value: it.value }).collect();
+    let (offset, timestamp) = (Offset::from_wire(record.offset).unwrap_or_default(), record.timestamp_ms.unwrap_or(0));
+    Record { offset, timestamp: Timestamp::from_ms(timestamp), key: record.key, value: record.value, headers }
 }
 
 /// Returns the copy that the queues keep of a record which retention has deleted.

@@ -3,15 +3,18 @@
 //! Invariant: a pass goes through the partitions and their offsets once, and only takes messages that were dead when it
 //! began. So a message that dies again at once is not taken twice, and cannot keep the others waiting.
 
+mod returning;
+
 use std::time::Duration;
 
 use highwater_groups::queue::ranges::from_sorted;
 use highwater_groups::queue::{Answer, Command, GroupId};
-use highwater_proto::{Method, methods, v1};
-use highwater_types::{OffsetRange, Timestamp, TopicName};
+use highwater_proto::{methods, v1};
+use highwater_types::{ErrorCode, FeatureLevel, Offset, Timestamp};
 
+use super::dead::Place;
 use super::outcomes::mismatched;
-use super::partitions::{LedPartition, PartitionRequest};
+use super::partitions::LedPartition;
 use crate::Service;
 use crate::error::Result;
 use crate::forward::done_in_part;
@@ -21,109 +24,137 @@ const STEP_MAX: u32 = 10_000;
 /// The number of steps into which a rate divides each second.
 const STEPS_PER_SECOND: u32 = 10;
 /// The time after which a call begins no further step.
-const CALL_TIME_MAX: Duration = Duration::from_secs(24);
+pub(super) const CALL_TIME_MAX: Duration = Duration::from_secs(24);
 
 /// What happens to the dead letters.
-#[derive(Clone, Copy)]
-struct Move {
-    method: Method<v1::MoveDeadRequest, v1::MoveDeadResponse>,
-    command: fn(Vec<OffsetRange>) -> Command,
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Move {
+    Redrive,
+    Drop,
+}
+
+/// Returns the most messages of one step at a rate, in messages per second; 0 means no limit.
+pub(super) fn step_at(rate: u32) -> u32 {
+    if rate == 0 { STEP_MAX } else { rate.div_ceil(STEPS_PER_SECOND).min(STEP_MAX) }
 }
 
 impl Service {
     /// Has dead letters delivered again.
     pub(crate) async fn redrive(&self, request: v1::MoveDeadRequest) -> Result<v1::MoveDeadResponse> {
-        self.move_dead(Move { method: methods::REDRIVE, command: |ranges| Command::Redrive { ranges } }, request).await
+        self.move_dead(Move::Redrive, request).await
     }
 
     /// Drops dead letters.
     pub(crate) async fn drop_dead(&self, request: v1::MoveDeadRequest) -> Result<v1::MoveDeadResponse> {
-        self.move_dead(Move { method: methods::DROP_DEAD, command: |ranges| Command::DropDead { ranges } }, request)
-            .await
+        self.move_dead(Move::Drop, request).await
     }
 
     /// Continues or begins a pass, until it ends, the requested number is reached, or the call has taken long enough.
     async fn move_dead(&self, what: Move, request: v1::MoveDeadRequest) -> Result<v1::MoveDeadResponse> {
-        self.check_filter(request.filter.as_ref())?;
-        let count = self.router.topic(&TopicName::new(&request.topic)?)?.partition_count();
-        let partitions = request.partition().map_or(0..count, |partition| partition..partition.saturating_add(1));
-        let first = v1::DeadCursor { partition: partitions.start, offset: 0, started_at_ms: self.clock.now().as_ms() };
-        let mut at = request.from.filter(|from| from.partition >= partitions.start).unwrap_or(first);
-        let rate = Some(request.rate).filter(|rate| *rate > 0 && !request.validate_only);
+        let v1::MoveDeadRequest { topic, group, filter, from, validate_only, .. } = &request;
+        let places = self.dead_places(topic, group, filter.as_ref(), from.as_ref())?;
+        if what == Move::Redrive && from.is_none() {
+            Box::pin(self.check_one_source(&request, &places)).await?;
+        }
+        let mut places = places.into_iter().peekable();
+        let started_at = from.as_ref().map_or(self.clock.now(), |from| Timestamp::from_ms(from.started_at_ms));
+        let rate = if *validate_only { 0 } else { request.rate };
         let mut left = Some(request.messages_max).filter(|max| *max > 0).unwrap_or(u32::MAX);
-        let (mut messages, started) = (0, self.clock.instant());
-        while at.partition < partitions.end && left > 0 {
-            let step_started = self.clock.instant();
-            let max = rate.map_or(STEP_MAX, |rate| rate.div_ceil(STEPS_PER_SECOND).min(STEP_MAX)).min(left);
-            let is_continued = request.from.is_some() || messages > 0;
-            let step = match self.move_step(what, &request, (at, is_continued), max).await {
-                Err(error) if messages > 0 && !request.validate_only => {
-                    return Err(done_in_part(&format!("{messages} other messages are done"), &error));
+        let (mut done, started) = (v1::MoveDeadResponse::default(), self.clock.instant());
+        while let Some(place) = places.peek_mut().filter(|_| left > 0) {
+            let (step_started, mut filter) = (self.clock.instant(), place.filter());
+            if from.is_some() || done.messages > 0 {
+                filter.dead_for_ms_min = filter.dead_for_ms_min.max(Some(self.clock.now().ms_since(started_at)));
+            }
+            let (topic, filter, messages_max) = (place.topic.clone(), Some(filter), step_at(rate).min(left));
+            let part = v1::MoveDeadRequest { topic, filter, messages_max, rate: 0, from: None, ..request.clone() };
+            let step = match self.move_step(what, part, place).await {
+                // A dead-letter queue gets its group when it is first used.
+                Err(error) if error.code == ErrorCode::UnknownGroup && !place.at.topic.is_empty() => Default::default(),
+                Err(error) if done.messages > 0 && !validate_only => {
+                    return Err(done_in_part(&format!("{} other messages are done", done.messages), &error));
                 }
                 step => step?,
             };
-            messages += step.messages;
+            (done.messages, done.left) = (done.messages + step.messages, done.left + step.left);
+            if done.left_because.is_empty() {
+                done.left_because = step.left_because;
+            }
             left = left.saturating_sub(u32::try_from(step.messages).unwrap_or(u32::MAX));
-            at = match step.has_more {
-                true => v1::DeadCursor { offset: step.next.map_or(at.offset, |next| next.offset), ..at },
-                false => v1::DeadCursor { partition: at.partition + 1, offset: 0, ..at },
-            };
-            if let Some(rate) = rate.filter(|_| at.partition < partitions.end) {
+            // A leader of an older version names no position, so counting would find the same messages again.
+            let is_stuck = step.has_more && step.next.is_none() && rate == 0;
+            match step.has_more {
+                true => place.at.offset = step.next.map_or(place.at.offset, |next| next.offset),
+                false => drop(places.next()),
+            }
+            if rate > 0 && places.peek().is_some() {
                 tokio::time::sleep_until(step_started + Duration::from_secs(step.messages) / rate).await;
             }
-            // A leader of an older version names no position, so counting would find the same messages again.
-            let is_stuck = step.has_more && step.next.is_none() && rate.is_none();
             if is_stuck || self.clock.instant() - started >= CALL_TIME_MAX || self.shutdown.is_requested() {
                 break;
             }
         }
-        let next = (at.partition < partitions.end).then_some(at);
-        Ok(v1::MoveDeadResponse { messages, has_more: next.is_some(), next })
+        let next = places.next().map(|place| v1::DeadCursor { started_at_ms: started_at.as_ms(), ..place.at });
+        if done.messages + done.left == 0 && next.is_none() && from.is_none() {
+            self.check_none_is_hidden(topic, group, filter.as_ref())?;
+        }
+        Ok(v1::MoveDeadResponse { has_more: next.is_some(), next, ..done })
     }
 
-    /// Lets the leader of a partition move up to `max` messages from a position on.
-    async fn move_step(
+    /// Moves some messages of one partition.
+    async fn move_step(&self, what: Move, part: v1::MoveDeadRequest, place: &Place) -> Result<v1::MoveDeadResponse> {
+        // Only the node of the client knows where that may write.
+        let may_return = self.may_ask_others() && self.router.image().feature_level() >= FeatureLevel::SIXTEEN;
+        match self.declared(&part.topic, &part.group).filter(|_| what == Move::Redrive && may_return) {
+            Some(declared) => Box::pin(self.redrive_declared(&declared, part)).await,
+            None => self.move_at_leader(what, &part, place.at.partition).await,
+        }
+    }
+
+    async fn move_at_leader(
         &self,
         what: Move,
-        request: &v1::MoveDeadRequest,
-        (at, is_continued): (v1::DeadCursor, bool),
-        max: u32,
+        part: &v1::MoveDeadRequest,
+        partition: u32,
     ) -> Result<v1::MoveDeadResponse> {
-        let mut filter = request.filter.clone().unwrap_or_default();
-        (filter.partition, filter.start) = (Some(at.partition), Some(filter.start.unwrap_or(0).max(at.offset)));
-        if is_continued {
-            let passed_ms = self.clock.now().ms_since(Timestamp::from_ms(at.started_at_ms));
-            filter.dead_for_ms_min = filter.dead_for_ms_min.max(Some(passed_ms));
-        }
-        let part =
-            &v1::MoveDeadRequest { filter: Some(filter), messages_max: max, rate: 0, from: None, ..request.clone() };
-        let run = |led: LedPartition| async move { led.move_dead(part, what.command).await };
-        self.at_partition(&part.topic, at.partition, what.method, part, run).await
+        let method = if what == Move::Drop { methods::DROP_DEAD } else { methods::REDRIVE };
+        let run = |led: LedPartition| async move { led.move_dead(self, what, part).await };
+        self.at_partition(&part.topic, partition, method, part, run).await
     }
 }
 
 impl LedPartition {
     async fn move_dead(
         &self,
+        service: &Service,
+        what: Move,
         request: &v1::MoveDeadRequest,
-        command: fn(Vec<OffsetRange>) -> Command,
     ) -> Result<v1::MoveDeadResponse> {
         let group = GroupId::new(&request.group)?;
         let max = usize::try_from(request.messages_max.min(STEP_MAX)).unwrap_or(usize::MAX);
-        let (dead, has_more) = self.dead(&group, request.filter.as_ref(), max).await?;
-        let next = dead.last().map(|(last, _)| v1::DeadCursor {
-            partition: self.number.get(),
-            offset: last.saturating_add(1).to_wire(),
-            started_at_ms: 0,
-        });
-        let mut messages = dead.len();
-        if !request.validate_only && !dead.is_empty() {
-            let ranges = from_sorted(dead.into_iter().map(|(offset, _)| offset));
-            messages = match self.handle.queues().ask(&group, command(ranges)).await? {
-                Answer::Dead(moved) => moved?.messages,
-                other => return Err(mismatched(&other)),
+        let found = self.find_dead(service, (&request.topic, &group), request.filter.as_ref(), max).await?;
+        let select = |waits: bool| -> Vec<Offset> {
+            found.messages.iter().filter(|(_, it)| it.died_in.is_some() == waits).map(|(offset, _)| *offset).collect()
+        };
+        let (dead, waiting) = (select(false), if what == Move::Drop { select(true) } else { Vec::new() });
+        let ranges = from_sorted(dead.iter().copied());
+        let command = if what == Move::Drop { Command::DropDead { ranges } } else { Command::Redrive { ranges } };
+        let mut messages = 0;
+        for (count, command) in [(dead.len(), command), (waiting.len(), Command::Discard { offsets: waiting })] {
+            messages += match request.validate_only || count == 0 {
+                true => count,
+                false => match self.handle.queues().ask(&group, command).await? {
+                    Answer::Dead(moved) => moved?.messages,
+                    other => return Err(mismatched(&other)),
+                },
             };
         }
-        Ok(v1::MoveDeadResponse { messages: u64::try_from(messages).unwrap_or(u64::MAX), has_more, next })
+        let at = |offset: Offset| v1::DeadCursor {
+            partition: self.number.get(),
+            offset: offset.to_wire(),
+            ..Default::default()
+        };
+        let next = found.next.map(at);
+        Ok(v1::MoveDeadResponse { messages: messages as u64, has_more: next.is_some(), next, ..Default::default() })
     }
 }

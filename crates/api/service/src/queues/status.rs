@@ -55,7 +55,7 @@ fn attempt(attempt: &Attempt) -> v1::QueueAttempt {
     }
 }
 
-const fn ending_to_wire(ending: Ending) -> v1::MessageEnding {
+pub(super) const fn ending_to_wire(ending: Ending) -> v1::MessageEnding {
     match ending {
         Ending::Acked => v1::MessageEnding::Acked,
         Ending::Dropped => v1::MessageEnding::Dropped,

@@ -32,6 +32,7 @@ impl Service {
         let config = self.prepare_queue(&open.topic, &worker.group, open.partition).await?;
         worker.is_pinned &= open.is_pinned || !open.credit_lapses;
         worker.is_polling = open.is_polling;
+        let _listed = self.note_worker(Some(worker.topic.id), worker.group.as_str(), worker.name.as_str());
         WorkStream::new(worker, &open, config.lease_ms, answers)?.run(requests).await
     }
 }

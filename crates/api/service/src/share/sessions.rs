@@ -64,6 +64,7 @@ pub(crate) struct ShareSession {
     pub(crate) group: GroupId,
     pub(crate) worker: WorkerId,
     /// The partitions in which it may have locks. It counts as a worker of those that it still reads.
+    _listed: Arc<crate::connections::Work>,
     visited: Mutex<BTreeMap<TopicPartition, Option<Presence>>>,
     router: Router,
     shutdown: Shutdown,
@@ -198,7 +199,8 @@ impl ShareSession {
         // The number keeps the release of an earlier session from ending the locks of this one.
         let worker = WorkerId::new(&format!("{member}/share-{opening}"))?;
         let (router, shutdown) = (service.router.clone(), service.shutdown.clone());
-        Ok(Arc::new(Self { group: group.clone(), worker, visited: Mutex::default(), router, shutdown }))
+        let _listed = service.note_worker(None, group.as_str(), worker.as_str());
+        Ok(Arc::new(Self { group: group.clone(), worker, _listed, visited: Mutex::default(), router, shutdown }))
     }
 
     pub(crate) fn queue_in(&self, partition: PartitionHandle) -> LocalQueue {

@@ -119,8 +119,12 @@ impl Service {
             let result = async {
                 let target =
                     self.sqs_queue(run.first().and_then(target_of).ok_or_else(|| ApiError::invalid(NO_SOURCE))?)?;
-                self.store_copies(source, &target, run.iter().map(|it| record::renewed(it.record.0.clone())).collect())
-                    .await?;
+                self.store_copies(
+                    source,
+                    &target,
+                    run.iter().map(|it| record::redriven(it.record.0.clone())).collect(),
+                )
+                .await?;
                 worker.remove(0, run.iter().map(|it| it.token).collect()).await
             };
             if let Err(error) = result.await {

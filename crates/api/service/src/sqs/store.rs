@@ -9,6 +9,7 @@ use highwater_types::{Operation, PartitionId, QuotaKind};
 use ring::digest::{SHA256, digest};
 
 use super::{SqsService, record};
+use crate::messaging::protocol::Stored;
 use crate::produce::plain::{batch_of, bytes_at_most};
 use crate::queues::{Call, Proto};
 use crate::{Budget, Publish, Result, Service};
@@ -75,6 +76,26 @@ impl Service {
             .call(0, Call::Store { records: copies.into_iter().map(keyed).collect(), is_move: true })
             .await
             .map(drop)
+    }
+
+    /// Does the same, and returns an outcome for each. One copy that the target cannot take fails a whole call, so they are
+    /// then stored one by one.
+    pub(crate) async fn store_each(
+        &self,
+        source: &SqsQueue,
+        target: &SqsQueue,
+        copies: Vec<v1::Record>,
+    ) -> Vec<Stored> {
+        let (mut outcomes, mut step) = (Vec::new(), copies.len());
+        while let Some(next @ [_, ..]) = copies.get(outcomes.len()..outcomes.len() + step) {
+            match self.store_copies(source, target, next.to_vec()).await {
+                Ok(()) => outcomes.resize(outcomes.len() + step, Stored::Yes {}),
+                Err(error) if !error.is_of_records() => outcomes.resize(copies.len(), Stored::failed(error.message)),
+                Err(_) if step > 1 => step = 1,
+                Err(error) => outcomes.push(Stored::Failed { reason: error.message, is_of_message: true }),
+            }
+        }
+        outcomes
     }
 
     async fn publish_to(&self, queue: &SqsQueue, messages: Vec<(Option<u32>, v1::Record)>) -> Result<Vec<u64>> {

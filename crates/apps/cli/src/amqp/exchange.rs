@@ -1,4 +1,4 @@
-//! `highwater exchange list|create|delete|bindings|bind|unbind|route`: manages how AMQP's messages are routed.
+//! `highwater exchange list|create|delete|bindings|bind|unbind|publish|route`: manages how AMQP's messages are routed.
 
 use clap::{Args, Subcommand};
 use highwater_client::{Admin, Binding, Exchange};
@@ -44,6 +44,22 @@ pub(crate) enum ExchangeVerb {
     /// Remove a binding
     #[command(override_usage = "highwater exchange unbind <EXCHANGE> --queue|--exchange|--topic <NAME>")]
     Unbind(BindingArgs),
+    /// Publish a persistent message, and wait until its queues have it
+    Publish {
+        #[command(flatten)]
+        exchange: Named,
+        /// The body of the message
+        body: String,
+        /// Its routing key [default: empty]
+        #[arg(short, long)]
+        key: Option<String>,
+        /// A header of the message; VALUE is JSON or text; can be repeated
+        #[arg(short = 'H', long, value_name = "NAME=VALUE")]
+        header: Vec<KeyValue>,
+        /// Its content type, such as application/json
+        #[arg(long, value_name = "TYPE")]
+        content_type: Option<String>,
+    },
     /// Show where a message would go, without sending one
     Route {
         #[command(flatten)]
@@ -145,6 +161,13 @@ pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<ExchangeVerb>) ->
             admin.remove_binding(binding).await?;
             output.done(format_args!("deleted {what}"), &json!({"deleted": true}))
         }
+        ExchangeVerb::Publish { exchange: Named { name, vhost, output }, body, key, header, content_type } => {
+            let (key, content_type) = (key.unwrap_or_default(), content_type.unwrap_or_default());
+            let copies =
+                admin.publish_to_exchange(&vhost, &name, &key, &object(header), &content_type, body.into()).await?;
+            output
+                .done(format_args!("published to {}", crate::text::count(copies, "queue")), &json!({"copies": copies}))
+        }
         ExchangeVerb::Route { exchange: Named { name, vhost, output }, key, header } => {
             let route = admin.lookup_route(&vhost, &name, &key.unwrap_or_default(), &object(header)).await?;
             let queues = route.queues.into_iter().map(|queue| TargetRow::new(Some(queue.name), queue.topic));
@@ -196,7 +219,7 @@ fn described(Binding { source, destination_kind, destination, routing_key, .. }:
 }
 
 /// Returns arguments or headers as a JSON object. AMQP tells the number 7 from the text "7".
-fn object(fields: Vec<KeyValue>) -> String {
+pub(super) fn object(fields: Vec<KeyValue>) -> String {
     let field = |KeyValue { key, value }| (key, serde_json::from_str(&value).unwrap_or(Value::String(value)));
     Value::Object(fields.into_iter().map(field).collect()).to_string()
 }

@@ -46,7 +46,7 @@ impl Report for Vec<ExchangeRow> {
 }
 
 row! {
-    pub(super) struct BindingRow(binding: Binding) {
+    pub(crate) struct BindingRow(binding: Binding) {
         vhost: String = binding.vhost,
         source: String = binding.source,
         destination_type: String = binding.destination_kind,
@@ -170,6 +170,7 @@ row! {
         prefetch: u32 = consumer.prefetch,
         needs_ack: bool = consumer.needs_ack,
         exclusive: bool = consumer.exclusive,
+        unacked: Option<u64> = consumer.unacked,
     }
 }
 
@@ -177,9 +178,9 @@ impl Report for Vec<ConsumerRow> {
     fn table(&self, page: Page) -> String {
         let rows = self.iter().map(|it| {
             let flags = features(&[("auto-ack", !it.needs_ack), ("exclusive", it.exclusive)], &Value::Null);
-            (&it.vhost, &it.queue, &it.address, it.node, it.channel, it.prefetch, flags, &it.tag)
+            (&it.vhost, &it.queue, &it.address, it.node, it.channel, it.prefetch, it.unacked, flags, &it.tag)
         });
-        Table::new(["VHOST", "QUEUE", "CLIENT", "NODE", "CHANNEL", "PREFETCH", "FEATURES", "TAG"])
+        Table::new(["VHOST", "QUEUE", "CLIENT", "NODE", "CHANNEL", "PREFETCH", "UNACKED", "FEATURES", "TAG"])
             .keys(2)
             .cut(["TAG"])
             .rows(rows)
@@ -187,12 +188,12 @@ impl Report for Vec<ConsumerRow> {
     }
 }
 
-fn parsed(arguments: &str) -> Value {
+pub(crate) fn parsed(arguments: &str) -> Value {
     serde_json::from_str(arguments).unwrap_or_default()
 }
 
 /// Returns the flags that are set and the arguments, for one cell.
-fn features(flags: &[(&str, bool)], arguments: &Value) -> Option<String> {
+pub(crate) fn features(flags: &[(&str, bool)], arguments: &Value) -> Option<String> {
     let flags = flags.iter().filter(|(_, is_set)| *is_set).map(|(name, _)| (*name).to_owned());
     let arguments = arguments.as_object().into_iter().flatten().map(|(name, value)| format!("{name}={value}"));
     flags.chain(arguments).reduce(|all, next| all + " " + &next)

@@ -31,7 +31,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Prints records until a limit is reached or the user presses Ctrl-C.
 pub(super) async fn run(mut args: ConsumeArgs, group: String) -> Result<(), CliError> {
-    let mut signals = Signals::listen()?;
+    let (mut signals, printer) = (Signals::listen()?, Printer::new(&mut args)?);
     let client = args.connect.client().await?;
     report_missing_quorum(&client, &args.topic);
     let (consumer, ends) = signals.interrupt(open(&client, &args, group)).await?;
@@ -40,7 +40,7 @@ pub(super) async fn run(mut args: ConsumeArgs, group: String) -> Result<(), CliE
         is_by_record: args.count.is_some(),
         idle_max: args.exit_when_idle,
         ends,
-        printer: Printer::new(&mut args),
+        printer,
         consumer,
         unwritten: None,
     };
@@ -114,7 +114,7 @@ impl GroupReader {
                 () = idle(self.ends.as_ref().map(|_| POLL_INTERVAL)) => continue,
             };
             let Some(received) = received else { return Ok(()) };
-            let beyond = self.print(received.about(&self.topic)?)?;
+            let beyond = self.print(received.about(&self.topic)?).await?;
             quiet_since = clock::now();
             self.printer.show_progress();
             if !self.printer.sink.write_through().await {
@@ -138,11 +138,11 @@ impl GroupReader {
     }
 
     /// Prints the records up to the end offset, and returns the first record beyond it.
-    fn print(&mut self, received: Received) -> Result<Option<(PartitionId, Offset)>, CliError> {
+    async fn print(&mut self, received: Received) -> Result<Option<(PartitionId, Offset)>, CliError> {
         let batch = match received {
             Received::Record(record) if self.is_beyond(&record) => return Ok(Some((record.partition, record.offset))),
             Received::Record(record) => {
-                self.print_one(&record);
+                self.print_one(&record).await;
                 return Ok(None);
             }
             Received::Batch(batch) => batch,
@@ -154,14 +154,14 @@ impl GroupReader {
             if self.is_beyond(&record) {
                 return Ok(Some((record.partition, record.offset)));
             }
-            self.print_one(&record);
+            self.print_one(&record).await;
         }
         Ok(None)
     }
 
-    fn print_one(&mut self, record: &ReadRecord) {
+    async fn print_one(&mut self, record: &ReadRecord) {
         self.unwritten.get_or_insert((record.partition, record.offset));
-        self.printer.print(record);
+        self.printer.print(record).await;
     }
 
     /// Commits the records that were written, and leaves the group.

@@ -10,6 +10,7 @@ use crate::error::{About as _, CliError};
 
 /// Prints records until a limit is reached or the topic's end, if the user wants to stop there.
 pub(super) async fn run(mut args: ConsumeArgs) -> Result<(), CliError> {
+    let mut printer = Printer::new(&mut args)?;
     let client = args.connect.client().await?;
     report_missing_quorum(&client, &args.topic);
     let from = args.start().unwrap_or(Start::Position(Position::Start));
@@ -20,14 +21,15 @@ pub(super) async fn run(mut args: ConsumeArgs) -> Result<(), CliError> {
     if let Some(partition) = args.partition {
         builder = builder.partitions([PartitionId::new(partition)]);
     }
-    if args.exit_at_end || args.latest_by_key {
+    if let Some(until) = args.until {
+        builder = builder.until(until);
+    } else if args.exit_at_end || args.latest_by_key {
         builder = builder.stop_at_end();
     }
     let mut reader = builder.build().await.about(&args.topic)?;
     if let Start::Last(count) = from {
         go_back(&client, &mut reader, count).await.about(&args.topic)?;
     }
-    let mut printer = Printer::new(&mut args);
     let printing = async {
         match args.latest_by_key {
             true => latest::print(&mut reader, &mut printer).await,

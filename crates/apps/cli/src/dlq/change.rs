@@ -6,7 +6,7 @@ use std::num::NonZeroU32;
 use std::pin::pin;
 
 use clap::Args;
-use highwater_client::{DeadPass, MovedDead};
+use highwater_client::DeadPass;
 use serde::Serialize;
 
 use super::{DeadArgs, DeadMessages};
@@ -56,25 +56,23 @@ impl Change {
 }
 
 impl DeadMessages {
-    async fn count(&self, change: Change, max: Option<u32>) -> Result<MovedDead, CliError> {
-        let (QueueName { topic, group }, filter) = (&self.queue, &self.filter);
-        let moved = match change {
-            Change::Redrive => self.admin.redrive(topic.as_str(), group, filter, max, true).await,
-            Change::Drop => self.admin.drop_dead(topic.as_str(), group, filter, max, true).await,
-        };
-        moved.about(&self.queue)
-    }
-
-    /// Changes the messages step by step. `done` holds the number so far, also after an error.
-    async fn change_all(&self, change: Change, args: &ChangeArgs, done: &mut u64) -> Result<(), CliError> {
-        let (QueueName { topic, group }, filter) = (&self.queue, &self.filter);
+    /// Changes or counts the messages step by step. `changed` holds the numbers so far, also after an error.
+    async fn change_all(&self, args: &ChangeArgs, changed: &mut Changed) -> Result<(), CliError> {
+        let (change, done) = (changed.change, &mut changed.messages);
+        let (QueueName { topic, group, .. }, filter) = (&self.queue, &self.filter);
         let pass = match change {
             Change::Redrive => self.admin.redrive_pass(topic.as_str(), group, filter),
             Change::Drop => self.admin.drop_dead_pass(topic.as_str(), group, filter),
         };
         let narrow = |number: u64| NonZeroU32::new(u32::try_from(number).unwrap_or(u32::MAX));
-        let mut pass = args.rate.and_then(narrow).into_iter().fold(pass.about(&self.queue)?, DeadPass::rate);
-        let (mut signals, mut progress) = (Signals::listen()?, Progress::start(change.words().1));
+        let pass = pass.about(&self.queue)?;
+        let mut pass = if args.yes {
+            args.rate.and_then(narrow).into_iter().fold(pass, DeadPass::rate)
+        } else {
+            pass.validate_only()
+        };
+        let (mut signals, mut progress) =
+            (Signals::listen()?, Progress::start(if args.yes { change.words().1 } else { "counted" }));
         while let Some(left) = narrow(args.max.unwrap_or(u64::MAX).saturating_sub(*done)) {
             let mut step = pin!(async { pass.next_step(left).await.about(&self.queue) });
             let moved = signals.interrupt(step.as_mut()).await;
@@ -86,26 +84,28 @@ impl DeadMessages {
             *done += messages;
             progress.show_messages(*done);
         }
+        if let Some((left, why)) = pass.left() {
+            (changed.left, changed.left_because) = (left, Some(why.to_owned()));
+        }
         Ok(())
     }
 }
 
 /// Changes the messages, or reports how many would be changed.
 pub(super) async fn run(dead: &DeadMessages, args: &ChangeArgs, change: Change) -> Result<(), CliError> {
-    let mut changed = Changed::new(&dead.queue, change);
-    if !args.yes {
-        let max = args.max.map(|max| u32::try_from(max).unwrap_or(u32::MAX));
-        let moved = dead.count(change, max).await?;
-        changed.messages = moved.messages;
-        changed.has_more = moved.has_more && args.max.is_none_or(|max| moved.messages < max);
-        return args.output.print(&changed);
-    }
-    changed.done = true;
-    let ended = dead.change_all(change, args, &mut changed.messages).await;
-    if ended.is_err() {
+    let mut changed = Changed { done: args.yes, ..Changed::new(&dead.queue, change) };
+    let ended = dead.change_all(args, &mut changed).await;
+    if ended.is_err() && args.yes {
         remark(format_args!("{} messages were {}; the others stay dead", changed.messages, change.words().1));
     }
-    ended.and_then(|()| args.output.print(&changed))
+    ended.and_then(|()| args.output.print(&changed))?;
+    let Some(why) = changed.left_because else { return Ok(()) };
+    let text = format!("{} cannot return from a dead-letter queue: {why}", count(changed.left, "message"));
+    if args.yes {
+        return Err(CliError::Incomplete(text));
+    }
+    remark(text);
+    Ok(())
 }
 
 /// The result of the operation, or of its dry run. The names of the JSON keys are a contract.
@@ -119,27 +119,42 @@ struct Changed {
     /// `false` means that nothing was changed.
     done: bool,
     messages: u64,
-    /// Whether there are more messages than `messages` counts.
+    /// Always `false`, because a pass goes to the end.
     has_more: bool,
+    /// The messages that stay in a dead-letter queue because they cannot return, and the reason for one of them.
+    left: u64,
+    left_because: Option<String>,
+    #[serde(skip)]
+    queue: String,
 }
 
 impl Changed {
     fn new(queue: &QueueName, change: Change) -> Self {
         let (topic, group) = (queue.topic.as_str().to_owned(), queue.group.clone());
-        Self { topic, group, change, action: change.words().0, done: false, messages: 0, has_more: false }
+        Self {
+            topic,
+            group,
+            change,
+            action: change.words().0,
+            done: false,
+            messages: 0,
+            has_more: false,
+            left: 0,
+            left_because: None,
+            queue: queue.to_string(),
+        }
     }
 }
 
 impl Report for Changed {
     fn table(&self, _page: Page) -> String {
-        let least = if self.has_more { "at least " } else { "" };
-        let count = format!("{least}{}", count(self.messages, "message"));
+        let count = count(self.messages, "message");
         let (verb, participle) = self.change.words();
         let what = match self.done {
             true => format!("{participle} {count}"),
             false => format!("would {verb} {count}; use --yes to do it"),
         };
-        format!("queue group {} of topic {}: {what}\n", self.group, self.topic)
+        format!("{}: {what}\n", self.queue)
     }
 }
 
@@ -151,15 +166,13 @@ mod tests {
 
     #[test]
     fn what_was_done_is_said_and_what_would_be_is_said_otherwise() {
-        let queue = QueueName { topic: TopicName::new("orders").unwrap(), group: "billing".to_owned() };
-        let mut changed = Changed { messages: 12, ..Changed::new(&queue, Change::Redrive) };
+        let queue = QueueName::new(TopicName::new("orders").unwrap(), "billing".to_owned());
+        let changed = Changed { messages: 12, ..Changed::new(&queue, Change::Redrive) };
         let text = "queue group billing of topic orders: would redrive 12 messages; use --yes to do it\n";
         assert_eq!(changed.table(Page::PLAIN), text);
-        changed.has_more = true;
-        assert!(changed.table(Page::PLAIN).contains("would redrive at least 12 messages"));
         let changed = Changed { messages: 1, done: true, ..Changed::new(&queue, Change::Drop) };
         assert_eq!(changed.table(Page::PLAIN), "queue group billing of topic orders: dropped 1 message\n");
-        let json = r#"{"topic":"orders","group":"billing","action":"drop","done":true,"messages":1,"has_more":false}"#;
+        let json = r#"{"topic":"orders","group":"billing","action":"drop","done":true,"messages":1,"has_more":false,"left":0,"left_because":null}"#;
         assert_eq!(serde_json::to_string(&changed).unwrap(), json);
     }
 }

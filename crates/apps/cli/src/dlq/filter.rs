@@ -16,6 +16,7 @@ pub(crate) enum Condition {
     Reason(String),
     Pattern(String),
     Key(String),
+    DiedIn(String),
     Cause(DeathCause),
     OlderThan(Duration),
     YoungerThan(Duration),
@@ -24,7 +25,7 @@ pub(crate) enum Condition {
 }
 
 pub(super) fn parse_condition(text: &str) -> Result<Condition, String> {
-    const FORMS: &str = "expected reason~TEXT, pattern=REASON, key=KEY, cause=attempts|rejected|expired, age>SPAN, \
+    const FORMS: &str = "expected reason~TEXT, pattern=REASON, key=KEY, died-in=QUEUE, cause=attempts|rejected|expired, age>SPAN, \
                          age<SPAN, offset=A..B or partition=P";
     let (name, condition) = text.split_at(text.find(['~', '=', '<', '>']).ok_or(FORMS)?);
     // Each of these signs is one byte.
@@ -33,6 +34,7 @@ pub(super) fn parse_condition(text: &str) -> Result<Condition, String> {
         ("reason", "~") if !value.is_empty() => Ok(Condition::Reason(value.to_owned())),
         ("pattern", "=") if !value.is_empty() => Ok(Condition::Pattern(value.to_owned())),
         ("key", "=") => Ok(Condition::Key(value.to_owned())),
+        ("died-in", "=") if !value.is_empty() => Ok(Condition::DiedIn(value.to_owned())),
         ("cause", "=") => {
             let cause =
                 CAUSES.value(value.trim()).ok_or_else(|| "cause must be attempts, rejected or expired".to_owned());
@@ -79,6 +81,7 @@ pub(super) fn combine(conditions: impl Iterator<Item = Condition>) -> Result<Dea
             Condition::Reason(text) => ("reason", filter.reason(text)),
             Condition::Pattern(text) => ("reason", filter.pattern(text)),
             Condition::Key(key) => ("key", filter.key(key)),
+            Condition::DiedIn(queue) => ("queue", filter.died_in(queue)),
             Condition::Cause(cause) => ("cause", filter.cause(cause)),
             Condition::OlderThan(age) => ("minimum age", filter.dead_for_at_least(age)),
             Condition::YoungerThan(age) => ("maximum age", filter.dead_for_at_most(age)),

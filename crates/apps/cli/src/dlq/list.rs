@@ -28,6 +28,10 @@ row! {
         pub(super) key: Option<OwnedJsonBytes> = OwnedJsonBytes::key_of(message.record.as_ref()),
         pub(super) cause: &'static str = status.cause.unwrap_or("unknown"),
         pub(super) dead_at: Option<String> = status.dead_at,
+        /// Only for a message that waits in a dead-letter queue.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub(super) died_in: Option<String> = status.died_in,
+        pub(super) topic: String = message.topic.to_string(),
     }
 }
 
@@ -42,25 +46,26 @@ pub(super) async fn overview(admin: &Admin, topic: Option<&TopicName>, form: Out
     if queues.is_empty() {
         return write_stdout(NONE.as_bytes());
     }
-    let rows = queues.iter().map(|queue| (&queue.topic, &queue.group, queue.dead, queue.workers));
-    let table = Table::new(["TOPIC", "GROUP", "DEAD", "WORKERS"]).keys(2).wrap(["TOPIC", "GROUP"]).rows(rows);
+    let rows = queues.iter().map(|queue| (&queue.name, &queue.topic, &queue.kind, queue.dead, queue.workers));
+    let table = Table::new(["QUEUE", "TOPIC", "KIND", "DEAD", "WORKERS"]).keys(2).wrap(["QUEUE", "TOPIC"]).rows(rows);
     write_stdout(table.render(Page::stdout()).as_bytes())?;
-    remark("'highwater dlq list TOPIC --group GROUP' lists the messages");
+    remark("'highwater dlq list QUEUE' lists the messages");
     Ok(())
 }
 
 /// Prints the selected messages.
 pub(super) async fn run(dead: &DeadMessages, max: Option<u64>, form: OutputForm) -> Result<(), CliError> {
-    let row = |message: &DeadMessage| DeadRow::new(message, StatusRow::new(&message.status));
-    if form == OutputForm::Json {
-        return dead.print_each(max.unwrap_or(u64::MAX), |message| print_json(&row(message))).await.map(drop);
+    let is_json = form == OutputForm::Json;
+    let (mut messages, mut rows) =
+        (dead.read(max.unwrap_or(if is_json { u64::MAX } else { TABLE_MAX })).await?, Vec::new());
+    while let Some(message) = messages.next().await? {
+        let row = DeadRow::new(&message, StatusRow::new(&message.status));
+        if is_json { print_json(&row)? } else { rows.push(row) }
     }
-    let mut rows = Vec::new();
-    let add = |message: &DeadMessage| {
-        rows.push(row(message));
-        Ok(())
-    };
-    if dead.print_each(max.unwrap_or(TABLE_MAX), add).await? == TABLE_MAX && max.is_none() {
+    if is_json {
+        return Ok(());
+    }
+    if rows.len() as u64 == TABLE_MAX && max.is_none() {
         remark(format_args!("only the first {TABLE_MAX} are shown; use --max for more"));
     }
     write_stdout(table(&rows, Page::stdout()).as_bytes())
@@ -70,14 +75,37 @@ fn table(rows: &[DeadRow], page: Page) -> String {
     if rows.is_empty() {
         return NONE.to_owned();
     }
-    let table = Table::new(["PARTITION", "OFFSET", "ATTEMPTS", "CAUSE", "DEAD SINCE", "KEY", "LAST REASON"]);
+    let table = Table::new([
+        "PARTITION",
+        "OFFSET",
+        "TOPIC",
+        "DIED IN",
+        "ATTEMPTS",
+        "CAUSE",
+        "DEAD SINCE",
+        "KEY",
+        "LAST REASON",
+    ]);
     let mut table = table.keys(2).cut(["KEY", "LAST REASON"]);
+    if rows.iter().all(|row| row.died_in.is_none()) {
+        table = table.hide(["TOPIC", "DIED IN"]);
+    }
     for row in rows {
         // The journal keeps only the newest attempts; the number of the last one is the total.
         let attempts = row.attempts.last().map_or(0, |attempt| attempt.number);
         let reason = row.attempts.last().map(|attempt| &attempt.reason);
         let key = row.key.as_ref().map(OwnedJsonBytes::text);
-        table.row((row.partition, row.offset, attempts, row.cause, &row.dead_at, key, reason));
+        table.row((
+            row.partition,
+            row.offset,
+            &row.topic,
+            &row.died_in,
+            attempts,
+            row.cause,
+            &row.dead_at,
+            key,
+            reason,
+        ));
     }
     table.render(page)
 }
@@ -93,6 +121,8 @@ mod tests {
             attempts: vec![AttemptRow::example(4, 12, "no paper"), AttemptRow::example(5, 12, "no\nink")],
             key: Some(OwnedJsonBytes::of(b"anna")),
             cause: "attempts",
+            died_in: None,
+            topic: "orders".to_owned(),
             dead_at: Some("2026-01-31T09:00:00.000Z".to_owned()),
         }
     }
@@ -114,7 +144,7 @@ PARTITION  OFFSET  ATTEMPTS  CAUSE     DEAD SINCE                KEY   LAST REAS
             r#"{"partition":1,"offset":17,"attempts":[{"number":4,"worker":"w-1","at":"2026-01-31T08:00:00.000Z","#,
             r#""duration_ms":12,"reason":"no paper"},{"number":5,"worker":"w-1","at":"2026-01-31T08:00:00.000Z","#,
             r#""duration_ms":12,"reason":"no\nink"}],"key":"anna","cause":"attempts","#,
-            r#""dead_at":"2026-01-31T09:00:00.000Z"}"#
+            r#""dead_at":"2026-01-31T09:00:00.000Z","topic":"orders"}"#
         );
         assert_eq!(json, expected);
     }

@@ -7,12 +7,13 @@ use super::list::DeadRow;
 use crate::error::CliError;
 use crate::output::{OutputForm, Page, Table, print_json, row, write_stdout};
 use crate::queue::status::StatusRow;
-use crate::record_json::{JsonHeaders, OwnedJsonBytes};
+use crate::record_json::{DecodedFields, JsonHeaders, OwnedJsonBytes};
+use crate::schemas::Schemas;
 use crate::text::{lossy, rounded_duration, time};
 
 row! {
     /// A dead message with its record.
-    struct Shown(message: &DeadMessage) {
+    struct Shown(message: &DeadMessage, decoded: DecodedFields) {
         #[serde(flatten)]
         dead: DeadRow = DeadRow::new(message, StatusRow::new(&message.status)),
         timestamp: Option<String> = message.record.as_ref().map(|record| time(record.timestamp)),
@@ -20,18 +21,22 @@ row! {
             JsonHeaders(message.record.as_ref().map(|record| record.headers.clone()).unwrap_or_default()),
         /// `null` if the record has no value, or the topic no longer has the record.
         value: Option<OwnedJsonBytes> = OwnedJsonBytes::value_of(message.record.as_ref()),
+        #[serde(flatten)]
+        decoded: DecodedFields = decoded,
     }
 }
 
 impl Shown {
-    fn text(&self, topic: &str, page: Page) -> String {
-        let DeadRow { partition, offset, key, cause, dead_at, attempts } = &self.dead;
+    fn text(&self, page: Page) -> String {
+        let DeadRow { partition, offset, key, cause, dead_at, attempts, died_in, topic } = &self.dead;
         let mut head = Table::default();
         head.row(("message", format!("{topic}-{partition} {offset}")));
         head.row(("dead since", format!("{} ({cause})", dead_at.as_deref().unwrap_or("-"))));
+        died_in.iter().for_each(|queue| head.row(("died in", queue)));
         head.row(("time", &self.timestamp));
         head.row(("key", key.as_ref().map(OwnedJsonBytes::text)));
-        for header in &self.headers.0 {
+        // The properties of AMQP are binary, and the other headers show them.
+        for header in self.headers.0.iter().filter(|header| header.name.as_str() != "amqp.properties") {
             let value = lossy(header.value.as_deref().unwrap_or_default());
             head.row(("header", format!("{}={}", header.name.as_str(), value)));
         }
@@ -41,26 +46,25 @@ impl Shown {
         });
         let attempts = Table::new(["ATTEMPT", "AT", "TOOK", "WORKER", "REASON"]).wrap(["REASON"]).rows(attempts);
         let value = self.value.as_ref().map_or_else(|| "-".to_owned(), |value| lossy(&value.0));
+        let value = self.decoded.decoded.as_ref().map_or(value, |json| json.get().to_owned());
         format!("{}\n{}\n{value}\n", head.render(page), attempts.render(page))
     }
 }
 
 /// Prints the selected messages.
-pub(super) async fn run(dead: &DeadMessages, max: u64, form: OutputForm) -> Result<(), CliError> {
-    let mut gap = "";
-    let print = |message: &DeadMessage| {
-        let shown = Shown::new(message);
-        if form == OutputForm::Json {
-            return print_json(&shown);
+pub(super) async fn run(dead: &DeadMessages, max: u64, mut schemas: Schemas, form: OutputForm) -> Result<(), CliError> {
+    let (mut messages, mut is_first) = (dead.read(max).await?, true);
+    while let Some(message) = messages.next().await? {
+        let shown = Shown::new(&message, DecodedFields::of(schemas.decode(message.record.as_ref()).await));
+        match form {
+            OutputForm::Json => print_json(&shown)?,
+            OutputForm::Table => {
+                write_stdout(format!("{}{}", if is_first { "" } else { "\n" }, shown.text(Page::stdout())).as_bytes())?
+            }
         }
-        let text =
-            format!("{}{}", std::mem::replace(&mut gap, "\n"), shown.text(dead.queue.topic.as_str(), Page::stdout()));
-        write_stdout(text.as_bytes())
-    };
-    match dead.print_each(max, print).await? {
-        0 => Err(CliError::NotThere(format!("{} has no such dead message", dead.queue))),
-        _ => Ok(()),
+        is_first = false;
     }
+    if is_first { Err(CliError::NotThere(format!("{} has no such dead message", dead.queue))) } else { Ok(()) }
 }
 
 #[cfg(test)]
@@ -76,11 +80,14 @@ mod tests {
                 attempts: vec![AttemptRow::example(1, 1_200, "no\npaper")],
                 key: None,
                 cause: "rejected",
+                died_in: None,
+                topic: "orders".to_owned(),
                 dead_at: Some("2026-01-31T09:00:00.000Z".to_owned()),
             },
             timestamp: Some("2026-01-31T07:00:00.000Z".to_owned()),
             headers: JsonHeaders(vec![RecordHeader { name: "tenant".to_owned().into(), value: Some("acme".into()) }]),
             value: Some(OwnedJsonBytes::of(b"one tea")),
+            decoded: DecodedFields::default(),
         }
     }
 
@@ -98,7 +105,7 @@ ATTEMPT  AT                        TOOK  WORKER  REASON
 
 one tea
 ";
-        assert_eq!(shown().text("orders", Page::PLAIN), text);
+        assert_eq!(shown().text(Page::PLAIN), text);
         let json = serde_json::to_string(&shown()).unwrap();
         let end = r#""timestamp":"2026-01-31T07:00:00.000Z","headers":{"tenant":"acme"},"value":"one tea"}"#;
         assert!(json.starts_with(r#"{"partition":0,"offset":5,"attempts":["#) && json.ends_with(end), "{json}");

@@ -80,7 +80,7 @@ fn about_group(group: &str, code: ErrorCode, in_use: Option<&str>) -> Option<Str
     }
 }
 
-fn about_queue(QueueName { topic, group }: &QueueName, code: ErrorCode) -> Option<String> {
+fn about_queue(QueueName { topic, group, .. }: &QueueName, code: ErrorCode) -> Option<String> {
     match code {
         ErrorCode::UnknownGroup => Some(format!(
             "create it with 'highwater queue set {topic} --group {group}'; 'highwater queue list {topic}' lists all"
@@ -129,7 +129,7 @@ mod tests {
 
     #[test]
     fn what_to_do_about_a_queue_names_it() {
-        let queue = QueueName { topic: TopicName::new("orders").unwrap(), group: "billing".to_owned() };
+        let queue = QueueName::new(TopicName::new("orders").unwrap(), "billing".to_owned());
         for (code, words) in [
             (ErrorCode::UnknownGroup, "queue set orders --group billing"),
             (ErrorCode::UnknownTopic, "topic create orders"),

@@ -32,7 +32,7 @@ async fn hint(error: &CliError, connect: &ConnectArgs) -> Option<String> {
             }
             meant(group, &ask(connect, groups).await)
         }
-        (ErrorCode::UnknownGroup, Subject::Queue(QueueName { topic, group })) => {
+        (ErrorCode::UnknownGroup, Subject::Queue(QueueName { topic, group, .. })) => {
             let found = ask(connect, queues).await.into_iter().filter(|queue| queue.topic == topic.as_str());
             meant(group, &found.map(|queue| queue.group).collect::<Vec<_>>())
         }

@@ -2,9 +2,10 @@
 
 use bytes::Bytes;
 use highwater_client::{Compression, PartitionId, Record, Timestamp};
-use highwater_notation::message::{JsonMessage, cause};
+use highwater_notation::message::JsonMessage;
 use highwater_types::batch::{BatchBuilder, BatchError};
 
+use super::csv::Rows;
 use super::header::Header;
 
 /// A record that is this much smaller than the limit fits for certain, whatever the overhead of its batch.
@@ -22,26 +23,35 @@ pub(super) struct RecordBuilder {
     pub(super) reads_json: bool,
     /// True if such a record does not keep its partition.
     pub(super) repartitions: bool,
+    /// True if it does not keep its time.
+    pub(super) renews_time: bool,
+    /// Set if the values are the lines of a CSV export.
+    pub(super) csv: Option<Rows>,
 }
 
 /// The parts of a record.
 #[derive(Debug, Default)]
 pub(super) struct Draft {
-    key: Option<Bytes>,
+    pub(super) key: Option<Bytes>,
     pub(super) value: Option<Bytes>,
-    headers: Vec<(String, Option<Bytes>)>,
+    pub(super) headers: Vec<(String, Option<Bytes>)>,
     pub(super) partition: Option<PartitionId>,
     pub(super) time: Option<Timestamp>,
 }
 
 impl RecordBuilder {
-    /// Returns the record for a value. Fails only for JSON.
-    pub(super) fn draft(&self, value: Bytes) -> Result<Draft, String> {
-        let mut draft = if self.reads_json { from_json(&value)? } else { self.split(value) };
+    /// Returns the record for a value; `None` for a line of CSV that ends none. Fails only for JSON and CSV.
+    pub(super) fn draft(&mut self, value: Bytes) -> Result<Option<Draft>, String> {
+        let draft = match &mut self.csv {
+            Some(rows) => rows.push(&value)?,
+            None => Some(if self.reads_json { from_json(&value)? } else { self.split(value) }),
+        };
+        let Some(mut draft) = draft else { return Ok(None) };
+        draft.time = draft.time.filter(|_| !self.renews_time);
         draft.partition = self.partition.or(draft.partition.filter(|_| !self.repartitions));
         let added = self.headers.iter().map(|header| (header.name.clone(), Some(header.value.clone().into())));
         draft.headers.extend(added);
-        Ok(draft)
+        Ok(Some(draft))
     }
 
     fn split(&self, mut value: Bytes) -> Draft {
@@ -60,8 +70,7 @@ fn from_json(line: &[u8]) -> Result<Draft, String> {
     if line.trim_ascii_start().starts_with(b"[") {
         return Err("it is a list; each line must be one object, as \"jq -c '.[]'\" writes them".to_owned());
     }
-    let message: JsonMessage<'_> =
-        serde_json::from_slice(line).map_err(|error| format!("{} at column {}", cause(&error), error.column()))?;
+    let message = JsonMessage::of_line(line)?;
     Ok(Draft {
         value: message.value()?.map(|content| content.into_bytes().into_owned().into()),
         key: message.key.map(|key| key.0.into()),
@@ -110,7 +119,7 @@ mod tests {
 
     #[test]
     fn what_a_topic_does_not_take_is_known_before_it_is_sent() {
-        let draft = |bytes| RecordBuilder::default().draft(Bytes::from(vec![b'x'; bytes])).unwrap();
+        let draft = |bytes| RecordBuilder::default().draft(Bytes::from(vec![b'x'; bytes])).unwrap().unwrap();
         assert_eq!(draft(900).too_large(Compression::None, 1_000), None);
         let size = draft(1_000).too_large(Compression::None, 1_000).unwrap();
         assert!((1_001..1_100).contains(&size), "{size}");

@@ -29,6 +29,8 @@ type Read = Result<Result<Bytes, Size>, ProduceStop>;
 pub(super) struct Source {
     kind: Kind,
     text: Text,
+    /// True if the values are not stored as they are read, so that their peculiarities do not matter.
+    is_csv: bool,
     /// The limit of the topic, for error messages.
     size_max: usize,
 }
@@ -54,11 +56,14 @@ impl Source {
             if io::stdin().is_terminal() {
                 remark(format_args!("type one record per {what}; Ctrl-D ends the input"));
             }
-            let lines = Lines::new(separator, if args.from_json { JSON_BYTES_MAX } else { limits::BATCH_BYTES_MAX });
+            let lines = Lines::new(
+                separator,
+                if args.from_json || args.from_csv { JSON_BYTES_MAX } else { limits::BATCH_BYTES_MAX },
+            );
             Kind::Input { chunks: input::stdin_chunks(), lines: Box::new(lines), has_ended: false, what }
         };
         let has_lines = !matches!(kind, Kind::Files { .. }) && separator == b"\n";
-        Self { kind, text: Text::new(args.clean_text || args.from_json, has_lines), size_max }
+        Self { kind, text: Text::new(args.clean_text || args.from_json, has_lines), is_csv: args.from_csv, size_max }
     }
 
     /// Waits until values may be available; returns `false` at the end of the source. Cancel-safe: dropping the future
@@ -95,7 +100,7 @@ impl Source {
     /// Returns the next available value; `None` if the caller must wait for more.
     pub(super) fn next_value(&mut self) -> Result<Option<Bytes>, ProduceStop> {
         let Some(value) = self.next_as_read()? else { return Ok(None) };
-        for warning in self.text.warnings(&value) {
+        for warning in self.text.warnings(if self.is_csv { b"" } else { &value }) {
             remark(format_args!("warning: {} {warning}", self.which()));
         }
         let not_text =

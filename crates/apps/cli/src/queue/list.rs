@@ -1,73 +1,67 @@
-//! The overview of queue groups: `highwater queue list`, and `highwater dlq list` without a group. The names of the JSON
-//! keys are a contract.
+//! The overview of queues: `highwater queue list`, and `highwater dlq list` without a queue. The names of the JSON keys are a
+//! contract.
 //!
-//! Invariant: a queue group that cannot be counted is listed nevertheless, without counts and with a remark.
+//! Invariant: a queue that cannot be counted is listed nevertheless, without counts and with a remark.
 
-use futures_util::stream::{self, StreamExt as _};
-use highwater_client::{Admin, QueueDescription, QueueListing, QueuePartition};
+use highwater_client::{Admin, QueueCounts, QueueListing};
 use highwater_types::TopicName;
 
 use crate::console::remark;
 use crate::error::{About as _, CliError, Subject};
 use crate::output::{Page, Report, Table, row};
-
-/// The number of queue groups that are counted at the same time.
-const CALLS_MAX: usize = 16;
+use crate::text::{ms, rounded_duration};
 
 row! {
-    /// A queue group with its counts over all partitions.
-    pub(crate) struct QueueRow(listing: QueueListing, found: Option<&QueueDescription>) {
+    /// A queue with its counts over all partitions.
+    pub(crate) struct QueueRow(listing: QueueListing, counts: Option<QueueCounts>) {
+        pub(crate) name: String = listing.name.unwrap_or_else(|| listing.group.clone()),
+        pub(crate) kind: Option<String> = listing.kind,
+        vhost: Option<String> = listing.vhost,
         pub(crate) topic: String = listing.topic,
         pub(crate) group: String = listing.group,
         /// The messages that wait and are not delayed.
-        due: Option<u64> = sum(found, QueuePartition::due),
-        delayed: Option<u64> = sum(found, |partition| partition.delayed),
-        leased: Option<u64> = sum(found, |partition| partition.leased),
-        pub(crate) dead: Option<u64> = sum(found, |partition| partition.dead),
-        pub(crate) workers: Option<u32> = found.and_then(|found| found.workers),
-        state: Option<&'static str> = found.map(state),
+        due: Option<u64> = counts.as_ref().map(|it| it.due),
+        delayed: Option<u64> = counts.as_ref().map(|it| it.delayed),
+        leased: Option<u64> = counts.as_ref().map(|it| it.leased),
+        pub(crate) dead: Option<u64> = counts.as_ref().map(|it| it.dead),
+        pub(crate) workers: Option<u32> = counts.as_ref().and_then(|it| it.workers),
+        oldest_age_ms: Option<u64> = counts.as_ref().and_then(|it| it.oldest_age).map(ms),
+        state: Option<String> = counts.as_ref().map(|it| it.state.clone()),
+        attention: Option<String> = counts.and_then(|it| it.attention),
     }
 }
 
-fn sum(found: Option<&QueueDescription>, count: fn(&QueuePartition) -> u64) -> Option<u64> {
-    Some(found?.partitions.iter().map(count).sum())
-}
-
-fn state(found: &QueueDescription) -> &'static str {
-    if found.partitions.iter().any(|partition| partition.pause.is_some()) {
-        "paused"
-    } else if found.partitions.iter().any(QueuePartition::lacks_workers) {
-        "no-workers"
-    } else if found.is_idle() {
-        "idle"
-    } else {
-        "working"
-    }
-}
-
-/// Returns the queue groups of a topic, or of all topics, sorted by topic and name.
+/// Returns the queues of a topic, or of all topics, sorted by topic and group.
 pub(crate) async fn overview(admin: &Admin, topic: Option<&TopicName>) -> Result<Vec<QueueRow>, CliError> {
-    let listed = admin.list_queues(topic.map(TopicName::as_str)).await;
-    let mut queues = listed.about(topic.map_or(Subject::Cluster, Subject::from))?;
-    queues.sort();
-    let count = |listing: QueueListing| async move {
-        let found = admin.describe_queue(&listing.topic, &listing.group).await;
-        if let Err(error) = &found {
-            remark(format_args!(
-                "queue group {} of topic {} could not be counted: {error}",
-                listing.group, listing.topic
-            ));
-        }
-        QueueRow::new(listing, found.ok().as_ref())
-    };
-    Ok(stream::iter(queues).map(count).buffered(CALLS_MAX).collect().await)
+    let listed = admin.count_queues(topic.map(TopicName::as_str)).await;
+    let mut listed = listed.about(topic.map_or(Subject::Cluster, Subject::from))?;
+    if listed.queues.iter().any(|queue| queue.name.is_none()) {
+        listed
+            .omissions
+            .push("this node is too old to count the queues; ask an upgraded one, or use 'queue stats'".to_owned());
+    }
+    listed.omissions.iter().for_each(|text| remark(format_args!("the list is incomplete: {text}")));
+    listed.queues.sort();
+    Ok(listed.queues.into_iter().map(|queue| QueueRow::new(queue.clone(), queue.counts)).collect())
 }
 
 impl Report for Vec<QueueRow> {
     fn table(&self, page: Page) -> String {
-        let table = Table::new(["TOPIC", "GROUP", "WAITING", "DELAYED", "LEASED", "DEAD", "WORKERS", "STATE"]);
-        let rows =
-            self.iter().map(|it| (&it.topic, &it.group, it.due, it.delayed, it.leased, it.dead, it.workers, it.state));
-        table.keys(2).wrap(["TOPIC", "GROUP"]).rows(rows).render(page)
+        let table = Table::new([
+            "QUEUE", "TOPIC", "KIND", "WAITING", "DELAYED", "LEASED", "DEAD", "WORKERS", "OLDEST", "STATE",
+        ]);
+        let rows = self.iter().map(|it| {
+            let age = it.oldest_age_ms.map(rounded_duration);
+            (&it.name, &it.topic, &it.kind, it.due, it.delayed, it.leased, it.dead, it.workers, age, &it.state)
+        });
+        let all = table.keys(2).wrap(["QUEUE", "TOPIC"]).rows(rows).render(page);
+        let stuck: Vec<_> = self.iter().filter_map(|it| Some((&it.name, it.attention.as_ref()?))).collect();
+        match stuck.is_empty() {
+            true => all,
+            false => format!(
+                "{all}\n{}",
+                Table::new(["NEEDS ATTENTION", "REASON"]).wrap(["REASON"]).rows(stuck).render(page)
+            ),
+        }
     }
 }

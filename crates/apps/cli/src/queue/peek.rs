@@ -4,7 +4,7 @@ use clap::Args;
 use highwater_client::{Admin, Offset, PartitionId, PeekQueue, PeekedMessage};
 
 use super::status::StatusRow;
-use super::{QueueName, parse_offset};
+use super::{QueueArg, parse_offset};
 use crate::error::{About as _, CliError};
 use crate::output::{OutputArgs, Page, Report, Table, row};
 use crate::record_json::OwnedJsonBytes;
@@ -14,7 +14,7 @@ use crate::text::time;
 #[derive(Debug, Args)]
 pub(crate) struct PeekArgs {
     #[command(flatten)]
-    queue: QueueName,
+    queue: QueueArg,
     /// Only this partition [default: all]
     #[arg(long, value_name = "PARTITION")]
     partition: Option<u32>,
@@ -38,7 +38,8 @@ pub(super) async fn run(admin: &Admin, args: PeekArgs) -> Result<(), CliError> {
     if let Some(offset) = args.from {
         peek = peek.from(offset);
     }
-    let messages = admin.peek_queue(args.queue.topic.as_str(), &args.queue.group, peek).await.about(&args.queue)?;
+    let queue = args.queue.resolve(admin).await?;
+    let messages = admin.peek_queue(queue.topic.as_str(), &queue.group, peek).await.about(&queue)?;
     args.output.print(&messages.iter().map(PeekedRow::new).collect::<Vec<_>>())
 }
 

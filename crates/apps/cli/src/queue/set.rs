@@ -1,14 +1,17 @@
 //! `highwater queue set`: creates a queue group, or changes its settings.
 
+use std::time::Duration;
+
 use clap::Args;
 use highwater_client::{Admin, QueueSettings, QueueStart};
 
-use super::QueueName;
 use super::settings::{SettingsArgs, SettingsRow};
+use super::{QueueArg, QueueName};
 use crate::console::remark;
 use crate::error::{About as _, CliError};
 use crate::names::Names;
 use crate::output::{OutputArgs, Page, Report, row};
+use crate::text::{exact_duration, parse_duration};
 
 /// The first message of a new queue group.
 pub(crate) static STARTS: Names<QueueStart> = Names(&[
@@ -21,27 +24,46 @@ pub(crate) static STARTS: Names<QueueStart> = Names(&[
 #[command(after_help = "Settings without an option keep their value, or get the default in a new group.")]
 pub(crate) struct SetArgs {
     #[command(flatten)]
-    queue: QueueName,
+    queue: QueueArg,
     #[command(flatten)]
     settings: SettingsArgs,
     /// Where a new group starts [default: start]
     #[arg(long, value_name = "PLACE", value_parser = STARTS.parser())]
     from: Option<QueueStart>,
+    /// Keep finished messages for 'queue replay', such as 7d; off frees them
+    #[arg(long, value_name = "DURATION", value_parser = parse_history)]
+    keep_history: Option<Duration>,
     #[command(flatten)]
     output: OutputArgs,
+}
+
+fn parse_history(text: &str) -> Result<Duration, String> {
+    if text == "off" { Ok(Duration::ZERO) } else { parse_duration(text) }
 }
 
 /// Creates or changes the queue group, and prints its settings.
 pub(super) async fn run(admin: &Admin, args: SetArgs) -> Result<(), CliError> {
     let (settings, start) = (args.settings.0, args.from.unwrap_or_default());
-    let limits = limits_of(&args.queue.group, &settings);
-    let set = admin.set_queue(args.queue.topic.as_str(), &args.queue.group, settings, start).await;
-    let (settings, is_new) = set.about(&args.queue)?;
+    let queue = args.queue.resolve(admin).await?;
+    let (limits, has_settings) = (limits_of(&queue.group, &settings), settings != QueueSettings::default());
+    let (settings, is_new) =
+        admin.set_queue(queue.topic.as_str(), &queue.group, settings, start).await.about(&queue)?;
     limits.into_iter().for_each(remark);
+    if let Some(keep) = args.keep_history {
+        let kept = admin.set_queue_history(queue.topic.as_str(), &queue.group, keep).await.about(&queue);
+        if kept.is_err() && (is_new || has_settings) {
+            remark("only --keep-history has failed; the queue has the other settings");
+        }
+        kept?;
+        remark(match keep.is_zero() {
+            true => "finished messages are freed".to_owned(),
+            false => format!("finished messages are kept for {}", exact_duration(keep)),
+        });
+    }
     if !is_new && args.from.is_some() {
         remark("the group already existed and keeps its position; --from is only for new groups");
     }
-    args.output.print(&Set::new(args.queue, is_new, settings))
+    args.output.print(&Set::new(queue, is_new, settings))
 }
 
 /// Returns what to say about settings that the clients of a queue's own protocol do not notice.
@@ -49,7 +71,10 @@ fn limits_of(group: &str, given: &QueueSettings) -> Vec<&'static str> {
     let (has_max_lease, has_breaker) = (given.lease_total_max.is_some(), given.breaker.is_some());
     let limits = match group {
         "amqp" => [
-            (given.lease.is_some() || has_max_lease, "--lease and --max-lease do not apply to AMQP consumers"),
+            (
+                given.lease.is_some() || has_max_lease,
+                "--lease and --max-lease do not apply to AMQP consumers, except that one counts as stuck after two leases",
+            ),
             (has_breaker, "--breaker counts AMQP's requeues only once --max-attempts or --backoff is set"),
         ],
         "sqs" => [
@@ -63,6 +88,8 @@ fn limits_of(group: &str, given: &QueueSettings) -> Vec<&'static str> {
 
 row! {
     struct Set(queue: QueueName, is_new: bool, settings: QueueSettings) {
+        #[serde(skip)]
+        shown: String = queue.to_string(),
         topic: String = queue.topic.as_str().to_owned(),
         group: String = queue.group,
         is_new: bool = is_new,
@@ -73,14 +100,12 @@ row! {
 impl Report for Set {
     fn table(&self, page: Page) -> String {
         let what = if self.is_new { "is created" } else { "is set" };
-        format!("queue group {} of topic {} {what}\n\n{}", self.group, self.topic, self.settings.table(page))
+        format!("{} {what}\n\n{}", self.shown, self.settings.table(page))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use clap::error::ErrorKind;
     use highwater_client::{OnExpiry, QueueBackoff, QueueBreaker, QueueOrder};
 
@@ -119,7 +144,7 @@ mod tests {
     #[test]
     fn a_line_that_makes_no_sense_is_refused() {
         for (arguments, kind) in [
-            (&[][..], ErrorKind::MissingRequiredArgument),
+            (&["--keep-history", "long"][..], ErrorKind::ValueValidation),
             (&["-g", ""], ErrorKind::InvalidValue),
             (&["-g", "b", "--max-attempts", "0"], ErrorKind::ValueValidation),
             (&["-g", "b", "--backoff", "often"], ErrorKind::ValueValidation),
@@ -137,7 +162,7 @@ mod tests {
 
     #[test]
     fn what_was_set_is_shown() {
-        let queue = parse(&["-g", "billing"]).unwrap().queue;
+        let queue = QueueName::new("orders".parse().unwrap(), "billing".to_owned());
         let set = Set::new(queue, true, QueueSettings::new().attempts_max(3));
         assert!(
             set.table(Page::PLAIN)

@@ -114,6 +114,12 @@ row! {
 }
 
 impl Stats {
+    /// Leaves out that there is no worker, for a queue that needs none.
+    pub(super) fn without_lack_of_workers(mut self) -> Self {
+        self.partitions.iter_mut().for_each(|row| row.lacks_workers = false);
+        self
+    }
+
     /// Describes why partitions deliver no messages.
     fn warnings(&self) -> String {
         let mut warnings: Vec<(String, Vec<String>)> = Vec::new();

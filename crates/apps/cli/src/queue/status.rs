@@ -49,6 +49,9 @@ pub(crate) struct StatusRow {
     pub(crate) deliver_at: Option<String>,
     pub(crate) cause: Option<&'static str>,
     pub(crate) dead_at: Option<String>,
+    /// Only for a message that waits in a dead-letter queue.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) died_in: Option<String>,
     pub(crate) attempts: Vec<AttemptRow>,
 }
 
@@ -56,6 +59,7 @@ impl StatusRow {
     pub(crate) fn new(status: &MessageStatus) -> Self {
         let mut row = Self {
             failed_attempts: status.attempts,
+            died_in: status.died_in.clone(),
             attempts: status.journal.iter().map(AttemptRow::new).collect(),
             ..Self::default()
         };
@@ -104,7 +108,11 @@ impl StatusRow {
             }
             "resting" => format!("retried in {left}"),
             "delayed" => format!("until {}", text(&self.deliver_at)),
-            "dead" => format!("{}, since {}", self.cause.unwrap_or("unknown"), text(&self.dead_at)),
+            "dead" => {
+                let place = self.died_in.as_ref().map(|queue| format!(" in {queue}")).unwrap_or_default();
+                format!("{}{place}, since {}", self.cause.unwrap_or("unknown"), text(&self.dead_at))
+            }
+            "dropped" => "dead, and then dropped or moved to another queue".to_owned(),
             "trimmed" => "deleted from the topic before it was finished".to_owned(),
             "skipped" => "not for this queue group".to_owned(),
             "forgotten" => "finished too long ago to say how".to_owned(),

@@ -22,7 +22,7 @@ use rustix::process::Signal;
 use self::command::Runner;
 use self::environment::variables;
 use self::processes::Processes;
-use super::QueueName;
+use super::QueueArg;
 use crate::args::report_missing_quorum;
 use crate::console::remark;
 use crate::error::{About as _, CliError};
@@ -54,7 +54,7 @@ Example:
   highwater queue work orders -g billing -- ./send-invoice")]
 pub(crate) struct WorkArgs {
     #[command(flatten)]
-    queue: QueueName,
+    queue: QueueArg,
     /// Number of commands that run in parallel
     #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
     parallel: u16,
@@ -89,9 +89,10 @@ fn parse_keep_for(text: &str) -> Result<Duration, String> {
 /// Processes messages until the user stops the command, or until none are left.
 pub(super) async fn run(client: &Client, args: WorkArgs) -> Result<(), CliError> {
     let mut signals = Signals::listen()?.with_hangup()?;
-    report_missing_quorum(client, &args.queue.topic);
+    let queue = signals.interrupt(args.queue.resolve(&client.admin())).await?;
+    report_missing_quorum(client, &queue.topic);
     let worker = client
-        .worker(args.queue.topic.as_str(), args.queue.group.as_str())
+        .worker(queue.topic.as_str(), queue.group.as_str())
         .name(args.name)
         .concurrency(args.parallel.into())
         .extend_leases(!args.no_extend)
@@ -119,7 +120,7 @@ pub(super) async fn run(client: &Client, args: WorkArgs) -> Result<(), CliError>
     // Cancelled handlers may not get their turn before the process exits.
     runner.processes.end(Signal::KILL);
     let ended = ended?;
-    let stats = ended.about(&args.queue)?;
+    let stats = ended.about(&queue)?;
     if let Some(error) = command_error.get() {
         return Err(CliError::Usage(error.clone()));
     }

@@ -61,7 +61,7 @@ fn what_keeps_failing_is_dead_with_its_history_and_comes_back_when_it_is_redrive
     assert_eq!(fixture.json(&["dlq", "list"])["dead"], 2);
     let by_pattern = fixture.text(&["dlq", "drop", "jobs", "--group", "g", "--where", "pattern=no paper for job *"]);
     assert!(by_pattern.contains("would drop 2 messages"), "{by_pattern}");
-    refused(&fixture.run(&["dlq", "list", "jobs", "--where", "key=7"]), 2, &["--group"]);
+    assert!(fixture.text(&["dlq", "list", "g", "--where", "reason~job 7"]).contains("no paper for job 7"));
 
     let redrive = ["dlq", "redrive", "jobs", "--group", "g", "--where", "reason~no paper for job 7"];
     assert!(fixture.text(&redrive).contains("would redrive 1 message;"));
@@ -146,11 +146,13 @@ fn messages_are_looked_at_put_off_called_off_and_found() {
 fn a_group_that_is_paused_hands_out_nothing() {
     let fixture = with_jobs(2, &[]);
     fixture.run(&["produce", "jobs", "later", "-H", "delay=1h"]).ok();
-    let wanted = "\
-TOPIC  GROUP  WAITING  DELAYED  LEASED  DEAD  WORKERS  STATE
-jobs   g      2        1        0       0     0        no-workers
-";
-    until("the list has the counts", || fixture.text(&["queue", "list"]) == wanted);
+    let wanted =
+        "QUEUE TOPIC KIND WAITING DELAYED LEASED DEAD WORKERS OLDEST STATE g jobs highwater 2 1 0 0 0 no-workers";
+    until("the list has the counts", || {
+        let list = fixture.text(&["queue", "list"]);
+        let is_age = |word: &str| word.starts_with(|first: char| first.is_ascii_digit()) && word.ends_with('s');
+        list.split_whitespace().filter(|word| !is_age(word)).eq(wanted.split(' '))
+    });
     fixture.run(&["group", "pause", "g", "--topic", "jobs", "--reason", "lunch"]).ok();
     let stats = fixture.text(&["queue", "stats", "jobs", "--group", "g"]);
     assert!(stats.contains("paused manually") && stats.contains("(lunch)"), "{stats}");

@@ -9,7 +9,9 @@
 mod dead;
 mod locate;
 mod model;
+mod names;
 mod pass;
+mod replay;
 mod settings;
 mod status;
 
@@ -20,7 +22,7 @@ use super::Admin;
 use crate::request::{RequestError, RetryPolicy, topic_name};
 use crate::wire::Required;
 
-pub use {dead::*, locate::*, model::*, pass::DeadPass, settings::*, status::*};
+pub use {dead::*, locate::*, model::*, names::*, pass::DeadPass, replay::*, settings::*, status::*};
 
 /// The default number of messages to peek at.
 const PEEK_DEFAULT: u32 = 100;

@@ -121,6 +121,47 @@ impl Admin {
         self.call(RetryPolicy::Idempotent, message, |answer| answer.queues).await
     }
 
+    /// Creates a durable queue unless it exists. Returns whether it is new. `arguments` is a JSON object, or empty.
+    ///
+    /// # Errors
+    /// Fails if it exists with other properties, or if the request fails.
+    pub async fn declare_named_queue(&self, vhost: &str, name: &str, arguments: &str) -> Result<bool, RequestError> {
+        let [vhost, name, arguments] = [vhost, name, arguments].map(str::to_owned);
+        self.call(RetryPolicy::Idempotent, v1::DeclareNamedQueueRequest { vhost, name, arguments }, |answer| {
+            answer.changed
+        })
+        .await
+    }
+
+    /// Deletes a queue with its messages and bindings.
+    ///
+    /// # Errors
+    /// Fails if it does not exist, or if the request fails.
+    pub async fn remove_named_queue(&self, vhost: &str, name: &str) -> Result<(), RequestError> {
+        let message = v1::RemoveNamedQueueRequest { vhost: vhost.to_owned(), name: name.to_owned() };
+        self.call(RetryPolicy::OnlyIfNotDone, message, |_| ()).await
+    }
+
+    /// Publishes a persistent message, and returns the number of queues and topics that have stored it. `headers` is a JSON
+    /// object, or empty. `content_type` may be empty.
+    ///
+    /// # Errors
+    /// Fails if the message would reach no queue, or if the request fails.
+    pub async fn publish_to_exchange(
+        &self,
+        vhost: &str,
+        exchange: &str,
+        routing_key: &str,
+        headers: &str,
+        content_type: &str,
+        body: Bytes,
+    ) -> Result<u32, RequestError> {
+        let [vhost, exchange, routing_key, headers, content_type] =
+            [vhost, exchange, routing_key, headers, content_type].map(str::to_owned);
+        let message = v1::PublishToExchangeRequest { vhost, exchange, routing_key, body, headers, content_type };
+        self.call(RetryPolicy::OnlyIfNotDone, message, |answer| answer.copies).await
+    }
+
     /// Returns the AMQP connections to one virtual host, or to all, with their consumers.
     ///
     /// # Errors

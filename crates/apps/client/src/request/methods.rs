@@ -112,6 +112,16 @@ methods! {
     list_named_queues, LIST_NAMED_QUEUES(ListNamedQueuesRequest) -> ListNamedQueuesResponse;
     list_connections, LIST_CONNECTIONS(ListConnectionsRequest) -> ListConnectionsResponse;
     export_definitions, EXPORT_DEFINITIONS(ExportDefinitionsRequest) -> ExportDefinitionsResponse;
+    declare_named_queue, DECLARE_NAMED_QUEUE(DeclareNamedQueueRequest) -> RoutingChange;
+    remove_named_queue, REMOVE_NAMED_QUEUE(RemoveNamedQueueRequest) -> RoutingChange;
+    publish_to_exchange, PUBLISH_TO_EXCHANGE(PublishToExchangeRequest) -> PublishToExchangeResponse;
+    lookup_queue, LOOKUP_QUEUE(LookupQueueRequest) -> QueueListing;
+    describe_queue_setup, DESCRIBE_QUEUE_SETUP(DescribeQueueSetupRequest) -> QueueSetup;
+    set_queue_history, SET_QUEUE_HISTORY(SetQueueHistoryRequest) -> SetQueueHistoryResponse;
+    replay, REPLAY(ReplayRequest) -> ReplayResponse;
+    locate_anywhere, LOCATE_ANYWHERE(LocateAnywhereRequest) -> LocateAnywhereResponse;
+    list_clients, LIST_CLIENTS(ListClientsRequest) -> ListClientsResponse;
+    close_client, CLOSE_CLIENT(CloseClientRequest) -> CloseClientResponse;
     import_definitions, IMPORT_DEFINITIONS(ImportDefinitionsRequest) -> ImportDefinitionsResponse;
 }
 

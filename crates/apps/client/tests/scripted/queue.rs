@@ -167,7 +167,7 @@ fn dead(partition: u32, offset: i64) -> v1::DeadMessage {
         journal: vec![attempt],
         ..Default::default()
     };
-    v1::DeadMessage { partition, offset, status: Some(status), record: None }
+    v1::DeadMessage { partition, offset, status: Some(status), record: None, ..Default::default() }
 }
 
 #[tonic::async_trait]
@@ -221,8 +221,8 @@ impl QueueService for Service {
     }
 
     async fn list_queues(&self, call: Call<v1::ListQueuesRequest>) -> Answer<v1::ListQueuesResponse> {
-        let queues = vec![v1::QueueListing { topic: "t".to_owned(), group: "g".to_owned() }];
-        self.answer(&call, v1::ListQueuesResponse { queues })
+        let queues = vec![v1::QueueListing { topic: "t".to_owned(), group: "g".to_owned(), ..Default::default() }];
+        self.answer(&call, v1::ListQueuesResponse { queues, ..Default::default() })
     }
 
     async fn peek_queue(&self, call: Call<v1::PeekQueueRequest>) -> Answer<v1::PeekQueueResponse> {
@@ -262,17 +262,17 @@ impl QueueService for Service {
         let max = call.get_ref().messages_max.max(1);
         let messages: Vec<_> = all.clone().take(max as usize).map(|offset| dead(partition, offset)).collect();
         let has_more = all.count() > messages.len();
-        self.answer(&call, v1::ListDeadResponse { messages, has_more })
+        self.answer(&call, v1::ListDeadResponse { messages, has_more, ..Default::default() })
     }
 
     async fn redrive(&self, call: Call<v1::MoveDeadRequest>) -> Answer<v1::MoveDeadResponse> {
         let messages = call.get_ref().messages_max.into();
-        self.answer(&call, v1::MoveDeadResponse { messages, has_more: true, next: None })
+        self.answer(&call, v1::MoveDeadResponse { messages, has_more: true, next: None, ..Default::default() })
     }
 
     async fn drop_dead(&self, call: Call<v1::MoveDeadRequest>) -> Answer<v1::MoveDeadResponse> {
         let messages = call.get_ref().messages_max.into();
-        self.answer(&call, v1::MoveDeadResponse { messages, has_more: false, next: None })
+        self.answer(&call, v1::MoveDeadResponse { messages, has_more: false, next: None, ..Default::default() })
     }
 
     super::unimplemented::unimplemented_methods! {
@@ -281,8 +281,8 @@ impl QueueService for Service {
 
     async fn locate(&self, call: Call<v1::LocateRequest>) -> Answer<v1::LocateResponse> {
         let status = v1::MessageStatus { state: v1::MessageState::Ready.into(), ..Default::default() };
-        let groups = vec![v1::LocatedStatus { group: "g".to_owned(), status: Some(status) }];
-        let found = v1::LocatedMessage { partition: 2, record: message(7, 0).record, groups };
-        self.answer(&call, v1::LocateResponse { messages: vec![found], has_more: false })
+        let groups = vec![v1::LocatedStatus { group: "g".to_owned(), status: Some(status), ..Default::default() }];
+        let found = v1::LocatedMessage { partition: 2, record: message(7, 0).record, groups, ..Default::default() };
+        self.answer(&call, v1::LocateResponse { messages: vec![found], has_more: false, ..Default::default() })
     }
 }

@@ -60,6 +60,7 @@ impl Config {
             path_prefix: self.http.path_prefix.as_str().into(),
             allowed_origins: self.http.allowed_origins.clone(),
             webhook_networks: self.http.webhook_networks.clone(),
+            schemas: self.schemas.clone(),
             audit_topic: self.auth.audit_topic.clone(),
         }
     }

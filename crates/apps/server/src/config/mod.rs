@@ -65,6 +65,8 @@ pub struct Config {
     pub amqp: AmqpConfig,
     /// The account of the SQS front, and its region for requests that name none.
     pub sqs: Account,
+    /// The schemas with which the console decodes records.
+    pub schemas: highwater_schemas::Decoder,
     /// The node's place in the cluster.
     pub cluster: ClusterConfig,
     /// The encryption of connections; `None` if there is none.

@@ -220,6 +220,16 @@ options! {
         /// The region in ARNs if a request has no signature, which names the client's own region.
         region: String = "\"us-east-1\"";
     }
+    schemas: Schemas {
+        /// The URL of a Confluent-compatible schema registry, with which the console shows Avro and Protobuf records as
+        /// JSON. Empty: none.
+        registry: String = "\"\"";
+        /// A file with USER:PASSWORD for that registry. Empty: no login.
+        login_file: String = "\"\"";
+        /// A directory with schemas, which is read at the start: `.avsc` and `.proto` files named ID, TOPIC, TOPIC-value
+        /// or TOPIC-key. Empty: none.
+        dir: String = "\"\"";
+    }
     cluster: Cluster {
         /// The address for connections from other nodes, as IP:PORT; port 0 chooses a free port. Keep clients away from
         /// this port.

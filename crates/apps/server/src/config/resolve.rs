@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use figment::Figment;
 use highwater_broker::usage;
+use highwater_schemas::{Decoder, Sources};
 use highwater_sqs::Account;
 use highwater_storage::SyncFilesystem;
 use highwater_types::{NodeId, limits};
@@ -67,6 +68,7 @@ pub(super) fn resolve(layers: Vec<Layer>) -> Result<Config, ConfigError> {
         kafka: check.kafka(&raw.kafka)?,
         amqp: check.amqp(&raw.amqp, grpc_ip)?,
         sqs: check.sqs(raw.sqs)?,
+        schemas: check.schemas(raw.schemas)?,
         cluster,
         tls: check.tls.clone(),
         auth: check.auth.clone(),
@@ -145,6 +147,19 @@ impl Check {
         let lists = [&raw.listeners, &raw.advertised_listeners];
         let listeners = self.listeners("kafka", listeners::KAFKA, lists, raw.allow_insecure_network)?;
         Ok(KafkaConfig { listen: Some(listen), advertised, listeners, auto_create_topics })
+    }
+
+    fn schemas(&self, raw::Schemas { registry, login_file, dir }: raw::Schemas) -> Result<Decoder, ConfigError> {
+        let given = |text: String| Some(text).filter(|text| !text.is_empty());
+        let sources = Sources { registry: given(registry), login_file: given(login_file).map(Into::into), files: None };
+        if sources.registry.is_none() && sources.login_file.is_some() {
+            return Err(self.not_allowed("schemas.login_file", "empty without schemas.registry".to_owned()));
+        }
+        let usable = |key, sources| {
+            Decoder::new(&sources).map_err(|reason| self.not_allowed(key, format!("usable, but {reason}")))
+        };
+        usable("schemas.registry", sources.clone())?;
+        usable("schemas.dir", Sources { files: given(dir).map(Into::into), ..sources })
     }
 
     fn sqs(&self, raw::Sqs { account, region }: raw::Sqs) -> Result<Account, ConfigError> {

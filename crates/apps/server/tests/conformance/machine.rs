@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use futures_util::future::OptionFuture;
 use highwater_broker::node::{ClusterOptions, Node, NodeNetwork, NodeOptions};
 use highwater_broker::peer::{Accept, Hello, Link, MemoryNetwork, Peers, Refusal};
 use highwater_broker::router::Router;
@@ -13,7 +14,7 @@ use highwater_net::Stream;
 use highwater_runtime::clock::Clock;
 use highwater_runtime::shutdown::Shutdown;
 use highwater_service::front::{Connection, Front, Resources, Stage};
-use highwater_service::{Budgets, Client, Guest, Host, ServiceOptions, Sizes};
+use highwater_service::{Budgets, Client, Guest, Host, Registration, ServiceOptions, Sizes};
 use highwater_storage::disk::Disk;
 use highwater_storage::disk::sim::{CrashMode, SimDisk};
 use highwater_tests::Dice;
@@ -217,7 +218,13 @@ impl Serving {
             let guest: Guest =
                 peer.map_or_else(|| host.tunnel_guest(protocol), |peer| host.guest(protocol, None, peer.ip()));
             let (stream, closing) = (Stream::tunnel(stream), Shutdown::new());
-            front.serve(Connection { stream, peer, guest, needs_certificate: false, is_reserve: false, closing }).await;
+            let registration = peer.and_then(|peer| host.register(&guest, &stream, peer));
+            let connection = Connection { stream, peer, guest, needs_certificate: false, is_reserve: false, closing };
+            tokio::select! {
+                biased;
+                () = front.serve(connection) => {}
+                Some(()) = OptionFuture::from(registration.as_ref().map(Registration::closed)) => {}
+            }
         });
     }
 }

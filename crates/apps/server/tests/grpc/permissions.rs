@@ -19,11 +19,13 @@ use super::raw::{call_as, ended, first_bytes, framed};
 use crate::users::{self, GROUP, TOPIC, USERS};
 
 /// The calls for every user: what they list is only what the user may see.
-const FOR_EVERYBODY: [&str; 9] = [
+const FOR_EVERYBODY: [&str; 11] = [
     "AdminService/ListTransactions",
     "AdminService/DescribeCluster",
     "AdminService/ListTopics",
     "GroupService/ListGroups",
+    "OperatorService/LookupQueue",
+    "OperatorService/LocateAnywhere",
     "RoutingService/ListVirtualHosts",
     "RoutingService/ListExchanges",
     "RoutingService/ListBindings",
@@ -185,7 +187,7 @@ async fn a_list_does_not_fail_for_a_topic_that_the_user_may_not_see() {
     let fixture = Fixture::new().await;
     users::create(fixture.server.address()).await;
     let (sender, response) = call_as(&fixture.channel, "/highwater.v1.QueueService/ListQueues", Some("no-rule"));
-    let request = v1::ListQueuesRequest { topic: String::new(), partition: Some(99) };
+    let request = v1::ListQueuesRequest { topic: String::new(), partition: Some(99), ..Default::default() };
     sender.send(framed(&request.encode_to_vec())).await.unwrap();
     let status = ended(response.await).await;
     assert_eq!(status.code(), Code::Ok, "{status:?}");

@@ -12,7 +12,8 @@ use crate::config::config;
 use crate::users::{self, GROUP, TOPIC, USERS};
 
 /// The operations for every user: what they list is only what the user may see.
-const FOR_EVERYBODY: [&str; 4] = ["list_topics", "list_queues", "list_groups", "specification"];
+const FOR_EVERYBODY: [&str; 7] =
+    ["find_queue", "find_message", "list_connections", "list_topics", "list_queues", "list_groups", "specification"];
 
 /// Returns a body that gets as far as the check of permissions.
 fn body_of(operation: &str) -> Value {
@@ -22,6 +23,8 @@ fn body_of(operation: &str) -> Value {
         "settle" => json!({"ack": ["AA.dw"]}),
         "commit_offsets" => json!({"topic": TOPIC, "partition": 0, "offset": 0}),
         "seek_group" => json!({"topic": TOPIC, "to": "start"}),
+        "set_history" => json!({"keep": "1d"}),
+        "replay" => json!({"from": "start"}),
         "set_webhook" => json!({"topic": TOPIC, "group": GROUP, "url": "none"}),
         _ => json!({}),
     }
@@ -34,7 +37,14 @@ async fn every_operation_needs_a_permission_unless_it_is_for_everybody() {
     let specification = http.get("/v1/openapi.json").await.is(200);
     users::create(fixture.server.address()).await;
     for (path, operations) in specification["paths"].as_object().unwrap() {
-        let names = [("{topic}", TOPIC), ("{group}", GROUP), ("{partition}", "0"), ("{offset}", "0"), ("{name}", "n")];
+        let names = [
+            ("{topic}", TOPIC),
+            ("{group}", GROUP),
+            ("{partition}", "0"),
+            ("{offset}", "0"),
+            ("{name}", "n"),
+            ("{id}", "1-0"),
+        ];
         let path = names.iter().fold(path.clone(), |path, (name, value)| path.replace(name, value));
         for (method, operation) in operations.as_object().unwrap() {
             let (method, id) = (method.to_uppercase(), operation["operationId"].as_str().unwrap());
@@ -55,8 +65,8 @@ async fn every_operation_needs_a_permission_unless_it_is_for_everybody() {
 async fn lists_hide_what_a_user_may_not_see_and_streams_end_with_their_permission() {
     let fixture = Fixture::new().await;
     let http = fixture.http();
-    http.put("/v1/queues/orders/billing", "").await.is(201);
     http.post("/v1/groups/billing/seek", body_of("seek_group")).await.is(200);
+    http.put("/v1/queues/orders/billing", "").await.is(201);
     let admin = users::create(fixture.server.address()).await;
     for path in ["/v1/topics", "/v1/queues", "/v1/groups", "/console/topics", "/console/queues", "/console/groups"] {
         for (user, is_allowed) in USERS {
@@ -67,6 +77,16 @@ async fn lists_hide_what_a_user_may_not_see_and_streams_end_with_their_permissio
                 "{path} for {user}"
             );
         }
+    }
+    for (user, is_allowed) in USERS {
+        http.as_user(user).get("/v1/queues/billing").await.is(if is_allowed { 200 } else { 404 });
+        let searched = http.as_user(user).get("/v1/messages/m-1").await.is(200);
+        assert_eq!(searched["topics_searched"] != 0, is_allowed, "{user}");
+        let listed = http.as_user(user).get("/v1/connections").await.is(200);
+        assert!(
+            is_allowed || listed["connections"].as_array().unwrap().iter().all(|it| it["user"] == user),
+            "{listed}"
+        );
     }
     let http = http.as_user("allowed");
     let events = http.open("GET", "/v1/topics/orders/events", ().into()).await;

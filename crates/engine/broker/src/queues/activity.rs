@@ -6,9 +6,11 @@
 //!
 //! Bounded: streams by the connections of the node, and pollers by [`POLLERS_MAX`].
 
+mod lent;
 mod stall;
 
 use std::collections::BTreeMap;
+use std::sync::{Mutex, Weak};
 use std::time::Duration;
 
 use highwater_groups::queue::lease_table::{Flow, Load};
@@ -18,6 +20,7 @@ use highwater_types::Offset;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+pub use self::lent::{Lent, Loans};
 use self::stall::StallWatch;
 use crate::clock::Clock;
 use crate::decisions::SharedImage;
@@ -41,6 +44,8 @@ struct Group {
     /// The time of the last request of each poller, and whether it was for this partition only.
     pollers: BTreeMap<WorkerId, (Instant, bool)>,
     load: Option<Load>,
+    /// The clients to which a worker beside the leader has passed its messages on.
+    borrowers: Vec<Weak<Mutex<Loans>>>,
     watch: StallWatch,
     /// The time of the last request for messages.
     asked_at: Option<Instant>,
@@ -105,7 +110,7 @@ impl Drop for OpenStream {
 
 impl Group {
     fn is_unused(&self) -> bool {
-        self.streams.all == 0 && self.pollers.is_empty() && self.load.is_none()
+        self.streams.all == 0 && self.pollers.is_empty() && self.load.is_none() && !self.has_borrowers()
     }
 
     fn set_load(&mut self, load: Option<Load>, is_drained: bool) {

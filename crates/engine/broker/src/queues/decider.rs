@@ -457,6 +457,7 @@ impl Record for QueueRecord {
             Change::Acked { ranges }
             | Change::Dropped { ranges, .. }
             | Change::Copied { ranges, .. }
+            | Change::Replayed { ranges, .. }
             | Change::Redriven { ranges, .. } => ranges.len() * 8,
             Change::ResultKept { result, .. } => HEAD + result.value.len() + result.content_type.len(),
             Change::Retained { record, .. } => record.len(),

@@ -49,13 +49,17 @@ pub(super) struct ScannedGroup {
 impl ScannedGroup {
     /// Returns a record as a message of this queue group; `None` if it is a job for another one of the topic.
     pub(super) fn message_of(&self, record: &Record) -> Option<Message> {
-        let group =
-            texts(record, QUEUE).filter_map(|text| text.strip_prefix(&*self.topic)?.strip_prefix('/')).next_back();
-        let mut message = group.is_none_or(|group| group == self.group.as_str()).then(|| message_of(record))?;
+        let mut message = is_for(record, &self.topic, &self.group).then(|| message_of(record))?;
         let due = message.deliver_at.unwrap_or(record.timestamp);
         message.expires_at = message.expires_at.or_else(|| self.ttl_ms.map(|ttl_ms| due.plus_ms(ttl_ms)));
         Some(message)
     }
+}
+
+/// Returns false for a job that is for another queue group of its topic.
+pub fn is_for(record: &Record, topic: &str, group: &GroupId) -> bool {
+    let named = texts(record, QUEUE).filter_map(|text| text.strip_prefix(topic)?.strip_prefix('/')).next_back();
+    named.is_none_or(|named| named == group.as_str())
 }
 
 /// Returns the values of the headers with a name, as far as they are text.

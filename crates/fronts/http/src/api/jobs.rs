@@ -12,7 +12,7 @@ use utoipa::{IntoParams, ToSchema};
 use super::dead::History;
 use super::extract::{Json, Path, Period, Query, wait_ms};
 use super::publish::{MessageOptions, Stored, one_message};
-use super::queues::QueuePath;
+use super::queues::{Named, QueuePath};
 use crate::client::Client;
 use crate::message::{Readable, fields_of, time};
 use crate::problem::Result;
@@ -37,7 +37,7 @@ struct Accepted {
 )]
 pub(super) async fn submit_job(
     client: Client,
-    Path(queue): Path<QueuePath>,
+    Named(queue): Named,
     Query(options): Query<MessageOptions>,
     request: Request,
 ) -> Result<Response> {

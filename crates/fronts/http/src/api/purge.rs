@@ -4,8 +4,8 @@ use highwater_proto::v1;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::extract::{Json, Path, Query};
-use super::queues::QueuePath;
+use super::extract::{Json, Query};
+use super::queues::{Named, QueuePath};
 use crate::client::Client;
 use crate::problem::Result;
 
@@ -30,7 +30,7 @@ pub(super) struct Purged {
 )]
 pub(super) async fn purge_queue(
     client: Client,
-    Path(QueuePath { topic, group }): Path<QueuePath>,
+    Named(QueuePath { topic, group }): Named,
     Query(PurgeOptions { dry_run }): Query<PurgeOptions>,
 ) -> Result<Json<Purged>> {
     let request = v1::PurgeQueueRequest { topic, group, partition: None, validate_only: dry_run };

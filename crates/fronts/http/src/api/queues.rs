@@ -1,62 +1,115 @@
 //! Lists, describes, sets and deletes queue groups.
 
+use axum::extract::FromRequestParts;
 use axum::http::StatusCode;
+use axum::http::request::Parts;
 use highwater_proto::v1;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use super::extract::{Json, NoOptions, Path, Period, Query};
 use crate::client::Client;
-use crate::problem::Result;
+use crate::problem::{Problem, Result};
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Path)]
 pub(super) struct QueuePath {
+    /// The topic, or the name of the queue if the group is `-`.
     pub(super) topic: String,
     /// The queue group.
     pub(super) group: String,
 }
 
+/// The queue of a path, with its name resolved.
+pub(super) struct Named(pub(super) QueuePath);
+
+impl<S: Send + Sync> FromRequestParts<S> for Named {
+    type Rejection = Problem;
+
+    async fn from_request_parts(head: &mut Parts, state: &S) -> Result<Self> {
+        let Path(path): Path<QueuePath> = Path::from_request_parts(head, state).await?;
+        if path.group != "-" {
+            return Ok(Self(path));
+        }
+        let client = Client::of(head)?;
+        let found = client.lookup_queue(v1::LookupQueueRequest { name: path.topic.clone(), vhost: None }).await;
+        // A queue group may have this name too.
+        if client.topic_view(&path.topic).is_ok() {
+            let listed =
+                client.list_queues(v1::ListQueuesRequest { topic: path.topic.clone(), ..Default::default() }).await?;
+            if listed.queues.iter().any(|queue| queue.group == path.group) {
+                return Ok(Self(path));
+            }
+        }
+        let v1::QueueListing { topic, group, .. } = found?;
+        Ok(Self(QueuePath { topic, group }))
+    }
+}
+
 #[derive(Serialize, ToSchema)]
 pub(super) struct Queues {
     queues: Vec<ListedQueue>,
+    /// What the list lacks. Empty if it is complete.
+    omissions: Vec<String>,
 }
 
 #[derive(Serialize, ToSchema)]
 struct ListedQueue {
-    topic: String,
-    group: String,
+    #[serde(flatten)]
+    queue: QueueState,
     /// The messages that are neither done nor dead.
     open: u64,
-    /// Those of them that wait for a worker or a retry.
+    /// The reason, while the group is paused.
+    paused: Option<String>,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct QueueState {
+    topic: String,
+    group: String,
+    /// The name by which its clients know it.
+    name: String,
+    /// `amqp`, `sqs` or `highwater`.
+    kind: String,
+    /// The virtual host of an AMQP queue.
+    vhost: Option<String>,
+    /// The messages that wait for a worker or a retry.
     due: u64,
-    /// Those of them that are not due yet.
+    /// Those that are not due yet.
     delayed: u64,
-    /// Those of them that are with a worker.
+    /// Those that are with a worker.
     leased: u64,
+    /// Its dead letters, and those of other queues that wait in it.
     dead: u64,
     /// The workers that are connected, or have polled within a minute. Null while a node is too old to count them.
     workers: Option<u32>,
-    /// The reason, while the group is paused.
-    paused: Option<String>,
+    /// `paused`, `stuck`, `dead-letters`, `retry`, `no-workers`, `idle` or `working`.
+    state: String,
+    /// For how long the first due message has been due.
+    oldest_age_ms: Option<u64>,
+    /// Which consumer is stuck.
+    attention: Option<String>,
+}
+
+impl QueueState {
+    pub(super) fn of(v1::QueueListing { topic, group, name, kind, vhost, counts, .. }: v1::QueueListing) -> Self {
+        let v1::QueueOverview { due, delayed, leased, dead, workers, state, oldest_age_ms, attention } =
+            counts.unwrap_or_default();
+        let [vhost, attention] = [vhost, attention].map(|text| Some(text).filter(|text| !text.is_empty()));
+        Self { topic, group, name, kind, vhost, due, delayed, leased, dead, workers, state, oldest_age_ms, attention }
+    }
 }
 
 /// Lists the queue groups.
 #[utoipa::path(get, path = "/v1/queues", tag = "queues", responses((status = 200, description = "Sorted.", body = Queues)))]
 pub(super) async fn list_queues(client: Client) -> Result<Json<Queues>> {
-    let queues =
-        client.summary_with_delays(false).await?.queues.into_iter().map(|((topic, group), counts)| ListedQueue {
-            topic: topic.to_string(),
-            group,
-            open: counts.open,
-            due: counts.due(),
-            delayed: counts.delayed,
-            leased: counts.leased,
-            dead: counts.dead,
-            workers: counts.workers(),
-            paused: counts.pause,
-        });
-    Ok(Json(Queues { queues: queues.collect() }))
+    let summary = client.summary_with_delays(false).await?;
+    let omissions = summary.omissions();
+    let queues = summary.queues.into_values().map(|it| {
+        let queue = QueueState::of(v1::QueueListing { counts: Some(it.overview()), ..it.listing });
+        ListedQueue { queue, open: it.open, paused: it.pause }
+    });
+    Ok(Json(Queues { queues: queues.collect(), omissions }))
 }
 
 /// The messages of a queue group by their state, over all partitions.
@@ -105,7 +158,7 @@ impl QueueCounts {
     get, path = "/v1/queues/{topic}/{group}", tag = "queues", params(QueuePath),
     responses((status = 200, description = "The number of messages in each state.", body = QueueCounts)),
 )]
-pub(super) async fn describe_queue(client: Client, Path(queue): Path<QueuePath>) -> Result<Json<QueueCounts>> {
+pub(super) async fn describe_queue(client: Client, Named(queue): Named) -> Result<Json<QueueCounts>> {
     let request = v1::DescribeQueueRequest { topic: queue.topic, group: queue.group, partition: None };
     Ok(Json(QueueCounts::of(&client.describe_queue(request).await?)))
 }
@@ -149,7 +202,7 @@ enum Order {
 )]
 pub(super) async fn set_queue(
     client: Client,
-    Path(queue): Path<QueuePath>,
+    Named(queue): Named,
     Json(given): Json<QueueSettings>,
 ) -> Result<StatusCode> {
     let backoff =
@@ -177,11 +230,7 @@ pub(super) async fn set_queue(
     delete, path = "/v1/queues/{topic}/{group}", tag = "queues", params(QueuePath),
     responses((status = 204, description = "Deleted.")),
 )]
-pub(super) async fn delete_queue(
-    client: Client,
-    Path(queue): Path<QueuePath>,
-    _: Query<NoOptions>,
-) -> Result<StatusCode> {
+pub(super) async fn delete_queue(client: Client, Named(queue): Named, _: Query<NoOptions>) -> Result<StatusCode> {
     client.delete_queue(v1::DeleteQueueRequest { topic: queue.topic, group: queue.group, partition: None }).await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
-use super::extract::{Json, Path, Period, count, parse_json, wait_ms};
-use super::queues::QueuePath;
+use super::extract::{Json, Period, count, parse_json, wait_ms};
+use super::queues::{Named, QueuePath};
 use crate::client::Client;
 use crate::message::Message;
 use crate::problem::{Problem, Result};
@@ -54,11 +54,7 @@ struct LeasedMessage<'a> {
     post, path = "/v1/queues/{topic}/{group}/receive", tag = "queues", params(QueuePath), request_body = Receive,
     responses((status = 200, description = "The messages; none if the wait ended first.", body = Received)),
 )]
-pub(super) async fn receive(
-    client: Client,
-    Path(queue): Path<QueuePath>,
-    Json(options): Json<Receive>,
-) -> Result<Response> {
+pub(super) async fn receive(client: Client, Named(queue): Named, Json(options): Json<Receive>) -> Result<Response> {
     let worker = options.worker.filter(|worker| !worker.is_empty()).unwrap_or_else(|| {
         let address = client.address().map(|address| address.to_canonical().to_string()).unwrap_or_default();
         format!("{}@{address}", client.user().unwrap_or("http"))
@@ -232,7 +228,7 @@ impl Settled {
 )]
 pub(super) async fn settle(
     client: Client,
-    Path(queue): Path<QueuePath>,
+    Named(queue): Named,
     request: Request,
 ) -> Result<(StatusCode, Json<SettleResults>)> {
     let (head, body) = request.into_parts();

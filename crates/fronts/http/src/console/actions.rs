@@ -1,19 +1,25 @@
 //! The actions, by what they change.
 
 mod access;
+mod connections;
 mod dead;
 mod groups;
 mod nodes;
 mod queues;
+mod replay;
+mod routing;
 mod tokens;
 mod topics;
 mod webhooks;
 
 pub(super) use self::access::{ChangeRule, CreateUser, DeleteUser, SetPassword, SetRoles};
+pub(super) use self::connections::CloseConnection;
 pub(super) use self::dead::MoveDeadLetters;
 pub(super) use self::groups::{DeleteGroup, Seek};
 pub(super) use self::nodes::{Balance, Drain, MovePartition};
 pub(super) use self::queues::{DeleteQueue, MoveMessage, Pause, PurgeQueue, SetQueue};
+pub(super) use self::replay::{KeepHistory, ReplayQueue};
+pub(super) use self::routing::{ChangeBinding, CreateSqsQueue, DeclareQueue, PublishToExchange};
 pub(super) use self::tokens::{CreateToken, DeleteToken};
 pub(super) use self::topics::{AddPartitions, ChangeSetting, CreateTopic, DeleteTopic, SendMessage};
 pub(super) use self::webhooks::{DeleteWebhook, TestWebhook};

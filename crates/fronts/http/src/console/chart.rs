@@ -37,6 +37,11 @@ pub(super) fn chart(title: &str, points: &Points) -> Markup {
 
 /// Shows a number of messages that is `now` at the moment, and when it will be zero.
 pub(super) fn backlog_chart(title: &str, points: &Points, now: u64) -> Markup {
+    count_chart(title, Some(Forecast::of(points, now)), points, now)
+}
+
+/// Shows a number of messages. Those that no worker is meant to drain have no forecast.
+pub(super) fn count_chart(title: &str, forecast: Option<Forecast>, points: &Points, now: u64) -> Markup {
     let text = |count: f32| if count.is_nan() { "–".to_owned() } else { number(rounded(count)) };
     let rows = [
         ("Now", number(now)),
@@ -44,7 +49,7 @@ pub(super) fn backlog_chart(title: &str, points: &Points, now: u64) -> Markup {
         ("10 min ago", text(points[0])),
         ("Peak", number(rounded(peak(points)).max(now))),
     ];
-    figure(title, Some(Forecast::of(points, now)), points, rows)
+    figure(title, forecast, points, rows)
 }
 
 fn figure(title: &str, forecast: Option<Forecast>, points: &Points, rows: [(&str, String); 4]) -> Markup {

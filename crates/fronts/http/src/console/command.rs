@@ -4,6 +4,15 @@ use highwater_proto::v1;
 
 use super::escapes;
 
+const AMAZON: &str = "aws --endpoint-url \"$AWS_ENDPOINT_URL\"";
+/// Stands for the account in an ARN.
+const ACCOUNT: &str = ":ACCOUNT:";
+
+/// Returns an ARN for [`Command::option_with_arn`]. All regions have the same queues and topics.
+pub(super) fn arn(service: &str, name: &str) -> String {
+    format!("arn:aws:{service}:us-east-1{ACCOUNT}{name}")
+}
+
 /// A command line that can be pasted into a shell.
 pub(super) struct Command {
     options: String,
@@ -13,6 +22,15 @@ pub(super) struct Command {
 
 impl Command {
     pub(super) fn new(verb: &str, arguments: &[&str]) -> Self {
+        Self::of_program(&format!("highwater {verb}"), arguments)
+    }
+
+    /// Returns a command of Amazon's command line, which would call Amazon without an endpoint.
+    pub(super) fn of_amazon(verb: &str) -> Self {
+        Self::of_program(&format!("{AMAZON} {verb}"), &[])
+    }
+
+    fn of_program(verb: &str, arguments: &[&str]) -> Self {
         Self {
             verb: verb.to_owned(),
             arguments: arguments.iter().map(|&text| text.to_owned()).collect(),
@@ -25,6 +43,14 @@ impl Command {
         if !value.is_empty() {
             self.options += &format!(" --{name}{}{}", if value.starts_with('-') { '=' } else { ' ' }, quoted(value));
         }
+        self
+    }
+
+    /// Adds an option whose value may contain an [`arn`]. Only the front of SQS knows the account, so the shell asks it.
+    pub(super) fn option_with_arn(mut self, name: &str, value: &str) -> Self {
+        let Some((before, after)) = value.split_once(ACCOUNT) else { return self.option(name, value) };
+        let account = format!("\"$({AMAZON} sts get-caller-identity --query Account --output text)\"");
+        self.options += &format!(" --{name} {}:{account}:{}", quoted(before), quoted(after));
         self
     }
 
@@ -63,8 +89,8 @@ impl Command {
         let Self { verb, arguments, options } = self;
         let words: String = arguments.iter().map(|argument| format!(" {}", quoted(argument))).collect();
         match arguments.iter().any(|argument| argument.starts_with('-')) {
-            true => format!("highwater {verb}{options} --{words}"),
-            false => format!("highwater {verb}{words}{options}"),
+            true => format!("{verb}{options} --{words}"),
+            false => format!("{verb}{words}{options}"),
         }
     }
 }

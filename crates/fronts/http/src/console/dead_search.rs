@@ -11,9 +11,9 @@ use serde::Deserialize;
 
 use super::needle::Needle;
 use super::search::FOUND_BYTES_MAX;
+use crate::api::{parse_place, place_text};
 use crate::client::Client;
 use crate::problem::Result;
-use crate::reading::parse_offsets;
 
 /// The dead letters of one request.
 const STEP: u32 = 500;
@@ -56,7 +56,7 @@ pub(super) struct DeadSearch {
     /// A text in the key, the value, a header, or the reason of any attempt.
     #[serde(default)]
     pub(super) search: String,
-    /// The `PARTITION:OFFSET` at which an earlier search stopped.
+    /// The place at which an earlier search stopped.
     #[serde(default)]
     pub(super) cursor: String,
 }
@@ -72,38 +72,51 @@ pub(super) struct FoundDead {
 impl DeadSearch {
     pub(super) fn request(&self, filter: v1::DeadFilter, messages_max: u32, with_records: bool) -> v1::ListDeadRequest {
         let (topic, group) = (self.topic.clone(), self.group.clone());
-        v1::ListDeadRequest { topic, group, filter: Some(filter), messages_max, with_records }
+        v1::ListDeadRequest { topic, group, filter: Some(filter), messages_max, with_records, from: None }
     }
 
-    /// Returns up to `count` dead letters with their records, ordered by partition and offset.
-    pub(super) async fn run(&self, client: &Client, count: usize, time_limit: Duration) -> Result<FoundDead> {
-        let request =
-            v1::DescribeQueueRequest { topic: self.topic.clone(), group: self.group.clone(), partition: None };
-        let partitions = client.describe_queue(request).await?.partitions;
-        let (first, from) = parse_offsets(&self.cursor).and_then(|mut cursor| cursor.pop_first()).unwrap_or((0, 0));
+    /// Returns the topic that has the record of a dead letter.
+    pub(super) fn topic_of<'a>(&'a self, dead: &'a v1::DeadMessage) -> &'a str {
+        if dead.topic.is_empty() { &self.topic } else { &dead.topic }
+    }
+
+    /// Returns up to `count` dead letters with their records: as pages show them, or with `is_raw` as they are stored.
+    pub(super) async fn run(
+        &self,
+        is_raw: bool,
+        client: &Client,
+        count: usize,
+        time_limit: Duration,
+    ) -> Result<FoundDead> {
         let _turn = client.budget(highwater_service::Budget::Searches).acquire(1).await;
-        let deadline = client.clock().instant() + time_limit;
+        let (deadline, mut from) = (client.clock().instant() + time_limit, parse_place(&self.cursor));
         let (needle, mut found, mut found_bytes) = (Needle::new(&self.search), FoundDead::default(), 0);
-        for partition in partitions.iter().filter(|it| it.dead > 0 && it.partition >= first).map(|it| it.partition) {
-            let mut start = Some(if partition == first { from } else { 0 });
-            while start.is_some() {
-                let filter = v1::DeadFilter { partition: Some(partition), start, ..self.reasons.filter() };
-                let listed = client.list_dead(self.request(filter, STEP, true)).await?;
-                start = listed.messages.last().filter(|_| listed.has_more).map(|last| last.offset + 1);
-                let is_late = found.scanned >= STEP.into() && client.clock().instant() > deadline;
-                for dead in listed.messages {
-                    if is_late || found.messages.len() >= count || found_bytes >= FOUND_BYTES_MAX {
-                        return Ok(FoundDead { cursor: format!("{partition}:{}", dead.offset), ..found });
-                    }
-                    found.scanned += 1;
-                    if has(&dead, &needle) {
-                        found_bytes += dead.encoded_len();
-                        found.messages.push(dead);
-                    }
+        loop {
+            let listed = client
+                .list_dead(v1::ListDeadRequest { from, ..self.request(self.reasons.filter(), STEP, true) })
+                .await?;
+            for mut dead in listed.messages {
+                if found.messages.len() >= count || found_bytes >= FOUND_BYTES_MAX {
+                    return Ok(FoundDead { cursor: place_text(&dead.topic, dead.partition, dead.offset), ..found });
+                }
+                found.scanned += 1;
+                let stored = dead.record.clone().filter(|_| is_raw);
+                let topic = self.topic_of(&dead).to_owned();
+                client.decode(&topic, dead.record.as_mut()).await;
+                if has(&dead, &needle) {
+                    dead.record = stored.or(dead.record);
+                    found_bytes += dead.encoded_len();
+                    found.messages.push(dead);
                 }
             }
+            from = match listed.next {
+                None => return Ok(found),
+                Some(next) if client.clock().instant() > deadline => {
+                    return Ok(FoundDead { cursor: place_text(&next.topic, next.partition, next.offset), ..found });
+                }
+                next => next,
+            };
         }
-        Ok(found)
     }
 }
 

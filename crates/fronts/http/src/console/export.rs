@@ -1,22 +1,20 @@
 //! Downloads: the messages or the dead letters of a search, as lines of JSON or as CSV, and the value of one message.
 
-use std::borrow::Cow;
 use std::time::Duration;
 
 use axum::http::{Uri, header};
 use axum::response::{IntoResponse, Response};
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
+use highwater_notation::cell;
 use highwater_proto::v1;
 use highwater_runtime as runtime;
 use maud::{Markup, html};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 use super::dead_search::{DeadSearch, Reason, died_at_ms};
 use super::pages;
 use super::search::Search;
 use super::widgets::{address, number};
-use crate::api::{History, parse_form};
+use crate::api::{DeadLetter, parse_form};
 use crate::client::Client;
 use crate::message::{Headers, Message, time};
 use crate::problem::{Problem, Result};
@@ -38,16 +36,6 @@ struct Options {
 enum Format {
     Jsonl,
     Csv,
-}
-
-/// A dead letter as a line of JSON, in the form of the API.
-#[derive(Serialize)]
-struct DeadLetter<'a> {
-    partition: u32,
-    offset: i64,
-    #[serde(flatten)]
-    history: Option<History<'a>>,
-    message: Option<Message<'a>>,
 }
 
 pub(super) fn links(Search { topic, partition, from, search, cursor }: &Search) -> Markup {
@@ -90,12 +78,18 @@ fn query(uri: &Uri) -> &[u8] {
 
 async fn messages(client: &Client, query: &[u8]) -> Result<Response> {
     let (search, Options { format }): (Search, _) = (parse_form(query)?, parse_form(query)?);
-    let found = search.run(client, MESSAGES_MAX, TIME_LIMIT).await?;
+    let mut found = search.run_as(true, client, MESSAGES_MAX, TIME_LIMIT).await?;
+    // An import stores the lines in their order, so the oldest comes first.
+    if search.from.trim().is_empty() {
+        found.messages.reverse();
+    }
     let written = runtime::blocking(move || {
         let messages = found.messages.iter();
         match format {
             Format::Csv => csv(&[], messages.map(|(partition, record)| cells(*partition, record.offset, Some(record)))),
-            Format::Jsonl => Ok(lines(messages.map(|(partition, record)| Message::new(*partition, record).to_line()))),
+            Format::Jsonl => {
+                Ok(lines(messages.map(|(partition, record)| Message::exact(*partition, record).to_line())))
+            }
         }
     });
     Ok(format.file(&search.topic, &found.cursor, written.await.map_err(Problem::internal)??))
@@ -103,7 +97,7 @@ async fn messages(client: &Client, query: &[u8]) -> Result<Response> {
 
 async fn dead_letters(client: &Client, query: &[u8]) -> Result<Response> {
     let (search, Options { format }): (DeadSearch, _) = (parse_form(query)?, parse_form(query)?);
-    let found = search.run(client, MESSAGES_MAX, TIME_LIMIT).await?;
+    let found = search.run(true, client, MESSAGES_MAX, TIME_LIMIT).await?;
     let written = runtime::blocking(move || match format {
         Format::Csv => csv(&["died", "attempts", "reason"], found.messages.iter().map(dead_cells)),
         Format::Jsonl => Ok(lines(found.messages.iter().map(dead_line))),
@@ -148,21 +142,14 @@ fn lines(lines: impl Iterator<Item = String>) -> Vec<u8> {
 }
 
 fn dead_line(dead: &v1::DeadMessage) -> String {
-    let (history, message) = (
-        dead.status.as_ref().map(History::of),
-        dead.record.as_ref().map(|record| Message::new(dead.partition, record)),
-    );
-    let line = serde_json::to_string(&DeadLetter { partition: dead.partition, offset: dead.offset, history, message });
-    // In JSON, line breaks only occur where a space means the same.
-    line.unwrap_or_default().replace(['\n', '\r'], " ")
+    serde_json::to_string(&DeadLetter::of(dead, Message::exact)).unwrap_or_default()
 }
 
 /// Writes rows that have the cells of a message, and then those with the further headings.
 fn csv(further: &[&str], rows: impl Iterator<Item = Result<Vec<String>>>) -> Result<Vec<u8>> {
     // Without the byte order mark, Excel does not read UTF-8.
     let mut writer = csv::WriterBuilder::new().quote_style(csv::QuoteStyle::Always).from_writer(Vec::from("\u{feff}"));
-    let headings = ["partition", "offset", "time", "key", "value", "headers"];
-    writer.write_record(headings.iter().chain(further)).map_err(Problem::internal)?;
+    writer.write_record(cell::HEADINGS.iter().chain(further)).map_err(Problem::internal)?;
     for row in rows {
         writer.write_record(row?).map_err(Problem::internal)?;
     }
@@ -173,8 +160,8 @@ fn cells(partition: u32, offset: i64, record: Option<&v1::Record>) -> Result<Vec
     let place = [partition.to_string(), offset.to_string()];
     let Some(record) = record else { return Ok([&place[..], &vec![String::new(); 4]].concat()) };
     let headers = serde_json::to_string(&Headers(&record.headers)).map_err(Problem::internal)?;
-    let key = record.key.as_deref().map(|key| Value::new(key, ""));
-    let texts = [key, Value::of_record(record), Some(Value::Text(&headers))].map(cell);
+    let texts =
+        [cell::of_bytes(record.key.as_deref()), cell::of_bytes(record.value.as_deref()), cell::of_text(&headers)];
     Ok(place.into_iter().chain([time(record.timestamp_ms())]).chain(texts).collect())
 }
 
@@ -185,47 +172,6 @@ fn dead_cells(dead: &v1::DeadMessage) -> Result<Vec<String>> {
         (Reason::Given(_), Some(last)) => last.reason.as_str(),
         (other, _) => other.text(),
     };
-    cells.extend([
-        time(died_at_ms(dead)),
-        last.map_or(0, |last| last.number).to_string(),
-        cell(Some(Value::Text(reason))),
-    ]);
+    cells.extend([time(died_at_ms(dead)), last.map_or(0, |last| last.number).to_string(), cell::of_text(reason)]);
     Ok(cells)
-}
-
-/// Puts an apostrophe wherever a spreadsheet could take what follows for a formula. Spreadsheets that split at
-/// semicolons or tabs do not see the quotes of this file, so a cell may also begin after those, and after a line break.
-fn cell(value: Option<Value<'_>>) -> String {
-    let text: Cow<'_, str> = match value {
-        None => "".into(),
-        Some(Value::Json(json)) => json.get().into(),
-        Some(Value::Text(text)) => text.into(),
-        Some(Value::Binary(bytes)) => format!("base64:{}", BASE64_STANDARD.encode(bytes)).into(),
-    };
-    let is_formula = |part: &str| {
-        let part =
-            part.trim_start_matches(|letter: char| letter.is_whitespace() || letter.is_control() || letter == '"');
-        part.starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠'])
-    };
-    text.split_inclusive([';', '\t', '\r', '\n'])
-        .flat_map(|part| [if is_formula(part) { "'" } else { "" }, part])
-        .collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn no_cell_is_a_formula() {
-        for (text, written) in [
-            ("=1+1", "'=1+1"),
-            (" @A1", "' @A1"),
-            ("\t-2", "\t'-2"),
-            ("a;\"=1\n+2", "a;'\"=1\n'+2"),
-            ("a=b, -c", "a=b, -c"),
-        ] {
-            assert_eq!(cell(Some(Value::Text(text))), written);
-        }
-    }
 }

@@ -1,7 +1,7 @@
 //! The frame around every page: the navigation, and the numbers that must not be overlooked.
 
 use axum::response::Html;
-use highwater_service::summary::Summary;
+use highwater_service::summary::{QueueSummary, Summary};
 use maud::{DOCTYPE, Markup, Render, html};
 
 use super::cookies::Notice;
@@ -18,8 +18,10 @@ pub(super) enum Section {
     Groups,
     Queues,
     Dead,
+    Find,
     Webhooks,
     Amqp,
+    Clients,
     Nodes,
     Users,
     Tokens,
@@ -33,8 +35,10 @@ const NAVIGATION: &[(Section, &str, &str)] = &[
     (Section::Groups, "Groups", pages::Groups::PATH),
     (Section::Queues, "Queues", pages::Queues::PATH),
     (Section::Dead, "Dead letters", pages::DeadQueues::PATH),
+    (Section::Find, "Find", pages::Find::PATH),
     (Section::Webhooks, "Webhooks", pages::Webhooks::PATH),
     (Section::Amqp, "AMQP", pages::NamedQueues::PATH),
+    (Section::Clients, "Connections", pages::Clients::PATH),
     (Section::Nodes, "Nodes", pages::Nodes::PATH),
     (Section::Users, "Users", pages::Users::PATH),
     (Section::Tokens, "Tokens", pages::Tokens::PATH),
@@ -103,7 +107,7 @@ fn document(view: &View, header: &Markup, notice: Option<&Notice>) -> Html<Strin
 fn vitals(summary: &Summary) -> Markup {
     let (nodes, silent) = (summary.nodes as u64, summary.nodes.saturating_sub(summary.nodes_answering));
     let leaderless: u64 = summary.topics.values().map(|topic| u64::from(topic.leaderless)).sum();
-    let dead: u64 = summary.queues.values().map(|queue| queue.dead).sum();
+    let dead: u64 = summary.queues.values().map(QueueSummary::dead_letters).sum();
     html! {
         @if silent == 0 {
             a.badge.good href=(pages::Nodes::PATH) { (counted(nodes, "node")) " up" }

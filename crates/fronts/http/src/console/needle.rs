@@ -2,7 +2,9 @@
 
 use std::borrow::Cow;
 
+use highwater_notation::condition::Condition;
 use highwater_proto::v1;
+use highwater_service::queues::ids::has_id;
 use memchr::memmem::Finder;
 
 use super::escapes::unescaped;
@@ -10,7 +12,12 @@ use super::escapes::unescaped;
 /// How often escapes are replaced: JSON in a string of other JSON has them twice.
 const LEVELS_MAX: usize = 3;
 
-pub(super) struct Needle(Finder<'static>);
+pub(super) struct Needle {
+    finder: Finder<'static>,
+    text: String,
+    /// Set if the text is a condition on a field, such as `.total>100`.
+    pub(super) field: Option<Condition>,
+}
 
 fn lowercase(text: &str) -> String {
     // Letter by letter, because `str::to_lowercase` treats the end of a word differently.
@@ -19,14 +26,19 @@ fn lowercase(text: &str) -> String {
 
 impl Needle {
     pub(super) fn new(text: &str) -> Self {
-        Self(Finder::new(lowercase(text).as_bytes()).into_owned())
+        let field = text.parse().ok().filter(Condition::is_of_field);
+        Self { finder: Finder::new(lowercase(text).as_bytes()).into_owned(), text: text.trim().to_owned(), field }
     }
 
-    /// Returns whether the key, the value or a header of a record has the text.
+    /// Returns whether the key, the value or a header of a record has the text, or it meets the condition.
     pub(super) fn is_in_record(&self, record: &v1::Record) -> bool {
         let headers = record.headers.iter().flat_map(|header| [Some(header.name.as_bytes()), header.value.as_deref()]);
         let mut parts = [record.key.as_deref(), record.value.as_deref()].into_iter().chain(headers).flatten();
-        self.0.needle().is_empty() || parts.any(|part| self.is_in(part))
+        let value = record.value.as_deref();
+        self.finder.needle().is_empty()
+            || parts.any(|part| self.is_in(part))
+            || self.field.as_ref().is_some_and(|field| field.holds(None, value, std::iter::empty()))
+            || has_id(&self.text, value, std::iter::empty())
     }
 
     pub(super) fn is_in(&self, bytes: &[u8]) -> bool {
@@ -48,9 +60,9 @@ impl Needle {
     }
 
     fn is_literally_in(&self, bytes: &[u8]) -> bool {
-        match self.0.needle().is_ascii() || bytes.is_ascii() {
-            true => self.0.find(&bytes.to_ascii_lowercase()).is_some(),
-            false => self.0.find(lowercase(&String::from_utf8_lossy(bytes)).as_bytes()).is_some(),
+        match self.finder.needle().is_ascii() || bytes.is_ascii() {
+            true => self.finder.find(&bytes.to_ascii_lowercase()).is_some(),
+            false => self.finder.find(lowercase(&String::from_utf8_lossy(bytes)).as_bytes()).is_some(),
         }
     }
 }

@@ -4,8 +4,8 @@ use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get};
 use futures_util::future::BoxFuture;
-use highwater_service::summary::Summary;
-use highwater_types::{Operation, ResourceKind};
+use highwater_service::summary::{QueueSummary, Summary};
+use highwater_types::{Operation, ResourceKind, TopicName};
 use maud::{Markup, html};
 use serde::de::DeserializeOwned;
 
@@ -84,6 +84,20 @@ impl Visit {
     /// Returns whether to offer something. The service checks it again when it is done.
     pub(super) fn offers(&self, operation: Operation, resource: ResourceKind, name: &str) -> bool {
         self.client.allowed_operations(resource, name).contains(&operation)
+    }
+
+    /// Returns the name by which the clients of a queue know it.
+    pub(super) fn queue_name<'a>(&'a self, topic: &str, group: &'a str) -> &'a str {
+        self.queue(topic, group).map_or(group, |counts| &counts.listing.name)
+    }
+
+    pub(super) fn queue(&self, topic: &str, group: &str) -> Option<&QueueSummary> {
+        TopicName::new(topic).ok().and_then(|topic| self.summary.queues.get(&(topic, group.to_owned())))
+    }
+
+    /// Says what the counts of the queues lack.
+    pub(super) fn omissions(&self) -> Markup {
+        html! { #omissions data-live { @for text in self.summary.omissions() { p.notice.warn { (sentence(&text)) } } } }
     }
 
     fn query(&self) -> Vec<(String, String)> {

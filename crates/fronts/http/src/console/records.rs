@@ -3,9 +3,11 @@
 use axum::http::StatusCode;
 use highwater_notation::text::size;
 use highwater_proto::v1;
+use highwater_types::protocol_headers::AMQP_PROPERTIES;
 use maud::{Markup, html};
 use serde::de::IgnoredAny;
 
+use super::decoding::value_of;
 use super::escapes::readable;
 use super::export::VALUE_PATH;
 use super::widgets::address;
@@ -83,7 +85,7 @@ pub(super) fn key(record: &v1::Record) -> Markup {
 /// Shows one line of the value, which opens to the whole record.
 pub(super) fn content(place: Place<'_>, record: &v1::Record) -> Markup {
     let bytes = record.value.as_deref().unwrap_or_default();
-    let line = beginning(bytes, matches!(Value::of_record(record), Some(Value::Binary(_))), LINE_BYTES_MAX);
+    let line = beginning(bytes, matches!(value_of(record), Some(Value::Binary(_))), LINE_BYTES_MAX);
     html! {
         details.record {
             summary { @if bytes.trim_ascii().is_empty() { span.muted { "(empty)" } } @else { code { (line) } } }
@@ -100,12 +102,15 @@ pub(super) fn whole(place: Place<'_>, record: &v1::Record) -> Markup {
 fn details(place: Place<'_>, record: &v1::Record) -> Markup {
     let bytes = record.value.as_deref().unwrap_or_default();
     let text = || beginning(bytes, false, SHOWN_BYTES_MAX);
-    let (kind, shown, shown_max) = match Value::of_record(record) {
+    let (kind, shown, shown_max) = match value_of(record) {
         None => ("No value", html! {}, 0),
         Some(Value::Json(_)) => ("JSON", html! { pre { (json(&text())) } }, SHOWN_BYTES_MAX),
         Some(Value::Text(_)) => ("Text", html! { pre { (text()) } }, SHOWN_BYTES_MAX),
         Some(Value::Binary(_)) => ("Bytes", dump(bytes.get(..BINARY_BYTES_MAX).unwrap_or(bytes)), BINARY_BYTES_MAX),
     };
+    // The properties of AMQP are binary, and would push the readable headers out of sight.
+    let (folded, headers): (Vec<_>, Vec<_>) =
+        record.headers.iter().take(HEADERS_MAX).partition(|header| header.name == AMQP_PROPERTIES);
     html! {
         p.muted {
             (kind) ", " (size(bytes.len() as u64))
@@ -113,11 +118,17 @@ fn details(place: Place<'_>, record: &v1::Record) -> Markup {
             @if !bytes.is_empty() { a href=(place.address(VALUE_PATH)) { "Download" } }
         }
         @if !bytes.is_empty() { (shown) }
-        @for header in record.headers.iter().take(HEADERS_MAX) {
+        @for header in &headers {
             div { code {
                 b { (beginning(header.name.as_bytes(), false, LINE_BYTES_MAX)) } ": "
                 (beginning(header.value.as_deref().unwrap_or_default(), false, 4 * LINE_BYTES_MAX))
             } }
+        }
+        @for header in &folded {
+            details {
+                summary { code { b { (AMQP_PROPERTIES) } } }
+                code { (beginning(header.value.as_deref().unwrap_or_default(), true, 4 * LINE_BYTES_MAX)) }
+            }
         }
         @if record.headers.len() > HEADERS_MAX { p.muted { "An export has all " (record.headers.len()) " headers." } }
     }

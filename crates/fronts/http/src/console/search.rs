@@ -23,6 +23,7 @@ const SCANNED_BYTES_MAX: usize = 64 << 20;
 pub(super) const FOUND_BYTES_MAX: usize = 16 << 20;
 /// The bytes that all partitions together read ahead.
 const AHEAD_BYTES: usize = 2 << 20;
+const UUID_BYTES: usize = 36;
 const READS_AT_ONCE: usize = 32;
 /// The address that continues a search names every partition.
 const PARTITIONS_MAX: usize = 2_000;
@@ -34,7 +35,7 @@ pub(super) struct Search {
     pub(super) partition: Option<u32>,
     /// A position to read on from; empty for the newest messages first.
     pub(super) from: String,
-    /// A text in the key, the value or a header.
+    /// A text in the key, the value or a header, or a condition on a field.
     pub(super) search: String,
     /// The offsets at which an earlier search stopped.
     pub(super) cursor: String,
@@ -63,7 +64,33 @@ struct Reader {
 }
 
 impl Search {
+    /// Returns up to `count` messages as pages show them.
     pub(super) async fn run(&self, client: &Client, count: usize, time_limit: Duration) -> Result<Found> {
+        self.run_as(false, client, count, time_limit).await
+    }
+
+    /// Returns the message that has got the text as its id from SQS. Its record does not contain that.
+    async fn by_id(&self, client: &Client) -> Option<(u32, v1::Record)> {
+        let id = Some(self.search.trim()).filter(|id| id.len() == UUID_BYTES && self.cursor.is_empty())?;
+        let request = v1::LocateRequest {
+            topic: self.topic.clone(),
+            message_id: id.to_owned(),
+            look_back: 1,
+            partition: self.partition,
+            ..Default::default()
+        };
+        let found = client.locate_messages(request).await.ok()?.messages.pop().filter(|found| !found.is_freed)?;
+        Some((found.partition, found.record?))
+    }
+
+    /// With `is_raw`, the messages are returned as they are stored.
+    pub(super) async fn run_as(
+        &self,
+        is_raw: bool,
+        client: &Client,
+        count: usize,
+        time_limit: Duration,
+    ) -> Result<Found> {
         let (mut readers, mut scanned_bytes) = (Vec::new(), 0);
         let (unread, is_held_back) = self.readers(client, count).await?;
         let _turn = client.budget(highwater_service::Budget::Searches).acquire(1).await;
@@ -81,6 +108,8 @@ impl Search {
             readers.iter().zip(0..).filter_map(|(reader, place)| Some((reader.rank()?, place))).collect();
         let (needle, mut found, mut found_bytes) =
             (Needle::new(&self.search), Found { is_held_back, ..Found::default() }, 0);
+        found.messages.extend(self.by_id(client).await);
+        let by_id = found.messages.first().map(|(partition, record)| (*partition, record.offset));
         while found.messages.len() < count
             && found_bytes < FOUND_BYTES_MAX
             && let Some((_, place)) = turns.pop()
@@ -88,7 +117,12 @@ impl Search {
             && let Some(record) = reader.ahead.pop_front()
         {
             found.scanned += 1;
-            if needle.is_in_record(&record) {
+            let shown =
+                if is_raw && self.search.is_empty() { None } else { client.decoded(&self.topic, &record).await };
+            if needle.is_in_record(shown.as_ref().unwrap_or(&record))
+                && by_id != Some((reader.partition, record.offset))
+            {
+                let record = shown.filter(|_| !is_raw).unwrap_or(record);
                 found_bytes += record.encoded_len();
                 found.messages.push((reader.partition, record));
             }

@@ -1,7 +1,8 @@
 //! Shows the state of a message in a queue, its failed attempts, and what can be done with it.
 
 use highwater_notation::text::rounded_duration;
-use highwater_proto::v1::{self, MessageEnding, MessageState};
+use highwater_proto::v1::{self, MessageEnding, MessageState, QueueRole};
+use highwater_service::queues::SQS_KIND;
 use highwater_types::{Operation, ResourceKind};
 use maud::{Markup, html};
 
@@ -12,25 +13,41 @@ use super::page::Visit;
 use super::records::Place;
 use super::widgets::{counted, time};
 
-pub(super) fn state(status: &v1::MessageStatus) -> Markup {
+pub(super) fn state(status: &v1::MessageStatus, role: QueueRole) -> Markup {
     html! {
         @match status.state() {
-            MessageState::Leased => { "with " b { (status.worker) } " for " (rounded_duration(status.held_ms)) }
+            MessageState::Leased => { "with " b { (worker(&status.worker)) } " for " (rounded_duration(status.held_ms)) }
             MessageState::Resting => { "retry in " (rounded_duration(status.left_ms)) }
             MessageState::Delayed => { "delayed until " (time(status.deliver_at_ms)) }
             MessageState::WaitsForKey => { "waits for an earlier message" }
             MessageState::Settling => { "its outcome is being written" }
             MessageState::Done => { (ending(status.ending())) }
-            MessageState::Dead => { span.badge.warn { "dead" } " since " (time(status.death.unwrap_or_default().at_ms)) }
-            MessageState::Ready | MessageState::Unseen | MessageState::Unspecified => { "waits for a worker" }
+            MessageState::Dead => {
+                span.badge.warn { "dead" } " since " (time(status.death.unwrap_or_default().at_ms))
+                @if !status.died_in().is_empty() { ", from " (status.died_in()) }
+            }
+            MessageState::Ready | MessageState::Unseen | MessageState::Unspecified => { (waiting(role)) }
         }
     }
+}
+
+const fn waiting(role: QueueRole) -> &'static str {
+    match role {
+        QueueRole::DeadLetters => "is a dead letter of another queue",
+        QueueRole::Retry => "waits until it expires into another queue",
+        QueueRole::Unspecified => "waits for a worker",
+    }
+}
+
+/// All clients of SQS share one name, which tells a reader nothing.
+fn worker(name: &str) -> &str {
+    if name == SQS_KIND { "a client of SQS" } else { name }
 }
 
 const fn ending(ending: MessageEnding) -> &'static str {
     match ending {
         MessageEnding::Acked => "done",
-        MessageEnding::Dropped => "dropped as a dead letter",
+        MessageEnding::Dropped => "dead, and then dropped, moved to a dead-letter queue or redriven from one",
         MessageEnding::Cancelled => "cancelled",
         MessageEnding::Expired => "expired",
         MessageEnding::Trimmed => "deleted from the topic before it was finished",
@@ -49,7 +66,7 @@ pub(super) fn attempts(status: &v1::MessageStatus) -> Markup {
                 ol {
                     @for attempt in &status.journal {
                         li value=(attempt.number) {
-                            span.muted { (time(attempt.at_ms)) ", " (attempt.worker) ", " (rounded_duration(attempt.duration_ms)) }
+                            span.muted { (time(attempt.at_ms)) @if !attempt.worker.is_empty() { ", " (worker(&attempt.worker)) ", " (rounded_duration(attempt.duration_ms)) } }
                             @if !attempt.reason.is_empty() { pre { (attempt.reason) } }
                         }
                     }

@@ -110,7 +110,16 @@ pub(super) struct List<'a, T> {
 }
 
 impl<T> List<'_, T> {
-    pub(super) fn show(self, visit: &Visit, mut items: Vec<T>, row: impl Fn(&T) -> Markup) -> Markup {
+    pub(super) fn show(self, visit: &Visit, items: Vec<T>, cells: impl Fn(&T) -> Markup) -> Markup {
+        self.show_rows(visit, items, |item| html! { tr { (cells(item)) } })
+    }
+
+    /// Shows the same with rows whose cells wrap on a narrow screen, so that none is out of sight.
+    pub(super) fn show_stacked(self, visit: &Visit, items: Vec<T>, cells: impl Fn(&T) -> Markup) -> Markup {
+        self.show_rows(visit, items, |item| html! { tr.stacked { (cells(item)) } })
+    }
+
+    fn show_rows(self, visit: &Visit, mut items: Vec<T>, row: impl Fn(&T) -> Markup) -> Markup {
         let (search, sort) = (visit.parameter("search"), visit.parameter("sort"));
         let (is_empty, wanted) = (items.is_empty(), search.trim().to_lowercase());
         items.retain(|item| wanted.is_empty() || (self.text)(item).to_lowercase().contains(&wanted));
@@ -141,7 +150,7 @@ impl<T> List<'_, T> {
                 } @else if shown.is_empty() {
                     (empty(format!("No name contains “{search}”.")))
                 } @else {
-                    (framed_table(self.name, &headings, &html! { @for item in shown { tr { (row(item)) } } })) (links)
+                    (framed_table(self.name, &headings, &html! { @for item in shown { (row(item)) } })) (links)
                 }
             }
         }

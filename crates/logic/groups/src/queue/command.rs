@@ -98,6 +98,13 @@ pub enum Command {
         /// The ranges to search. Messages in them that are not dead are unaffected.
         ranges: Vec<OffsetRange>,
     },
+    /// Drops messages that wait, as the dead letters of other queues. Those that a worker has stay.
+    Discard { offsets: Vec<Offset> },
+    /// Makes finished messages deliverable again, as far as there is room. Needs feature level 16.
+    Replay {
+        /// Messages whose records the log has, in ascending order. Those that are not finished are unaffected.
+        offsets: Vec<Offset>,
+    },
     /// Notes that dead messages, each given with the time of its death, have reached one of their targets.
     NoteCopies { target: u64, deaths: Vec<(Offset, Timestamp)> },
     /// Stops delivery. Workers may still settle the messages that they have.
@@ -184,6 +191,8 @@ pub struct Lease {
     pub attempt: u32,
     /// `true` if a worker has released or requeued the message under this leader since its last failed attempt.
     pub was_released: bool,
+    /// `true` if the message was finished before, and an operator has replayed it.
+    pub is_replayed: bool,
     /// The time at which the lease expires.
     pub deadline: Moment,
     /// The start of the first attempt on the message, if the terms ask for it.
@@ -262,8 +271,13 @@ pub enum Answer {
     Remove(Vec<Result<(), MoveError>>),
     /// To [`Command::Reschedule`] and [`Command::Cancel`].
     Move(Result<(), MoveError>),
-    /// To [`Command::Redrive`] and [`Command::DropDead`].
+    /// To [`Command::Redrive`], [`Command::DropDead`] and [`Command::Discard`].
     Dead(Result<Moved, TooLarge>),
+    Replay {
+        messages: usize,
+        /// The first message for which there was no room.
+        rest: Option<Offset>,
+    },
     /// To [`Command::Purge`] and [`Command::PurgeLeased`].
     Purge(Moved),
     Configure(Result<(), ConfigError>),

@@ -120,16 +120,18 @@ pub struct Entry {
     pub state: EntryState,
     /// `true` if it was redriven. Its time to live no longer applies: a redrive means that late processing is wanted.
     pub is_redriven: bool,
+    /// `true` if it was finished before, and has been replayed. It then also counts as redriven.
+    pub is_replayed: bool,
     /// The newest attempts, across redrives.
     pub journal: Vec<Attempt>,
 }
 
 // Field 1 is the offset: see `Entries`.
-message! { Entry { attempts = 2, state, journal = 5, is_redriven = 6 } }
+message! { Entry { attempts = 2, state, journal = 5, is_redriven = 6, is_replayed = 7 } }
 
 impl Entry {
     pub(super) const fn new(state: EntryState) -> Self {
-        Self { attempts: 0, state, is_redriven: false, journal: Vec::new() }
+        Self { attempts: 0, state, is_redriven: false, is_replayed: false, journal: Vec::new() }
     }
 
     /// Returns whether the message is dead.

@@ -18,6 +18,7 @@ mod counts;
 mod delays;
 mod endings;
 mod entries;
+mod reopen;
 mod snapshot;
 
 pub use delays::DelayedSpan;
@@ -231,6 +232,7 @@ impl Queue {
                 }
             }
             Change::Redriven { ranges, at } => self.redrive(ranges, *at),
+            Change::Replayed { ranges, at } => ranges.iter().for_each(|range| self.reopen(*range, *at)),
             Change::Paused { pause } => self.pause.clone_from(pause),
             Change::Retained { offset, record } => {
                 if !self.is_done(*offset) {

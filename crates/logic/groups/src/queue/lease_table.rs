@@ -36,6 +36,7 @@ mod pages;
 mod purge;
 mod ready;
 mod receipts;
+mod replay;
 mod scan;
 mod settle;
 mod slots;
@@ -66,7 +67,7 @@ use workers::Workers;
 
 pub use flow::{Flow, Obstacle};
 pub use inspect::{MessageState, Stats};
-pub use load::Load;
+pub use load::{Holder, Load};
 
 /// The state of one queue that only the leader of the partition has, beside the image.
 #[derive(Debug)]
@@ -174,6 +175,8 @@ impl LeaseTable {
             Command::HandOver => self.hand_over(&mut step, ticket),
             Command::Redrive { ranges } => self.redrive(&mut step, ticket, &ranges),
             Command::DropDead { ranges } => self.drop_dead(&mut step, ticket, &ranges),
+            Command::Discard { offsets } => self.discard(&mut step, ticket, offsets),
+            Command::Replay { offsets } => self.replay(&mut step, ticket, &offsets),
             Command::NoteCopies { target, deaths } => self.note_copies(&mut step, ticket, target, deaths),
             Command::Pause { reason } => operate::pause(&mut step, ticket, reason),
             Command::Resume => operate::change(&mut step, ticket, Change::Paused { pause: None }),

@@ -23,6 +23,10 @@ pub const REQUEST_RANGES_MAX: usize = 10_000;
 /// The most dead messages that one redrive or drop changes; the answer says whether more remain.
 pub const REQUEST_DEAD_MAX: usize = 10_000;
 
+/// A replay waits while the queue has this many messages that were replayed, redriven or have failed. Each is in memory and
+/// in every snapshot.
+pub const REPLAYED_OPEN_MAX: usize = 100_000;
+
 /// The most events that one tick handles. When more are due, the next tick is due at once.
 pub const TICK_EVENTS_MAX: usize = 2_000;
 

@@ -4,6 +4,7 @@
 //!
 //! Invariants:
 //! - A record carries absolute values: replaying it again, alone or with all that follow it, gives the same image.
+//!   Only the counts of messages that finish again after a [`Change::Replayed`] would be too high.
 //! - Acquisitions and the arrival or loss of workers are never recorded, and leases only for a planned change of leader.
 //! - A record concerns one queue group only, even though all groups of a partition share its log.
 
@@ -130,6 +131,8 @@ pub enum Change {
     Copied { target: u64, ranges: Vec<OffsetRange> },
     /// The parts of the log that begin at these offsets hold only delayed messages. Needs feature level 15.
     Delayed { spans: BTreeMap<Offset, DelayedSpan> },
+    /// Finished messages are deliverable again, with a new budget of attempts. Needs feature level 16.
+    Replayed { ranges: Vec<OffsetRange>, at: Timestamp },
     /// The queue group is deleted.
     Deleted,
 }
@@ -153,6 +156,7 @@ oneof! {
         Indexed { index = 1 } = 17,
         Copied { target = 1, ranges = 2 with columns } = 18,
         Delayed { spans = 1 } = 19,
+        Replayed { ranges = 1 with columns, at = 2 } = 20,
     }
 }
 
@@ -250,6 +254,7 @@ impl fmt::Display for QueueRecord {
                 write!(f, "rescheduled group={group} offset={offset} deliver_at={deliver_at}")
             }
             Change::Redriven { ranges, at } => write!(f, "redriven group={group} at={at}{}", Words(ranges)),
+            Change::Replayed { ranges, at } => write!(f, "replayed group={group} at={at}{}", Words(ranges)),
             Change::Paused { pause: Some(pause) } => {
                 write!(f, "paused group={group} by={:?} at={} reason={:?}", pause.by, pause.at, pause.reason.as_str())
             }

@@ -51,6 +51,11 @@ pub(crate) enum Op {
     /// The log is rewritten with only its unfinished messages.
     Carry,
     RecordDelays,
+    /// Replays those of some messages that the log still has.
+    Replay {
+        from: u64,
+        count: u64,
+    },
     Configure(usize),
     Wait(u64),
     Wall(i64),
@@ -83,6 +88,8 @@ pub(crate) fn ops() -> impl Strategy<Value = Vec<Op>> {
         1 => any::<u64>().prop_map(|pick| Op::Cancel { pick }),
         2 => (0..40_u64, 1..20_u64).prop_map(|(from, count)| Op::Send(Command::Redrive { ranges: range(from, count) })),
         1 => (0..40_u64, 1..4_u64).prop_map(|(from, count)| Op::Send(Command::DropDead { ranges: range(from, count) })),
+        3 => (0..30_u64, 1..12_u64).prop_map(|(from, count)| Op::Replay { from, count }),
+        1 => (0..40_u64).prop_map(|at| Op::Send(Command::Discard { offsets: vec![offset(at), offset(at + 2)] })),
         1 => Just(Op::Send(Command::Pause { reason: Reason::new("later") })),
         2 => Just(Op::Send(Command::Resume)),
         1 => (1..12_u64).prop_map(|by| Op::Retain { by }),

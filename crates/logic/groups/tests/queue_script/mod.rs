@@ -215,6 +215,8 @@ impl Script {
             },
             "cancel" => Command::Cancel { offset: words.offset() },
             "redrive" => Command::Redrive { ranges: ranges() },
+            "replay" => Command::Replay { offsets: offsets_in(&ranges()) },
+            "drop-waiting" => Command::Discard { offsets: offsets_in(&ranges()) },
             "drop-dead" => Command::DropDead { ranges: ranges() },
             "pause" => Command::Pause { reason },
             "purge" => Command::Purge { end: Offset::MAX, holes: words.plain.iter().map(|text| range(text)).collect() },
@@ -348,4 +350,8 @@ fn config(words: &Words<'_>) -> QueueConfig {
             Some(BreakerConfig { failures_percent, outcomes_min: 4, window_ms: 10_000, probe_after_ms: 2_000 });
     }
     config
+}
+
+fn offsets_in(ranges: &[OffsetRange]) -> Vec<Offset> {
+    ranges.iter().flat_map(|range| range.start.get()..range.end.get()).filter_map(Offset::new).collect()
 }

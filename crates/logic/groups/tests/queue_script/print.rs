@@ -26,6 +26,8 @@ fn answer(answer: &Answer) -> String {
         Answer::Remove(results) => results.iter().map(|one| result(one, done)).collect::<Vec<_>>().join("; "),
         Answer::Move(answer) => result(answer, done),
         Answer::Dead(answer) => result(answer, moved),
+        Answer::Replay { messages, rest: None } => format!("{messages} messages"),
+        Answer::Replay { messages, rest: Some(rest) } => format!("{messages} messages, and no room for {rest}"),
         Answer::Purge(answer) => moved(answer),
         Answer::Configure(answer) => result(answer, done),
         Answer::Done => "done".to_owned(),
@@ -40,6 +42,9 @@ fn leases(acquired: &Acquired) -> String {
     let mut text = "leased".to_owned();
     for lease in &acquired.leases {
         write!(text, " {}#{}", lease.offset, lease.token.serial).unwrap();
+        if lease.is_replayed {
+            text.push_str("(replayed)");
+        }
         if lease.attempt > 1 {
             write!(text, "(attempt {})", lease.attempt).unwrap();
         }

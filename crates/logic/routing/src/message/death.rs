@@ -3,7 +3,7 @@
 use highwater_types::Timestamp;
 
 use super::Message;
-use crate::table::{Table, Value};
+use crate::table::{NAME_BYTES_MAX, Table, Value};
 
 /// The header with one entry for each queue and reason, the most recent first.
 const HISTORY: &str = "x-death";
@@ -33,7 +33,44 @@ impl DeathReason {
     }
 }
 
+/// The latest death of a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Death<'a> {
+    pub queue: &'a str,
+    pub reason: DeathReason,
+    /// How often it has died there for this reason.
+    pub count: u32,
+}
+
 impl Message {
+    /// Returns the latest death of a message that the cluster has dead-lettered.
+    pub fn last_death(&self) -> Option<Death<'_>> {
+        use DeathReason::{DeliveryLimit, Expired, MaxLength, Rejected};
+        let death = self.deaths().next()?;
+        let reason =
+            [Rejected, Expired, MaxLength, DeliveryLimit].into_iter().find(|it| has(death, "reason", it.as_str()))?;
+        let count = death.get("count").and_then(Value::as_i64).and_then(|count| count.try_into().ok()).unwrap_or(1);
+        Some(Death { queue: death.get("queue")?.as_str()?, reason, count })
+    }
+
+    /// Returns whether the cluster has ever dead-lettered the message from this queue.
+    pub fn has_died_in(&self, queue: &str) -> bool {
+        self.deaths().any(|death| has(death, "queue", queue))
+    }
+
+    /// Returns the message with the exchange and the routing key that it had before its latest death. It keeps its history.
+    #[must_use]
+    pub fn revived(&self) -> Self {
+        let mut message = self.clone();
+        if let Some(death) = self.deaths().next() {
+            let key = if let Some(Value::Array(keys)) = death.get("routing-keys") { keys.first() } else { None };
+            let name = |value: Option<&Value>| value?.as_str().filter(|it| it.len() <= NAME_BYTES_MAX).map(Into::into);
+            message.exchange = name(death.get("exchange")).unwrap_or(message.exchange);
+            message.routing_key = name(key).unwrap_or(message.routing_key);
+        }
+        message
+    }
+
     /// Returns the message that `queue` publishes to its dead-letter exchange in place of this one.
     ///
     /// A `routing_key` replaces all keys of the message, including those in the header `CC`.

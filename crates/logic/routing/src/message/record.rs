@@ -22,6 +22,10 @@ const ESCAPE: &str = "amqp.header.";
 const CONTENT_TYPE: &str = "content-type";
 const CORRELATION_ID: &str = "correlation-id";
 const REPLY_TO: &str = "reply-to";
+// These have a prefix, because applications and HTTP give the plain names other meanings.
+const TYPE: &str = "amqp.type";
+const APP_ID: &str = "amqp.app-id";
+const CONTENT_ENCODING: &str = "amqp.content-encoding";
 
 /// The header of a message that holds the key of its record.
 const KEY: &str = "x-record-key";
@@ -94,12 +98,16 @@ fn text_copies(properties: &Properties) -> impl Iterator<Item = (Cow<'_, str>, B
 }
 
 fn shown(properties: &Properties) -> impl Iterator<Item = (&'static str, &Bytes)> {
-    let Properties { content_type, message_id, correlation_id, reply_to, .. } = properties;
+    let Properties { content_type, message_id, correlation_id, reply_to, kind, app_id, content_encoding, .. } =
+        properties;
     let all = [
         (CONTENT_TYPE, content_type),
         (MESSAGE_ID, message_id),
         (CORRELATION_ID, correlation_id),
         (REPLY_TO, reply_to),
+        (TYPE, kind),
+        (APP_ID, app_id),
+        (CONTENT_ENCODING, content_encoding),
     ];
     all.into_iter().filter_map(|(name, value)| Some((name, value.as_ref()?)))
 }
@@ -152,6 +160,9 @@ fn foreign_properties(record: &Record) -> Properties {
         message_id: short_header(record, MESSAGE_ID).cloned(),
         correlation_id: short_header(record, CORRELATION_ID).cloned(),
         reply_to: short_header(record, REPLY_TO).cloned(),
+        kind: short_header(record, TYPE).cloned(),
+        app_id: short_header(record, APP_ID).cloned(),
+        content_encoding: short_header(record, CONTENT_ENCODING).cloned(),
         headers: (!headers.is_empty()).then(|| headers.into_iter().collect()),
         delivery_mode: Some(PERSISTENT),
         ..Properties::default()

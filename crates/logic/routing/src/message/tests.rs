@@ -149,6 +149,10 @@ fn the_stored_form_of_messages_never_changes() {
         ("amqp.header.ttl", b"7"),
     ];
     let golden = record(None, b"b", &headers.map(|(name, value)| (name, Some(value))));
+    assert_eq!(Message::from_record(&golden, "q"), message, "as release 0.3 stored it, with fewer copies");
+    let copies: [(&str, &[u8]); 3] = [("amqp.type", b"g"), ("amqp.app-id", b"i"), ("amqp.content-encoding", b"b")];
+    let headers = [&headers[..7], &copies, &headers[7..]].concat();
+    let golden = record(None, b"b", &headers.into_iter().map(|(name, value)| (name, Some(value))).collect::<Vec<_>>());
     assert_eq!(stored(&message), golden);
     assert_eq!(Message::from_record(&golden, "q"), message);
     assert_eq!(wire::encode(1, &message), [b"\x01\x0A\x01e\x12\x01k\x1A\x2A", PROPERTIES, b"\x22\x01b"].concat());

@@ -1,6 +1,7 @@
 //! Starts and ends the consumers of a channel.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
@@ -8,12 +9,13 @@ use futures_util::future::BoxFuture;
 use highwater_routing::extensions::{REPLY_TO, TAG_PREFIX, priority_of};
 use highwater_routing::misuse::Misuse;
 use highwater_routing::table::Table;
-use highwater_routing::topology::{QueueKind, no_queue};
+use highwater_routing::topology::{QUEUE_GROUP, QueueKind, no_queue};
 use highwater_runtime::admission::BytePermit;
 use highwater_types::Operation;
 
 use super::Channel;
 use super::streams::StreamConsumer;
+use crate::connections::Work;
 use crate::messaging::protocol::{Address, Call, ConsumerId, Subscription};
 use crate::messaging::{ConsumerInfo, Result};
 
@@ -37,7 +39,9 @@ pub(super) struct Consumer {
     pub(super) needs_ack: bool,
     /// `None` for a stream.
     pub(super) address: Option<Address>,
+    pub(super) unacked: Arc<AtomicU64>,
     _place: BytePermit,
+    _work: Option<Arc<Work>>,
 }
 
 impl Channel {
@@ -47,6 +51,7 @@ impl Channel {
             let (tag, _place) = (self.new_tag(&request.tag)?, self.connection.take_place()?);
             let Consume { needs_ack, is_exclusive, .. } = request;
             let (channel, queue, prefetch) = (self.number, request.queue.clone(), self.deliveries.prefetch);
+            let unacked = Arc::<AtomicU64>::default();
             // Listed before the check, so that no withdrawal of the permission falls between the two.
             self.connection.add_consumer(ConsumerInfo {
                 channel,
@@ -55,10 +60,16 @@ impl Channel {
                 prefetch,
                 needs_ack,
                 is_exclusive,
+                unacked: Arc::clone(&unacked),
             })?;
             self.last_consumer += 1;
             let address = self.subscribe(self.last_consumer, &request).await?;
-            self.consumers.insert(self.last_consumer, Consumer { tag: Arc::clone(&tag), needs_ack, address, _place });
+            let image = self.service.router.image();
+            let topic =
+                image.topology().queue(self.connection.virtual_host().name(), &request.queue).and_then(|it| it.topic());
+            let _work = topic.map(|id| self.service.note_worker(Some(id), QUEUE_GROUP, self.connection.client()));
+            let consumer = Consumer { tag: Arc::clone(&tag), needs_ack, address, unacked, _place, _work };
+            self.consumers.insert(self.last_consumer, consumer);
             Ok(tag)
         })
     }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 
 use futures_util::future::BoxFuture;
@@ -48,7 +49,7 @@ pub enum Settlement {
 /// Where an unacked message is from.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Origin {
-    Queue(Address, Offset),
+    Queue(Address, Offset, ConsumerId),
     Stream(ConsumerId),
 }
 
@@ -84,6 +85,7 @@ impl Channel {
         Box::pin(async move {
             let queue = self.connection.virtual_host().queue_for("get", Operation::Read, queue)?;
             check_not_stream(&queue, Misuse::GetOnStream)?;
+            queue.topic().into_iter().for_each(|id| self.service.note_poll(id, QUEUE_GROUP, self.connection.client()));
             while let Some(pause) = self.service.consumer_pause().filter(|_| !self.service.shutdown.is_requested()) {
                 sleep(pause).await;
             }
@@ -132,8 +134,10 @@ impl Channel {
         };
         let mut by_host = BTreeMap::<Address, Vec<Offset>>::new();
         for (_, origin) in settled {
+            let (Origin::Queue(.., consumer) | Origin::Stream(consumer)) = origin;
+            self.consumers.get(&consumer).into_iter().for_each(|it| _ = it.unacked.fetch_sub(1, Ordering::Relaxed));
             match origin {
-                Origin::Queue(address, offset) => by_host.entry(address).or_default().push(offset),
+                Origin::Queue(address, offset, _) => by_host.entry(address).or_default().push(offset),
                 Origin::Stream(id) => {
                     self.streams.iter_mut().filter(|one| one.id == id).for_each(|one| one.unacked -= 1)
                 }
@@ -210,7 +214,7 @@ impl Channel {
             return match next {
                 Some(Ok((message, permit))) => {
                     let (consumer, tag) = (Arc::clone(&self.consumers.get(&id)?.tag), self.next_tag(message.size()));
-                    self.deliveries.unacked.insert(tag, Origin::Stream(id));
+                    self.await_ack(tag, Origin::Stream(id));
                     Some(Event::Deliver {
                         consumer,
                         delivery: Delivery { tag, is_redelivered: false, message, permit },
@@ -228,10 +232,16 @@ impl Channel {
         self.trace(address, &item);
         self.links.taken(address, item.bytes);
         match needs_ack {
-            true => drop(self.deliveries.unacked.insert(tag, Origin::Queue(address, item.offset))),
+            true => self.await_ack(tag, Origin::Queue(address, item.offset, item.consumer)),
             false => self.links.settle(address, Verdict::Ack, vec![item.offset]),
         }
         Delivery { tag, is_redelivered: item.is_redelivered, message: item.message, permit }
+    }
+
+    fn await_ack(&mut self, tag: u64, origin: Origin) {
+        let (Origin::Queue(.., consumer) | Origin::Stream(consumer)) = origin;
+        self.consumers.get(&consumer).into_iter().for_each(|it| _ = it.unacked.fetch_add(1, Ordering::Relaxed));
+        self.deliveries.unacked.insert(tag, origin);
     }
 
     fn trace(&self, address: Address, item: &Item) -> Option<()> {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use highwater_routing::extensions::{HIDDEN_KEYS, expiration_ms};
+use highwater_routing::extensions::expiration_ms;
 use highwater_routing::message::Message;
 use highwater_routing::misuse::Misuse;
 use highwater_runtime::admission::BytePermit;
@@ -13,7 +13,6 @@ use super::{Channel, Event, replies};
 use crate::Budget;
 use crate::messaging::Result;
 use crate::messaging::protocol::{Address, Publication, Stamp, WhenFull};
-use crate::queues::route_message;
 
 /// The request of [`Channel::publish`].
 #[derive(Debug)]
@@ -82,12 +81,7 @@ impl Channel {
             vhost.check_publish("", &message.routing_key, None)?;
             return Ok(Outgoing { publish, addresses: vec![address], delay_ms: 0 });
         }
-        let (image, headers) = (self.service.router.image(), message.properties.headers.as_ref());
-        vhost.check_publish(&message.exchange, &message.routing_key, headers)?;
-        let (addresses, delay_ms) = route_message(&image, &vhost.name, message, false)?;
-        if let Some(headers) = &mut message.properties.headers {
-            headers.remove(HIDDEN_KEYS);
-        }
+        let (addresses, delay_ms) = vhost.route_publication(message)?;
         Ok(Outgoing { publish, addresses, delay_ms })
     }
 

@@ -4,8 +4,10 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::task::{Context, Poll};
 
+use highwater_broker::queues::Lent;
 use highwater_groups::queue::AckToken;
 use highwater_types::Offset;
+use tokio::time::Instant;
 
 use crate::messaging::protocol::{ConsumerId, LinkId, Subscription, WINDOW_BYTES, WINDOW_BYTES_FREE};
 use crate::messaging::reservation::Reservation;
@@ -15,11 +17,10 @@ pub(super) type Key = (LinkId, ConsumerId);
 #[derive(Default)]
 struct Holder {
     owner: u64,
-    client: String,
     prefetch: usize,
     window_used: usize,
     memory: Reservation,
-    held: BTreeMap<Offset, (AckToken, ConsumerId)>,
+    held: Lent,
 }
 
 impl Holder {
@@ -60,16 +61,16 @@ impl Consumers {
         self.consumers.len()
     }
 
-    pub(super) fn attach(&mut self, link: LinkId, owner: u64, client: String, prefetch: usize, memory: Reservation) {
-        self.holders.insert(link, Holder { owner, client, prefetch, memory, ..Holder::default() });
+    pub(super) fn attach(&mut self, link: LinkId, owner: u64, held: Lent, prefetch: usize, memory: Reservation) {
+        self.holders.insert(link, Holder { owner, held, prefetch, memory, ..Holder::default() });
     }
 
     pub(super) fn link_of(&self, owner: u64) -> Option<LinkId> {
         self.holders.iter().find(|(_, holder)| holder.owner == owner).map(|(link, _)| *link)
     }
 
-    pub(super) fn client(&self, link: LinkId) -> &str {
-        self.holders.get(&link).map_or("", |holder| &holder.client)
+    pub(super) fn client(&self, link: LinkId) -> String {
+        self.holders.get(&link).map(|holder| holder.held.lock().client.clone()).unwrap_or_default()
     }
 
     /// Forgets a link with its consumers, and returns the messages that it had.
@@ -78,7 +79,7 @@ impl Consumers {
         self.holders
             .remove(&link)
             .into_iter()
-            .flat_map(|holder| holder.held.into_values())
+            .flat_map(|holder| std::mem::take(&mut holder.held.lock().messages).into_values())
             .map(|(token, _)| token)
             .collect()
     }
@@ -146,18 +147,24 @@ impl Consumers {
     }
 
     /// Notes that a link has a message, which takes `bytes` of its window.
-    pub(super) fn hold(&mut self, key: Key, token: AckToken, bytes: usize) {
+    pub(super) fn hold(&mut self, key: Key, token: AckToken, bytes: usize, now: Instant) {
         self.consumers.entry(key).and_modify(|consumer| consumer.unsettled += 1);
         if let Some(holder) = self.holders.get_mut(&key.0) {
-            holder.held.insert(token.offset, (token, key.1));
+            let mut held = holder.held.lock();
+            if held.messages.is_empty() {
+                held.settled_at = Some(now);
+            }
+            held.messages.insert(token.offset, (token, key.1));
             holder.window_used += bytes;
         }
         self.last_bytes = bytes;
     }
 
     /// Takes a message from a link, if it has it.
-    pub(super) fn release(&mut self, link: LinkId, offset: Offset) -> Option<AckToken> {
-        let (token, consumer) = self.holders.get_mut(&link)?.held.remove(&offset)?;
+    pub(super) fn release(&mut self, link: LinkId, offset: Offset, now: Instant) -> Option<AckToken> {
+        let mut held = self.holders.get(&link)?.held.lock();
+        let (token, consumer) = held.messages.remove(&offset)?;
+        held.settled_at = Some(now);
         self.consumers.entry((link, consumer)).and_modify(|found| found.unsettled = found.unsettled.saturating_sub(1));
         Some(token)
     }
@@ -213,7 +220,7 @@ mod tests {
     fn consumers(is_single_active: bool, links: &[(usize, i64, i64)]) -> Consumers {
         let mut consumers = Consumers::new(is_single_active);
         for (link, &(prefetch, priority, since)) in (0..).zip(links) {
-            consumers.attach(link, link, String::new(), prefetch, Reservation::default());
+            consumers.attach(link, link, Lent::default(), prefetch, Reservation::default());
             assert!(
                 consumers.subscribe(
                     link,
@@ -224,13 +231,17 @@ mod tests {
         consumers
     }
 
+    fn now() -> Instant {
+        highwater_runtime::clock::Clock::system().instant()
+    }
+
     fn deliver(consumers: &mut Consumers, offsets: std::ops::Range<u64>, bytes: usize) -> Vec<LinkId> {
         consumers.begin_round();
         let one = |offset| {
             let key = consumers.next_turn()?;
             let token =
                 AckToken { offset: Offset::new(offset)?, nonce: Default::default(), serial: Default::default() };
-            consumers.hold(key, token, bytes);
+            consumers.hold(key, token, bytes, now());
             Some(key.0)
         };
         offsets.map_while(one).collect()
@@ -240,8 +251,8 @@ mod tests {
     fn a_higher_priority_is_served_until_it_is_full_and_equals_take_turns_across_rounds() {
         let mut consumers = consumers(false, &[(0, 0, 0), (2, 5, 0), (0, 0, 0)]);
         assert_eq!(deliver(&mut consumers, 0..5, 10), [1, 1, 0, 2, 0]);
-        assert_eq!(consumers.release(0, Offset::ZERO), None);
-        assert!(consumers.release(1, Offset::ZERO).is_some());
+        assert_eq!(consumers.release(0, Offset::ZERO, now()), None);
+        assert!(consumers.release(1, Offset::ZERO, now()).is_some());
         assert_eq!(deliver(&mut consumers, 5..8, 10), [1, 2, 0]);
     }
 
@@ -256,7 +267,7 @@ mod tests {
     #[test]
     fn a_link_without_memory_gets_no_turn_and_returns_what_it_does_not_use() {
         let (mut consumers, share) = (consumers(false, &[(0, 0, 0), (0, 0, 0)]), ByteBudget::new(100_000));
-        consumers.attach(0, 0, String::new(), 0, Reservation::of(Some(share.clone())));
+        consumers.attach(0, 0, Lent::default(), 0, Reservation::of(Some(share.clone())));
         let (elsewhere, context) = (share.try_acquire(100_000), &mut Context::from_waker(std::task::Waker::noop()));
         assert!(consumers.reserve(0, WINDOW_BYTES_FREE) && !consumers.reserve(0, 50_000));
         assert_eq!(deliver(&mut consumers, 0..2, 10), [1, 1]);
@@ -274,7 +285,7 @@ mod tests {
         assert_eq!(deliver(&mut consumers, 0..4, 10), [1, 1]);
         assert_eq!(consumers.detach(1).len(), 2);
         assert_eq!(deliver(&mut consumers, 0..2, 10), [0, 0]);
-        consumers.attach(1, 1, String::new(), 0, Reservation::default());
+        consumers.attach(1, 1, Lent::default(), 0, Reservation::default());
         assert!(consumers.subscribe(1, Subscription { since: 10, ..Subscription::default() }));
         assert_eq!(deliver(&mut consumers, 2..3, 10), [0], "the oldest one waits until the other has settled");
     }

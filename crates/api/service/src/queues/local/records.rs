@@ -8,7 +8,8 @@ use highwater_broker::partition::PartitionHandle;
 use highwater_groups::queue::{Lease, Reason};
 use highwater_proto::v1;
 use highwater_routing::message::Message;
-use highwater_types::batch::Record;
+use highwater_types::batch::{Record, RecordHeader};
+use highwater_types::queue::headers::REPLAYED;
 use highwater_types::{Offset, limits};
 
 use super::take::{Added, Contents};
@@ -145,7 +146,13 @@ impl Contents for Records {
         let Some(body) = self.read(queue, first, leases).await? else { return Ok(Added::Missing) };
         let (mut next, mut count) = (Some(body), 0);
         self.bodies.reserve(leases.len());
-        while let Some(body) = next {
+        while let Some(mut body) = next {
+            if let (Body::Record(record), Some(Lease { is_replayed: true, .. })) = (&mut body, leases.get(count))
+                && record.headers.last().is_none_or(|last| last.name.as_str() != REPLAYED)
+                && self.limit.is_some()
+            {
+                record.headers.push(RecordHeader { name: REPLAYED.to_owned().into(), value: Some("true".into()) });
+            }
             let bytes = body.size() + self.limit.map_or(0, |limit| limit.name_bytes);
             // Such a message was stored before sizes were checked.
             if bytes > MESSAGE_BYTES_MAX && self.limit.is_some() && count == 0 {

@@ -4,14 +4,12 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use highwater_metadata::{MetadataImage, SqsQueue};
-use highwater_proto::v1;
 use highwater_routing::message::Message;
 use highwater_routing::topology::Queue;
 
 use super::backlog::{Letter, Source};
-use crate::Service;
 use crate::messaging::folded;
-use crate::messaging::links::{Links, Report};
+use crate::messaging::links::Links;
 use crate::messaging::protocol::{Address, Publication, Stored, WhenFull};
 use crate::queues::{Body, Pending, route_message};
 use crate::sqs::{partition_of, record};
@@ -79,12 +77,12 @@ impl Rule {
             }
             Self::Queue { source, target } => Box::pin(async move {
                 let copies = letters.filter_map(|(letter, body)| {
-                    Some(record::dead_lettered(&source, body.into_record()?, letter.attempts))
+                    Some(record::dead_lettered(&source, body.into_record()?, letter.attempts, letter.stamp.since))
                 });
                 let service = links.service.clone();
                 // The keys of a successor's copies may have been forgotten by the time a frozen node goes on.
                 match leads.await {
-                    Ok(()) => (links, store_each(&service, &source, &target, copies.collect()).await),
+                    Ok(()) => (links, service.store_each(&source, &target, copies.collect()).await),
                     Err(error) => (links, vec![Stored::failed(error.message); count]),
                 }
             }),
@@ -102,36 +100,14 @@ fn copy_of(queue: &Queue, letter: &Letter, body: Body) -> Message {
     copy
 }
 
-/// One copy that the target cannot take fails the whole call, so they are then stored one by one.
-async fn store_each(service: &Service, source: &SqsQueue, target: &SqsQueue, copies: Vec<v1::Record>) -> Vec<Stored> {
-    let (mut outcomes, mut step) = (Vec::new(), copies.len());
-    while let Some(next @ [_, ..]) = copies.get(outcomes.len()..outcomes.len() + step) {
-        match service.store_copies(source, target, next.to_vec()).await {
-            Ok(()) => outcomes.resize(outcomes.len() + step, Stored::Yes {}),
-            Err(error) if !error.is_of_records() => outcomes.resize(copies.len(), Stored::failed(error.message)),
-            Err(_) if step > 1 => step = 1,
-            Err(error) => outcomes.push(Stored::Failed { reason: error.message, is_of_message: true }),
-        }
-    }
-    outcomes
-}
-
 async fn publish(mut links: Links, address: Address, copies: Vec<Publication>, leads: Pending) -> (Links, Vec<Stored>) {
     // In this order, so that the copies of a successor can only have gone to the same host, which then expects these.
     let is_first = links.open(address).await && leads.await.is_ok();
-    let mut outcomes = vec![Stored::failed("the destination does not answer"); copies.len()];
+    let count = copies.len();
     for mut copy in copies {
         copy.stamp.is_repeated |= !is_first;
         links.publish(address, copy);
     }
-    links.until_stored().await;
-    while let Some(report) = links.next_report() {
-        let Report::Stored(sequences, outcome) = report else { continue };
-        for sequence in sequences {
-            if let Some(place) = usize::try_from(sequence).ok().and_then(|index| outcomes.get_mut(index)) {
-                place.clone_from(&outcome);
-            }
-        }
-    }
+    let outcomes = links.outcomes(count).await;
     (links, outcomes)
 }

@@ -38,6 +38,7 @@ struct Gathering<'a> {
 impl Worker {
     /// Returns early when the node stops.
     pub(crate) fn gather(&self, max: usize, wait: Duration) -> BoxFuture<'_, Result<Deliveries>> {
+        self.service.note_poll(self.topic.id, self.group.as_str(), self.name.as_str());
         let (began, left, (taken, skipped)) =
             (self.service.clock.instant(), max.clamp(1, MESSAGES_MAX), Default::default());
         let mut gathering = Gathering {

@@ -1,6 +1,6 @@
 //! Dead messages: listing, redriving and dropping them.
 //!
-//! A dead message stays in its topic; only its queue group knows that it is dead.
+//! A dead message stays in its topic, where only its queue group knows that it is dead, or has moved to a dead-letter queue.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use highwater_types::{Offset, OffsetRange, PartitionId, TopicName};
 use super::status::{DeathCause, MessageStatus};
 use super::{Admin, queue_name, with_topic};
 use crate::reader::ReadRecord;
-use crate::request::{DropDead, RequestError, RetryPolicy, topic_name};
+use crate::request::{DropDead, RequestError, RetryPolicy, request, topic_name};
 use crate::wire::{FromWire, Missing, Required, WireEnum, millis, wire_structs};
 
 /// A filter for dead messages. A message must match all given conditions.
@@ -31,6 +31,8 @@ pub struct DeadFilter(v1::DeadFilter);
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DeadMessage {
+    /// The topic: that of the queue group, or that of the dead-letter queue to which the message has moved.
+    pub topic: TopicName,
     /// The partition.
     pub partition: PartitionId,
     /// The offset.
@@ -59,6 +61,8 @@ pub struct MovedDead {
     pub messages: u64,
     /// True if more messages match the filter.
     pub has_more: bool,
+    /// The messages that stay in a dead-letter queue, because they cannot return to their queue.
+    pub left: u64,
 }
 
 impl DeadFilter {
@@ -116,6 +120,12 @@ impl DeadFilter {
         self
     }
 
+    /// Matches messages that died in the queue with this name.
+    pub fn died_in(mut self, queue: impl Into<String>) -> Self {
+        self.0.died_in = queue.into();
+        self
+    }
+
     /// Matches messages with this cause of death.
     pub fn cause(mut self, cause: DeathCause) -> Self {
         self.0.cause = cause.to_number();
@@ -124,17 +134,18 @@ impl DeadFilter {
 }
 
 wire_structs! {
-    MoveDeadResponse => MovedDead { messages, has_more }
+    MoveDeadResponse => MovedDead { messages, has_more, left }
 }
 
 impl FromWire<(TopicName, v1::DeadMessage)> for DeadMessage {
     fn from_wire((topic, wire): (TopicName, v1::DeadMessage)) -> Result<Self, Missing> {
-        let partition = PartitionId::new(wire.partition);
+        let (partition, topic) = (PartitionId::new(wire.partition), TopicName::new(&wire.topic).unwrap_or(topic));
         Ok(Self {
             partition,
             offset: FromWire::from_wire(wire.offset)?,
             status: FromWire::from_wire(Required(wire.status, "the status of a message"))?,
             record: wire.record.and_then(|record| ReadRecord::from_wire(&topic, partition, record)),
+            topic,
         })
     }
 }
@@ -143,14 +154,10 @@ impl FromWire<(TopicName, v1::DeadMessage)> for DeadMessage {
 #[derive(Debug)]
 pub struct DeadPages {
     admin: Admin,
-    topic: String,
-    group: String,
-    filter: DeadFilter,
-    /// The offset at which each partition begins.
-    start: Option<i64>,
-    messages_max: u32,
-    with_records: bool,
-    partitions: VecDeque<PartitionId>,
+    topic: TopicName,
+    partitions: u32,
+    /// The next requests. There are several only for a node that is too old to name the next position.
+    requests: VecDeque<v1::ListDeadRequest>,
 }
 
 impl DeadPages {
@@ -159,19 +166,26 @@ impl DeadPages {
     /// # Errors
     /// Fails if the request fails. The next call continues where it failed.
     pub async fn next_page(&mut self) -> Result<Option<Vec<DeadMessage>>, RequestError> {
-        while let Some(partition) = self.partitions.front().copied() {
-            let filter = self.filter.clone().partition(partition);
-            let (max, records) = (self.messages_max, self.with_records);
-            let page = self.admin.list_dead(&self.topic, &self.group, &filter, max, records).await?;
-            let last = page.messages.last().map(|message| message.offset);
-            if let Some(last) = last.filter(|_| page.has_more) {
-                self.filter.0.start = Some(last.saturating_add(1).to_wire());
-            } else {
-                self.partitions.pop_front();
-                self.filter.0.start = self.start;
+        while let Some(asked) = self.requests.front().cloned() {
+            let page = request(&self.admin.client.shared, RetryPolicy::Idempotent, asked.clone()).await?;
+            self.requests.pop_front();
+            if page.next.is_some() {
+                self.requests.push_front(v1::ListDeadRequest { from: page.next, ..asked });
+            } else if let Some(last) = page.messages.last().filter(|_| page.has_more) {
+                let filter = asked.filter.clone().unwrap_or_default();
+                let later = (last.partition + 1..self.partitions).filter(|_| filter.partition.is_none());
+                for (partition, start) in
+                    later.rev().map(|it| (it, filter.start)).chain([(last.partition, Some(last.offset + 1))])
+                {
+                    let filter = Some(v1::DeadFilter { partition: Some(partition), start, ..filter.clone() });
+                    self.requests.push_front(v1::ListDeadRequest { filter, ..asked.clone() });
+                }
             }
             if !page.messages.is_empty() {
-                return Ok(Some(page.messages));
+                let messages = FromWire::from_wire(with_topic(&self.topic, page.messages));
+                return messages
+                    .map(Some)
+                    .map_err(|missing| RequestError::Incomplete { request: "list_dead", missing });
             }
         }
         Ok(None)
@@ -194,7 +208,14 @@ impl Admin {
     ) -> Result<DeadPage, RequestError> {
         let name = topic_name(topic)?;
         let (topic, group) = (topic.to_owned(), group.to_owned());
-        let message = v1::ListDeadRequest { topic, group, filter: Some(filter.0.clone()), messages_max, with_records };
+        let message = v1::ListDeadRequest {
+            topic,
+            group,
+            filter: Some(filter.0.clone()),
+            messages_max,
+            with_records,
+            from: None,
+        };
         let part = |answer: v1::ListDeadResponse| (with_topic(&name, answer.messages), answer.has_more);
         let (messages, has_more) = self.call(RetryPolicy::Idempotent, message, part).await?;
         Ok(DeadPage { messages, has_more })
@@ -225,15 +246,15 @@ impl Admin {
         messages_max: u32,
         with_records: bool,
     ) -> Result<DeadPages, RequestError> {
-        let partitions = match filter.0.partition {
-            Some(partition) => VecDeque::from([PartitionId::new(partition)]),
-            None => {
-                let described = self.describe_queue(topic, group).await?;
-                described.partitions.iter().map(|partition| partition.partition).collect()
-            }
+        let last = match filter.0.partition {
+            Some(_) => None,
+            None => self.describe_queue(topic, group).await?.partitions.iter().map(|it| it.partition.get()).max(),
         };
-        let (topic, group, start) = (topic.to_owned(), group.to_owned(), filter.0.start);
-        Ok(DeadPages { admin: self.clone(), topic, group, filter, start, messages_max, with_records, partitions })
+        let (name, (topic, group)) = (topic_name(topic)?, queue_name(topic, group)?);
+        let requests =
+            [v1::ListDeadRequest { topic, group, filter: Some(filter.0), messages_max, with_records, from: None }]
+                .into();
+        Ok(DeadPages { admin: self.clone(), topic: name, partitions: last.map_or(0, |last| last + 1), requests })
     }
 
     /// Redrives dead messages: resets their attempt count. Processes up to `messages_max` messages (`None`: as many as

@@ -10,7 +10,7 @@ use super::status::MessageStatus;
 use super::{Admin, with_topic};
 use crate::reader::ReadRecord;
 use crate::request::{RequestError, RetryPolicy, topic_name};
-use crate::wire::{FromWire, Missing};
+use crate::wire::{FromWire, Missing, wire_structs};
 
 /// The attribute by which a message is located.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,7 +19,7 @@ pub enum LocateBy {
     Offset(PartitionId, Offset),
     /// The key; finds the newest records with it.
     Key(Bytes),
-    /// The `message-id` header; see [`Record::message_id`](crate::Record::message_id).
+    /// The id from SQS, SNS, AMQP or Celery, or that of [`Record::message_id`](crate::Record::message_id).
     MessageId(String),
 }
 
@@ -31,6 +31,32 @@ pub struct LocatedMessage {
     pub record: ReadRecord,
     /// The state of the message, by queue group.
     pub groups: BTreeMap<String, MessageStatus>,
+    /// The names by which the clients of these queue groups know them.
+    pub names: BTreeMap<String, String>,
+    /// True if the topic no longer has the record, so that only its place is known.
+    pub is_freed: bool,
+}
+
+/// The result of a search in all topics.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MessageSearch {
+    /// The messages.
+    pub messages: Vec<LocatedMessage>,
+    /// The number of topics that were searched.
+    pub topics: u32,
+    /// The number of records that were searched.
+    pub records: u64,
+    /// The topics that have older records than those searched.
+    pub longer_topics: Vec<String>,
+    /// The topics that could not be searched, each with the reason.
+    pub failures: Vec<String>,
+    /// The topic with which to continue, if any is left.
+    pub next_topic: Option<String>,
+}
+
+wire_structs! {
+    LocateAnywhereResponse => MessageSearch { messages, topics, records, longer_topics, failures, next_topic }
 }
 
 impl Admin {
@@ -71,13 +97,47 @@ impl Admin {
         let part = |answer: v1::LocateResponse| with_topic(&name, answer.messages);
         self.call(RetryPolicy::Idempotent, message, part).await
     }
+
+    /// Searches all topics from `from_topic` on for an id, for up to ten seconds. The other parameters are those of
+    /// [`Admin::locate`].
+    ///
+    /// # Errors
+    /// Fails if the request fails.
+    pub async fn locate_anywhere(
+        &self,
+        id: &str,
+        from_topic: &str,
+        messages_max: u32,
+        look_back: u64,
+    ) -> Result<MessageSearch, RequestError> {
+        let message = v1::LocateAnywhereRequest {
+            message_id: id.to_owned(),
+            messages_max,
+            look_back,
+            from_topic: from_topic.to_owned(),
+        };
+        self.call(RetryPolicy::Idempotent, message, |answer| answer).await
+    }
+}
+
+impl FromWire<v1::LocatedMessage> for LocatedMessage {
+    fn from_wire(wire: v1::LocatedMessage) -> Result<Self, Missing> {
+        Self::from_wire((TopicName::new(&wire.topic).map_err(|_| "the topic of a message")?, wire))
+    }
 }
 
 impl FromWire<(TopicName, v1::LocatedMessage)> for LocatedMessage {
     fn from_wire((topic, wire): (TopicName, v1::LocatedMessage)) -> Result<Self, Missing> {
         let record = wire.record.and_then(|it| ReadRecord::from_wire(&topic, PartitionId::new(wire.partition), it));
+        let named = wire.groups.iter().filter(|it| !it.name.is_empty());
+        let names = named.map(|it| (it.group.clone(), it.name.clone())).collect();
         let groups = wire.groups.into_iter().map(|known| (known.group, known.status.unwrap_or_default()));
         let groups: Vec<(String, MessageStatus)> = FromWire::from_wire(groups.collect::<Vec<_>>())?;
-        Ok(Self { record: record.ok_or("a record")?, groups: groups.into_iter().collect() })
+        Ok(Self {
+            record: record.ok_or("a record")?,
+            groups: groups.into_iter().collect(),
+            names,
+            is_freed: wire.is_freed,
+        })
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use highwater_proto::v1;
 use highwater_types::{Offset, PartitionId, Timestamp, TopicName};
 
+use super::names::QueueCounts;
 use super::settings::QueueSettings;
 use super::status::MessageStatus;
 use crate::reader::ReadRecord;
@@ -30,6 +31,16 @@ pub struct QueueListing {
     pub topic: String,
     /// The queue group.
     pub group: String,
+    /// The name by which its clients know it; `None` if the node is too old to tell.
+    pub name: Option<String>,
+    /// `amqp`, `sqs` or `highwater`.
+    pub kind: Option<String>,
+    /// The virtual host of an AMQP queue.
+    pub vhost: Option<String>,
+    /// The time after which its messages expire, if its declaration has one.
+    pub ttl: Option<Duration>,
+    /// Its counts, if they were requested and a leader has answered.
+    pub counts: Option<QueueCounts>,
 }
 
 /// A queue group with its settings and counts.
@@ -226,7 +237,7 @@ impl QueueDescription {
 }
 
 wire_structs! {
-    QueueListing => QueueListing { topic, group }
+    QueueListing => QueueListing { topic, group, name, kind, vhost, ttl = ttl_ms, counts }
     DescribeQueueResponse => QueueDescription { topic, group, settings, partitions, workers }
     QueuePartition => QueuePartition {
         partition, waiting, ready, blocked, delayed, resting, unseen, leased, dead, acked, dropped, trimmed, workers,

@@ -20,6 +20,8 @@ pub struct DeadPass {
     /// The next request; `None` when the pass has ended.
     request: Option<v1::MoveDeadRequest>,
     drops: bool,
+    left: u64,
+    left_because: String,
 }
 
 impl DeadPass {
@@ -28,6 +30,18 @@ impl DeadPass {
     pub fn rate(mut self, rate: NonZeroU32) -> Self {
         self.request.iter_mut().for_each(|request| request.rate = rate.get());
         self
+    }
+
+    /// Makes the pass only count the messages.
+    #[must_use]
+    pub fn validate_only(mut self) -> Self {
+        self.request.iter_mut().for_each(|request| request.validate_only = true);
+        self
+    }
+
+    /// Returns how many messages so far cannot return from a dead-letter queue, and the reason for one of them.
+    pub fn left(&self) -> Option<(u64, &str)> {
+        (self.left > 0).then_some((self.left, &self.left_because))
     }
 
     /// Takes a step of up to `messages_max` messages and about a second at most, and returns its number of messages;
@@ -39,7 +53,7 @@ impl DeadPass {
         let Some(mut request) = self.request.clone() else { return Ok(None) };
         let rate = NonZeroU32::new(request.rate);
         request.messages_max = messages_max.min(rate.unwrap_or(messages_max)).get().min(STEP_MAX);
-        let (policy, message) = (RetryPolicy::idempotent_if(false), request.clone());
+        let (policy, message) = (RetryPolicy::idempotent_if(request.validate_only), request.clone());
         let take = |answer: v1::MoveDeadResponse| answer;
         let answer: v1::MoveDeadResponse = match self.drops {
             true => self.admin.call(policy, DropDead(message), take).await?,
@@ -49,7 +63,12 @@ impl DeadPass {
         if let Some(rate) = rate.filter(|_| answer.has_more && answer.next.is_none()) {
             tokio::time::sleep(Duration::from_secs(answer.messages) / rate.get()).await;
         }
-        self.request = answer.has_more.then_some(v1::MoveDeadRequest { from: answer.next, ..request });
+        if answer.left > 0 {
+            (self.left, self.left_because) = (self.left + answer.left, answer.left_because);
+        }
+        // Without a position, counting would find the same messages again.
+        let goes_on = answer.has_more && (answer.next.is_some() || !request.validate_only);
+        self.request = goes_on.then_some(v1::MoveDeadRequest { from: answer.next, ..request });
         Ok(Some(answer.messages))
     }
 }
@@ -66,7 +85,8 @@ impl Admin {
     /// # Errors
     /// Fails if a name is invalid.
     pub fn redrive_pass(&self, topic: &str, group: &str, filter: &DeadFilter) -> Result<DeadPass, RequestError> {
-        Ok(DeadPass { admin: self.clone(), request: Some(move_dead(topic, group, filter, None, false)?), drops: false })
+        let request = Some(move_dead(topic, group, filter, None, false)?);
+        Ok(DeadPass { admin: self.clone(), request, drops: false, left: 0, left_because: String::new() })
     }
 
     /// Prepares a pass that drops the dead messages that match a filter.

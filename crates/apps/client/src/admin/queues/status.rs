@@ -68,6 +68,8 @@ pub struct MessageStatus {
     pub attempts: u32,
     /// The failed attempts, oldest first; only the newest 16 are kept.
     pub journal: Vec<QueueAttempt>,
+    /// For a message that waits in a dead-letter queue: the name of the queue in which it died.
+    pub died_in: Option<String>,
 }
 
 /// The cause of death of a message.
@@ -140,7 +142,8 @@ impl FromWire<v1::MessageStatus> for MessageStatus {
             v1::MessageState::Leased => MessageState::Leased { worker: status.worker, held, left },
             v1::MessageState::Settling => MessageState::Settling,
         };
-        Ok(Self { state, attempts: status.attempts, journal: FromWire::from_wire(status.journal)? })
+        let died_in = status.died_in.filter(|name| !name.is_empty());
+        Ok(Self { state, attempts: status.attempts, journal: FromWire::from_wire(status.journal)?, died_in })
     }
 }
 

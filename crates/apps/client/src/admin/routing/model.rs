@@ -156,6 +156,8 @@ pub struct AmqpConsumer {
     pub needs_ack: bool,
     /// True if the queue takes no other consumer.
     pub exclusive: bool,
+    /// The messages that it has not acknowledged; `None` if its node is too old to count them.
+    pub unacked: Option<u64>,
 }
 
 /// The result of an import of definitions.
@@ -198,7 +200,7 @@ wire_structs! {
         node, vhost, user, address, name, product, encrypted, connected_at = connected_at_ms, channels, consumers,
         blocked_by
     }
-    AmqpConsumer => AmqpConsumer { channel, tag, queue, prefetch, needs_ack, exclusive }
+    AmqpConsumer => AmqpConsumer { channel, tag, queue, prefetch, needs_ack, exclusive, unacked }
     ImportDefinitionsResponse => ImportedDefinitions { virtual_hosts, exchanges, queues, bindings, existing, skipped }
     SkippedDefinition => SkippedDefinition { what, advice }
 }

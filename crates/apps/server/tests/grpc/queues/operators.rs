@@ -27,7 +27,16 @@ async fn settings_are_kept_and_only_those_that_are_given_change() {
     assert_eq!(code(&refused), ErrorCode::InvalidConfig);
     assert_eq!(refused.message(), "the attempt limit must be between 1 and 1000, not 0");
     let listed = fixture.queues().list_queues(v1::ListQueuesRequest::default()).await.unwrap().into_inner().queues;
-    assert_eq!(listed, [v1::QueueListing { topic: TOPIC.to_owned(), group: GROUP.to_owned() }]);
+    assert_eq!(
+        listed,
+        [v1::QueueListing {
+            topic: TOPIC.to_owned(),
+            group: GROUP.to_owned(),
+            name: GROUP.to_owned(),
+            kind: "highwater".to_owned(),
+            ..Default::default()
+        }]
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -4,6 +4,8 @@ use highwater_proto::v1;
 use maud::html;
 use serde::Deserialize;
 
+use super::queues::listed;
+use crate::api::parse_place;
 use crate::client::{Client, MoveDead};
 use crate::console::action::{Action, Preview};
 use crate::console::command::Command;
@@ -13,7 +15,6 @@ use crate::console::pages::DeadLetters;
 use crate::console::records::{self, Place};
 use crate::console::widgets::{PAGE_ROWS, counted, table};
 use crate::problem::{Problem, Result};
-use crate::reading::parse_offsets;
 
 /// The dead letters that a preview shows.
 const EXAMPLES: u32 = 5;
@@ -34,7 +35,7 @@ pub(crate) struct MoveDeadLetters {
     pattern: String,
     #[serde(default)]
     expired: String,
-    /// Each as `PARTITION:OFFSET`.
+    /// Their places.
     #[serde(default)]
     selected: Vec<String>,
     /// The time of the preview. Messages that died later were not in it, and stay.
@@ -42,40 +43,51 @@ pub(crate) struct MoveDeadLetters {
 }
 
 impl MoveDeadLetters {
-    fn filters(&self) -> Vec<v1::DeadFilter> {
+    /// Returns the filters, each with its topic.
+    fn filters(&self) -> Vec<(String, v1::DeadFilter)> {
         if self.all {
             let (reason, pattern, expired) = (self.reason.clone(), self.pattern.clone(), self.expired.clone());
-            return vec![Reasons { reason, pattern, expired }.filter()];
+            return vec![(self.topic.clone(), Reasons { reason, pattern, expired }.filter())];
         }
-        let selected = self.selected.iter().take(PAGE_ROWS).filter_map(|text| parse_offsets(text)?.pop_first());
-        let filter = |(partition, offset): (u32, i64)| v1::DeadFilter {
-            partition: Some(partition),
-            start: Some(offset),
-            end: Some(offset.saturating_add(1)),
-            ..Default::default()
+        let filter = |v1::DeadCursor { topic, partition, offset, .. }| {
+            let (partition, start, end) = (Some(partition), Some(offset), Some(offset.saturating_add(1)));
+            (
+                if topic.is_empty() { self.topic.clone() } else { topic },
+                v1::DeadFilter { partition, start, end, ..Default::default() },
+            )
         };
-        selected.map(filter).collect()
+        self.selected.iter().take(PAGE_ROWS).filter_map(|text| parse_place(text)).map(filter).collect()
     }
 
-    /// Returns the number of messages, and whether more match than one step takes.
-    async fn apply(&self, client: &Client, validate_only: bool) -> Result<(u64, bool)> {
+    async fn apply(&self, client: &Client, validate_only: bool) -> Result<v1::MoveDeadResponse> {
         let call: MoveDead =
             if self.drop { highwater_service::Client::drop_dead } else { highwater_service::Client::redrive };
-        let (mut count, mut has_more) = (0, false);
+        let mut all = v1::MoveDeadResponse::default();
         let since_preview = |at_ms: i64| u64::try_from(client.clock().now().as_ms().saturating_sub(at_ms)).ok();
-        for filter in self.filters() {
+        for (topic, filter) in self.filters() {
             let filter = Some(v1::DeadFilter { dead_for_ms_min: self.confirmed.and_then(since_preview), ..filter });
-            let request = v1::MoveDeadRequest {
-                topic: self.topic.clone(),
-                group: self.group.clone(),
-                filter,
-                validate_only,
-                ..Default::default()
-            };
+            let request =
+                v1::MoveDeadRequest { topic, group: self.group.clone(), filter, validate_only, ..Default::default() };
             let moved = call(client, request).await?;
-            (count, has_more) = (count + moved.messages, has_more || moved.has_more);
+            (all.messages, all.left, all.has_more) =
+                (all.messages + moved.messages, all.left + moved.left, all.has_more || moved.has_more);
+            all.left_because = all.left_because.max(moved.left_because);
         }
-        Ok((count, has_more))
+        Ok(all)
+    }
+}
+
+/// Says how many messages stay in a dead-letter queue, and why.
+fn left(moved: &v1::MoveDeadResponse) -> Option<String> {
+    (moved.left > 0).then(|| format!("{} cannot return: {}.", counted(moved.left, "message"), moved.left_because))
+}
+
+/// Returns the queue in which a message died. Only one that lies in a dead-letter queue names it.
+fn origin<'a>(dead: &'a v1::DeadMessage, own_queue: &'a str) -> &'a str {
+    match dead.status.as_ref().and_then(|status| status.died_in.as_deref()) {
+        None => own_queue,
+        Some("") => "an unknown queue",
+        Some(name) => name,
     }
 }
 
@@ -84,9 +96,9 @@ impl Action for MoveDeadLetters {
     const SECTION: Section = Section::Dead;
 
     fn command(&self) -> String {
-        let lines = self.filters().into_iter().map(|filter| {
+        let lines = self.filters().into_iter().map(|(topic, filter)| {
             let offset = filter.start.map(|offset| offset.to_string()).unwrap_or_default();
-            let command = Command::new(if self.drop { "dlq drop" } else { "dlq redrive" }, &[&self.topic]);
+            let command = Command::new(if self.drop { "dlq drop" } else { "dlq redrive" }, &[&topic]);
             let command = command.option("group", &self.group).conditions(&filter);
             command.number("partition", filter.partition).option("offset", &offset).flag("yes", true).line()
         });
@@ -98,34 +110,51 @@ impl Action for MoveDeadLetters {
     }
 
     async fn preview(&self, client: &Client) -> Result<Option<Preview>> {
-        let (count, has_more) = self.apply(client, true).await?;
+        let moved = self.apply(client, true).await?;
+        let (count, has_more) = (moved.messages, moved.has_more);
         if count == 0 {
-            return Err(Problem::invalid("no dead letter is selected, or the selected ones are not dead any more"));
+            let none = "no dead letter is selected, or the selected ones are not dead any more";
+            return Err(Problem::invalid(left(&moved).as_deref().unwrap_or(none)));
         }
         let mut examples = Vec::new();
-        for filter in self.filters().into_iter().take(EXAMPLES as usize) {
-            let (topic, group, filter) = (self.topic.clone(), self.group.clone(), Some(filter));
-            examples.extend(
-                client
-                    .list_dead(v1::ListDeadRequest { topic, group, filter, messages_max: EXAMPLES, with_records: true })
-                    .await?
-                    .messages,
-            );
+        for (topic, filter) in self.filters().into_iter().take(EXAMPLES as usize) {
+            let (group, filter) = (self.group.clone(), Some(filter));
+            let request = v1::ListDeadRequest {
+                topic: topic.clone(),
+                group,
+                filter,
+                messages_max: EXAMPLES,
+                with_records: true,
+                from: None,
+            };
+            for mut dead in client.list_dead(request).await?.messages {
+                dead.topic = Some(dead.topic).filter(|other| !other.is_empty()).unwrap_or_else(|| topic.clone());
+                client.decode(&dead.topic, dead.record.as_mut()).await;
+                examples.push(dead);
+            }
         }
+        let name = listed(client, &self.topic, &self.group).await?.name;
+        let headings: &[&str] = if self.drop {
+            &["Partition / offset", "Reason", "Value"]
+        } else {
+            &["Partition / offset", "Returns to", "Reason", "Value"]
+        };
         let body = html! {
             @if self.drop { p.notice.bad { "They are dropped from the queue permanently. They stay in the topic." } }
-            @else { p { "Workers get them again, with their attempt count reset." } }
-            (table("Examples", &["Partition / offset", "Reason", "Value"], html! {
+            @else { p { "Workers get them again in the queue in which they died, with their attempt count reset." } }
+            (table("Examples", headings, html! {
                 @for dead in &examples {
-                    @let place = Place { topic: &self.topic, partition: dead.partition, offset: dead.offset };
+                    @let place = Place { topic: &dead.topic, partition: dead.partition, offset: dead.offset };
                     tr.stacked {
                         td.whole { (dead.partition) " / " (dead.offset) }
+                        @if !self.drop { td data-label="Returns to" { (origin(dead, &name)) } }
                         td.wide { (Reason::of(dead.status.as_ref()).text()) }
                         td.content { @if let Some(record) = &dead.record { (records::content(place, record)) } }
                     }
                 }
             }))
             @if count > examples.len() as u64 { p.muted { "And " (count - examples.len() as u64) " more." } }
+            @if let Some(text) = left(&moved) { p.notice.warn { (text) } }
             @if has_more { p { "More dead letters match than one step can process. Repeat it for the rest." } }
         };
         Ok(Some(Preview {
@@ -135,8 +164,10 @@ impl Action for MoveDeadLetters {
     }
 
     async fn run(&self, client: &Client) -> Result<String> {
-        let (count, has_more) = self.apply(client, false).await?;
-        let (verb, rest) = (if self.drop { "Dropped" } else { "Redrove" }, if has_more { " More match." } else { "" });
-        Ok(format!("{verb} {}.{rest}", counted(count, "message")))
+        let moved = self.apply(client, false).await?;
+        let (verb, rest) =
+            (if self.drop { "Dropped" } else { "Redrove" }, if moved.has_more { " More match." } else { "" });
+        let left = left(&moved).map(|text| format!(" {text}")).unwrap_or_default();
+        Ok(format!("{verb} {}.{rest}{left}", counted(moved.messages, "message")))
     }
 }

@@ -1,6 +1,7 @@
 //! Creates, configures, pauses, purges and deletes queue groups, and runs or cancels single messages.
 
 use highwater_proto::v1;
+use highwater_service::queues::OWN_KIND;
 use maud::html;
 use serde::Deserialize;
 
@@ -18,6 +19,19 @@ use crate::problem::{Problem, Result};
 async fn counts(client: &Client, topic: &str, group: &str) -> Result<QueueCounts> {
     let request = v1::DescribeQueueRequest { topic: topic.to_owned(), group: group.to_owned(), partition: None };
     Ok(QueueCounts::of(&client.describe_queue(request).await?))
+}
+
+/// Returns the names of a queue. The action reports one that does not exist.
+pub(super) async fn listed(client: &Client, topic: &str, group: &str) -> Result<v1::QueueListing> {
+    let all = client.list_queues(v1::ListQueuesRequest { topic: topic.to_owned(), ..Default::default() }).await?.queues;
+    let unknown = || v1::QueueListing { name: group.to_owned(), ..Default::default() };
+    Ok(all.into_iter().find(|queue| queue.group == group).unwrap_or_else(unknown))
+}
+
+/// Returns whether the messages that wait in a queue are the dead letters of other queues.
+async fn is_dead_letter_queue(client: &Client, topic: &str, group: &str) -> Result<bool> {
+    let request = v1::DescribeQueueSetupRequest { topic: topic.to_owned(), group: group.to_owned() };
+    Ok(client.describe_queue_setup(request).await?.role() == v1::QueueRole::DeadLetters)
 }
 
 /// Has the fields `topic` and `group`, those of the settings, and for a new queue `from`.
@@ -56,7 +70,8 @@ impl Action for SetQueue {
                 return Ok("No setting was changed.".to_owned());
             }
         } else {
-            let existing = client.list_queues(v1::ListQueuesRequest { topic: topic.clone(), partition: None }).await?;
+            let existing =
+                client.list_queues(v1::ListQueuesRequest { topic: topic.clone(), ..Default::default() }).await?;
             if existing.queues.iter().any(|queue| queue.group == group) {
                 return Err(Problem::invalid(format!(
                     "{topic} has a queue {group} already; change its settings on its page"
@@ -104,13 +119,22 @@ impl Action for PurgeQueue {
     }
 
     async fn preview(&self, client: &Client) -> Result<Option<Preview>> {
-        let messages = counted(self.purge(client, true).await?, "message");
+        let (count, name) = (self.purge(client, true).await?, listed(client, &self.topic, &self.group).await?.name);
+        let has_dead_letters = is_dead_letter_queue(client, &self.topic, &self.group).await?;
         let body = html! {
             p.notice.bad {
-                "Everything that waits or is delayed in " b { (self.group) } " is cancelled: " (messages)
+                @if has_dead_letters {
+                    "The dead letters in " b { (name) } " are cancelled, so that they can no longer be redriven: "
+                    (counted(count, "dead letter"))
+                } @else {
+                    "Everything that waits or is delayed in " b { (name) } " is cancelled: " (counted(count, "message"))
+                }
                 " now, and those that arrive until you confirm. This cannot be undone."
             }
-            p { "Messages in progress and dead letters remain, except in an SQS queue. The topic and its other queues are not affected." }
+            p {
+                "Messages in progress " @if !has_dead_letters { "and dead letters " }
+                "remain, except in an SQS queue. The topic and its other queues are not affected."
+            }
         };
         Ok(Some(Preview { order: "Purge the queue".to_owned(), body }))
     }
@@ -135,15 +159,19 @@ impl Action for DeleteQueue {
     }
 
     async fn preview(&self, client: &Client) -> Result<Option<Preview>> {
-        let counts = counts(client, &self.topic, &self.group).await?;
+        let (counts, queue) =
+            (counts(client, &self.topic, &self.group).await?, listed(client, &self.topic, &self.group).await?);
+        let of_others = if is_dead_letter_queue(client, &self.topic, &self.group).await? { counts.due } else { 0 };
+        let (open, dead) = ((counts.waiting + counts.leased).saturating_sub(of_others), counts.dead + of_others);
         let body = html! {
             p.notice.bad {
-                "The queue " b { (self.group) } " is deleted permanently, with its settings, "
-                (counted(counts.waiting + counts.leased, "open message")) " and " (counted(counts.dead, "dead letter"))
-                ". The messages stay in " b { (self.topic) }
-                ", unless that topic was created for this queue over AMQP or SQS."
+                "The queue " b { (queue.name) } " is deleted permanently, with its settings, "
+                (counted(open, "open message")) " and " (counted(dead, "dead letter"))
+                @if queue.kind == OWN_KIND { ". The messages stay in " b { (self.topic) } "." } @else {
+                    ". So are its bindings and its topic " b { (self.topic) } ", unless that topic existed before the queue."
+                }
             }
-            @if let Some(workers) = counts.workers.filter(|workers| *workers > 0) {
+            @if let Some(workers) = counts.workers.filter(|workers| *workers > 0 && queue.kind == OWN_KIND) {
                 p.notice.warn {
                     "It has " (counted(workers.into(), "worker")) ". Stop the workers first: a worker creates its queue again, \
                     which then delivers all messages of the topic."
@@ -155,8 +183,9 @@ impl Action for DeleteQueue {
 
     async fn run(&self, client: &Client) -> Result<String> {
         let (topic, group) = (self.topic.clone(), self.group.clone());
+        let name = listed(client, &topic, &group).await?.name;
         client.delete_queue(v1::DeleteQueueRequest { topic, group, partition: None }).await?;
-        Ok(format!("Deleted the queue {} of {}.", self.group, self.topic))
+        Ok(format!("Deleted the queue {name} of {}.", self.topic))
     }
 }
 
@@ -239,10 +268,12 @@ impl Action for MoveMessage {
             return Ok(None);
         }
         // Who may cancel a message need not be allowed to read it.
-        let record = self.place().locate(client).await.ok().and_then(|found| found.record);
+        let mut record = self.place().locate(client).await.ok().and_then(|found| found.record);
+        client.decode(&self.topic, record.as_mut()).await;
+        let name = listed(client, &self.topic, &self.group).await?.name;
         let body = html! {
             p.notice.bad {
-                "No worker of " b { (self.group) } " gets message " (self.partition) " / " (self.offset)
+                "No worker of " b { (name) } " gets message " (self.partition) " / " (self.offset)
                 ". This cannot be undone. It stays in the topic, and other queues are not affected."
             }
             @if let Some(record) = &record { (records::whole(self.place(), record)) }

@@ -3,13 +3,15 @@
 use std::cmp::Reverse;
 
 use highwater_proto::v1;
+use highwater_service::queues::OWN_KIND;
 use highwater_service::summary::QueueSummary;
-use highwater_types::{Operation, ResourceKind, TopicName};
+use highwater_types::{Operation, ResourceKind};
 use maud::{Markup, html};
 use serde::Deserialize;
 
 use super::messages::TIME_LIMIT;
 use super::{Message, Queue, Topic};
+use crate::api::place_text;
 use crate::console::action::form;
 use crate::console::actions::MoveDeadLetters;
 use crate::console::causes::cause_table;
@@ -36,27 +38,28 @@ impl Page for DeadQueues {
     const SECTION: Section = Section::Dead;
 
     async fn view(self, visit: &Visit) -> Result<View> {
-        let list = List::<(&(TopicName, String), &QueueSummary)> {
+        let list = List::<&QueueSummary> {
             name: "Queues with dead letters",
             columns: &[
                 ("Queue", None),
                 ("Topic", None),
-                ("Dead letters", Some(|(_, counts)| counts.dead)),
-                ("Workers", Some(|(_, counts)| counts.workers().unwrap_or(0).into())),
+                ("Dead letters", Some(|counts| counts.dead_letters())),
+                ("Workers", Some(|counts| counts.workers().unwrap_or(0).into())),
             ],
-            text: |((topic, group), _)| format!("{group} {topic}"),
+            text: |it| format!("{} {}", it.listing.name, it.listing.topic),
             when_empty: html! { "There are no dead letters. A message ends up here when it fails too often, is rejected or expires." },
         };
-        let mut queues: Vec<_> = visit.summary.queues.iter().filter(|(_, counts)| counts.dead > 0).collect();
-        queues.sort_by_key(|(_, counts)| Reverse(counts.dead));
-        let body = list.show(visit, queues, |((topic, group), counts)| {
+        let mut queues: Vec<_> = visit.summary.queues.values().filter(|counts| counts.dead_letters() > 0).collect();
+        queues.sort_by_key(|counts| Reverse(counts.dead_letters()));
+        let rows = list.show(visit, queues, |it| {
             html! {
-                td { a href=(DeadLetters::address(topic.as_str(), group)) { (group) } }
-                td { (Topic::link(topic.as_str())) }
-                td.number { (number(counts.dead)) }
-                td.number { (or_dash(counts.workers())) }
+                td { a href=(DeadLetters::address(&it.listing.topic, &it.listing.group)) { (it.listing.name) } (Queue::badges(it)) }
+                td { (Topic::link(&it.listing.topic)) }
+                td.number { (number(it.dead_letters())) }
+                td.number { (or_dash(it.workers())) }
             }
         });
+        let body = html! { (visit.omissions()) (rows) };
         Ok(View::new("Dead letters", body))
     }
 }
@@ -71,12 +74,17 @@ impl Page for DeadLetters {
 
     async fn view(self, visit: &Visit) -> Result<View> {
         let DeadSearch { topic, group, reasons, search, .. } = &self.0;
-        let results = if search.is_empty() { self.listed(visit).await? } else { self.searched(visit).await? };
+        let results = if search.is_empty() && self.0.cursor.is_empty() {
+            self.listed(visit).await?
+        } else {
+            self.searched(visit).await?
+        };
         let command = Command::new("dlq show", &[topic]).option("group", group).conditions(&reasons.filter());
         let command = command.number("max", Some(LISTED_MAX)).option("output", "json");
         let body = html! {
             p {
-                "Of the queue " a href=(Queue::address(topic, group)) { (group) } " on " (Topic::link(topic))
+                "Of the queue " a href=(Queue::address(topic, group)) { (visit.queue_name(topic, group)) }
+                @if visit.queue(topic, group).is_none_or(|queue| queue.listing.kind == OWN_KIND) { " on " (Topic::link(topic)) }
                 @if !reasons.pattern.is_empty() { ", with the reason " b { (reasons.pattern) } }
                 @if !reasons.expired.is_empty() { ", only those that expired" } "."
             }
@@ -93,7 +101,7 @@ impl Page for DeadLetters {
             (results)
             (command_line(&command.filtered_line(search)))
         };
-        Ok(View::new(format!("Dead letters of {group}"), body))
+        Ok(View::new(format!("Dead letters of {}", visit.queue_name(topic, group)), body))
     }
 }
 
@@ -119,7 +127,9 @@ impl DeadLetters {
     async fn listed(&self, visit: &Visit) -> Result<Markup> {
         let (Self(search), reasons) = (self, &self.0.reasons);
         let listed = visit.client.list_dead(search.request(reasons.filter(), LISTED_MAX, false)).await?;
-        if listed.messages.is_empty() {
+        if listed.messages.is_empty() && listed.has_more {
+            return self.searched(visit).await;
+        } else if listed.messages.is_empty() {
             return Ok(empty("There are no dead letters here."));
         }
         let (shown, links) = paged(visit, "page", &listed.messages);
@@ -144,7 +154,7 @@ impl DeadLetters {
 
     /// Shows the next dead letters that have the wanted text. They are selected, because no filter could stand for them.
     async fn searched(&self, visit: &Visit) -> Result<Markup> {
-        let found = self.0.run(&visit.client, PAGE_ROWS, TIME_LIMIT).await?;
+        let found = self.0.run(false, &visit.client, PAGE_ROWS, TIME_LIMIT).await?;
         Ok(html! {
             p role="status" {
                 "Found " (found.messages.len()) " in " (counted(found.scanned, "dead letter")) ". "
@@ -163,13 +173,19 @@ impl DeadLetters {
     /// Fetches the records of the dead letters on this page only.
     async fn with_records(&self, visit: &Visit, shown: &[v1::DeadMessage]) -> Result<Vec<v1::DeadMessage>> {
         let mut shown = shown.to_vec();
-        for run in shown.chunk_by_mut(|one, next| one.partition == next.partition) {
-            let (partition, start) = run.first().map(|first| (first.partition, first.offset)).unzip();
+        for run in shown.chunk_by_mut(|one, next| (&one.topic, one.partition) == (&next.topic, next.partition)) {
+            let Some(first) = run.first() else { continue };
+            let (topic, partition, start) =
+                (self.0.topic_of(first).to_owned(), Some(first.partition), Some(first.offset));
             let end = run.last().map(|last| last.offset + 1);
-            let filter = v1::DeadFilter { partition, start, end, ..self.0.reasons.filter() };
-            for found in visit.client.list_dead(self.0.request(filter, 0, true)).await?.messages {
+            // Those of other queues lie between them.
+            let offsets = run.iter().filter(|dead| !dead.topic.is_empty()).map(|dead| dead.offset).collect();
+            let filter = v1::DeadFilter { partition, start, end, offsets, ..self.0.reasons.filter() };
+            let request = v1::ListDeadRequest { topic: topic.clone(), ..self.0.request(filter, 0, true) };
+            for found in visit.client.list_dead(request).await?.messages {
                 if let Some(dead) = run.iter_mut().find(|dead| dead.offset == found.offset) {
-                    *dead = found;
+                    dead.record = found.record;
+                    visit.client.decode(&topic, dead.record.as_mut()).await;
                 }
             }
         }
@@ -179,14 +195,19 @@ impl DeadLetters {
     fn selectable(&self, visit: &Visit, messages: &[v1::DeadMessage], is_selected: bool) -> Markup {
         let rows = html! {
             @for dead in messages {
-                @let place = Place { topic: &self.0.topic, partition: dead.partition, offset: dead.offset };
+                @let place = Place { topic: self.0.topic_of(dead), partition: dead.partition, offset: dead.offset };
                 tr.stacked {
                     td.whole.selectable {
-                        input type="checkbox" name="selected" value={ (dead.partition) ":" (dead.offset) } checked[is_selected]
+                        input type="checkbox" name="selected" value=(place_text(&dead.topic, dead.partition, dead.offset)) checked[is_selected]
                             aria-label={ "Select " (dead.partition) " / " (dead.offset) };
                         (Message::link(place))
                     }
-                    td { (time(died_at_ms(dead))) }
+                    td {
+                        (time(died_at_ms(dead)))
+                        @if let Some(queue) = dead.status.as_ref().map(v1::MessageStatus::died_in).filter(|name| !name.is_empty()) {
+                            .muted.small { "in " (queue) @if !dead.topic.is_empty() { ", now in " (visit.queue_name(&dead.topic, &self.0.group)) } }
+                        }
+                    }
                     td.wide { @if let Some(status) = &dead.status { (attempts(status)) } }
                     @if let Some(record) = &dead.record {
                         td { (records::key(record)) }

@@ -41,7 +41,8 @@ impl Page for Message {
     async fn view(self, visit: &Visit) -> Result<View> {
         let (Self { topic, partition, offset }, place) = (&self, self.place());
         let v1::LocatedMessage { record, groups, .. } = place.locate(&visit.client).await?;
-        let record = record.unwrap_or_default();
+        let mut record = record.unwrap_or_default();
+        visit.client.decode(topic, Some(&mut record)).await;
         let command = Command::new("message where", &[topic]).number("partition", Some(*partition));
         let body = html! {
             p {
@@ -61,13 +62,14 @@ impl Page for Message {
     }
 }
 
-fn queue_table(visit: &Visit, place: Place<'_>, groups: Vec<v1::LocatedStatus>) -> Markup {
+pub(super) fn queue_table(visit: &Visit, place: Place<'_>, groups: Vec<v1::LocatedStatus>) -> Markup {
     let rows = html! {
         @for located in groups {
             @let status = located.status.unwrap_or_default();
+            @let role = visit.queue(place.topic, &located.group).map(|queue| queue.role).unwrap_or_default();
             tr.stacked {
-                td { a href=(Queue::address(place.topic, &located.group)) { (located.group) } }
-                td { (state(&status)) }
+                td { a href=(Queue::address(place.topic, &located.group)) { (located.name) } }
+                td { (state(&status, role)) }
                 td.wide { (attempts(&status)) }
                 td.actions { (buttons(visit, place, &located.group, status.state(), true)) }
             }

@@ -13,6 +13,7 @@ use crate::console::action::folded_form;
 use crate::console::actions::SendMessage;
 use crate::console::command::Command;
 use crate::console::layout::Section;
+use crate::console::needle::Needle;
 use crate::console::page::{Page, View, Visit};
 use crate::console::records::{self, Place};
 use crate::console::search::{Found, Search};
@@ -66,7 +67,7 @@ impl Page for Messages {
             }
             form role="search" {
                 (hidden(&fixed))
-                label.grow { "Search keys, values and headers" input type="search" name="search" value=(search.search); }
+                label.grow { "Search keys, values and headers" input type="search" name="search" value=(search.search) placeholder="text, an id, or .total>100"; }
                 label.grow {
                     "From an offset or a time"
                     input name="from" value=(search.from) placeholder="start, 1500, -15m, 2026-01-31T08:00:00Z";
@@ -126,6 +127,9 @@ pub(super) fn results(visit: &Visit, search: &Search, found: &Found, table: Mark
                 @if !found.messages.is_empty() { (export::links(search)) }
             }
         }
-        (command_line(&command.filtered_line(&search.search)))
+        (command_line(&match Needle::new(&search.search).field {
+            Some(_) => command.option("where", &search.search).line(),
+            None => command.filtered_line(&search.search),
+        }))
     }
 }

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 
 use highwater_notation::text::size;
+use highwater_service::queues::OWN_KIND;
 use highwater_service::summary::{GroupSummary, QueueSummary, Summary};
 use maud::{Markup, html};
 use serde::Deserialize;
@@ -35,12 +36,14 @@ impl Page for Overview {
         let health = problems(visit).await?;
         let needs = [
             (Section::Nodes, health.clone().unwrap_or_default()),
+            (Section::Queues, stuck(&visit.summary)),
             (Section::Queues, unattended(&visit.summary)),
             (Section::Queues, paused(&visit.summary)),
             (Section::Dead, dead(&visit.summary)),
             (Section::Groups, abandoned(&visit.summary)),
         ];
         let body = html! {
+            (visit.omissions())
             #overview data-live {
                 @if needs.iter().all(|(_, entries)| entries.is_empty()) {
                     p.notice.good { @if health.is_some() { "All is well." } @else { "Nothing that you have access to needs attention." } }
@@ -59,7 +62,7 @@ impl Page for Overview {
                     ("Topics", &number(topics.len() as u64)),
                     ("Messages", &number(topics.values().map(|topic| topic.records).sum())),
                     ("Size", &size(topics.values().map(|topic| topic.disk_bytes).sum())),
-                    ("Waiting in queues", &in_queues(QueueSummary::due)),
+                    ("Waiting in queues", &in_queues(|queue| queue.due() + queue.dead - queue.dead_letters())),
                     ("Delayed", &in_queues(|queue| queue.delayed)),
                     ("Workers", &or_dash(workers.map(number))),
                 ]))
@@ -90,6 +93,19 @@ fn charts(visit: &Visit) -> Markup {
     }
 }
 
+/// Returns the name of a queue, with its topic unless the name tells that.
+fn title(queue: &QueueSummary) -> Markup {
+    html! { (queue.listing.name) @if queue.listing.kind == OWN_KIND { " on " (queue.listing.topic) } }
+}
+
+fn stuck(summary: &Summary) -> Vec<Markup> {
+    let entries = summary.queues.values().filter(|queue| queue.stuck.is_some()).map(|queue| {
+        let link = Queue::address(&queue.listing.topic, &queue.listing.group);
+        html! { span.badge.bad { "Stuck" } span { a href=(link) { (title(queue)) } ": " (queue.overview().attention) } }
+    });
+    entries.collect()
+}
+
 /// Lists the queues whose messages no worker takes. A paused queue has an entry of its own.
 fn unattended(summary: &Summary) -> Vec<Markup> {
     let mut queues: Vec<_> =
@@ -99,7 +115,7 @@ fn unattended(summary: &Summary) -> Vec<Markup> {
         html! {
             span.badge.warn { "Backlog" }
             span {
-                a href=(Queue::address(topic.as_str(), group)) { (group) " on " (topic) } " has no workers for "
+                a href=(Queue::address(topic.as_str(), group)) { (title(counts)) } " has no workers for "
                 (counted(counts.unattended, "waiting message"))
             }
         }
@@ -113,7 +129,7 @@ fn paused(summary: &Summary) -> Vec<Markup> {
         Some(html! {
             span.badge.warn { "Paused" }
             span {
-                a href=(Queue::address(topic.as_str(), group)) { (group) " on " (topic) } " is paused"
+                a href=(Queue::address(topic.as_str(), group)) { (title(counts)) } " is paused"
                 @if !reason.is_empty() { ": " (reason) }
             }
         })
@@ -122,13 +138,13 @@ fn paused(summary: &Summary) -> Vec<Markup> {
 }
 
 fn dead(summary: &Summary) -> Vec<Markup> {
-    let mut queues: Vec<_> = summary.queues.iter().filter(|(_, counts)| counts.dead > 0).collect();
-    queues.sort_by_key(|(_, counts)| Reverse(counts.dead));
+    let mut queues: Vec<_> = summary.queues.iter().filter(|(_, counts)| counts.dead_letters() > 0).collect();
+    queues.sort_by_key(|(_, counts)| Reverse(counts.dead_letters()));
     let entries = queues.into_iter().map(|((topic, group), counts)| {
         let link = DeadLetters::address(topic.as_str(), group);
         html! {
             span.badge.warn { "Failed" }
-            span { a href=(link) { (group) " on " (topic) } " has " (counted(counts.dead, "dead letter")) }
+            span { a href=(link) { (title(counts)) } " has " (counted(counts.dead_letters(), "dead letter")) }
         }
     });
     entries.collect()

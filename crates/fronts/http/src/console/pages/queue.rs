@@ -1,19 +1,23 @@
 //! The page of a queue group: its counts, its next messages and its settings.
 
+mod setup;
+
 use std::cmp::Reverse;
 
-use highwater_proto::v1::{self, MessageState};
-use highwater_routing::topology::QUEUE_GROUP;
+use highwater_proto::v1::{self, MessageState, QueueRole};
+use highwater_service::queues::{AMQP_KIND, OWN_KIND, SQS_KIND};
+use highwater_service::summary::QueueSummary;
 use highwater_service::topics::check_name;
 use highwater_types::{Operation, ResourceKind};
 use maud::{Markup, html};
 use serde::Deserialize;
 
+use self::setup::Setup;
 use super::{DeadLetters, Message, Messages, Topic};
 use crate::api::QueueCounts;
 use crate::console::action::{folded_form, form};
 use crate::console::actions::{DeleteQueue, Pause, PurgeQueue, SetQueue};
-use crate::console::chart::{backlog_chart, chart};
+use crate::console::chart::{backlog_chart, chart, count_chart};
 use crate::console::history::Measure;
 use crate::console::layout::Section;
 use crate::console::page::{Page, View, Visit};
@@ -27,61 +31,64 @@ use crate::problem::Result;
 const PEEKED_MESSAGES: u32 = 10;
 const PEEKED_PARTITIONS: u32 = 5;
 
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
+#[serde(default)]
 pub(crate) struct Queue {
     topic: String,
     group: String,
+    /// Stands for the two.
+    name: String,
+    vhost: Option<String>,
 }
 
 impl Page for Queue {
     const PATH: &'static str = "/console/queue";
     const SECTION: Section = Section::Queues;
 
-    async fn view(self, visit: &Visit) -> Result<View> {
-        let Self { topic, group } = &self;
+    async fn view(mut self, visit: &Visit) -> Result<View> {
+        if self.topic.is_empty() {
+            let found = visit
+                .client
+                .lookup_queue(v1::LookupQueueRequest { name: self.name.clone(), vhost: self.vhost.clone() })
+                .await?;
+            (self.topic, self.group) = (found.topic, found.group);
+        }
+        let Self { topic, group, .. } = &self;
+        let setup = Setup::load(visit, topic, group).await?;
         let request = v1::DescribeQueueRequest { topic: topic.clone(), group: group.clone(), partition: None };
         let described = visit.client.describe_queue(request).await?;
         let (counts, settings, partitions) =
             (QueueCounts::of(&described), described.settings.unwrap_or_default(), &described.partitions);
-        let (oldest, delayed) = match visit.offers(Operation::Read, ResourceKind::Topic, topic) {
+        // Dead letters have a page of their own.
+        let has_rows = setup.role != QueueRole::DeadLetters;
+        let (oldest, delayed) = match has_rows && visit.offers(Operation::Read, ResourceKind::Topic, topic) {
             true => (self.oldest(visit, partitions).await?, self.delayed(visit, counts.delayed).await?),
             false => Default::default(),
         };
-        let name = check_name(topic)?;
-        let points =
-            |measure: fn(String) -> Measure| visit.client.context.history.sum([(name.clone(), measure(group.clone()))]);
         let (may, fixed) = (|operation| visit.offers(operation, ResourceKind::Group, group), self.fields());
-        let is_declared = visit.client.is_declared_queue(topic, group)?;
         let body = html! {
+            #attention data-live { (setup.attention()) }
             p {
-                "Works on " (Topic::link(topic)) ". " (rules(&settings, is_declared.then_some(group)))
+                (setup.kind()) (Topic::link(topic)) ". " (rules(&settings, &setup.queue.kind)) " " (setup.dead_letter_target())
             }
             .row {
                 a.button href="#settings" { "Settings" }
+                a.button href=(Messages::address(topic)) { "Messages" }
                 @if may(Operation::Delete) {
                     (form::<PurgeQueue>(visit, &fixed, html! { button { "Purge…" } }))
-                    @if !is_declared { (form::<DeleteQueue>(visit, &fixed, html! { button { "Delete…" } })) }
+                    (form::<DeleteQueue>(visit, &fixed, html! { button { "Delete…" } }))
                 }
             }
             #pause data-live { (self.pause(visit, partitions)) }
+            (setup.replay_forms(visit))
             #state data-live {
-                (warnings(partitions, &settings))
-                (figures(&[
-                    ("Waiting", &number(counts.due)),
-                    ("Workers", &or_dash(counts.workers)),
-                    ("In progress", &number(counts.leased)),
-                    ("Delayed", &number(counts.delayed)),
-                    ("Dead", &DeadLetters::link(topic, group, counts.dead)),
-                    ("Acked", &number(counts.acked)),
-                ]))
-                .charts {
-                    (backlog_chart("Backlog", &points(Measure::Backlog), counts.due + counts.leased))
-                    (chart("Acked per second", &points(Measure::Acked)))
-                }
+                (warnings(partitions, &settings, &setup))
+                (self.state(visit, &setup, &counts)?)
             }
-            #messages data-live { (self.messages(visit, "Oldest due messages", &oldest)) }
+            #consumers data-live { (setup.consumers(visit)) }
+            #messages data-live { (self.messages(visit, "Oldest due messages", &oldest, setup.role)) }
             #delayed data-live {
-                (self.messages(visit, "Next delayed messages", &delayed))
+                (self.messages(visit, "Next delayed messages", &delayed, setup.role))
                 @if !delayed.is_empty() && counts.delayed > delayed.len() as u64 {
                     p.muted {
                         "And " (number(counts.delayed - delayed.len() as u64)) " more. To run or cancel one of them, "
@@ -89,21 +96,72 @@ impl Page for Queue {
                     }
                 }
             }
+            (setup.bindings(visit))
             h2 { "Partitions" }
-            #partitions data-live { (partition_table(visit, partitions)) }
+            #partitions data-live { (partition_table(visit, partitions, setup.role)) }
             h2 #settings { "Settings" }
+            (setup.declaration())
             @if may(Operation::AlterConfigs) {
                 (folded_form::<SetQueue>(visit, "Change the settings", &fixed, settings_fields(&settings, |_| true)))
             }
             (settings_table(&settings))
         };
-        Ok(View::new(format!("Queue {group}"), body))
+        Ok(View::new(format!("Queue {}", setup.queue.name), body))
     }
 }
 
 impl Queue {
     pub(crate) fn address(topic: &str, group: &str) -> String {
         address(Self::PATH, &[("topic", topic), ("group", group)])
+    }
+
+    pub(crate) fn address_of_name(name: &str, vhost: &str) -> String {
+        address(Self::PATH, &[("name", name), ("vhost", vhost)])
+    }
+
+    /// Shows the protocol of a queue in a list, and its state unless that is an ordinary one.
+    pub(super) fn badges(queue: &QueueSummary) -> Markup {
+        let v1::QueueListing { kind, vhost, .. } = &queue.listing;
+        html! {
+            @if kind != OWN_KIND {
+                " " span.muted.small { (kind.to_uppercase()) @if !["", "/"].contains(&vhost.as_str()) { " " (vhost) } }
+            }
+            @match queue.overview().state.as_str() {
+                "idle" | "working" => {}
+                "stuck" => { " " span.badge.bad { "stuck" } }
+                "dead-letters" => { " " span.badge { "dead-letter queue" } }
+                "retry" => { " " span.badge { "retry queue" } }
+                other => { " " span.badge.warn { (other.replace('-', " ")) } }
+            }
+        }
+    }
+
+    fn state(&self, visit: &Visit, setup: &Setup, counts: &QueueCounts) -> Result<Markup> {
+        let (name, overview) = (check_name(&self.topic)?, setup.queue.counts.clone().unwrap_or_default());
+        let points = |measure: fn(String) -> Measure| {
+            visit.client.context.history.sum([(name.clone(), measure(self.group.clone()))])
+        };
+        let (backlog, now) = (points(Measure::Backlog), counts.due + counts.leased);
+        let (waiting, backlog) = match setup.role {
+            QueueRole::DeadLetters => (0, count_chart("Dead letters", None, &backlog, now)),
+            QueueRole::Retry => (counts.due, count_chart("Backlog", None, &backlog, now)),
+            QueueRole::Unspecified => (counts.due, backlog_chart("Backlog", &backlog, now)),
+        };
+        Ok(html! {
+            (figures(&[
+                ("Waiting", &number(waiting)),
+                ("Oldest", &age(overview.oldest_age_ms)),
+                ("Workers", &or_dash(counts.workers)),
+                ("In progress", &number(counts.leased)),
+                ("Delayed", &number(counts.delayed)),
+                ("Dead", &setup.dead_letters(overview.dead)),
+                ("Acked", &number(counts.acked)),
+            ]))
+            .charts {
+                (backlog)
+                (chart("Acked per second", &points(Measure::Acked)))
+            }
+        })
     }
 
     fn fields(&self) -> [(&str, &str); 2] {
@@ -130,7 +188,7 @@ impl Queue {
         // An older node does not tell delayed messages from others.
         messages.retain(|message| !is_delayed(message));
         messages.sort_by_key(|message| message.record.as_ref().map(v1::Record::timestamp_ms));
-        Ok(messages)
+        Ok(self.decoded(visit, messages).await)
     }
 
     async fn delayed(&self, visit: &Visit, count: u64) -> Result<Vec<v1::PeekedMessage>> {
@@ -138,7 +196,14 @@ impl Queue {
             return Ok(Vec::new());
         }
         let messages = visit.client.peek_queue(self.peek(true, PEEKED_MESSAGES)).await?.messages;
-        Ok(messages.into_iter().filter(is_delayed).collect())
+        Ok(self.decoded(visit, messages.into_iter().filter(is_delayed).collect()).await)
+    }
+
+    async fn decoded(&self, visit: &Visit, mut messages: Vec<v1::PeekedMessage>) -> Vec<v1::PeekedMessage> {
+        for message in &mut messages {
+            visit.client.decode(&self.topic, message.record.as_mut()).await;
+        }
+        messages
     }
 
     fn pause(&self, visit: &Visit, partitions: &[v1::QueuePartition]) -> Markup {
@@ -161,14 +226,14 @@ impl Queue {
         }
     }
 
-    fn messages(&self, visit: &Visit, name: &str, messages: &[v1::PeekedMessage]) -> Markup {
+    fn messages(&self, visit: &Visit, name: &str, messages: &[v1::PeekedMessage], role: QueueRole) -> Markup {
         let rows = html! {
             @for message in messages {
                 @let (status, record) = (message.status.clone().unwrap_or_default(), message.record.clone().unwrap_or_default());
                 @let place = Place { topic: &self.topic, partition: message.partition, offset: message.offset };
                 tr.stacked {
                     td.whole { (Message::link(place)) }
-                    td.wide { (state(&status)) (attempts(&status)) }
+                    td.wide { (state(&status, role)) (attempts(&status)) }
                     td { (records::key(&record)) }
                     td.content { (records::content(place, &record)) }
                     td.actions { (buttons(visit, place, &self.group, status.state(), false)) }
@@ -190,21 +255,29 @@ const fn due(partition: &v1::QueuePartition) -> u64 {
 }
 
 /// Says why messages are not delivered, or never were.
-fn warnings(partitions: &[v1::QueuePartition], settings: &v1::QueueSettings) -> Markup {
+fn warnings(partitions: &[v1::QueuePartition], settings: &v1::QueueSettings, setup: &Setup) -> Markup {
+    let (role, dead_letters) = (setup.role, DeadLetters::address(&setup.queue.topic, &setup.queue.group));
     let unattended: u64 = partitions.iter().filter(|partition| partition.connected_workers == Some(0)).map(due).sum();
     let trimmed: u64 = partitions.iter().map(|partition| partition.trimmed).sum();
     html! {
         @if trimmed > 0 {
             p.notice.warn { "Messages were deleted from the topic before this queue had finished them: " (number(trimmed)) " so far." }
         }
-        @if unattended > 0 { p.notice.warn { "No worker is connected for " (counted(unattended, "waiting message")) "." } }
+        @if role == QueueRole::DeadLetters {
+            p.notice {
+                "This is a dead-letter queue: its messages have died in other queues. "
+                a href=(dead_letters) { "Show the dead letters" } "."
+            }
+        }
+        @else if role == QueueRole::Retry { p.notice { "This is a retry queue: its messages wait until they expire into another queue." } }
+        @else if unattended > 0 { p.notice.warn { "No worker is connected for " (counted(unattended, "waiting message")) "." } }
         @if partitions.iter().any(|partition| partition.dead >= settings.dead_max().into()) {
             p.notice.bad { "A partition delivers nothing, because it has reached its limit of dead letters. Redrive or drop them." }
         }
     }
 }
 
-fn partition_table(visit: &Visit, partitions: &[v1::QueuePartition]) -> Markup {
+fn partition_table(visit: &Visit, partitions: &[v1::QueuePartition], role: QueueRole) -> Markup {
     let (shown, links) = paged(visit, "page", partitions);
     let headings = [
         "Partition",
@@ -219,11 +292,12 @@ fn partition_table(visit: &Visit, partitions: &[v1::QueuePartition]) -> Markup {
     ];
     let rows = html! {
         @for it in shown {
+            @let (waiting, dead) = waiting_and_dead(it, role);
             tr {
                 td.whole { (it.partition) @if it.is_full { " " span.badge.warn { "window full" } } }
-                @for count in [it.ready + it.unseen, it.blocked, it.resting] { td.number { (number(count)) } }
+                @for count in waiting { td.number { (number(count)) } }
                 td.number { (or_dash(it.connected_workers)) }
-                @for count in [it.leased, it.delayed, it.dead] { td.number { (number(count)) } }
+                @for count in [it.leased, it.delayed, dead] { td.number { (number(count)) } }
                 td.number { (age(it.oldest_age_ms)) }
             }
         }
@@ -231,17 +305,26 @@ fn partition_table(visit: &Visit, partitions: &[v1::QueuePartition]) -> Markup {
     html! { (table("Partitions", &headings, rows)) (links) }
 }
 
-/// Says when a lease ends and when a message is dead. `declared` is the group if it belongs to a queue of AMQP or SQS.
-fn rules(settings: &v1::QueueSettings, declared: Option<&str>) -> Markup {
+/// Returns the ready, blocked and resting messages, and the dead ones. What waits in a dead-letter queue is dead.
+fn waiting_and_dead(it: &v1::QueuePartition, role: QueueRole) -> ([u64; 3], u64) {
+    if role == QueueRole::DeadLetters {
+        ([0; 3], it.dead + due(it))
+    } else {
+        ([it.ready + it.unseen, it.blocked, it.resting], it.dead)
+    }
+}
+
+/// Says when a lease ends and when a message is dead.
+fn rules(settings: &v1::QueueSettings, kind: &str) -> Markup {
     let attempts = counted(settings.attempts_max().into(), "failed attempt");
     html! {
-        @match declared {
-            Some(QUEUE_GROUP) => {
+        @match kind {
+            AMQP_KIND => {
                 "An AMQP consumer keeps a message for as long as its channel is open. Its requeues count towards the limit of "
                 (attempts) " only with x-delivery-limit, or once max-attempts or backoff has been set."
             }
-            Some(_) => { "The visibility timeout is " (age(settings.lease_ms)) ". Only a redrive policy limits the receives." }
-            None => { "A lease lasts " (age(settings.lease_ms)) ", and a message is dead after " (attempts) "." }
+            SQS_KIND => { "The visibility timeout is " (age(settings.lease_ms)) ". Only a redrive policy limits the receives." }
+            _ => { "A lease lasts " (age(settings.lease_ms)) ", and a message is dead after " (attempts) "." }
         }
     }
 }

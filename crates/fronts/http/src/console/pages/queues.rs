@@ -1,5 +1,7 @@
-//! The list of queue groups.
+//! The list of all queues, and the forms that create one.
 
+use highwater_proto::v1::QueueRole;
+use highwater_routing::topology::SNS_VHOST;
 use highwater_service::default_queue_settings;
 use highwater_service::summary::QueueSummary;
 use highwater_types::TopicName;
@@ -8,14 +10,14 @@ use serde::Deserialize;
 
 use super::{DeadLetters, Queue, Topic, Topics};
 use crate::console::action::folded_form;
-use crate::console::actions::SetQueue;
+use crate::console::actions::{CreateSqsQueue, DeclareQueue, SetQueue};
 use crate::console::chart::{rate_text, rounded};
 use crate::console::forecast::Forecast;
 use crate::console::history::Measure;
 use crate::console::layout::Section;
 use crate::console::page::{Page, View, Visit};
 use crate::console::queue_settings::settings_fields;
-use crate::console::widgets::{List, number, or_dash};
+use crate::console::widgets::{List, age, number, or_dash};
 use crate::problem::Result;
 
 #[derive(Deserialize)]
@@ -27,47 +29,76 @@ impl Page for Queues {
     const HAS_DELAYS: bool = true;
 
     async fn view(self, visit: &Visit) -> Result<View> {
-        let list = List::<(&(TopicName, String), &QueueSummary, f32)> {
+        let list = List::<(&TopicName, &QueueSummary, f32)> {
             name: "Queues",
             columns: &[
                 ("Queue", None),
-                ("Waiting", Some(|(_, counts, _)| counts.due())),
+                ("Waiting", Some(|(_, counts, _)| waiting(counts))),
+                ("Oldest", Some(|(_, counts, _)| counts.oldest_age_ms.unwrap_or(0))),
                 ("Workers", Some(|(_, counts, _)| counts.workers().unwrap_or(0).into())),
                 ("In progress", Some(|(_, counts, _)| counts.leased)),
                 ("Delayed", Some(|(_, counts, _)| counts.delayed)),
-                ("Dead", Some(|(_, counts, _)| counts.dead)),
+                ("Dead", Some(|(_, counts, _)| counts.dead_letters())),
                 ("Acked per second", Some(|(.., rate)| rounded(*rate * 10.0))),
                 ("Drained in", None),
                 ("Topic", None),
             ],
-            text: |((topic, group), ..)| format!("{group} {topic}"),
-            when_empty: html! {
-                "There are no queues yet. A queue shares the messages of a topic among workers."
-                @if visit.summary.topics.is_empty() { " " a href=(Topics::PATH) { "Create a topic" } " first." }
-            },
+            text: |(topic, it, _)| format!("{} {topic} {}", it.listing.name, it.listing.vhost),
+            when_empty: html! { "There are no queues yet. A queue shares the messages of a topic among workers." },
         };
         let history = &visit.client.context.history;
         let rate = |(topic, group): (_, _)| history.now(&(topic, Measure::Acked(group)));
-        let queues = visit.summary.queues.iter().map(|(name, counts)| (name, counts, rate(name.clone()))).collect();
-        let rows = list.show(visit, queues, |((topic, group), counts, rate)| {
-            let backlog = history.sum([(topic.clone(), Measure::Backlog(group.clone()))]);
+        let queues = visit.summary.queues.iter().map(|(key, counts)| (&key.0, counts, rate(key.clone()))).collect();
+        let rows = list.show(visit, queues, |(topic, counts, rate)| {
+            let group = &counts.listing.group;
+            let backlog = history.sum([((*topic).clone(), Measure::Backlog(group.clone()))]);
+            // No worker is meant to drain a retry queue or a dead-letter queue.
+            let forecast = (counts.role == QueueRole::Unspecified).then(|| Forecast::of(&backlog, counts.backlog()));
             html! {
-                td {
-                    a href=(Queue::address(topic.as_str(), group)) { (group) }
-                    @if counts.pause.is_some() { " " span.badge.warn { "paused" } }
-                    @else if counts.unattended > 0 { " " span.badge.warn { "no workers" } }
-                }
-                td.number { (number(counts.due())) }
+                td { a href=(Queue::address(topic.as_str(), group)) { (counts.listing.name) } (Queue::badges(counts)) }
+                td.number { (number(waiting(counts))) }
+                td.number { (age(counts.oldest_age_ms)) }
                 td.number { (or_dash(counts.workers())) }
                 td.number { (number(counts.leased)) }
                 td.number { (number(counts.delayed)) }
-                td.number { (DeadLetters::link(topic.as_str(), group, counts.dead)) }
+                td.number { (DeadLetters::link(topic.as_str(), group, counts.dead_letters())) }
                 td.number { (rate_text(*rate)) }
-                td.whole { (Forecast::of(&backlog, counts.backlog()).short()) }
-                td { (Topic::link(topic.as_str())) }
+                td.whole { (or_dash(forecast.map(Forecast::short))) }
+                td { @if topic.as_str() == counts.listing.name.as_str() { "–" } @else { (Topic::link(topic.as_str())) } }
             }
         });
-        Ok(View::new("Queues", html! { @if !visit.summary.topics.is_empty() { (create(visit)) } (rows) }))
+        let body = html! {
+            @if !visit.summary.topics.is_empty() { (create(visit)) }
+            (create_declared(visit)) (visit.omissions()) (rows)
+            @if visit.summary.topics.is_empty() { p { a href=(Topics::PATH) { "Create a topic" } " first, or a queue of AMQP or SQS." } }
+        };
+        Ok(View::new("Queues", body))
+    }
+}
+
+/// What waits in a dead-letter queue counts as dead only.
+fn waiting(queue: &QueueSummary) -> u64 {
+    if queue.role == QueueRole::DeadLetters { 0 } else { queue.due() }
+}
+
+fn create_declared(visit: &Visit) -> Markup {
+    let name = html! { label { "Name" input name="name" required maxlength="255" autocapitalize="none"; } };
+    let amqp = html! {
+        (name)
+        label { "Virtual host" select name="vhost" {
+            @for vhost in visit.client.virtual_hosts().iter().filter(|it| *it != SNS_VHOST) { option { (vhost) } }
+        } }
+        label.grow { "Arguments, as JSON" input name="arguments" placeholder=r#"{"x-dead-letter-exchange": "failed"}"#; }
+    };
+    let sqs = html! {
+        (name)
+        label { "VisibilityTimeout" input name="visibility" type="number" min="0" placeholder="30"; }
+        label { "Dead-letter queue" input name="target" autocapitalize="none"; }
+        label { "maxReceiveCount" input name="receives" type="number" min="1"; }
+    };
+    html! {
+        (folded_form::<DeclareQueue>(visit, "Create an AMQP queue", &[], amqp))
+        (folded_form::<CreateSqsQueue>(visit, "Create an SQS queue", &[], sqs))
     }
 }
 

@@ -132,7 +132,7 @@ fn readers(visit: &Visit, topic: &TopicName) -> Markup {
     let queues = visit.summary.queues.iter().filter(|((of, _), _)| of == topic);
     let queues = queues.map(|((_, group), counts)| {
         (
-            group,
+            &counts.listing.name,
             Queue::address(topic.as_str(), group),
             "queue",
             counts.backlog(),

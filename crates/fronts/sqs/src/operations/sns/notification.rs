@@ -44,7 +44,7 @@ pub(super) struct Notification {
     /// Its body is the text for queues, and in a FIFO topic it has a deduplication id.
     pub(super) message: Message,
     subject: Option<String>,
-    sent: Sent,
+    pub(super) sent: Sent,
     at: Timestamp,
     envelope: OnceLock<String>,
 }

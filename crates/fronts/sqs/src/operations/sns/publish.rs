@@ -7,7 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use highwater_routing::topology::Binding;
+use highwater_service::sqs::record::header;
 use highwater_service::sqs::{NewRecord, SqsQueue};
+use highwater_types::protocol_headers::SNS_MESSAGE_ID;
 use highwater_types::{Operation, Timestamp};
 
 use super::attributes::{Holder, RAW};
@@ -57,5 +59,7 @@ fn copy_for(topic: &Topic, notification: &Notification, binding: &Binding, queue
     let group = message.group.as_deref().filter(|_| topic.deduplicates_by_group).unwrap_or_default();
     let is_covered_by_queue = queue.is_fifo && (topic.deduplicates_by_group || !queue.deduplicates_by_group);
     let scope = (topic.is_fifo && !is_covered_by_queue).then(|| format!("{} {group}", topic.name));
-    to_new(queue, NewMessage { message, delay_s: None }, scope)
+    let mut copy = to_new(queue, NewMessage { message, delay_s: None }, scope);
+    copy.record.headers.push(header(SNS_MESSAGE_ID, notification.sent.id.to_string()));
+    copy
 }

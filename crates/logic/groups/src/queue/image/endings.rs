@@ -19,9 +19,11 @@ pub(super) struct Endings {
     trimmed: RangeSet,
     skipped: RangeSet,
     unknown_below: Offset,
+    /// Tells sets that replays have emptied from those of a version that recorded no endings.
+    has_forgotten: bool,
 }
 
-message! { Endings { dropped = 1, cancelled = 2, expired = 3, trimmed = 4, skipped = 5, unknown_below = 6 } }
+message! { Endings { dropped = 1, cancelled = 2, expired = 3, trimmed = 4, skipped = 5, unknown_below = 6, has_forgotten = 7 } }
 
 impl Endings {
     /// Returns the endings of a queue that has not recorded them for the messages below an offset.
@@ -40,6 +42,13 @@ impl Endings {
         ];
         let otherwise = if offset < self.unknown_below { Ending::Unknown } else { Ending::Acked };
         sets.into_iter().find(|(_, set)| set.range_of(offset).is_some()).map_or(otherwise, |(ending, _)| ending)
+    }
+
+    /// Forgets how messages ended that are no longer finished.
+    pub(super) fn forget(&mut self, range: OffsetRange) {
+        for set in [&mut self.dropped, &mut self.cancelled, &mut self.expired, &mut self.trimmed, &mut self.skipped] {
+            self.has_forgotten |= !set.take(range).is_empty();
+        }
     }
 
     /// Notes how messages ended that were not finished before.

@@ -165,7 +165,7 @@ impl LeaseTable {
         if offsets.is_empty() {
             return Vec::new();
         }
-        let index = self.workers.add(worker, offsets.len());
+        let index = self.workers.add(worker, offsets.len(), view.now());
         let since = view.now();
         let lease = |offset: &Offset| {
             let offset = *offset;
@@ -187,6 +187,7 @@ impl LeaseTable {
                 token: AckToken { offset, nonce: self.nonce, serial },
                 attempt,
                 was_released,
+                is_replayed: view.queue.entry(offset).is_some_and(|entry| entry.is_replayed),
                 deadline,
                 first_attempt_at: None,
             }

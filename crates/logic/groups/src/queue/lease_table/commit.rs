@@ -64,7 +64,7 @@ impl LeaseTable {
                 }
                 self.index_settled(view, *offset);
             }
-            Change::Redriven { ranges, .. } => {
+            Change::Redriven { ranges, .. } | Change::Replayed { ranges, .. } => {
                 for range in ranges {
                     self.rescan(view, *range);
                 }
@@ -106,7 +106,7 @@ impl LeaseTable {
         }
     }
 
-    /// Schedules messages that were dead for another scan: they have no slots, and their headers are needed again.
+    /// Schedules messages that were dead or finished for another scan: they have no slots, and their headers are needed again.
     fn rescan(&mut self, view: View<'_>, range: OffsetRange) {
         self.unlock(range);
         let scanned_to =

@@ -100,7 +100,7 @@ impl LeaseTable {
             ..Message::plain(offset)
         });
         let since = Moment::new(now.get().saturating_sub(lease.held_ms.saturating_add(passed_ms)));
-        let (worker, deadline) = (self.workers.add(worker, 1), now.plus_ms(lease.left_ms - passed_ms));
+        let (worker, deadline) = (self.workers.add(worker, 1, now), now.plus_ms(lease.left_ms - passed_ms));
         self.slots.insert(slot);
         self.slots.set(offset, State::Leased { serial, worker, since, deadline });
         self.deadlines.insert(deadline, offset);

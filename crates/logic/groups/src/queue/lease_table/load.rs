@@ -19,7 +19,26 @@ pub struct Load {
     pub holders: usize,
 }
 
+/// A worker that has messages.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Holder {
+    pub name: String,
+    pub messages: usize,
+    /// For how long it has had messages without settling one, in milliseconds.
+    pub silent_ms: u64,
+}
+
 impl LeaseTable {
+    /// Returns the workers that have messages.
+    pub fn holders(&self, context: &Context) -> Vec<Holder> {
+        let holders = self.workers.iter().map(|worker| Holder {
+            name: worker.name.to_string(),
+            messages: worker.messages,
+            silent_ms: context.now.get().saturating_sub(worker.settled_at.get()),
+        });
+        holders.collect()
+    }
+
     /// Returns the load, in constant time.
     pub fn load(&self) -> Load {
         let [.., leased, settling] = self.slots.counts;

@@ -45,6 +45,16 @@ impl LeaseTable {
         self.move_dead(step, ticket, ranges, |ranges| Change::Dropped { cause: DropCause::Discarded, ranges });
     }
 
+    pub(super) fn discard(&mut self, step: &mut Step<'_>, ticket: Ticket, mut offsets: Vec<Offset>) {
+        if offsets.len() > limits::REQUEST_DEAD_MAX {
+            let error = TooLarge { found: offsets.len(), max: limits::REQUEST_DEAD_MAX };
+            return step.answer_now(ticket, Answer::Dead(Err(error)));
+        }
+        offsets.retain(|offset| self.lock_unleased(step, *offset, false).is_ok());
+        offsets.iter().for_each(|offset| step.drop_message(DropCause::Discarded, *offset));
+        step.answer(ticket, Answer::Dead(Ok(Moved { messages: offsets.len(), has_more: false })));
+    }
+
     /// Skips messages that have been redriven since, or are about to be: their next death needs copies of its own.
     pub(super) fn note_copies(
         &self,

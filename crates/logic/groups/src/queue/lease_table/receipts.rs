@@ -40,6 +40,7 @@ impl LeaseTable {
             if self.order != Order::None && (serial, self.nonce_of(offset)) != (token.serial, token.nonce) {
                 return Err(MoveError::Leased);
             }
+            self.workers.note_outcome(slot.state, step.view.now());
             self.ack(step, &ActiveLease { slot, serial, since });
             return Ok(());
         }

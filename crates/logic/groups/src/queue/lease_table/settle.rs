@@ -77,6 +77,9 @@ impl LeaseTable {
         outcome: Outcome,
     ) -> Result<Settled, SettleError> {
         let offset = lease.slot.offset;
+        if !matches!(outcome, Outcome::Extend { .. }) {
+            self.workers.note_outcome(lease.slot.state, step.view.now());
+        }
         match outcome {
             Outcome::Ack => Ok(self.ack(step, lease)),
             Outcome::AckWithResult(result) => {

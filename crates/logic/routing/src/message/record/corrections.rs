@@ -8,8 +8,8 @@ use bytes::Bytes;
 use highwater_types::batch::{Record, RecordHeader};
 
 use super::{
-    CONTENT_TYPE, COPIED_BYTES_MAX, CORRELATION_ID, ESCAPE, MESSAGE_ID, OMITTED, REPLY_TO, is_reserved, take_room,
-    text_copies, value_of,
+    APP_ID, CONTENT_ENCODING, CONTENT_TYPE, COPIED_BYTES_MAX, CORRELATION_ID, ESCAPE, MESSAGE_ID, OMITTED, REPLY_TO,
+    TYPE, is_reserved, take_room, text_copies, value_of,
 };
 use crate::message::Properties;
 use crate::table::{NAME_BYTES_MAX, Value};
@@ -45,7 +45,8 @@ fn corrections<'a>(properties: &Properties, record: &'a Record) -> Vec<&'a Recor
     let mut is_next_copy = |header: &RecordHeader| {
         copies.next_if(|(name, text)| name == header.name.as_str() && header.value.as_ref() == Some(text)).is_some()
     };
-    let is_for_clients = |name: &str| name.starts_with(ESCAPE) || !is_reserved(name);
+    let is_for_clients =
+        |name: &str| name.starts_with(ESCAPE) || [TYPE, APP_ID, CONTENT_ENCODING].contains(&name) || !is_reserved(name);
     let mut others: Vec<_> =
         record.headers.iter().filter(|it| !is_next_copy(it) && is_for_clients(it.name.as_str())).collect();
     // Nearly all records have their copies in the original order, and never get here.
@@ -63,6 +64,9 @@ fn set(properties: &mut Properties, name: &str, text: Option<&Bytes>) {
         MESSAGE_ID => Some(&mut properties.message_id),
         CORRELATION_ID => Some(&mut properties.correlation_id),
         REPLY_TO => Some(&mut properties.reply_to),
+        TYPE => Some(&mut properties.kind),
+        APP_ID => Some(&mut properties.app_id),
+        CONTENT_ENCODING => Some(&mut properties.content_encoding),
         _ => None,
     };
     if let Some(property) =

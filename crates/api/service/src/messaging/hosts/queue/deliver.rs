@@ -11,6 +11,7 @@ use highwater_routing::table::Value;
 use highwater_routing::topology::QueueKind;
 use highwater_runtime::admission::Holder;
 use highwater_types::Offset;
+use highwater_types::queue::headers::REPLAYED;
 use tokio::time::Instant;
 
 use super::QueueHost;
@@ -101,14 +102,18 @@ impl QueueHost<'_> {
             let headers = Arc::make_mut(&mut message).properties.headers.get_or_insert_default();
             headers.insert(DELIVERY_COUNT, Value::I64((lease.attempt - 1).into()));
         }
+        if lease.is_replayed {
+            Arc::make_mut(&mut message).properties.headers.get_or_insert_default().insert(REPLAYED, Value::Bool(true));
+        }
         let bytes = message.size();
         if !self.consumers.reserve(key.0, bytes) {
             return None;
         }
-        self.consumers.hold(key, lease.token, bytes);
+        self.consumers.hold(key, lease.token, bytes, self.now);
         self.sizes.hold(offset);
         self.delivered.add(1, self.now);
-        let is_redelivered = lease.was_released || lease.attempt > 1 || offset < self.inherited_end;
+        let is_redelivered =
+            lease.was_released || lease.is_replayed || lease.attempt > 1 || offset < self.inherited_end;
         if !is_redelivered {
             self.store.note_progress(self.now);
         }
@@ -123,7 +128,13 @@ impl QueueHost<'_> {
             self.store_settlements().await?;
         }
         let share = attach.user.map(|user| self.service.budgets.share(Budget::QueueWindows, Some(&Holder::User(user))));
-        self.consumers.attach(link, attach.owner, attach.client, attach.prefetch, Reservation::of(share));
+        self.consumers.attach(
+            link,
+            attach.owner,
+            self.store.queue.lend_to(attach.client),
+            attach.prefetch,
+            Reservation::of(share),
+        );
         for subscription in attach.subscriptions {
             if !self.consumers.subscribe(link, subscription) {
                 self.links.send(link, Notice::Cancelled { consumer: subscription.consumer });
@@ -133,7 +144,12 @@ impl QueueHost<'_> {
         let mut held: BTreeMap<Offset, ConsumerId> = attach.held.into_iter().collect();
         for offsets in held.keys().copied().collect::<Vec<_>>().chunks(ROUND_MAX) {
             for lease in self.store.queue.hold_again(offsets.to_vec(), &mut lost).await? {
-                self.consumers.hold((link, held.remove(&lease.offset).unwrap_or(NO_CONSUMER)), lease.token, 0);
+                self.consumers.hold(
+                    (link, held.remove(&lease.offset).unwrap_or(NO_CONSUMER)),
+                    lease.token,
+                    0,
+                    self.now,
+                );
                 self.sizes.hold(lease.offset);
             }
         }

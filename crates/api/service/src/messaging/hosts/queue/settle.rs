@@ -70,7 +70,7 @@ impl QueueHost<'_> {
         };
         let Settlements { finals, returns, receipts, due, .. } = &mut self.settlements;
         let outcomes = if verdict.is_final() { finals } else { returns };
-        for token in offsets.iter().filter_map(|offset| self.consumers.release(link, *offset)) {
+        for token in offsets.iter().filter_map(|offset| self.consumers.release(link, *offset, self.now)) {
             self.sizes.release(token.offset, !verdict.is_final());
             outcomes.push((token, outcome.clone()));
         }

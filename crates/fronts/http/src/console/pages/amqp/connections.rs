@@ -7,17 +7,14 @@ use serde::Deserialize;
 use super::{features, in_section};
 use crate::console::layout::Section;
 use crate::console::page::{Page, View, Visit};
+use crate::console::pages::Clients;
 use crate::console::widgets::{List, or_dash, time};
 use crate::problem::Result;
 
 /// Returns the connections, and a notice about those that are missing.
 async fn listed(visit: &Visit) -> Result<(Vec<v1::AmqpConnection>, Markup)> {
     let listed = visit.client.list_connections(v1::ListConnectionsRequest::default()).await?;
-    let notice = html! {
-        #silent data-live {
-            @for node in listed.silent_nodes { p.notice.bad { "Node " (node) " did not answer, so its clients are missing." } }
-        }
-    };
+    let notice = Clients::silent(&listed.silent_nodes);
     Ok((listed.connections, notice))
 }
 
@@ -79,6 +76,7 @@ impl Page for Consumers {
                 ("Node", Some(|(_, on)| on.node)),
                 ("Channel", Some(|(it, _)| it.channel.into())),
                 ("Prefetch", Some(|(it, _)| it.prefetch.into())),
+                ("Unacked", Some(|(it, _)| it.unacked())),
                 ("Tag", None),
             ],
             text: |(it, on)| format!("{} {} {} {} {}", it.queue, it.tag, on.vhost, on.address, on.name),
@@ -93,6 +91,7 @@ impl Page for Consumers {
                 td.number { (on.node) }
                 td.number { (it.channel) }
                 td.number { @if it.prefetch == 0 { "no limit" } @else { (it.prefetch) } }
+                td.number { (or_dash(it.unacked)) }
                 td { (it.tag) " " (features(&[("auto-ack", !it.needs_ack), ("exclusive", it.exclusive)], "")) }
             }
         });
