@@ -21,4 +21,4 @@ def test_the_first_message_arrives_and_can_be_replayed(there):
     assert subprocess.check_output([sys.executable, "-c", program], timeout=SECONDS_MAX) == b"Welcome, Anna\n"
     script = "".join(blocks("sh")).replace("highwater ", f"'{os.environ['HIGHWATER_BINARY']}' ")
     assert b"Welcome, Anna\nWelcome, Ben\n" in subprocess.check_output(["bash", "-ec", script], timeout=SECONDS_MAX)
-    assert texts(there.drain("emails")) == ["Welcome, Ben"]
+    assert sorted(texts(there.drain("emails"))) == ["Welcome, Anna", "Welcome, Ben"]
