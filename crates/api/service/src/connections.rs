@@ -33,6 +33,7 @@ const NAME_CHARACTERS_MAX: usize = 200;
 /// A connection remembers so many workers that poll, each of which counts as connected for this long.
 const POLLERS_MAX: usize = 32;
 const POLLER_TIMEOUT: Duration = Duration::from_secs(60);
+const ENDED_MAX: usize = 256;
 
 /// What is learnt about a connection while it is served.
 #[derive(Debug, Default)]
@@ -48,7 +49,7 @@ pub(crate) struct Notes {
 }
 
 /// A worker of a queue. That of a stream is listed for as long as this is kept.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Work {
     /// `None` for all topics of a share group.
     topic: Option<TopicId>,
@@ -68,7 +69,15 @@ struct Open {
 
 /// The connections of this node, by a random number: a restarted node must not give an id to another client.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Connections(Arc<Mutex<BTreeMap<u64, Arc<Open>>>>);
+pub(crate) struct Connections(Arc<Mutex<Lists>>);
+
+#[derive(Debug, Default)]
+struct Lists {
+    open: BTreeMap<u64, Arc<Open>>,
+    /// The last connection that has ended for each worker that polls. Its leases outlive it, so a worker that hangs would
+    /// otherwise have no address.
+    ended: VecDeque<(Work, Arc<Open>)>,
+}
 
 /// Keeps a connection in the list.
 #[derive(Debug)]
@@ -88,7 +97,14 @@ impl Registration {
 
 impl Drop for Registration {
     fn drop(&mut self) {
-        locked(&self.connections.0).remove(&self.number);
+        let mut lists = locked(&self.connections.0);
+        let removed = lists.open.remove(&self.number);
+        let Some(open) = removed.filter(|it| !it.notes.is_of_node.load(Ordering::Relaxed)) else { return };
+        for (work, _) in locked(&open.notes.polls).drain(..) {
+            lists.ended.retain(|(other, _)| *other != work);
+            lists.ended.truncate(ENDED_MAX - 1);
+            lists.ended.push_front((work, Arc::clone(&open)));
+        }
     }
 }
 
@@ -126,6 +142,22 @@ impl Notes {
     }
 }
 
+impl Open {
+    /// Leaves out the id, the traffic and the workers.
+    fn described(&self, node: u64) -> v1::ClientConnection {
+        v1::ClientConnection {
+            node,
+            protocol: self.notes.protocol.get().copied().unwrap_or(self.protocol).to_owned(),
+            user: locked(&self.notes.user).as_deref().map(str::to_owned),
+            address: self.peer.to_string(),
+            name: self.notes.name.get().cloned().unwrap_or_default(),
+            encrypted: self.is_encrypted,
+            connected_at_ms: self.since.as_ms(),
+            ..Default::default()
+        }
+    }
+}
+
 impl Shared {
     pub(crate) fn register(
         &self,
@@ -137,6 +169,7 @@ impl Shared {
         let (number, closing) = (folded(self.clock.unique_id().into_bytes()) & NUMBER_MASK, notes.closing.clone());
         let (is_encrypted, since, traffic) = (stream.is_encrypted(), self.clock.now(), stream.traffic());
         locked(&self.connections.0)
+            .open
             .insert(number, Arc::new(Open { notes, protocol, peer, is_encrypted, since, traffic }));
         Registration { connections: self.connections.clone(), number, closing }
     }
@@ -196,6 +229,7 @@ impl Service {
         request: &v1::ListClientsRequest,
     ) -> Vec<v1::ClientConnection> {
         let open: Vec<_> = locked(&self.connections.0)
+            .open
             .iter()
             .map(|(number, it)| (*number, Arc::clone(it), it.traffic.totals()))
             .collect();
@@ -214,22 +248,22 @@ impl Service {
             let (received_bytes, sent_bytes) = it.traffic.totals();
             (is_wanted && !it.notes.is_of_node.load(Ordering::Relaxed)).then(|| v1::ClientConnection {
                 id: format!("{node}-{number:012x}"),
-                node,
-                protocol: it.notes.protocol.get().copied().unwrap_or(it.protocol).to_owned(),
-                user: locked(&it.notes.user).as_deref().map(str::to_owned),
-                address: it.peer.to_string(),
-                name: it.notes.name.get().cloned().unwrap_or_default(),
-                encrypted: it.is_encrypted,
-                connected_at_ms: it.since.as_ms(),
                 received_bytes,
                 sent_bytes,
                 receive_rate: rate(before.0, received_bytes),
                 send_rate: rate(before.1, sent_bytes),
                 workers,
                 former_workers,
+                ..it.described(node)
             })
         };
-        open.into_iter().filter_map(listed).collect()
+        let is_wanted = |(work, _): &&(Work, _)| topic.is_some() && work.topic == topic && work.group == request.group;
+        let ended = |(work, it): &(Work, Arc<Open>)| v1::ClientConnection {
+            former_workers: vec![work.name.clone()],
+            ..it.described(node)
+        };
+        let ended: Vec<_> = locked(&self.connections.0).ended.iter().filter(is_wanted).map(ended).collect();
+        open.into_iter().filter_map(listed).chain(ended).collect()
     }
 
     pub(crate) async fn close_client(&self, request: v1::CloseClientRequest) -> Result<v1::CloseClientResponse> {
@@ -240,7 +274,7 @@ impl Service {
             .and_then(|(node, number)| node.parse().ok().zip(u64::from_str_radix(number, 16).ok()));
         let (node, number) = parts.map(|(node, number)| (NodeId::new(node), number)).ok_or_else(missing)?;
         if node == self.router.node() {
-            locked(&self.connections.0).get(&number).ok_or_else(missing)?.notes.closing.cancel();
+            locked(&self.connections.0).open.get(&number).ok_or_else(missing)?.notes.closing.cancel();
             return Ok(v1::CloseClientResponse {});
         }
         self.require(FeatureLevel::SIXTEEN, "closing a connection of another node")?;

@@ -90,6 +90,10 @@ impl Service {
             }
         }
         let mut workers: Vec<_> = workers.into_values().collect();
+        // A connection that has ended has no id, and only stands in for one that has not.
+        for worker in workers.iter_mut().filter(|it| it.connections.iter().any(|on| !on.id.is_empty())) {
+            worker.connections.retain(|on| !on.id.is_empty());
+        }
         workers.sort_by_key(|it| std::cmp::Reverse((it.is_stuck, it.silent_ms, it.unacked)));
         Ok((workers, listed.silent_nodes))
     }

@@ -92,7 +92,10 @@ impl Report for Whole {
         if let Some(setup) = &self.setup {
             parts.push(setup.facts(page));
             let consumers = setup.consumers.iter().map(|it| {
-                let connections = list(it.connections.iter().map(|on| format!("{} ({})", on.id, on.address)));
+                let connections =
+                    list(it.connections.iter().map(|on| {
+                        format!("{} ({})", if on.id.is_empty() { "disconnected" } else { &on.id }, on.address)
+                    }));
                 (&it.name, it.unacked, it.silent_ms.map(rounded_duration), connections.replace(',', ", "))
             });
             let table = Table::new(["CONSUMER", "UNACKED", "SILENT FOR", "CONNECTION"])

@@ -151,6 +151,17 @@ fn a_consumer_that_settles_nothing_needs_attention_until_its_connection_is_close
     });
 }
 
+#[test]
+fn a_stuck_client_of_sqs_keeps_its_address_when_its_connection_ends() {
+    simulate(3, async |cluster| {
+        Scene::new(cluster, sqs::new).await.client("one").publish_all(&["a"]).await;
+        sqs::Sqs(cluster.clone(), 1).call("ReceiveMessage", json!({"QueueUrl": QUEUE, "VisibilityTimeout": 600})).await;
+        pass_seconds(2 * LEASE_SECONDS).await;
+        let found = state(cluster, QUEUE).await;
+        assert!(found["attention"].as_str().unwrap().starts_with("a client of SQS at 127.0.0.1:1 holds 1 "), "{found}");
+    });
+}
+
 /// Expects one dead letter of each of two queues in one dead-letter queue, and returns them one after the other.
 async fn redrive_both(cluster: &Cluster, mut worker: Box<dyn Driver>) {
     until("both have moved", async || state(cluster, DEAD).await["dead"] == 2).await;

@@ -134,7 +134,7 @@ impl Setup {
                                 } @else {
                                     span { (on.address) " " span.muted { (on.user()) " " (on.name) } }
                                 }
-                                (Clients::close_button(visit, on))
+                                @if on.id.is_empty() { span.muted { "disconnected" } } @else { (Clients::close_button(visit, on)) }
                             }
                         }
                     }
