@@ -383,7 +383,9 @@ impl Drop for DataDir {
         self.background.stop();
         self.background.run_pending();
         self.flusher.drain();
-        let _replayed_by_the_next_start = self.flusher.remove_journal();
+        if self.flusher.remove_journal().is_err() {
+            self.flusher.abandon_journal();
+        }
     }
 }
 

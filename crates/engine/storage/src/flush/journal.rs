@@ -192,6 +192,12 @@ impl Flusher {
         self.shared.empty_current(Occasion::Removal)
     }
 
+    /// Closes the files of the journal and leaves them to the next start. Its segments would otherwise keep the flusher alive.
+    pub(crate) fn abandon_journal(&self) {
+        let state = lock(&self.shared.journal.state).take();
+        drop(state);
+    }
+
     /// Makes sure that the journal has no copy for a log that is closed. Blocks.
     pub(crate) fn remove_from_journal(&self, key: LogKey) -> Result<(), Poisoned> {
         let _one_at_a_time = lock(&self.shared.journal.emptying);

@@ -10,6 +10,7 @@ use super::file::FIRST_BLOCK;
 use super::{FILE_AGE_MAX, JOURNAL, JournalOptions};
 use crate::disk::Disk;
 use crate::disk::sim::{CrashMode, SimDisk};
+use crate::error::{FileError, FileStep};
 use crate::sealed_file::{self, FileKind};
 use crate::testing::{NOW, data_dir, edit_file, entry, read_file};
 use crate::{DataDir, DataDirOptions, EntryKind, Log, LogKey, LogOptions};
@@ -228,4 +229,18 @@ fn the_format_does_not_change() {
     let disk = damaged(CrashMode::LosePending, &[]);
     let file = read_file(&disk, &journal_files(&disk)[0]);
     assert_eq!(crate::codec::checksum(0, &[&file[..FIRST_BLOCK + 3 * BLOCK_ALIGN]]), 1_594_959_776);
+}
+
+#[test]
+fn a_directory_that_has_failed_closes_its_files_when_it_is_dropped() {
+    let node = Node::new(1 << 20);
+    assert_eq!(node.round(&[100; 6]), [1, 0, 0]);
+    let flusher = Arc::downgrade(&node.data.flusher().shared);
+    node.data
+        .flusher()
+        .poison()
+        .set(FileError::io(FileStep::Sync, Path::new("/data"))(std::io::Error::other("planted")));
+    drop((node.logs, node.data));
+    assert!(flusher.upgrade().is_none());
+    assert_eq!(lengths(&open(&node.disk).unwrap()), [Some(2); 6]);
 }
