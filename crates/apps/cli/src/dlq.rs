@@ -122,7 +122,10 @@ pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<DlqVerb>) -> Resu
             // For programs, a topic alone always means the counts of its queues.
             if is_bare
                 && let Ok(queues) = admin.list_queues(Some(name)).await
-                && (queues.len() != 1 || output.output == OutputForm::Json)
+                && (queues.len() > 1
+                    || output.output == OutputForm::Json
+                    // A queue that the list hides from the user gets a refusal below.
+                    || queues.is_empty() && admin.lookup_queue(name, None).await.is_err())
             {
                 return list::overview(&admin, Some(&name.parse()?), output.output).await;
             }
