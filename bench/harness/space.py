@@ -2,6 +2,7 @@
 
 import argparse
 import contextlib
+import statistics
 import subprocess
 import threading
 import time
@@ -19,6 +20,11 @@ MESSAGE_BYTES = 10_000
 SMALL_QUEUES = 100
 ACKED_EVERY = 4
 FAILED = "failed"
+VIEW_ROUNDS = 7
+VIEWS = (
+    *("queue list", "queue stats queue-7", "dlq list"),
+    *(f"/console{page}" for page in ("", "/queues", "/queue?name=queue-7", "/dead", "/connections", "/find?id=none")),
+)
 
 
 @dataclass
@@ -174,7 +180,20 @@ def queues(run: Run) -> None:
             run.note(row, node.system, _seconds(node.restart(f"-topic queue-{count - 1}"), TIMEOUT_SECONDS))
 
 
-ROWS = {row.__name__: row for row in (empty, small, pinned, delayed, queues)}
+def lists(run: Run) -> None:
+    """Time what shows the queues of a node that has many, each with a message."""
+    run.wait()
+    count = run.scaled(5_000)
+    for system in (system for system in run.systems if system.is_highwater):
+        with run.attempt(row := f"declaring {count:,} queues with a message", system), contextlib.closing(run.start(system)) as node:
+            run.note(row, system, _seconds(node.load(f"-count {count} -size 100 declare")["seconds"], TIMEOUT_SECONDS))
+            for view in VIEWS:
+                with run.attempt(row := f"with those {count:,}: `{view}`", system):
+                    times = [node.time_view(view) for _ in range(VIEW_ROUNDS)]
+                    run.note(row, system, f"{cells.number(statistics.median(times))} s, at most {cells.number(max(times))}")
+
+
+ROWS = {row.__name__: row for row in (empty, small, pinned, delayed, queues, lists)}
 
 
 def main() -> int:

@@ -6,6 +6,8 @@ import os
 import subprocess
 import time
 from dataclasses import dataclass
+from http import HTTPStatus
+from http.client import HTTPConnection
 from pathlib import Path
 
 from . import options, systems
@@ -108,6 +110,19 @@ class Node:
         """Return the disk space that `topic list` shows. Earlier releases have only the size of the entries."""
         topics = json.loads(highwater_command(self.system.path, self.server, "topic list"))
         return sum(topic.get("disk_bytes") or topic["size_bytes"] for topic in topics)
+
+    def time_view(self, view: str) -> float:
+        """Return the seconds that a command takes, or a page if the view is a path."""
+        began = time.monotonic()
+        if not view.startswith("/"):
+            highwater_command(self.system.path, self.server, view)
+            return time.monotonic() - began
+        with contextlib.closing(HTTPConnection(self.server.addresses["http"][0], timeout=TIMEOUT_SECONDS)) as http:
+            http.request("GET", view)
+            answer = http.getresponse()
+            if not answer.read() or answer.status != HTTPStatus.OK:
+                raise RunError(f"{view} has answered with the status {answer.status}")
+        return time.monotonic() - began
 
     def close(self) -> None:
         """End the clients and the server, and delete the data."""

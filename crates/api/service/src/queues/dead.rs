@@ -42,7 +42,7 @@ impl Service {
             self.dead_places(&request.topic, &request.group, request.filter.as_ref(), request.from.as_ref())?;
         let listed = self.with_answer_place(|| self.list_places(&request, places.clone())).await?;
         if listed.messages.is_empty() && !listed.has_more && request.from.is_none() {
-            self.check_none_is_hidden(&request.topic, &request.group, request.filter.as_ref())?;
+            self.check_empty_answer(&request.topic, &request.group, request.filter.as_ref())?;
         }
         Ok(listed)
     }
@@ -142,9 +142,20 @@ impl Service {
         Some((queue, targets.iter().filter_map(|target| target.topic(&image)).map(TopicName::to_string).collect()))
     }
 
-    /// Refuses the answer that a queue has no dead letters, if they may lie where the client cannot look.
-    pub(super) fn check_none_is_hidden(&self, topic: &str, group: &str, filter: Option<&v1::DeadFilter>) -> Result<()> {
-        let (_, topics) = self.dead_letter_topics(topic, group, &filter.cloned().unwrap_or_default()).unzip();
+    /// Refuses the answer that no dead letter matches, if they may lie where the client cannot look, or if the filter names a
+    /// queue from which none can come. Those of a queue that was deleted can still be selected.
+    pub(super) fn check_empty_answer(&self, topic: &str, group: &str, filter: Option<&v1::DeadFilter>) -> Result<()> {
+        let (filter, image) = (filter.cloned().unwrap_or_default(), self.router.image());
+        let (queue, origin) = (self.declared(topic, group), filter.died_in.as_str());
+        let name = queue.as_ref().map_or(group, Declared::name);
+        let is_origin =
+            queue.as_ref().and_then(|it| it.neighbour(&image, origin)).is_some_and(|it| it.dies_into(&image, name));
+        if self.may_ask_others() && !is_origin && !["", name].contains(&origin) {
+            return Err(ApiError::invalid(printable(&format!(
+                "no queue '{origin}' sends its dead letters to '{name}', and none of them matches; check the name after died-in"
+            ))));
+        }
+        let (_, topics) = self.dead_letter_topics(topic, group, &filter).unzip();
         let check = |topic: &String| self.check("list dead letters", &Access::topic(Operation::Read, topic));
         topics.iter().flatten().try_for_each(check)
     }

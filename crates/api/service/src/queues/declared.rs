@@ -59,6 +59,19 @@ impl Declared {
         Some(&image.topic_by_id(id)?.name)
     }
 
+    /// Returns the queue with a name in the same protocol and virtual host.
+    pub(super) fn neighbour(&self, image: &MetadataImage, name: &str) -> Option<Self> {
+        match self {
+            Self::Amqp(queue) => image.topology().queue(&queue.vhost, name).cloned().map(Self::Amqp),
+            Self::Sqs(_) => image.sqs_queue(name).cloned().map(Self::Sqs),
+        }
+    }
+
+    /// Returns whether its dead letters can reach the queue with a name.
+    pub(super) fn dies_into(&self, image: &MetadataImage, name: &str) -> bool {
+        self.dead_letter_queues(image).iter().any(|target| target.name() == name)
+    }
+
     /// Returns the other queues that its dead letters can reach.
     pub(super) fn dead_letter_queues(&self, image: &MetadataImage) -> Vec<Self> {
         let mut queues: Vec<Self> = match self {

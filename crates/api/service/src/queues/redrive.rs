@@ -96,7 +96,7 @@ impl Service {
         }
         let next = places.next().map(|place| v1::DeadCursor { started_at_ms: started_at.as_ms(), ..place.at });
         if done.messages + done.left == 0 && next.is_none() && from.is_none() {
-            self.check_none_is_hidden(topic, group, filter.as_ref())?;
+            self.check_empty_answer(topic, group, filter.as_ref())?;
         }
         Ok(v1::MoveDeadResponse { has_more: next.is_some(), next, ..done })
     }

@@ -11,7 +11,7 @@ use crate::console::remark;
 use crate::error::{About as _, CliError};
 use crate::names::Names;
 use crate::output::{OutputArgs, Page, Report, row};
-use crate::text::{exact_duration, parse_duration};
+use crate::text::{ms, parse_duration, rounded_duration};
 
 /// The first message of a new queue group.
 pub(crate) static STARTS: Names<QueueStart> = Names(&[
@@ -57,7 +57,7 @@ pub(super) async fn run(admin: &Admin, args: SetArgs) -> Result<(), CliError> {
         kept?;
         remark(match keep.is_zero() {
             true => "finished messages are freed".to_owned(),
-            false => format!("finished messages are kept for {}", exact_duration(keep)),
+            false => format!("finished messages are kept for {}", rounded_duration(ms(keep))),
         });
     }
     if !is_new && args.from.is_some() {

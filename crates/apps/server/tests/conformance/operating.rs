@@ -171,7 +171,14 @@ async fn redrive_both(cluster: &Cluster, mut worker: Box<dyn Driver>) {
     assert!(listed[0]["died_in"] == QUEUE && listed[0]["topic"] == DEAD && listed[1].is_null(), "{listed}");
 
     let redrive = async |name| cluster.ask(&format!("POST /v1/queues/{name}/-/dead/redrive"), json!({})).await;
+    let redrive_from = async |origin: &str| {
+        let request = format!("POST /v1/queues/{DEAD}/-/dead/redrive");
+        cluster.http(1, &request, "", &json!({"died_in": origin})).await.unwrap()
+    };
+    let (status, problem) = redrive_from("mistyped").await;
+    assert!(status == 400 && problem.to_string().contains("no queue 'mistyped'"), "{problem}");
     assert_eq!(redrive(QUEUE).await["messages"], 1);
+    assert_eq!(redrive_from(QUEUE).await.1["messages"], 0);
     assert_eq!(worker.ack_next().await, QUEUE);
     assert_eq!(redrive(DEAD).await["messages"], 1);
     assert_eq!([&state(cluster, "other").await["due"], &state(cluster, DEAD).await["dead"]], [1, 0]);

@@ -88,20 +88,15 @@ impl Service {
             return Err(ApiError::invalid("a message does not say in which queue it died"));
         }
         let image = self.router.image();
-        let (origin, access) = match queue {
-            Declared::Amqp(queue) => {
-                let access = VirtualHost::new(self.clone(), &queue.vhost).queue_access(Operation::Write, name);
-                (image.topology().queue(&queue.vhost, name).cloned().map(Declared::Amqp), access)
-            }
-            Declared::Sqs(_) => (
-                image.sqs_queue(name).cloned().map(Declared::Sqs),
-                Some(Access::topic(Operation::Write, name).into_owned()),
-            ),
+        let access = match queue {
+            Declared::Amqp(queue) => VirtualHost::new(self.clone(), &queue.vhost).queue_access(Operation::Write, name),
+            Declared::Sqs(_) => Some(Access::topic(Operation::Write, name).into_owned()),
         };
         access.iter().try_for_each(|access| self.check("redrive", access))?;
-        let origin = origin
+        let origin = queue
+            .neighbour(&image, name)
             .ok_or_else(|| ApiError::invalid(format!("the queue '{name}' no longer exists; declare it again")))?;
-        if origin.dead_letter_queues(&image).iter().all(|target| target.name() != queue.name()) {
+        if !origin.dies_into(&image, queue.name()) {
             let text = format!(
                 "the dead letters of '{name}' do not go to '{}' now; restore its dead-letter target",
                 queue.name()

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 
 use highwater_notation::text::size;
+use highwater_proto::v1::QueueRole;
 use highwater_service::queues::OWN_KIND;
 use highwater_service::summary::{GroupSummary, QueueSummary, Summary};
 use maud::{Markup, html};
@@ -79,15 +80,17 @@ impl Page for Overview {
 
 fn charts(visit: &Visit) -> Markup {
     let (Summary { topics, queues, groups, .. }, history) = (&visit.summary, &visit.client.context.history);
-    let of_queues = |measure: fn(String) -> Measure| {
-        history.sum(queues.keys().map(|(topic, group)| (topic.clone(), measure(group.clone()))))
-    };
+    let acked = history.sum(queues.keys().map(|(topic, group)| (topic.clone(), Measure::Acked(group.clone()))));
+    // No worker is meant to drain a dead-letter queue, so its messages would spoil the forecast.
+    let for_workers = || queues.iter().filter(|(_, queue)| queue.role != QueueRole::DeadLetters);
+    let backlog =
+        history.sum(for_workers().map(|((topic, group), _)| (topic.clone(), Measure::Backlog(group.clone()))));
     let lag = history.sum(groups.iter().flat_map(|(group, counts)| lag_series(group, counts.lag_records.keys())));
     html! {
         .charts {
             (chart("Published per second", &history.sum(topics.keys().map(|topic| (topic.clone(), Measure::Published)))))
-            (chart("Acked in queues per second", &of_queues(Measure::Acked)))
-            (backlog_chart("Backlog of queues", &of_queues(Measure::Backlog), queues.values().map(QueueSummary::backlog).sum()))
+            (chart("Acked in queues per second", &acked))
+            (backlog_chart("Backlog of queues", &backlog, for_workers().map(|(_, queue)| queue.backlog()).sum()))
             (backlog_chart("Lag of groups", &lag, groups.values().map(GroupSummary::lag).sum()))
         }
     }
