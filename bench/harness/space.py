@@ -185,12 +185,17 @@ def lists(run: Run) -> None:
     run.wait()
     count = run.scaled(5_000)
     for system in (system for system in run.systems if system.is_highwater):
-        with run.attempt(row := f"declaring {count:,} queues with a message", system), contextlib.closing(run.start(system)) as node:
+        with (
+            run.attempt(row := f"declaring {count:,} queues with a message", system),
+            contextlib.closing(run.start(system)) as node,
+        ):
             run.note(row, system, _seconds(node.load(f"-count {count} -size 100 declare")["seconds"], TIMEOUT_SECONDS))
             for view in VIEWS:
                 with run.attempt(row := f"with those {count:,}: `{view}`", system):
                     times = [node.time_view(view) for _ in range(VIEW_ROUNDS)]
-                    run.note(row, system, f"{cells.number(statistics.median(times))} s, at most {cells.number(max(times))}")
+                    run.note(
+                        row, system, f"{cells.number(statistics.median(times))} s, at most {cells.number(max(times))}"
+                    )
 
 
 ROWS = {row.__name__: row for row in (empty, small, pinned, delayed, queues, lists)}

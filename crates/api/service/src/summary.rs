@@ -120,7 +120,8 @@ impl Summary {
             ),
             (
                 self.lacks_conditions,
-                "some queues were not examined in time for their age, dead letters and stuck consumers".to_owned(),
+                "ages, dead letters and stuck consumers are missing for queues whose node is busy or not upgraded"
+                    .to_owned(),
             ),
         ];
         all.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect()

@@ -154,7 +154,9 @@ impl FoundRow {
             self.timestamp.as_deref().unwrap_or("no longer in the topic")
         );
         if self.groups.is_empty() {
-            return format!("{head}the topic has no queue groups; consumer groups read the message at its offset\n");
+            return format!(
+                "{head}the topic has no queue groups that you may see; consumer groups read the message at its offset\n"
+            );
         }
         let table = Table::new(["QUEUE", "STATE", "FAILED", "DETAIL", "LAST REASON"]);
         let mut table = table.wrap(["DETAIL", "LAST REASON"]);

@@ -130,7 +130,13 @@ impl Failure {
         if let Some(error) = ServerError::from_status(status) {
             return Self::Server(error);
         }
-        let error = ConnectionError::new(server, &describe(status));
+        let is_too_old = status.code() == tonic::Code::Unimplemented && status.message().contains("OperatorService");
+        let advice = if is_too_old {
+            "; the node is too old for this, so upgrade it, or name a topic and its group"
+        } else {
+            ""
+        };
+        let error = ConnectionError::new(server, &(describe(status) + advice));
         if highwater_proto::untyped::is_unsent(status) {
             return Self::Unsent(error);
         }

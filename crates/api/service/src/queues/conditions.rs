@@ -84,6 +84,8 @@ impl Service {
             node.ask_other_nodes(FeatureLevel::SIXTEEN, methods::LIST_QUEUE_CONDITIONS, &request, NODE_TIMEOUT);
         let (mut all, (answers, silent)) = tokio::join!(self.led_conditions(), others);
         all.is_incomplete |= !silent.is_empty() || answers.iter().any(|answer| answer.is_incomplete);
+        all.is_incomplete |=
+            self.router.image().feature_level() < FeatureLevel::SIXTEEN && self.router.image().nodes().count() > 1;
         all.queues.extend(answers.into_iter().flat_map(|answer| answer.conditions));
         all
     }

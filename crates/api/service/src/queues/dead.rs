@@ -142,7 +142,7 @@ impl Service {
         Some((queue, targets.iter().filter_map(|target| target.topic(&image)).map(TopicName::to_string).collect()))
     }
 
-    /// Refuses the answer that no dead letter matches, if they may lie where the client cannot look, or if the filter names a
+    /// Refuses the answer that no dead letter matches, if they may lie where the client or this cluster cannot look, or if the filter names a
     /// queue from which none can come. Those of a queue that was deleted can still be selected.
     pub(super) fn check_empty_answer(&self, topic: &str, group: &str, filter: Option<&v1::DeadFilter>) -> Result<()> {
         let (filter, image) = (filter.cloned().unwrap_or_default(), self.router.image());
@@ -154,6 +154,9 @@ impl Service {
             return Err(ApiError::invalid(printable(&format!(
                 "no queue '{origin}' sends its dead letters to '{name}', and none of them matches; check the name after died-in"
             ))));
+        }
+        if queue.is_some() && self.may_ask_others() {
+            self.require(FeatureLevel::SIXTEEN, "looking into dead-letter queues")?;
         }
         let (_, topics) = self.dead_letter_topics(topic, group, &filter).unzip();
         let check = |topic: &String| self.check("list dead letters", &Access::topic(Operation::Read, topic));
@@ -176,7 +179,7 @@ impl Service {
                     (&one.filter.died_in, name(one).unwrap_or_default(), name(other).unwrap_or_default());
                 return Err(ApiError::invalid(printable(&format!(
                     "the dead letters of '{origin}' lie in both '{one}' and '{other}', which may hold copies of the same \
-                     message; redrive one of these queues, with the condition died-in={origin}"
+                     message; redrive one of these queues, with the condition died-in={origin}, and drop the copies in the other"
                 ))));
             }
         }

@@ -16,8 +16,9 @@ use super::dead::Place;
 use super::outcomes::mismatched;
 use super::partitions::LedPartition;
 use crate::Service;
-use crate::error::Result;
+use crate::error::{ApiError, Result};
 use crate::forward::done_in_part;
+use crate::management::printable;
 
 /// The maximum number of messages that one step moves in a partition.
 const STEP_MAX: u32 = 10_000;
@@ -123,6 +124,22 @@ impl Service {
     }
 }
 
+/// Refuses to drop messages that have expired into a dead-letter queue, unless the filter asks for them. Its workers may only
+/// be late, and the messages delayed jobs.
+fn check_no_job(found: &[(Offset, v1::MessageStatus)], filter: Option<&v1::DeadFilter>) -> Result<()> {
+    let is_chosen = filter.is_some_and(|it| {
+        it.cause() == v1::DeathCause::Expired || !it.reason.is_empty() || it.end.is_some() || !it.offsets.is_empty()
+    });
+    let has_expired = |it: &v1::MessageStatus| it.death.is_some_and(|death| death.cause() == v1::DeathCause::Expired);
+    match found.iter().find_map(|(_, it)| it.died_in.as_ref().filter(|_| has_expired(it) && !is_chosen)) {
+        Some(origin) => Err(ApiError::invalid(printable(&format!(
+            "messages that have expired in '{origin}' may be delayed jobs; if they are not, drop them with the condition \
+             reason~expired"
+        )))),
+        None => Ok(()),
+    }
+}
+
 impl LedPartition {
     async fn move_dead(
         &self,
@@ -133,6 +150,9 @@ impl LedPartition {
         let group = GroupId::new(&request.group)?;
         let max = usize::try_from(request.messages_max.min(STEP_MAX)).unwrap_or(usize::MAX);
         let found = self.find_dead(service, (&request.topic, &group), request.filter.as_ref(), max).await?;
+        if what == Move::Drop {
+            check_no_job(&found.messages, request.filter.as_ref())?;
+        }
         let select = |waits: bool| -> Vec<Offset> {
             found.messages.iter().filter(|(_, it)| it.died_in.is_some() == waits).map(|(offset, _)| *offset).collect()
         };

@@ -104,7 +104,8 @@ impl<'a> Targets<'a> {
                 !is_second_try && (past.has_died() || self.1.contains(queue.name.as_str()))
             }
             Declared::Amqp(queue) => {
-                let was_delayed = past.cause == DeathCause::Expired && !is_named_for_dead_letters(&queue.name);
+                let is_for_jobs = used.has_workers || used.has_acks || !is_named_for_dead_letters(&queue.name);
+                let was_delayed = past.cause == DeathCause::Expired && is_for_jobs;
                 let will_return = || passes_on(queue, past) && self.leads_back(queue, past);
                 past.has_died() && !past.has_returned && !was_delayed && !will_return()
             }
@@ -138,7 +139,7 @@ fn passes_on(queue: &Queue, past: &Past) -> bool {
 }
 
 /// A job whose delay is over and one that nobody took in time arrive with the same history, and through the same kind of
-/// declaration. Only the name of their new queue tells them apart. In doubt it is a job, which must not be dropped.
+/// declaration. Only the workers and the name of their new queue tell them apart. In doubt it is a job, which must not be dropped.
 fn is_named_for_dead_letters(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     let mut words = name.split(|letter: char| !letter.is_ascii_alphabetic());

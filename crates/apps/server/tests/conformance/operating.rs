@@ -244,6 +244,28 @@ fn a_job_is_no_dead_letter_after_a_delay_or_beside_dead_letters() {
 }
 
 #[test]
+fn what_expires_into_a_queue_with_the_name_of_a_dead_letter_queue_may_still_be_a_job() {
+    simulate(3, async |cluster| {
+        let mut worker = declare_with(cluster, DEAD, Table::default()).await;
+        declare_with(cluster, "delay", dead_lettering("", &[("x-message-ttl", 100)])).await;
+        for body in ["a", "b"] {
+            publish(cluster, "delay", body).await;
+        }
+        until("both have expired", async || state(cluster, DEAD).await["dead"] == 2).await;
+        let (status, problem) = dead_call(cluster, "delay", "drop").await;
+        assert!(status == 400 && problem.to_string().contains("may be delayed jobs"), "{problem}");
+        let chosen = json!({"reason": "expired", "max": 1});
+        assert_eq!(cluster.ask("POST /v1/queues/delay/-/dead/drop", chosen).await["messages"], 1);
+
+        worker.consume(DEAD).await;
+        worker.message().await;
+        publish(cluster, "delay", "c").await;
+        pass_seconds(3).await;
+        assert_eq!(state(cluster, DEAD).await["state"], "working");
+    });
+}
+
+#[test]
 fn a_dead_letter_queue_may_expire_into_an_archive_and_a_redrive_pushes_nothing_out() {
     simulate(3, async |cluster| {
         let mut expiring = dead_lettering("", &[("x-message-ttl", 86_400_000)]);

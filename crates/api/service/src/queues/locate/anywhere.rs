@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::stream::{self, StreamExt as _};
 use highwater_metadata::Access;
 use highwater_proto::v1;
-use highwater_types::{ErrorCode, Operation};
+use highwater_types::{ErrorCode, FeatureLevel, Operation};
 use prost::Message as _;
 use tokio::time::timeout_at;
 
@@ -27,6 +27,8 @@ impl Service {
             let limits = format!("at most {FOUND_MAX} messages in {SEARCHED_MAX} records of each partition");
             return Err(ApiError::invalid(format!("a search needs an id, and finds {limits}")));
         }
+        // An older leader knows fewer kinds of ids, and does not say how far it has looked.
+        self.require(FeatureLevel::SIXTEEN, "a search in all topics")?;
         let (image, max) = (self.router.image(), if *messages_max == 0 { FOUND_DEFAULT } else { *messages_max });
         let topics = image.topics().filter(|topic| !topic.is_internal()).map(|topic| topic.name.to_string());
         let mut topics: Vec<String> =

@@ -222,11 +222,12 @@ impl Action for PublishToExchange {
         let attributes: Map<String, _> = self.attributes().unwrap_or_default().into_iter().map(typed).collect();
         let attributes = if attributes.is_empty() { String::new() } else { Value::from(attributes).to_string() };
         let command = Command::of_amazon("sns publish").option_with_arn("topic-arn", &arn("sns", &self.exchange));
-        command
-            .option("message", &self.body())
-            .option("message-group-id", &self.routing_key)
-            .option("message-attributes", &attributes)
-            .line()
+        // Amazon's command line would send the contents of the file that such a body names.
+        let command = match self.body.starts_with("file://") || self.body.starts_with("fileb://") {
+            true => command.option("cli-input-json", &json!({"Message": self.body()}).to_string()),
+            false => command.option("message", &self.body()),
+        };
+        command.option("message-group-id", &self.routing_key).option("message-attributes", &attributes).line()
     }
 
     fn next(&self) -> String {
@@ -253,5 +254,16 @@ impl Action for PublishToExchange {
             content_type: String::new(),
         };
         Ok(format!("Published to {}.", counted(client.publish_to_exchange(request).await?.copies.into(), "queue")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_command_for_sns_does_not_send_a_file_that_the_body_names() {
+        let command = PublishToExchange { body: "file://a".to_owned(), is_sns: true, ..Default::default() }.command();
+        assert!(command.ends_with(r#"--cli-input-json '{"Message":"file://a"}'"#), "{command}");
     }
 }
