@@ -107,3 +107,30 @@ def test_a_purge_frees_the_groups(fifo):
     queue.purge_queue()
     queue.send("e", MessageGroupId="g")
     assert bodies(queue.receive()) == ["e"]
+
+
+def test_a_group_that_keeps_failing_takes_turns_with_the_others(fifo, there):
+    queue, seen = fifo().via(there), []
+    for group in "xab":
+        queue.send(f"{group}1", f"{group}2", MessageGroupId=group)
+    for _ in range(7):
+        (message,) = queue.receive(1)
+        seen.append(message["Body"])
+        if message["Body"] == "x1":
+            queue.hide(message, 0)
+        else:
+            queue.delete(message)
+    assert [it for it in seen if it != "x1"] == ["a1", "a2", "b1", "b2"]
+    assert seen[:2] == ["x1", "a1"]
+    assert "x1" in seen[2:4]
+
+
+def test_a_handle_ends_with_its_visibility_timeout(fifo, there):
+    queue = fifo().via(there)
+    queue.send("a", MessageGroupId="g")
+    (old,) = queue.receive(VisibilityTimeout=0)
+    with refused("InvalidParameterValue", "The receipt handle has expired"):
+        queue.delete(old)
+    assert bodies(queue.receive()) == ["a"]
+    with refused("AWS.SimpleQueueService.MessageNotInflight"):
+        queue.hide(old, 0)

@@ -40,10 +40,12 @@ def custom(start):
     return start(1, account | {"http.path_prefix": "/hw", "auth.trusted_proxies": ["127.0.0.1"]})
 
 
-def test_the_example_of_the_manual_prints_its_message(custom, monkeypatch, capsys):
+def test_the_example_of_the_manual_prints_its_message(custom, capsys):
     page = (Path(__file__).parents[2] / "docs/sqs.md").read_text()
-    monkeypatch.setenv("AWS_ENDPOINT_URL", custom.url())
-    exec(re.search(r"```python\n(.*?)```", page, re.DOTALL)[1], {})
+    example = re.search(r"```python\n(.*?)```", page, re.DOTALL)[1]
+    example, replaced = re.subn("http://localhost:7480", custom.url(), example)
+    assert replaced == 1
+    exec(example, {})
     assert capsys.readouterr().out == "hello\n"
 
 
@@ -85,6 +87,13 @@ def test_an_error_in_json_has_both_of_its_names(nodes):
     assert response.headers["x-amzn-RequestId"]
 
 
+def test_the_query_protocol_writes_an_empty_result_and_the_detail_of_an_error_as_amazon_does(nodes, query):
+    assert b"<ListQueuesResult/>" in ask(nodes, "/", "Action=ListQueues&QueueNamePrefix=absent", {})[1]
+    with pytest.raises(query.exceptions.ClientError) as caught:
+        query.get_queue_url(QueueName="absent")
+    assert "Detail" in caught.value.response["Error"]
+
+
 @pytest.mark.parametrize(
     ("headers", "body", "code"),
     [
@@ -95,9 +104,10 @@ def test_an_error_in_json_has_both_of_its_names(nodes):
         ({}, "Action=SendMessage&MessageBody=a", "MissingParameter"),
         ({"Content-Length": str(8 << 20)}, "", "InvalidParameterValue"),
         (target("SendMessage"), "{", "SerializationException"),
-        (target("SendMessage"), '{"MessageBody": {}}', "InvalidParameterValue"),
-        (target("SendMessageBatch"), '{"Entries": "a"}', "InvalidParameterValue"),
-        (target("ReceiveMessage"), '{"WaitTimeSeconds": 1.5}', "InvalidParameterValue"),
+        (target("SendMessage"), '{"MessageBody": {}}', "InvalidParameterValueException"),
+        (target("SendMessageBatch"), '{"Entries": "a"}', "InvalidParameterValueException"),
+        (target("ReceiveMessage"), '{"WaitTimeSeconds": 1.5}', "InvalidParameterValueException"),
+        (target("GetQueueUrl"), "{}", "MissingRequiredParameterException"),
     ],
 )
 def test_a_malformed_request_gets_a_well_formed_error(nodes, headers, body, code):

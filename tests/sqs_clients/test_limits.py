@@ -35,8 +35,6 @@ def attributes(*names, kind="String", value="v"):
         (False, attributes("a", value=""), INVALID, "non-empty"),
         (False, attributes("a", value="\1"), INVALID, "#x1"),
         (False, attributes("a", kind="Number", value="NaN"), INVALID, "to a number"),
-        (True, {"MessageDeduplicationId": "d"}, "MissingParameter", "MessageGroupId"),
-        (True, {"MessageGroupId": "g"}, INVALID, "ContentBasedDeduplication"),
         (True, {"MessageGroupId": "g" * 129, "MessageDeduplicationId": "d"}, INVALID, "1 to 128"),
         (True, {"MessageGroupId": "g", "MessageDeduplicationId": "d", "DelaySeconds": 1}, INVALID, "queue type"),
     ],
@@ -49,6 +47,21 @@ def test_an_invalid_message_is_refused_alone_and_in_a_batch(empty, fifo, given, 
 
 
 @pytest.mark.parametrize(
+    ("given", "code", "text"),
+    [
+        ({"MessageDeduplicationId": "d"}, "MissingParameter", "MessageGroupId"),
+        ({"MessageGroupId": "g"}, INVALID, "ContentBasedDeduplication"),
+    ],
+)
+def test_a_message_without_the_ids_of_a_fifo_queue_fails_its_whole_batch(empty, given, code, text):
+    with refused(code, text):
+        empty[True].send("a", **given)
+    valid = entries("a", Id="valid", MessageGroupId="g", MessageDeduplicationId="valid")
+    with refused(INVALID, text):
+        empty[True].send_message_batch(Entries=valid + entries("b", **given))
+
+
+@pytest.mark.parametrize(
     ("batch", "code"),
     [
         ([], "EmptyBatchRequest"),
@@ -56,6 +69,7 @@ def test_an_invalid_message_is_refused_alone_and_in_a_batch(empty, fifo, given, 
         (entries("ab", Id="same"), "BatchEntryIdsNotDistinct"),
         (entries("a", Id="a.b"), "InvalidBatchEntryId"),
         (entries(["a" * 2**20, "b"]), "BatchRequestTooLong"),
+        (entries(["a" * (2**20 + 1)]), "BatchRequestTooLong"),
     ],
 )
 def test_an_invalid_batch_is_refused_whole(empty, batch, code):

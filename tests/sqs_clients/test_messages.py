@@ -9,7 +9,7 @@ import botocore.exceptions
 import pytest
 
 from nodes import until
-from sdk import bodies, client, entries, handles, refused
+from sdk import bodies, client, entries, handles, refused, unique
 
 TEXT = " <a b=\"c\">&amp; ']]>' +%20 \\u0041 \t\r\n é 水 🌊 "
 
@@ -90,10 +90,35 @@ def test_a_timeout_of_zero_can_be_repeated_and_each_receive_counts(create, there
     seen = [it for _ in range(25) for it in queue.receive(VisibilityTimeout=0)]
     assert [int(it["Attributes"]["ApproximateReceiveCount"]) for it in seen] == list(range(1, 26))
     assert len({it["Attributes"]["ApproximateFirstReceiveTimestamp"] for it in seen}) == 1
-    with refused("AWS.SimpleQueueService.MessageNotInflight"):
-        queue.hide(seen[-1], 5)
+    queue.hide(seen[-1], 600)
+    assert (queue.receive(), queue.counts()) == ([], (0, 1, 0))
     queue.delete(seen[-1], seen[-1])
     assert queue.counts() == (0, 0, 0)
+
+
+def test_a_late_change_of_visibility_is_no_receive_and_also_applies_to_a_later_one(create, there):
+    queue = create(VisibilityTimeout=600).via(there)
+    queue.send("a")
+    (first,) = queue.receive(VisibilityTimeout=0)
+    queue.hide(first, 1)
+    assert queue.take(1)[0]["Attributes"]["ApproximateReceiveCount"] == "2"
+    queue.hide(first, 0)
+    assert queue.receive()[0]["Attributes"]["ApproximateReceiveCount"] == "3"
+
+
+def test_the_trace_of_a_request_reaches_the_receiver(nodes, create, sns):
+    queue, topic = create(), sns.create_topic(Name=unique())["TopicArn"]
+    sns.subscribe(TopicArn=topic, Protocol="sqs", Endpoint=queue.arn)
+    traced = {service: client(service, nodes.url(2)) for service in ("sqs", "sns")}
+    for it in traced.values():
+        it.meta.events.register(
+            "before-send", lambda request, **_: request.headers.update({"X-Amzn-Trace-Id": "Root=1"})
+        )
+    own = {"AWSTraceHeader": {"DataType": "String", "StringValue": "Root=2"}}
+    queue.via(traced["sqs"]).send("a")
+    queue.via(traced["sqs"]).send("b", MessageSystemAttributes=own)
+    traced["sns"].publish(TopicArn=topic, Message="c")
+    assert [it["Attributes"]["AWSTraceHeader"] for it in queue.take(3)] == ["Root=1", "Root=2", "Root=1"]
 
 
 def test_the_delay_of_a_message_replaces_that_of_its_queue(create, there):

@@ -1,5 +1,7 @@
 """Tasks that move messages out of a dead-letter queue."""
 
+import base64
+import json
 import time
 
 import pytest
@@ -69,6 +71,7 @@ def test_a_task_keeps_its_rate_until_it_is_cancelled(create, sqs, there):
     with refused(INVALID, "already a task running"):
         begin(dead.via(there))
     until("progress", lambda: newest(dead)["ApproximateNumberOfMessagesMoved"])
+    assert json.loads(base64.b64decode(handle))["sourceArn"] == dead.arn
     assert there.cancel_message_move_task(TaskHandle=handle)["ApproximateNumberOfMessagesMoved"] > 0
     ended(dead, "CANCELLED")
     assert 0 < queue.counts()[0] <= 1 + 5 * (time.monotonic() - started)

@@ -88,7 +88,14 @@ def test_invalid_names_are_refused(sqs):
 def test_an_invalid_attribute_changes_nothing(plain):
     before = plain.attributes()
     cases = {
-        "InvalidAttributeName": [("Colour", "red"), ("QueueArn", "a"), ("ContentBasedDeduplication", "true")],
+        "InvalidAttributeName": [
+            ("Colour", "red"),
+            ("QueueArn", "a"),
+            ("ContentBasedDeduplication", "true"),
+            ("FifoQueue", "true"),
+            ("FifoQueue", "false"),
+            ("DeduplicationScope", "queue"),
+        ],
         "InvalidAttributeValue": [
             ("VisibilityTimeout", "43201"),
             ("VisibilityTimeout", "-1"),
@@ -96,7 +103,6 @@ def test_an_invalid_attribute_changes_nothing(plain):
             ("MaximumMessageSize", "1023"),
             ("MessageRetentionPeriod", "59"),
             ("ReceiveMessageWaitTimeSeconds", "21"),
-            ("FifoQueue", "true"),
             ("SqsManagedSseEnabled", "yes"),
             ("Policy", "[]"),
             ("Policy", json.dumps({"Id": "a" * 21_000})),
@@ -163,7 +169,7 @@ def test_permissions_are_statements_of_the_policy(create, query):
 
 
 def test_a_redrive_policy_needs_a_target_that_accepts_it(create, plain, query):
-    queue, dead = create(), create(RedriveAllowPolicy='{"redrivePermission": "denyAll"}')
+    queue, dead = create(), create(RedriveAllowPolicy='{"redrivePermission": "denyAll", "sourceQueueArns": null}')
 
     def redrive(source, arn, **more):
         source.set_queue_attributes(Attributes={"RedrivePolicy": json.dumps({"deadLetterTargetArn": arn, **more})})
@@ -176,11 +182,13 @@ def test_a_redrive_policy_needs_a_target_that_accepts_it(create, plain, query):
     }
     for arn, text in faults.items():
         with refused(INVALID, text):
-            redrive(queue, arn)
+            redrive(queue, arn, maxReceiveCount=1)
     allowed = json.dumps({"redrivePermission": "byQueue", "sourceQueueArns": [queue.arn]})
     dead.set_queue_attributes(Attributes={"RedriveAllowPolicy": allowed})
     with refused(INVALID, "does not allow"):
-        redrive(plain, dead.arn)
+        redrive(plain, dead.arn, maxReceiveCount=1)
+    with refused(INVALID, "mandatory attribute: maxReceiveCount"):
+        redrive(queue, dead.arn)
     with refused(INVALID, "from 1 to 1000"):
         redrive(queue, dead.arn, maxReceiveCount=0)
     with refused(INVALID, "Only following attributes"):

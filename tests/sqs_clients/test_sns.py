@@ -1,5 +1,6 @@
 """SNS: topics, subscriptions, and the copies that queues get."""
 
+import functools
 import json
 import re
 from concurrent.futures import ThreadPoolExecutor
@@ -67,13 +68,24 @@ def test_the_largest_envelope_fits_a_queue(sns, topic, create):
     assert json.loads(queue.take(1)[0]["Body"])["Message"] == text
 
 
-def test_a_batch_keeps_its_valid_entries_and_selects_the_text_for_queues(sns, topic, create):
+def test_a_batch_is_valid_as_a_whole_and_selects_the_text_for_queues(sns, topic, create):
     subscribe(sns, topic, queue := create(), **RAW)
     texts = [{"default": "a", "email": "x"}, {"sqs": "x"}, {"default": "x", "sqs": "b"}]
     batch = [{"Id": str(n), "Message": json.dumps(it), "MessageStructure": "json"} for n, it in enumerate(texts)]
-    answer = sns.publish_batch(TopicArn=topic, PublishBatchRequestEntries=batch)
-    assert [it["Id"] for it in answer["Successful"]] == ["0", "2"]
-    assert [(it["Id"], it["Code"], it["SenderFault"]) for it in answer["Failed"]] == [("1", INVALID, True)]
+    publish = functools.partial(sns.publish_batch, TopicArn=topic)
+    for wrong, code, text in [
+        (batch, INVALID, "No default entry"),
+        (batch[:1] * 2, "BatchEntryIdsNotDistinct", "have the same Id"),
+        ([batch[0] | {"Id": "a.b"}], "InvalidBatchEntryId", "impermissible character: a.b"),
+        (
+            [batch[0], batch[2] | {"MessageAttributes": {"k": {"StringValue": "v"}}}],
+            "ValidationError",
+            "Entries.2.member",
+        ),
+    ]:
+        with refused(code, text):
+            publish(PublishBatchRequestEntries=wrong)
+    assert [it["Id"] for it in publish(PublishBatchRequestEntries=batch[::2])["Successful"]] == ["0", "2"]
     with refused("BatchRequestTooLong"):
         sns.publish_batch(
             TopicArn=topic, PublishBatchRequestEntries=[{"Id": it, "Message": it * 140_000} for it in "ab"]
@@ -205,13 +217,16 @@ def test_invalid_definitions_are_refused(sns, topic, create):
         with refused(INVALID):
             sns.create_topic(Name=name)
     for name in ("FifoTopic", "ContentBasedDeduplication", "Policy", "MaximumMessageSize", "ArchivePolicy", "tag:a"):
-        with refused(INVALID, name):
+        with refused(INVALID, name if name in {"Policy", "MaximumMessageSize", "ArchivePolicy"} else "AttributeName"):
             sns.set_topic_attributes(TopicArn=topic, AttributeName=name, AttributeValue="true")
     with refused("TagLimitExceeded"):
         sns.tag_resource(ResourceArn=topic, Tags=[{"Key": str(it), "Value": "v"} for it in range(51)])
     valid = {"TopicArn": topic, "Protocol": "sqs", "Endpoint": create().arn}
     for wrong, text in [
         ({"Protocol": "email"}, "use sqs"),
+        ({"Protocol": "pigeon"}, "does not support this protocol string"),
+        ({"TopicArn": "a:b"}, "at least 6 elements, not 2"),
+        ({"Attributes": {"RedrivePolicy": '{"deadLetterTargetArn": "a"}'}}, "is an invalid arn"),
         ({"Endpoint": topic}, "SQS endpoint ARN"),
         ({"Endpoint": valid["Endpoint"] + "x"}, "create it first"),
         ({"Endpoint": create(fifo=True).arn}, "standard SNS topics"),
@@ -228,9 +243,44 @@ def test_invalid_messages_are_refused(sns, topic):
     for name, value in wrong:
         with refused(INVALID):
             sns.publish(**{"TopicArn": topic, "Message": "a", name: value})
-    for kind in ("Number", "String.Array", "Other"):
-        with refused("ParameterValueInvalid"):
-            sns.publish(TopicArn=topic, Message="a", MessageAttributes={"k": typed(kind, "x")})
+    for name, attribute, text in [
+        ("k", typed("Number", "x"), "to a number"),
+        ("k", typed("String.Array", "x"), "a JSON array"),
+        ("k", typed("Other", "x"), "invalid message attribute type"),
+        ("k", typed("String.", "x"), "invalid message attribute type"),
+        ("k", typed("String", ""), "non-empty"),
+        ("k", {"DataType": "Binary", "StringValue": "x"}, "must use field 'Binary'"),
+        ("a^", typed("String", "x"), "#x5E"),
+        ("a..b", typed("String", "x"), "successive"),
+    ]:
+        with refused("ParameterValueInvalid", text):
+            sns.publish(TopicArn=topic, Message="a", MessageAttributes={name: attribute})
+
+
+def test_a_topic_has_amazons_policies_and_takes_permissions(sns, create):
+    tags = [{"Key": key, "Value": "1"} for key in "ab"]
+    given = {"Name": unique(), "Attributes": {"FifoTopic": "false", "DeliveryPolicy": '{"http": {"x": 1}}'}}
+    topic = sns.create_topic(**given, Tags=tags)["TopicArn"]
+    assert sns.create_topic(**given, Tags=tags[:1])["TopicArn"] == topic
+    with refused(INVALID, "Duplicated keys"):
+        sns.tag_resource(ResourceArn=topic, Tags=tags * 2)
+    permission = {"TopicArn": topic, "AWSAccountId": ["1" * 12], "ActionName": ["Publish"]}
+    for label in "ab":
+        sns.add_permission(**permission, Label=label)
+    with refused(INVALID, "Statement already exists"):
+        sns.add_permission(**permission, Label="a")
+    sns.remove_permission(TopicArn=topic, Label="a")
+    found = sns.get_topic_attributes(TopicArn=topic)["Attributes"]
+    assert [it["Sid"] for it in json.loads(found["Policy"])["Statement"]] == ["__default_statement_ID", "b"]
+    effective = json.loads(found["EffectiveDeliveryPolicy"])["http"]
+    assert (effective["x"], effective["defaultHealthyRetryPolicy"]["numRetries"], found.get("FifoTopic")) == (
+        1,
+        3,
+        None,
+    )
+    subscription = subscribe(sns, topic, create(), FilterPolicyScope="MessageBody")
+    found = sns.get_subscription_attributes(SubscriptionArn=subscription)["Attributes"]
+    assert (found["SubscriptionPrincipal"], found.get("FilterPolicyScope")) == ("arn:aws:iam::123456789012:root", None)
 
 
 def test_definitions_and_copies_survive_a_kill_and_are_listed_in_pages(start):

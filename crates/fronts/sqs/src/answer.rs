@@ -30,10 +30,14 @@ impl Answer {
     /// Ends what [`Self::to`] has begun.
     pub(crate) fn finish(mut self, action: &str, request: Uuid) -> Reply {
         let id = request.to_string();
-        self.markup(
-            "",
-            &["</", action, "Result><ResponseMetadata><RequestId>", &id, "</RequestId></ResponseMetadata>"],
-        );
+        let is_empty = !self.dialect.is_json() && self.bytes.ends_with(format!("<{action}Result>").as_bytes());
+        if is_empty {
+            self.bytes.pop();
+            self.markup("", &["/>"]);
+        } else {
+            self.markup("", &["</", action, "Result>"]);
+        }
+        self.markup("", &["<ResponseMetadata><RequestId>", &id, "</RequestId></ResponseMetadata>"]);
         self.end_document(action, &id)
     }
 

@@ -31,7 +31,7 @@ pub(crate) async fn run(sqs: &Sqs, task: Task) -> Result<Vec<(String, String)>> 
             let sent = sqs
                 .publish(&sqs.account.arn("sns", &topic), vec![Publication { message, ..Default::default() }])
                 .await?;
-            sent.into_iter().map(|sent| Ok(("MessageId".to_owned(), sent?.id.to_string()))).collect()
+            Ok(sent.into_iter().map(|sent| ("MessageId".to_owned(), sent.id.to_string())).collect())
         }
     }
 }

@@ -13,13 +13,14 @@ pub(crate) fn reply(dialect: Dialect, request: Uuid, SqsError { kind, text }: &S
     let fault = if status.is_client_error() { "Sender" } else { "Receiver" };
     let mut out = Answer::document(dialect, "Error");
     if dialect.is_json() {
-        out.text("__type", &format!("com.amazonaws.sqs#{kind:?}"));
+        out.text("__type", &format!("com.amazonaws.sqs#{}", type_of(*kind)));
         out.text("message", text);
     } else {
         out.structure("Error", |out| {
             out.text("Type", fault);
             out.text("Code", &code);
             out.text("Message", text);
+            out.optional("Detail", (dialect == Dialect::SqsQuery).then_some(""));
         });
         out.text("RequestId", &id);
     }
@@ -44,6 +45,15 @@ pub(crate) fn kind_of(status: StatusCode) -> Kind {
         401 | 403 | 421 => Kind::AccessDenied,
         408 | 429 | 500.. => Kind::ServiceUnavailable,
         _ => Kind::InvalidParameterValue,
+    }
+}
+
+/// Returns the type in the JSON protocol.
+fn type_of(kind: Kind) -> String {
+    match kind {
+        Kind::InvalidParameterValue => "InvalidParameterValueException".into(),
+        Kind::MissingParameter => "MissingRequiredParameterException".into(),
+        _ => format!("{kind:?}"),
     }
 }
 

@@ -38,24 +38,22 @@ struct Checksums {
 }
 
 async fn send(request: &Request, out: &mut Answer) -> Result<()> {
-    let (message, checksums) = read_message(request.params())?;
-    for sent in request.sqs.send(request.queue()?, vec![message]).await? {
-        write_stored(out, (sent?, &checksums));
-    }
+    let (message, checksums) = read_message(request, request.params())?;
+    write_stored(out, (request.sqs.send(request.queue()?, message).await?, &checksums));
     Ok(())
 }
 
 async fn send_batch(request: &Request, out: &mut Answer) -> Result<()> {
     let batch = read_batch(request, "SendMessageBatchRequestEntry")?;
     let (messages, checksums): (Vec<_>, Vec<_>) =
-        batch.entries.iter().copied().map(read_message).collect::<Result<_>>()?;
-    let results = request.sqs.send(request.queue()?, messages).await?;
+        batch.entries.iter().map(|entry| read_message(request, *entry)).collect::<Result<_>>()?;
+    let results = request.sqs.send_batch(request.queue()?, messages).await?;
     let results = results.into_iter().zip(&checksums).map(|(sent, checksums)| Ok((sent?, checksums))).collect();
     batch.write(out, outcomes("SendMessageBatchResultEntry"), results, write_stored);
     Ok(())
 }
 
-fn read_message(params: Params<'_>) -> Result<(NewMessage, Checksums)> {
+fn read_message(request: &Request, params: Params<'_>) -> Result<(NewMessage, Checksums)> {
     let owned = |name| params.text(name).map(|text| text.map(str::to_owned));
     let system = attributes::read(params, Names::flat("MessageSystemAttributes", "MessageSystemAttribute"))?;
     let message = Message {
@@ -63,7 +61,7 @@ fn read_message(params: Params<'_>) -> Result<(NewMessage, Checksums)> {
         attributes: attributes::read(params, ATTRIBUTES)?,
         group: owned("MessageGroupId")?,
         deduplication_id: owned("MessageDeduplicationId")?,
-        trace_header: trace_header(&system)?,
+        trace_header: trace_header(&system)?.or_else(|| request.trace_header.clone()),
     };
     let checksums = Checksums {
         body: md5::compute(&message.body),

@@ -24,7 +24,7 @@ use highwater_runtime::clock::Clock;
 pub(crate) use highwater_service::sqs::MoveStatus;
 use highwater_service::sqs::SqsService;
 
-pub(crate) use self::checks::check_batch;
+pub(crate) use self::checks::{check_batch, is_trace_header};
 pub(crate) use self::error::{ErrorKind, Result, SqsError};
 pub(crate) use self::message::{Attribute, Attributes, Message, NewMessage, Receive, ReceivedMessage, Sent};
 pub(crate) use self::queues::{Paging, QueuePage};
@@ -50,6 +50,14 @@ impl Account {
     /// Returns the ARN of something that belongs to the service `sqs` or `sns`.
     pub(crate) fn arn(&self, service: &str, name: &str) -> String {
         format!("arn:aws:{service}:{}:{}:{name}", self.region, self.id)
+    }
+
+    /// Returns the ARN of a user, or of the account itself.
+    pub(crate) fn principal(&self, user: Option<&str>) -> String {
+        user.map_or_else(
+            || format!("arn:aws:iam::{}:root", self.id),
+            |user| format!("arn:aws:iam::{}:user/{user}", self.id),
+        )
     }
 
     pub(crate) fn name_in<'a>(&self, service: &str, arn: &'a str) -> Option<&'a str> {

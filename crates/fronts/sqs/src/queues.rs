@@ -113,7 +113,10 @@ fn list_tasks(request: &Request, out: &mut Answer) -> Result<()> {
     let source = request.params().required("SourceArn")?;
     let tasks = request.sqs.list_move_tasks(source, request.params().number("MaxResults")?)?;
     out.list(Names::flat("Results", "ListMessageMoveTasksResultEntry"), tasks, |out, task| {
-        out.optional("TaskHandle", (task.status == MoveStatus::Running).then_some(&task.id));
+        out.optional(
+            "TaskHandle",
+            (task.status == MoveStatus::Running).then(|| request.sqs.task_handle(&task)).as_deref(),
+        );
         out.text("Status", name_of(task.status));
         out.text("SourceArn", source);
         out.optional("DestinationArn", task.destination.map(|name| request.sqs.account().arn("sqs", &name)).as_deref());

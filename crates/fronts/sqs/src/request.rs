@@ -6,7 +6,7 @@ use http::{Method, header};
 
 use crate::dialect::{Dialect, TARGET};
 use crate::is_account;
-use crate::operations::{Account, ErrorKind, Result, Sqs, SqsError};
+use crate::operations::{Account, ErrorKind, Result, Sqs, SqsError, is_trace_header};
 use crate::params::Params;
 use crate::tree::{self, Node};
 
@@ -15,6 +15,8 @@ pub(crate) struct Request {
     pub(crate) dialect: Dialect,
     pub(crate) action: String,
     pub(crate) user: Option<String>,
+    /// The trace that an SDK or a proxy has begun, which the messages of the request continue.
+    pub(crate) trace_header: Option<String>,
     root: Node,
     base_url: String,
     /// The path, if it is that of a queue.
@@ -51,11 +53,13 @@ impl Request {
             (Dialect::of_version(params.text("Version")?), params.text("Action")?.ok_or_else(missing)?.to_owned(), root)
         };
         let queue_path = Some(head.uri.path()).filter(|path| split(path).0.is_some()).map(str::to_owned);
+        let trace = head.headers.get("x-amzn-trace-id").and_then(|value| value.to_str().ok());
         Ok(Self {
             sqs: Sqs { service: client.sqs(), clock: client.clock().clone(), account },
             dialect,
             action,
             user: client.user().map(str::to_owned),
+            trace_header: trace.filter(|it| is_trace_header(it)).map(str::to_owned),
             root,
             base_url,
             queue_path,

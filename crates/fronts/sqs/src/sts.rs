@@ -12,8 +12,7 @@ pub(crate) fn run<'a>(request: &'a Request, out: &'a mut Answer) -> Option<BoxFu
         return None;
     }
     let (account, user) = (&*request.sqs.account().id, request.user.as_deref());
-    let resource = user.map_or_else(|| "root".to_owned(), |user| format!("user/{user}"));
-    out.text("Arn", &format!("arn:aws:iam::{account}:{resource}"));
+    out.text("Arn", &request.sqs.account().principal(user));
     out.text("UserId", user.unwrap_or(account));
     out.text("Account", account);
     Some(Box::pin(async { Ok(()) }))

@@ -23,6 +23,7 @@ pub const DEFAULT_SCOPE: &str = "MessageAttributes";
 const POLICY_BYTES_MAX: usize = 256 << 10;
 const KEYS_MAX: usize = 5;
 const COMBINATIONS_MAX: usize = 150;
+const NOT_NESTED: &str = "Filter policy scope MessageAttributes does not support nested filter policy";
 
 /// The error is the reason for which a policy is invalid.
 type Parsed<T> = Result<T, String>;
@@ -68,7 +69,8 @@ impl Filter {
                 ));
             }
         };
-        let rule = Rule::of_policy(&text(POLICY, "{}"), reads_body).map_err(|reason| format!("{POLICY}: {reason}"))?;
+        let named = |reason: String| if reason == NOT_NESTED { reason } else { format!("{POLICY}: {reason}") };
+        let rule = Rule::of_policy(&text(POLICY, "{}"), reads_body).map_err(named)?;
         Ok(Self { reads_body, rule })
     }
 
@@ -81,7 +83,7 @@ impl Filter {
             false => &content.attributes,
         };
         // At Amazon, not even `"exists": false` selects a message without any key.
-        read.as_object().is_some_and(|keys| !keys.is_empty()) && self.rule.matches(read)
+        read.as_object().is_some_and(|keys| !keys.is_empty()) && self.rule.matches(read, "")
     }
 }
 
@@ -143,14 +145,26 @@ impl Rule {
         self.0.iter().map(of_term).fold(1, usize::saturating_mul)
     }
 
-    fn matches(&self, object: &Json) -> bool {
+    /// `prefix` is the path to this rule within the object, with a dot at its end; or empty.
+    fn matches(&self, object: &Json, prefix: &str) -> bool {
+        let values_of = |key: &str| match prefix {
+            "" => values_at(object, key),
+            _ => values_at(object, &format!("{prefix}{key}")),
+        };
         self.0.iter().all(|term| match term {
-            Term::Leaf(key, conditions) => conditions.iter().any(|condition| condition.is_met(object.get(key))),
-            Term::Nested(key, rule) => {
-                let nested = object.get(key).filter(|value| !value.as_array().is_some_and(Vec::is_empty));
-                any_item(nested.unwrap_or(&Json::Null), &|item| rule.matches(item))
+            Term::Leaf(key, conditions) => {
+                let values = values_of(key);
+                conditions.iter().any(|condition| condition.is_met(&values))
             }
-            Term::Or(rules) => rules.iter().any(|rule| rule.matches(object)),
+            Term::Nested(key, rule) => {
+                let mut nested = values_of(key);
+                nested.retain(|value| !value.as_array().is_some_and(Vec::is_empty));
+                match nested.is_empty() {
+                    true => rule.matches(object, &format!("{prefix}{key}.")),
+                    false => nested.iter().any(|value| any_item(value, &|item| rule.matches(item, ""))),
+                }
+            }
+            Term::Or(rules) => rules.iter().any(|rule| rule.matches(object, prefix)),
         })
     }
 }
@@ -170,11 +184,27 @@ impl Term {
                 Ok(Self::Leaf(key.to_owned(), items.iter().map(Condition::parse).collect::<Parsed<_>>()?))
             }
             Json::Object(object) if may_nest => Ok(Self::Nested(key.to_owned(), Rule::parse(object, may_nest)?)),
-            Json::Object(_) => {
-                Err(format!("Filter policy scope {DEFAULT_SCOPE} does not support nested filter policy"))
-            }
+            Json::Object(_) => Err(NOT_NESTED.to_owned()),
             _ => Err(format!("\"{key}\" must be an object or an array")),
         }
+    }
+}
+
+/// Returns the values at a path. Each of its dots may be part of a key, or lead into an object or the items of an array.
+fn values_at<'a>(value: &'a Json, path: &str) -> Vec<&'a Json> {
+    match value {
+        Json::Object(object) if !path.contains('.') => object.get(path).into_iter().collect(),
+        Json::Object(object) => {
+            let within = |(key, value): (&String, &'a Json)| match path.strip_prefix(key.as_str()) {
+                Some("") => vec![value],
+                rest => {
+                    rest.and_then(|rest| rest.strip_prefix('.')).map_or_else(Vec::new, |rest| values_at(value, rest))
+                }
+            };
+            object.iter().flat_map(within).collect()
+        }
+        Json::Array(items) => items.iter().flat_map(|item| values_at(item, path)).collect(),
+        _ => Vec::new(),
     }
 }
 

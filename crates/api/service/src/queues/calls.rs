@@ -49,7 +49,7 @@ pub(crate) enum Call {
     Remove {
         tokens: Vec<AckToken>,
     },
-    /// Sets the rest of each lease, in milliseconds. With 0 the attempt has failed.
+    /// Hides each message for so many milliseconds, even if its lease has ended. With 0 the attempt has failed.
     SetLeases {
         leases: Vec<(AckToken, u64)>,
     },

@@ -28,9 +28,9 @@ pub fn outcomes(outcomes: &[(AckToken, Outcome)]) -> Vec<(Token, queue::Outcome)
             queue::Outcome::Ack
         }
         Outcome::Release | Outcome::Requeue | Outcome::Unsent => queue::Outcome::Release,
-        Outcome::Fail { .. } | Outcome::Lost { .. } => queue::Outcome::Fail,
+        Outcome::Fail { .. } | Outcome::Lost { .. } | Outcome::Hide { ms: 0 } => queue::Outcome::Fail,
         Outcome::Reject { .. } => queue::Outcome::Reject,
-        Outcome::Extend { lease_ms } => queue::Outcome::Extend(*lease_ms),
+        Outcome::Extend { lease_ms } | Outcome::Hide { ms: lease_ms } => queue::Outcome::Extend(*lease_ms),
     };
     outcomes.iter().map(|(at, outcome)| (token(*at), translate(outcome))).collect()
 }

@@ -130,11 +130,15 @@ fn set(account: &Account, queue: &mut SqsQueue, name: &str, value: &str) -> Resu
         "ReceiveMessageWaitTimeSeconds" => queue.wait_s = number(0, 20)?,
         "MessageRetentionPeriod" => queue.retention_s = number(60, 1_209_600)?,
         "MaximumMessageSize" => queue.message_bytes_max = number(1_024, 1 << 20)?,
-        FIFO => queue.is_fifo = either("true", "false")?,
+        FIFO if queue.is_fifo => queue.is_fifo = either("true", "false")?,
         CONTENT if queue.is_fifo => queue.deduplicates_content = either("true", "false")?,
         SCOPE if queue.is_fifo => queue.deduplicates_by_group = either("messageGroup", "queue")?,
         THROUGHPUT if queue.is_fifo => {
             set_other(queue, name, either("perMessageGroupId", "perQueue")?.then_some("perMessageGroupId"))
+        }
+        SCOPE | THROUGHPUT => {
+            let text = format!("You can specify the {name} only when FifoQueue is set to true.");
+            return Err(SqsError::new(ErrorKind::InvalidAttributeName, text));
         }
         REDRIVE_POLICY if value.is_empty() => queue.redrive = None,
         REDRIVE_POLICY => queue.redrive = Some(redrive::parse(account, value)?),

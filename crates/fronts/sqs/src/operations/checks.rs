@@ -5,33 +5,40 @@ use std::collections::BTreeSet;
 use highwater_service::sqs::SqsQueue;
 use highwater_types::xml::forbidden_in;
 
-use super::queues::is_plain_name;
-use super::{Attribute, Attributes, ErrorKind, NewMessage, Result, SqsError};
+use super::queues::{PLAIN_BYTES_MAX, is_plain_name};
+use super::{Attribute, Attributes, ErrorKind, Message, NewMessage, Result, SqsError};
 
 /// The most messages of a batch or an answer.
 pub(super) const BATCH_MAX: usize = 10;
 /// The largest message, and the most bytes of all messages of a batch.
 pub(super) const BYTES_MAX: usize = 1 << 20;
 const ATTRIBUTES_MAX: usize = 10;
-const NAME_BYTES_MAX: usize = 256;
+pub(super) const NAME_BYTES_MAX: usize = 256;
 const WRONG_QUEUE_TYPE: &str = "The request include parameter that is not valid for this queue type";
 
 /// Checks the ids of a batch's entries. `entry` is their type, such as `SendMessageBatchRequestEntry`.
 pub(crate) fn check_batch(entry: &str, ids: &[&str]) -> Result<()> {
-    let mut seen = BTreeSet::new();
+    let (mut seen, is_sns) = (BTreeSet::new(), entry.starts_with("Publish"));
+    let either = |sqs: String, sns: &str| if is_sns { sns.to_owned() } else { sqs };
     let (kind, text) = if ids.is_empty() {
         (ErrorKind::EmptyBatchRequest, format!("There should be at least one {entry} in the request."))
     } else if ids.len() > BATCH_MAX {
+        let text = format!("Maximum number of entries per request are {BATCH_MAX}. You have sent {}.", ids.len());
         (
             ErrorKind::TooManyEntriesInBatchRequest,
-            format!("Maximum number of entries per request are {BATCH_MAX}. You have sent {}.", ids.len()),
+            either(text, "The batch request contains more entries than permissible."),
         )
-    } else if !ids.iter().copied().all(is_plain_name) {
+    } else if let Some(id) = ids.iter().find(|id| !is_plain_name(id)) {
         let text = "A batch entry id can only contain alphanumeric characters, hyphens and underscores. It can be at \
                     most 80 letters long.";
-        (ErrorKind::InvalidBatchEntryId, text.to_owned())
+        let fault = if id.len() > PLAIN_BYTES_MAX { "is too long" } else { "contains an impermissible character" };
+        (
+            ErrorKind::InvalidBatchEntryId,
+            either(text.to_owned(), &format!("The Id of a batch entry in the batch request {fault}: {id}")),
+        )
     } else if let Some(id) = ids.iter().find(|id| !seen.insert(**id)) {
-        (ErrorKind::BatchEntryIdsNotDistinct, format!("Id {id} repeated."))
+        let text = either(format!("Id {id} repeated."), "Two or more batch entries in the request have the same Id.");
+        (ErrorKind::BatchEntryIdsNotDistinct, text)
     } else {
         return Ok(());
     };
@@ -52,23 +59,24 @@ pub(super) fn seconds(parameter: &str, value: i64, max: u64) -> Result<u64> {
     u64::try_from(value).ok().filter(|value| *value <= max).ok_or_else(invalid)
 }
 
-pub(super) fn check_message(queue: &SqsQueue, NewMessage { message, delay_s }: &NewMessage) -> Result<()> {
+pub(super) fn check_message(
+    queue: &SqsQueue,
+    NewMessage { message, delay_s }: &NewMessage,
+    is_in_batch: bool,
+) -> Result<()> {
     if message.body.is_empty() {
         return Err(SqsError::missing("MessageBody"));
     }
     let bytes_max = queue.message_bytes_max as usize;
     if message.size() > bytes_max {
+        let fault = if is_in_batch { "cannot be validated" } else { "are invalid" };
         return Err(SqsError::invalid(format!(
-            "One or more parameters are invalid. Reason: Message must be shorter than {bytes_max} bytes."
+            "One or more parameters {fault}. Reason: Message must be shorter than {bytes_max} bytes."
         )));
     }
     check_text(&message.body, "the message body", ErrorKind::InvalidMessageContents)?;
     check_attributes(&message.attributes)?;
-    if message
-        .trace_header
-        .as_ref()
-        .is_some_and(|header| header.len() > 4 * NAME_BYTES_MAX || forbidden_in(header).is_some())
-    {
+    if !message.trace_header.as_deref().is_none_or(is_trace_header) {
         return Err(SqsError::invalid("Message system attribute 'AWSTraceHeader' must be an X-Ray trace header."));
     }
     check_id("MessageGroupId", message.group.as_deref())?;
@@ -77,6 +85,17 @@ pub(super) fn check_message(queue: &SqsQueue, NewMessage { message, delay_s }: &
     match (queue.is_fifo, &message.deduplication_id) {
         (false, Some(id)) => Err(SqsError::invalid_value("MessageDeduplicationId", id, WRONG_QUEUE_TYPE)),
         (true, _) if delay_s > 0 => Err(SqsError::invalid_value("DelaySeconds", delay_s, WRONG_QUEUE_TYPE)),
+        _ => Ok(()),
+    }
+}
+
+pub(crate) fn is_trace_header(text: &str) -> bool {
+    (1..=4 * NAME_BYTES_MAX).contains(&text.len()) && forbidden_in(text).is_none()
+}
+
+/// Checks that a message has the ids that a FIFO queue needs.
+pub(super) fn check_fifo_ids(queue: &SqsQueue, message: &Message) -> Result<()> {
+    match (queue.is_fifo, &message.deduplication_id) {
         (true, _) if message.group.is_none() => Err(SqsError::missing("MessageGroupId")),
         (true, None) if !queue.deduplicates_content => Err(SqsError::invalid(
             "The queue should either have ContentBasedDeduplication enabled or MessageDeduplicationId provided explicitly",

@@ -81,6 +81,8 @@ pub(crate) enum ErrorKind {
     TooManyEntriesInBatchRequest,
     /// The cluster cannot do this.
     UnsupportedOperation,
+    /// A required member of a parameter of SNS is missing.
+    ValidationError,
 }
 
 impl SqsError {

@@ -8,23 +8,41 @@ use highwater_service::sqs::SqsQueue;
 use highwater_types::Operation;
 use highwater_types::queue::settings::LEASE_MS_MAX;
 
-use super::checks::{BATCH_MAX, check_batch_size, check_message, seconds};
+use super::checks::{BATCH_MAX, check_batch_size, check_fifo_ids, check_message, seconds};
 use super::receipt::{self, token_of};
 use super::{ErrorKind, NewMessage, Receive, ReceivedMessage, Result, Sent, Sqs, SqsError, record};
 
 const VISIBILITY_S_MAX: u64 = LEASE_MS_MAX / 1_000;
 
 impl Sqs {
-    /// Stores messages, and returns when a majority has synced them. The caller holds the permit for their bytes.
-    pub(crate) async fn send(&self, queue: &str, messages: Vec<NewMessage>) -> Result<Vec<Result<Sent>>> {
+    /// Stores a message, and returns when a majority has synced it. The caller holds the permit for its bytes.
+    pub(crate) async fn send(&self, queue: &str, message: NewMessage) -> Result<Sent> {
         let queue = self.service.queue("send_message", Operation::Write, queue)?;
-        if messages.len() > 1 {
-            check_batch_size(messages.iter().map(|new| new.message.size()).sum())?;
-        }
-        let (valid, checks) = split(messages.into_iter().map(|new| check_message(&queue, &new).map(|()| new)));
-        let records = valid.into_iter().map(|new| record::to_new(&queue, new, None)).collect();
+        let checked = check_message(&queue, &message, false).and_then(|()| check_fifo_ids(&queue, &message.message));
+        let stored = self.store(&queue, std::iter::once(checked.map(|()| message))).await?.pop();
+        stored.ok_or_else(|| SqsError::new(ErrorKind::InternalError, "The queue has not answered for the message."))?
+    }
+
+    /// Does the same for the valid messages of a batch. Amazon refuses the whole batch if a FIFO queue lacks an id for one.
+    pub(crate) async fn send_batch(&self, queue: &str, messages: Vec<NewMessage>) -> Result<Vec<Result<Sent>>> {
+        let queue = self.service.queue("send_message", Operation::Write, queue)?;
+        check_batch_size(messages.iter().map(|new| new.message.size()).sum())?;
+        messages
+            .iter()
+            .try_for_each(|new| check_fifo_ids(&queue, &new.message))
+            .map_err(|error| SqsError::invalid(error.text))?;
+        self.store(&queue, messages.into_iter().map(|new| check_message(&queue, &new, true).map(|()| new))).await
+    }
+
+    async fn store(
+        &self,
+        queue: &SqsQueue,
+        messages: impl Iterator<Item = Result<NewMessage>>,
+    ) -> Result<Vec<Result<Sent>>> {
+        let (valid, checks) = split(messages);
+        let records = valid.into_iter().map(|new| record::to_new(queue, new, None)).collect();
         let offsets = self.service.send(queue.name.as_str(), records).await?;
-        Ok(joined(checks, offsets).map(|offset| Ok(receipt::sent(&queue, offset?))).collect())
+        Ok(joined(checks, offsets).map(|offset| Ok(receipt::sent(queue, offset?))).collect())
     }
 
     /// Returns the messages that are visible now, or the first ones that become so. The permit covers their memory, and

@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use highwater_service::sqs::{MoveStatus, MoveTask, SqsQueue};
 use highwater_types::Operation::{self, AlterConfigs, Describe, Write};
+use serde_json::{Value, json};
 
 use super::queues::positive;
 use super::{ErrorKind, Result, Sqs, SqsError};
@@ -39,7 +41,21 @@ impl Sqs {
         };
         let about = format!("to:{}", task.targets.join(","));
         self.service.edit(START, source.name.as_str(), &about, &|queue| add(queue, &task)).await?;
-        Ok(task.id)
+        Ok(self.task_handle(&task))
+    }
+
+    /// Returns the handle of a task in Amazon's form, which is JSON in base64.
+    pub(crate) fn task_handle(&self, task: &MoveTask) -> String {
+        let (name, id) = task.id.split_once(':').unwrap_or_default();
+        BASE64_STANDARD.encode(json!({"taskId": id, "sourceArn": self.account.arn("sqs", name)}).to_string())
+    }
+
+    /// Reverses [`Self::task_handle`]. Earlier releases gave out the id itself.
+    fn task_id(handle: &str) -> Option<String> {
+        let Ok(bytes) = BASE64_STANDARD.decode(handle) else { return Some(handle.to_owned()) };
+        let fields: Value = serde_json::from_slice(&bytes).ok()?;
+        let name = fields.get("sourceArn")?.as_str()?.rsplit(':').next()?;
+        Some(format!("{name}:{}", fields.get("taskId")?.as_str()?))
     }
 
     /// Returns the queues to which a new task may move messages. A message names its source in a header, which any
@@ -57,7 +73,7 @@ impl Sqs {
         Err(SqsError::invalid(fault))
     }
 
-    /// Returns the last tasks of a queue, the newest first. The id of a task is its handle.
+    /// Returns the last tasks of a queue, the newest first.
     pub(crate) fn list_move_tasks(&self, source_arn: &str, max: Option<i64>) -> Result<Vec<MoveTask>> {
         let source = self.queue_at("list_message_move_tasks", Describe, "SourceArn", source_arn)?;
         let max = positive("MaxResults", max, KEPT_MAX)?.unwrap_or(1);
@@ -66,11 +82,12 @@ impl Sqs {
 
     /// Has a task stop, and returns the number of messages that it is known to have moved.
     pub(crate) async fn cancel_move_task(&self, handle: &str) -> Result<u64> {
+        let id = Self::task_id(handle).unwrap_or_default();
         let (name, _) =
-            handle.split_once(':').ok_or_else(|| SqsError::invalid("Value for parameter TaskHandle is invalid."))?;
+            id.split_once(':').ok_or_else(|| SqsError::invalid("Value for parameter TaskHandle is invalid."))?;
         let cancel = |queue: &mut SqsQueue| {
             let unknown = || SqsError::new(ErrorKind::ResourceNotFoundException, "Task does not exist.");
-            let task = queue.move_task_mut(handle).ok_or_else(unknown)?;
+            let task = queue.move_task_mut(&id).ok_or_else(unknown)?;
             match std::mem::replace(&mut task.status, MoveStatus::Cancelling) {
                 MoveStatus::Running => Ok(()),
                 _ => Err(SqsError::invalid("Only active tasks can be cancelled.")),
@@ -80,7 +97,7 @@ impl Sqs {
         let queue = cancelled
             .and_then(|()| Ok(self.service.queue("cancel_message_move_task", AlterConfigs, name)?))
             .map_err(|error| of_resource("SourceArn", error))?;
-        Ok(queue.move_tasks.iter().find(|task| task.id == handle).map_or(0, |task| task.moved))
+        Ok(queue.move_tasks.iter().find(|task| task.id == id).map_or(0, |task| task.moved))
     }
 
     /// Returns the queue whose ARN is in a parameter.

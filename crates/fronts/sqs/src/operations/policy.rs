@@ -1,4 +1,4 @@
-//! The IAM policy of a queue, to which `AddPermission` adds a statement.
+//! The IAM policy of a queue or a topic, to which `AddPermission` adds a statement.
 //!
 //! Never: evaluates a policy. Only the rules of the cluster decide what a user may do.
 
@@ -11,6 +11,7 @@ use serde_json::{Map, Value, json};
 use super::attributes::{invalid, invalid_because};
 use super::queues::is_plain_name;
 use super::{ErrorKind, Result, Sqs, SqsError};
+use crate::is_account;
 
 pub(super) const POLICY: &str = "Policy";
 /// Every node keeps the policies in memory.
@@ -29,6 +30,8 @@ const SHARED_ACTIONS: [&str; 9] = [
     "SendMessage",
 ];
 
+pub(super) type Edit<'a> = &'a (dyn Fn(&mut Vec<Value>) -> Result<()> + Sync);
+
 impl Sqs {
     /// Adds a statement to the policy of a queue.
     pub(crate) async fn add_permission(
@@ -40,13 +43,7 @@ impl Sqs {
     ) -> Result<()> {
         let add = |statements: &mut Vec<Value>| {
             check_permission(label, accounts, actions)?;
-            let statement = json!({
-                "Sid": label,
-                "Effect": "Allow",
-                "Principal": { "AWS": one_or_list(accounts, |id| format!("arn:aws:iam::{id}:root")) },
-                "Action": one_or_list(actions, |action| format!("SQS:{action}")),
-                "Resource": self.account.arn("sqs", queue),
-            });
+            let statement = statement(label, accounts, ("SQS", actions), &self.account.arn("sqs", queue));
             if position_of(statements, label).is_some() {
                 return Err(SqsError::invalid_value("Label", label, "Already exists"));
             }
@@ -66,28 +63,40 @@ impl Sqs {
         self.edit_statements("remove_permission", queue, &remove).await
     }
 
-    async fn edit_statements(
-        &self,
-        action: &'static str,
-        name: &str,
-        edit: &(dyn Fn(&mut Vec<Value>) -> Result<()> + Sync),
-    ) -> Result<()> {
+    async fn edit_statements(&self, action: &'static str, name: &str, edit: Edit<'_>) -> Result<()> {
         let id = self.account.arn("sqs", name) + "/SQSDefaultPolicy";
         let empty = json!({ "Version": "2008-10-17", "Id": id }).to_string();
         let edit_policy = |queue: &mut SqsQueue| {
-            let mut policy = parse(POLICY, queue.other_attributes.get(POLICY).unwrap_or(&empty))?;
-            let mut statements = match policy.remove("Statement") {
-                Some(Value::Array(statements)) => statements,
-                single => Vec::from_iter(single),
-            };
-            edit(&mut statements)?;
-            let is_empty = statements.is_empty();
-            policy.insert("Statement".to_owned(), Value::Array(statements));
-            let text = if is_empty { String::new() } else { Value::Object(policy).to_string() };
+            let (text, is_empty) = edited(queue.other_attributes.get(POLICY).unwrap_or(&empty), edit)?;
+            let text = if is_empty { String::new() } else { text };
             self.apply_attributes(action, queue, &BTreeMap::from([(POLICY.to_owned(), text)]))
         };
         self.service.edit(action, name, POLICY, &edit_policy).await
     }
+}
+
+/// Returns a statement that allows actions of a service to accounts.
+pub(super) fn statement(label: &str, accounts: &[&str], (service, actions): (&str, &[&str]), arn: &str) -> Value {
+    json!({
+        "Sid": label,
+        "Effect": "Allow",
+        "Principal": { "AWS": one_or_list(accounts, |id| format!("arn:aws:iam::{id}:root")) },
+        "Action": one_or_list(actions, |action| format!("{service}:{action}")),
+        "Resource": arn,
+    })
+}
+
+/// Returns a policy with other statements, and whether it has none left.
+pub(super) fn edited(text: &str, edit: Edit<'_>) -> Result<(String, bool)> {
+    let mut policy: Map<String, Value> = serde_json::from_str(text).map_err(|_| invalid(POLICY))?;
+    let mut statements = match policy.remove("Statement") {
+        Some(Value::Array(statements)) => statements,
+        single => Vec::from_iter(single),
+    };
+    edit(&mut statements)?;
+    let is_empty = statements.is_empty();
+    policy.insert("Statement".to_owned(), Value::Array(statements));
+    Ok((Value::Object(policy).to_string(), is_empty))
 }
 
 /// Parses an attribute that is stored as a JSON object.
@@ -99,7 +108,6 @@ pub(super) fn parse(attribute: &str, text: &str) -> Result<Map<String, Value>> {
 }
 
 fn check_permission(label: &str, accounts: &[&str], actions: &[&str]) -> Result<()> {
-    let is_account = |id: &str| id.len() == 12 && id.bytes().all(|byte| byte.is_ascii_digit());
     Err(if !is_plain_name(label) {
         SqsError::invalid_value("Label", label, "Must be 1 to 80 alphanumeric characters, hyphens, or underscores")
     } else if actions.is_empty() {
@@ -122,10 +130,10 @@ fn check_permission(label: &str, accounts: &[&str], actions: &[&str]) -> Result<
     })
 }
 
-fn position_of(statements: &[Value], label: &str) -> Option<usize> {
+pub(super) fn position_of(statements: &[Value], label: &str) -> Option<usize> {
     statements.iter().position(|statement| statement.get("Sid").is_some_and(|sid| sid == label))
 }
 
-fn one_or_list(items: &[&str], text: fn(&str) -> String) -> Value {
+fn one_or_list(items: &[&str], text: impl Fn(&str) -> String) -> Value {
     if let [one] = items { text(one).into() } else { items.iter().copied().map(text).collect() }
 }

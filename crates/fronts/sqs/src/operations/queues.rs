@@ -13,7 +13,7 @@ use super::tags::check_tags;
 use super::{ErrorKind, Result, Sqs, SqsError};
 
 const CREATE: &str = "create_sqs_queue";
-const NAME_BYTES_MAX: usize = 80;
+pub(super) const PLAIN_BYTES_MAX: usize = 80;
 const PAGE_MAX: u32 = 1_000;
 
 /// The part of a list of queues that a client asks for.
@@ -107,7 +107,7 @@ impl Sqs {
 
 fn checked_name(name: &str, is_fifo: bool) -> Result<TopicName> {
     let stem = if is_fifo { name.strip_suffix(".fifo") } else { Some(name) };
-    let is_valid = name.len() <= NAME_BYTES_MAX && stem.is_some_and(is_plain_name);
+    let is_valid = name.len() <= PLAIN_BYTES_MAX && stem.is_some_and(is_plain_name);
     let text = match is_fifo {
         true => {
             "The name of a FIFO queue can only include alphanumeric characters, hyphens, or underscores, must end with \
@@ -120,7 +120,7 @@ fn checked_name(name: &str, is_fifo: bool) -> Result<TopicName> {
 
 /// Returns whether a name has 1 to 80 letters, digits, hyphens and underscores.
 pub(super) fn is_plain_name(name: &str) -> bool {
-    (1..=NAME_BYTES_MAX).contains(&name.len())
+    (1..=PLAIN_BYTES_MAX).contains(&name.len())
         && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
 }
 

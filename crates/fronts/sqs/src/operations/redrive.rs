@@ -8,7 +8,6 @@ use super::{Account, Result, Sqs, SqsError};
 
 pub(super) const REDRIVE_POLICY: &str = "RedrivePolicy";
 pub(super) const ALLOW_POLICY: &str = "RedriveAllowPolicy";
-const RECEIVES_DEFAULT: u32 = 10;
 const NO_TARGET: &str = "Dead letter target does not exist";
 
 impl Sqs {
@@ -43,10 +42,12 @@ pub(super) fn to_json(account: &Account, redrive: &Redrive) -> String {
 pub(super) fn parse(account: &Account, text: &str) -> Result<Redrive> {
     let invalid = |reason: &str| SqsError::invalid_value(REDRIVE_POLICY, text, reason);
     let [arn, count] = fields(REDRIVE_POLICY, text, ["deadLetterTargetArn", "maxReceiveCount"])?;
-    let arn = arn.ok_or_else(|| invalid("Redrive policy does not contain mandatory attribute: deadLetterTargetArn"))?;
+    let missing = |name| invalid(&format!("Redrive policy does not contain mandatory attribute: {name}"));
+    let (arn, count) =
+        (arn.ok_or_else(|| missing("deadLetterTargetArn"))?, count.ok_or_else(|| missing("maxReceiveCount"))?);
     let target = arn.as_str().and_then(|arn| account.name_in("sqs", arn)).ok_or_else(|| invalid(NO_TARGET))?;
     // Programs send the count as a number or as a string.
-    let count = match count.unwrap_or(RECEIVES_DEFAULT.into()) {
+    let count = match count {
         Value::String(count) => count,
         count => count.to_string(),
     };
@@ -79,12 +80,12 @@ pub(super) fn allowed_sources(text: &str) -> Result<Option<Vec<Value>>> {
     Err(SqsError::invalid_value(ALLOW_POLICY, text, reason))
 }
 
-/// Returns the two fields of a policy, which may have no others.
+/// Returns the two fields of a policy, which may have no others. Tools write a missing one as null.
 fn fields(attribute: &str, text: &str, names: [&str; 2]) -> Result<[Option<Value>; 2]> {
     let invalid = |reason: &str| SqsError::invalid_value(attribute, text, reason);
     let mut map: Map<String, Value> =
         serde_json::from_str(text).map_err(|_| invalid("Redrive policy is not a valid JSON map"))?;
-    let values = names.map(|name| map.remove(name));
+    let values = names.map(|name| map.remove(name).filter(|value| !value.is_null()));
     match map.is_empty() {
         true => Ok(values),
         false => Err(invalid(&format!("Only following attributes are supported: [{}]", names.join(", ")))),

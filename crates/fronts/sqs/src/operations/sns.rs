@@ -1,7 +1,9 @@
 //! The topics of Amazon SNS. A topic is an exchange, and a subscription is its binding to the topic of an SQS queue.
 
 mod attributes;
+pub(crate) mod message_attributes;
 mod notification;
+mod policies;
 mod publish;
 mod subscriptions;
 mod topics;
@@ -53,7 +55,7 @@ impl Sqs {
     /// Returns the topic with an ARN, if the client may do something to it.
     fn permitted_topic(&self, action: &'static str, operation: Operation, arn: &str) -> Result<SnsTopic> {
         let name = self.account.name_in("sns", arn).filter(|name| !name.contains(':'));
-        let name = name.ok_or_else(|| self.invalid_arn("TopicArn", "an SNS topic"))?;
+        let name = name.ok_or_else(|| self.invalid_arn("TopicArn", arn, "an SNS topic"))?;
         self.service.topic(action, operation, name)?.ok_or_else(no_topic)
     }
 
@@ -61,8 +63,11 @@ impl Sqs {
         self.service.change_topic(name, request).await
     }
 
-    fn invalid_arn(&self, parameter: &str, of: &str) -> SqsError {
-        invalid(&format!("{parameter} Reason: This is not the ARN of {of} of the account {}", self.account.id))
+    fn invalid_arn(&self, parameter: &str, arn: &str, of: &str) -> SqsError {
+        invalid(&match arn.split(':').count() {
+            count @ ..6 => format!("{parameter} Reason: An ARN must have at least 6 elements, not {count}"),
+            _ => format!("{parameter} Reason: This is not the ARN of {of} of the account {}", self.account.id),
+        })
     }
 }
 

@@ -178,6 +178,9 @@ pub enum Outcome {
         /// The length of the lease from now on, in milliseconds.
         lease_ms: u64,
     },
+    /// No worker gets the message for this long from now on, even if the lease has ended. With 0, the attempt of a valid
+    /// lease has failed.
+    Hide { ms: u64 },
 }
 
 /// The lease of a message to a worker.

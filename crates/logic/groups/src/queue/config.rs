@@ -224,6 +224,11 @@ macro_rules! derive_numbers {
         }
 
         impl QueueConfig {
+    /// Returns whether the rules of a FIFO queue of SQS apply. Only in these do delays keep the order.
+    pub(crate) const fn is_fifo(&self) -> bool {
+        self.delays_keep_order
+    }
+
             /// Returns each duration and count with its range.
             fn numbers(&self) -> impl Iterator<Item = (Number, u64)> {
                 [$($(($number, wide(self.$key)),)?)*].into_iter()

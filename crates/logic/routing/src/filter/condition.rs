@@ -64,9 +64,10 @@ impl Condition {
         if let Self::AnythingBut(tests) = self { tests.len() } else { 1 }
     }
 
-    pub(super) fn is_met(&self, value: Option<&Json>) -> bool {
+    /// Takes the values that a message has for the key.
+    pub(super) fn is_met(&self, values: &[&Json]) -> bool {
         let any = |test: &dyn Fn(&Json) -> bool| {
-            value.is_some_and(|value| any_item(value, &|item| !item.is_object() && test(item)))
+            values.iter().any(|value| any_item(value, &|item| !item.is_object() && test(item)))
         };
         match self {
             Self::Exists(is_wanted) => any(&|item| !item.is_null() && item != "") == *is_wanted,

@@ -57,6 +57,20 @@ fn keys_are_combined_and_nested() {
 }
 
 #[test]
+fn a_dot_in_a_key_is_the_same_as_nesting() {
+    let forms = [r#"{"a":{"b":{"c":X}}}"#, r#"{"a.b.c":X}"#, r#"{"a.b":{"c":X}}"#, r#"{"a":{"b.c":X}}"#];
+    for policy in forms {
+        for body in forms.into_iter().chain([r#"{"a":[{"b":0},{"b":{"c":X}}]}"#]) {
+            let selects = |conditions, value| selects(&policy.replace('X', conditions), &body.replace('X', value));
+            let found = [selects("[1]", "1"), selects("[1]", "2"), selects(r#"[{"exists":true}]"#, "1")];
+            assert_eq!(found, [true, false, true], "{policy} {body}");
+        }
+        assert!(!selects(&policy.replace('X', "[1]"), r#"{"a":{"bc":1},"ab":{"c":1}}"#), "{policy}");
+        assert!(!selects(&policy.replace('X', r#"[{"exists":false}]"#), r#"{"a.b.c":1}"#), "{policy}");
+    }
+}
+
+#[test]
 fn invalid_policies_are_refused() {
     for (policy, reason) in [
         ("{", "failed to parse JSON"),

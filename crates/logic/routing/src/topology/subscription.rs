@@ -46,7 +46,8 @@ impl Source {
         Filter::of(&binding.arguments).map_err(failed)?;
         Err(failed(match &binding.destination {
             Destination::Topic(name) if name.ends_with(FIFO_SUFFIX) && !binding.source.ends_with(FIFO_SUFFIX) => {
-                "Endpoint Reason: FIFO SQS Queues can not be subscribed to standard SNS topics"
+                // Amazon has these first words twice.
+                "Invalid parameter: Endpoint Reason: FIFO SQS Queues can not be subscribed to standard SNS topics"
             }
             taken if self.subscription(taken).is_some() => {
                 "Attributes Reason: Subscription already exists with different attributes"

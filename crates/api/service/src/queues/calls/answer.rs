@@ -185,18 +185,17 @@ impl Leader<'_> {
     }
 
     async fn set_leases(&self, leases: &[(AckToken, u64)]) -> Result<Reply> {
-        let outcome = |lease_ms| match lease_ms {
-            0 => Outcome::Lost { reason: Reason::new("the visibility timeout was set to 0") },
-            _ => Outcome::Extend { lease_ms },
-        };
         let verdict = |result| match result {
             Ok(_) => Verdict::Done,
             Err(SettleError::Stale | SettleError::Foreign) => Verdict::NotInFlight,
             Err(SettleError::Done | SettleError::Dead) => Verdict::Gone,
             Err(SettleError::TooLong { .. }) => Verdict::TooLong,
         };
-        let results =
-            self.queue.settle(leases.iter().map(|(token, ms)| (*token, outcome(*ms))).collect()).await?.await?;
+        let results = self
+            .queue
+            .settle(leases.iter().map(|(token, ms)| (*token, Outcome::Hide { ms: *ms })).collect())
+            .await?
+            .await?;
         Ok(Reply { verdicts: results.into_iter().map(verdict).collect(), ..Reply::default() })
     }
 

@@ -7,6 +7,7 @@ use serde_json::Value as Json;
 
 use super::{Texts, invalid};
 use crate::operations::checks::{BYTES_MAX, check_text};
+use crate::operations::redrive::REDRIVE_POLICY;
 use crate::operations::{ErrorKind, Result};
 
 pub(super) const FIFO: &str = "FifoTopic";
@@ -53,7 +54,7 @@ impl Holder {
 
     fn form(self, name: &str) -> Option<Form> {
         Some(match (self, name) {
-            (_, "DeliveryPolicy") | (Self::Subscription, "RedrivePolicy") => Form::Document,
+            (_, "DeliveryPolicy") | (Self::Subscription, REDRIVE_POLICY) => Form::Document,
             (Self::Subscription, RAW) => Form::Flag,
             (Self::Subscription, POLICY) => Form::Filter("{}"),
             (Self::Subscription, SCOPE) => Form::Filter(DEFAULT_SCOPE),
@@ -83,8 +84,19 @@ impl Holder {
 
     /// Checks an attribute and returns its stored form, which has no value if the attribute is removed.
     pub(super) fn checked(self, name: &str, text: &str) -> Result<Value> {
-        let form =
-            self.form(name).ok_or_else(|| invalid(&format!("AttributeName Reason: Unknown attribute {name}")))?;
+        self.checked_in("", name, text)
+    }
+
+    /// Does the same. `place` begins the text of an error.
+    fn checked_in(self, place: &str, name: &str, text: &str) -> Result<Value> {
+        let unknown = || {
+            if place.is_empty() {
+                invalid("AttributeName")
+            } else {
+                invalid(&format!("{place}Unknown attribute {name}"))
+            }
+        };
+        let form = self.form(name).ok_or_else(unknown)?;
         check_text(text, name, ErrorKind::InvalidParameterValue)?;
         let is_object = || text.parse().is_ok_and(|json: Json| json.is_object());
         let fault = match form {
@@ -104,17 +116,20 @@ impl Holder {
             Form::Text { characters_max: max } if text.chars().count() > max => {
                 format!("Must have at most {max} characters.")
             }
-            Form::Document if text.len() > DOCUMENT_BYTES_MAX || !is_object() => {
-                format!("Must be a JSON object of at most {DOCUMENT_BYTES_MAX} bytes.")
+            Form::Document if text.len() > DOCUMENT_BYTES_MAX => {
+                format!("Must have at most {DOCUMENT_BYTES_MAX} bytes.")
             }
+            Form::Document if !is_object() => "failed to parse JSON. It must be an object.".to_owned(),
             _ => return Ok(text.into()),
         };
-        Err(invalid(&format!("Attributes Reason: {name}: {fault}")))
+        Err(invalid(&format!("{place}{name}: {fault}")))
     }
 
     /// Returns the arguments of a new topic or subscription.
     pub(super) fn arguments(self, attributes: &Texts) -> Result<Table> {
-        let checked = attributes.iter().map(|(name, text)| Ok((name.clone(), self.checked(name, text)?)));
+        let checked = attributes
+            .iter()
+            .map(|(name, text)| Ok((name.clone(), self.checked_in("Attributes Reason: ", name, text)?)));
         checked.filter(|it| !matches!(it, Ok((_, Value::Void)))).collect()
     }
 

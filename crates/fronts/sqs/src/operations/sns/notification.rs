@@ -11,13 +11,13 @@ use serde_json::{Value as Json, json};
 
 use super::attributes::{BY_CONTENT, BY_GROUP, FIFO_SCOPE, Holder, SIZE_MAX};
 use super::invalid;
+use super::message_attributes::{self, ARRAY};
 use super::subscriptions::PROTOCOL;
-use crate::operations::checks::{BYTES_MAX, check_attribute, check_id};
+use crate::operations::checks::{BYTES_MAX, check_id};
 use crate::operations::record::content_id;
-use crate::operations::{Account, Attribute, ErrorKind, Message, Result, Sent, SqsError};
+use crate::operations::{Account, Attribute, Message, Result, Sent};
 
 const SUBJECT_CHARACTERS_MAX: usize = 100;
-const ARRAY: &str = "String.Array";
 
 /// A message to publish.
 #[derive(Clone, Debug, Default)]
@@ -65,6 +65,11 @@ impl Topic {
 
     pub(super) fn accept(&self, publication: Publication, sent: Sent, at: Timestamp) -> Result<Notification> {
         let Publication { mut message, subject, structure } = publication;
+        let selected = match structure.as_deref() {
+            None | Some("" | "string") => None,
+            Some("json") => Some(text_for_queues(&message.body)?),
+            Some(_) => return Err(invalid("MessageStructure Reason: Must be json, if provided")),
+        };
         self.check(&message)?;
         let is_line = |text: &str| {
             (1..=SUBJECT_CHARACTERS_MAX).contains(&text.chars().count()) && !text.contains(char::is_control)
@@ -75,20 +80,12 @@ impl Topic {
         if self.is_fifo {
             message.deduplication_id.get_or_insert_with(|| content_id(&message.body));
         }
-        match structure.as_deref() {
-            None | Some("" | "string") => {}
-            Some("json") => message.body = text_for_queues(&message.body)?,
-            Some(_) => return Err(invalid("MessageStructure Reason: Must be json, if provided")),
-        }
+        message.body = selected.unwrap_or(message.body);
         Ok(Notification { message, subject, sent, at, envelope: OnceLock::new() })
     }
 
     fn check(&self, message: &Message) -> Result<()> {
-        let attributes = message
-            .attributes
-            .iter()
-            .try_for_each(|(name, it)| check_attribute(name, it).and_then(|()| check_array(name, it)));
-        attributes.map_err(|error| SqsError { kind: ErrorKind::ParameterValueInvalid, ..error })?;
+        message.attributes.iter().try_for_each(|(name, it)| message_attributes::check(name, it))?;
         check_id("MessageGroupId", message.group.as_deref())?;
         check_id("MessageDeduplicationId", message.deduplication_id.as_deref())?;
         Err(invalid(match (self.is_fifo, &message.deduplication_id) {
@@ -123,6 +120,7 @@ impl Notification {
             body,
             group: self.message.group.clone(),
             deduplication_id: self.message.deduplication_id.clone(),
+            trace_header: self.message.trace_header.clone(),
             ..Message::default()
         }
     }
@@ -167,15 +165,6 @@ fn compared(attribute: &Attribute) -> Json {
         "Number" => text().parse().unwrap_or_else(|_| text().parse::<f64>().ok().into()),
         _ => Json::Array(Vec::new()),
     }
-}
-
-fn check_array(name: &str, attribute: &Attribute) -> Result<()> {
-    if attribute.data_type == ARRAY && !compared(attribute).is_array() {
-        return Err(SqsError::invalid(format!(
-            "The message attribute '{name}' of type '{ARRAY}' must be a JSON array."
-        )));
-    }
-    Ok(())
 }
 
 /// Selects from a message that has a text for each protocol.

@@ -28,9 +28,9 @@ fn next_sequence(now: Timestamp) -> u64 {
 }
 
 impl Sqs {
-    /// Publishes messages, and returns a result for each. The caller holds the permit for their bytes. After an error of
+    /// Publishes messages, unless one of them is invalid. The caller holds the permit for their bytes. After an error of
     /// the whole request, some queues may have their copies.
-    pub(crate) async fn publish(&self, topic: &str, publications: Vec<Publication>) -> Result<Vec<Result<Sent>>> {
+    pub(crate) async fn publish(&self, topic: &str, publications: Vec<Publication>) -> Result<Vec<Sent>> {
         let found = self.permitted_topic("publish", Operation::Write, topic)?;
         let topic = Topic::of(&found.exchange, &self.account);
         let bytes: usize = publications.iter().map(|it| it.message.size()).sum();
@@ -44,13 +44,13 @@ impl Sqs {
             accepted.push(Arc::new(topic.accept(publication, sent, now)?));
             Ok(sent)
         };
-        let results = publications.into_iter().map(accept).collect();
+        let sent = publications.into_iter().map(accept).collect::<Result<_>>()?;
         self.service
             .publish(&found, (accepted, bytes), Notification::content, &|it, binding, queue| {
                 copy_for(&topic, it, binding, queue)
             })
             .await?;
-        Ok(results)
+        Ok(sent)
     }
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use highwater_routing::filter::{POLICY, SCOPE};
 use highwater_routing::table::Table;
-use highwater_routing::topology::{Binding, Destination, Request, SNS_VHOST, no_subscription};
+use highwater_routing::topology::{Binding, Destination, FIFO_SUFFIX, Request, SNS_VHOST, no_subscription};
 use highwater_service::sqs::{SnsTopic, SqsQueue};
 use highwater_types::Operation::{self, Describe, Read, Write};
 use highwater_types::{ErrorCode, TopicId, TopicName};
@@ -13,10 +13,12 @@ use uuid::Uuid;
 
 use super::attributes::{Holder, RAW};
 use super::{Page, Texts, if_found, invalid};
+use crate::operations::redrive::REDRIVE_POLICY;
 use crate::operations::{Result, Sqs};
 
 /// The protocol of every subscription.
 pub(super) const PROTOCOL: &str = "sqs";
+const OTHER_PROTOCOLS: [&str; 8] = ["http", "https", "email", "email-json", "sms", "application", "lambda", "firehose"];
 
 /// The fields that describe a subscription, under Amazon's names.
 pub(crate) type Subscription = [(&'static str, String); 5];
@@ -31,13 +33,19 @@ impl Sqs {
         attributes: &Texts,
     ) -> Result<String> {
         let topic = self.permitted_topic("bind", Read, topic)?;
-        if protocol != PROTOCOL {
+        if protocol != PROTOCOL && !OTHER_PROTOCOLS.contains(&protocol) {
+            return Err(invalid(&format!("Amazon SNS does not support this protocol string: {protocol}")));
+        } else if protocol != PROTOCOL {
             return Err(invalid(&format!("Protocol Reason: Highwater does not deliver to {protocol}; use {PROTOCOL}")));
         }
         let queue = self.account.name_in("sqs", endpoint).filter(|name| TopicName::new(name).is_ok());
-        let queue = queue.ok_or_else(|| self.invalid_arn("SQS endpoint ARN", "a queue"))?;
+        let queue = queue.ok_or_else(|| match endpoint.starts_with("arn:") {
+            true => self.invalid_arn("SQS endpoint ARN", endpoint, "a queue"),
+            false => invalid("SQS endpoint ARN"),
+        })?;
         let (destination, arguments) =
             (Destination::Topic(queue.to_owned()), Holder::Subscription.arguments(attributes)?);
+        attributes.get(REDRIVE_POLICY).into_iter().try_for_each(|text| check_redrive(queue, text))?;
         let id = self.service.queue("bind", Write, queue).map(|queue| queue.topic);
         let id =
             id.map(Some).or_else(|error| if error.code == ErrorCode::UnknownTopic { Ok(None) } else { Err(error) })?;
@@ -82,11 +90,14 @@ impl Sqs {
         let action = "get_subscription_attributes";
         let binding = self.permitted_subscription(action, Describe, arn)?;
         let queue = self.service.queue(action, Describe, binding.destination.name())?;
-        let always: &[_] = if binding.arguments.get(POLICY).is_some() { &[RAW, SCOPE] } else { &[RAW] };
-        let confirmed =
-            [("PendingConfirmation", "false".to_owned()), ("ConfirmationWasAuthenticated", "true".to_owned())];
+        let confirmed = [
+            ("PendingConfirmation", "false".to_owned()),
+            ("ConfirmationWasAuthenticated", "true".to_owned()),
+            ("SubscriptionPrincipal", self.account.principal(binding.creator.0.as_deref())),
+        ];
         let computed = self.described(&binding, &queue).into_iter().chain(confirmed);
-        let stored = Holder::Subscription.shown(&binding.arguments, always);
+        let mut stored = Holder::Subscription.shown(&binding.arguments, &[RAW, SCOPE]);
+        stored.retain(|name, _| name != SCOPE || binding.arguments.get(POLICY).is_some());
         Ok(computed.map(|(name, text)| (name.to_owned(), text)).chain(stored).collect())
     }
 
@@ -95,6 +106,9 @@ impl Sqs {
         let binding = self.permitted_subscription("bind", Read, arn)?;
         let (exchange, destination) = (binding.source.clone(), Some(binding.destination.clone()));
         let values = Table::from([(name, Holder::Subscription.checked(name, text)?)]);
+        if name == REDRIVE_POLICY {
+            check_redrive(binding.destination.name(), text)?;
+        }
         self.change_topic(&binding.source, Request::SetArguments { exchange, destination, values }).await.map(drop)
     }
 
@@ -102,7 +116,10 @@ impl Sqs {
     fn permitted_subscription(&self, action: &'static str, operation: Operation, arn: &str) -> Result<Arc<Binding>> {
         let parts = self.account.name_in("sns", arn).and_then(|name| name.split_once(':'));
         let parts = parts.and_then(|(topic, id)| Some((topic, Uuid::try_parse(id).ok()?)));
-        let (topic, id) = parts.ok_or_else(|| self.invalid_arn("SubscriptionArn", "a subscription"))?;
+        let (topic, id) = parts.ok_or_else(|| match arn.split(':').count() {
+            6 => invalid("SubscriptionId"),
+            _ => self.invalid_arn("SubscriptionArn", arn, "a subscription"),
+        })?;
         let found = self.service.topic(action, operation, topic)?.ok_or_else(no_subscription)?;
         Ok(Arc::clone(found.subscription(TopicId::new(mixed(topic, id.into_bytes()))).ok_or_else(no_subscription)?.0))
     }
@@ -125,6 +142,20 @@ impl Sqs {
             ("Owner", self.account.id.to_string()),
         ]
     }
+}
+
+/// Checks the target in the redrive policy of a queue's subscription. An empty text is no policy.
+fn check_redrive(queue: &str, text: &str) -> Result<()> {
+    let Ok(policy) = text.parse::<serde_json::Value>() else { return Ok(()) };
+    let arn = policy.get("deadLetterTargetArn").and_then(|arn| arn.as_str()).unwrap_or_default();
+    let fault = match arn.split(':').collect::<Vec<_>>()[..] {
+        ["arn", _, "sqs", _, _, target] if target.ends_with(FIFO_SUFFIX) || !queue.ends_with(FIFO_SUFFIX) => {
+            return Ok(());
+        }
+        ["arn", _, "sqs", _, _, _] => "must use a FIFO queue as DLQ for a FIFO Subscription to a FIFO Topic.",
+        _ => "deadLetterTargetArn is an invalid arn",
+    };
+    Err(invalid(&format!("{REDRIVE_POLICY}: {fault}")))
 }
 
 /// Turns the id of a queue's topic into that of its subscription to an SNS topic, and back.

@@ -7,15 +7,14 @@ use highwater_routing::topology::{DeclareExchange, Exchange, ExchangeKind, FIFO_
 use highwater_types::Operation::{self, AlterConfigs, Delete, Describe};
 
 use super::attributes::{BY_CONTENT, FIFO, Holder};
+use super::policies::effective_delivery_policy;
 use super::{Page, Texts, if_found, invalid, no_topic};
 use crate::operations::tags::{TAGS_MAX, check_tags};
 use crate::operations::{ErrorKind, Result, Sqs, SqsError};
 
 /// The prefix of the arguments that are tags.
 const TAG: &str = "tag:";
-/// Programs add their statements to the policy of a new topic, so it has to have one.
-const EMPTY_POLICY: &str = r#"{"Version":"2008-10-17","Id":"__default_policy_ID","Statement":[]}"#;
-const ALTER: &str = "alter_exchange";
+pub(super) const ALTER: &str = "alter_exchange";
 
 impl Sqs {
     /// Creates a topic, or checks that the existing one has these attributes and tags. Returns its ARN.
@@ -26,7 +25,8 @@ impl Sqs {
         if !Holder::topic(name).agrees(&topic.arguments, attributes)? {
             return Err(invalid("Attributes Reason: Topic already exists with different attributes"));
         }
-        if !tags.is_empty() && *tags != tags_of(&topic) {
+        let current = tags_of(&topic);
+        if tags.iter().any(|(key, value)| current.get(key) != Some(value)) {
             return Err(invalid("Tags Reason: Topic already exists with different tags"));
         }
         Ok(self.account.arn("sns", name))
@@ -55,12 +55,14 @@ impl Sqs {
         let computed = [
             ("TopicArn", self.account.arn("sns", &topic.name)),
             ("Owner", self.account.id.to_string()),
-            ("Policy", EMPTY_POLICY.to_owned()),
+            ("Policy", self.topic_policy(topic)),
+            ("EffectiveDeliveryPolicy", effective_delivery_policy(topic)),
             ("SubscriptionsConfirmed", subscribed.count().to_string()),
             ("SubscriptionsPending", "0".to_owned()),
             ("SubscriptionsDeleted", "0".to_owned()),
         ];
-        let stored = Holder::topic(&topic.name).shown(&topic.arguments, &["DisplayName", BY_CONTENT]);
+        let mut stored = Holder::topic(&topic.name).shown(&topic.arguments, &["DisplayName", BY_CONTENT]);
+        stored.retain(|name, text| name != FIFO || text == "true");
         Ok(computed.into_iter().map(|(name, text)| (name.to_owned(), text)).chain(stored).collect())
     }
 
@@ -68,7 +70,7 @@ impl Sqs {
     pub(crate) async fn set_topic_attribute(&self, arn: &str, name: &str, text: &str) -> Result<()> {
         let topic = self.permitted_topic(ALTER, AlterConfigs, arn)?.exchange;
         if name == FIFO {
-            return Err(invalid("AttributeName Reason: FifoTopic can only be set when a topic is created"));
+            return Err(invalid("AttributeName"));
         }
         self.alter_topic(&topic, Table::from([(name, Holder::topic(&topic.name).checked(name, text)?)])).await
     }
@@ -96,7 +98,7 @@ impl Sqs {
         topic.ok_or_else(|| SqsError::new(ErrorKind::ResourceNotFoundException, "Resource does not exist"))
     }
 
-    async fn alter_topic(&self, topic: &Exchange, values: Table) -> Result<()> {
+    pub(super) async fn alter_topic(&self, topic: &Exchange, values: Table) -> Result<()> {
         self.change_topic(
             &topic.name,
             Request::SetArguments { exchange: topic.name.clone(), destination: None, values },
@@ -113,9 +115,7 @@ fn exchange_of(name: &str, attributes: &Texts, tags: &Texts) -> Result<Exchange>
     }
     let arguments = with_tags(holder.arguments(attributes)?, tags, &Texts::new())?;
     if (holder.get(&arguments, FIFO) == "true") != (holder == Holder::FifoTopic) {
-        return Err(invalid(
-            "Topic Name Reason: A FIFO topic needs both a name that ends with .fifo and FifoTopic=true",
-        ));
+        return Err(invalid("Topic Name"));
     }
     let (name, kind) = (name.to_owned(), ExchangeKind::Sns.name().to_owned());
     let declare = DeclareExchange { name, kind, is_durable: true, is_internal: true, arguments, ..Default::default() };

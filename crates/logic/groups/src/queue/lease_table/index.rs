@@ -53,7 +53,11 @@ impl LeaseTable {
             self.deadlines.insert(until, offset);
         } else {
             self.slots.set(offset, State::Ready);
-            self.ready.insert(&slot);
+            // Otherwise one key whose message always fails would keep all others waiting.
+            match view.config().is_fifo() && entry.is_some_and(|entry| entry.attempts > 0) {
+                true => self.ready.insert_last(&slot),
+                false => self.ready.insert(&slot),
+            }
         }
     }
 

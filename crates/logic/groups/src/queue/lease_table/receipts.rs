@@ -1,4 +1,4 @@
-//! Deliveries as SQS makes them: several messages of one key in an answer, and acks that count after their lease.
+//! Deliveries as SQS makes them: several messages of one key in an answer, and outcomes that count after their lease.
 
 use highwater_types::Offset;
 
@@ -6,8 +6,9 @@ use super::LeaseTable;
 use super::settle::ActiveLease;
 use super::slots::{Slot, State};
 use super::step::Step;
-use crate::queue::command::{Answer, MoveError};
-use crate::queue::{AckToken, Order, Ticket};
+use crate::queue::command::{Answer, MoveError, Outcome, SettleError, Settled};
+use crate::queue::ids::Serial;
+use crate::queue::{AckToken, Order, Ticket, WorkerId};
 
 impl LeaseTable {
     /// Returns the messages that wait for the key of one, up to the first that is still in flight.
@@ -28,6 +29,40 @@ impl LeaseTable {
         self.key_of(slot).is_some_and(|key| !self.keys.before(key, slot.offset).all(is_leased))
     }
 
+    /// Hides a message whose lease has ended. That is no attempt, so a message that nobody has only backs off.
+    pub(super) fn hide_late(
+        &mut self,
+        step: &mut Step<'_>,
+        worker: &WorkerId,
+        token: AckToken,
+        ms: u64,
+    ) -> Result<Settled, SettleError> {
+        let (slot, max_ms) =
+            (*self.slots.get(token.offset).ok_or(SettleError::Stale)?, step.view.config().lease_total_ms_max);
+        match slot.state {
+            // Taking a message from a later receiver would free its key.
+            State::Leased { serial, since, worker: index, .. }
+                if self.workers.name(index) == Some(worker)
+                    && (self.order == Order::None || self.is_lease(token, serial)) =>
+            {
+                self.settle_lease(step, &ActiveLease { slot, serial, since }, Outcome::Hide { ms })
+            }
+            _ if ms > max_ms => Err(SettleError::TooLong { max_ms, left_ms: max_ms }),
+            State::Ready | State::BackingOff { .. } => Ok(self.release(step, token.offset, ms)),
+            // The end of the lease is still being recorded.
+            State::Settling { serial, is_ack: false, .. } if self.is_lease(token, serial) => {
+                let backoff_until = step.view.now().plus_ms(ms);
+                self.slots.set(token.offset, State::Settling { serial, is_ack: false, backoff_until });
+                Ok(Settled::Released)
+            }
+            _ => Err(SettleError::Stale),
+        }
+    }
+
+    fn is_lease(&self, token: AckToken, serial: Serial) -> bool {
+        (serial, self.nonce_of(token.offset)) == (token.serial, token.nonce)
+    }
+
     pub(super) fn remove_received(&mut self, step: &mut Step<'_>, ticket: Ticket, tokens: Vec<AckToken>) {
         let results = tokens.into_iter().map(|token| self.remove_one(step, token)).collect();
         step.answer(ticket, Answer::Remove(results));
@@ -37,12 +72,17 @@ impl LeaseTable {
         let offset = token.offset;
         if let Some(slot @ Slot { state: State::Leased { serial, since, .. }, .. }) = self.slots.get(offset).copied() {
             // The ack would free the key while another worker has a message with it.
-            if self.order != Order::None && (serial, self.nonce_of(offset)) != (token.serial, token.nonce) {
+            if self.order != Order::None && !self.is_lease(token, serial) {
                 return Err(MoveError::Leased);
             }
             self.workers.note_outcome(slot.state, step.view.now());
             self.ack(step, &ActiveLease { slot, serial, since });
             return Ok(());
+        }
+        // In a FIFO queue, a receipt ends with its lease. That of an earlier leader may not have reached its deadline.
+        let is_visible = self.slots.get(offset).is_some_and(|slot| matches!(slot.state, State::Ready | State::Blocked));
+        if step.view.config().is_fifo() && is_visible && token.nonce == self.nonce {
+            return Err(MoveError::Leased);
         }
         match self.lock_unleased(step, offset, false) {
             Ok(()) => step.acked.push(offset),

@@ -65,8 +65,12 @@ impl LeaseTable {
         token: AckToken,
         outcome: Outcome,
     ) -> Result<Settled, SettleError> {
-        let Some(lease) = self.find(step, worker, token, &outcome)? else { return Ok(Settled::AlreadyDone) };
-        self.settle_lease(step, &lease, outcome)
+        match (self.find(step, worker, token, &outcome), outcome) {
+            (Err(SettleError::Stale), Outcome::Hide { ms }) => self.hide_late(step, worker, token, ms),
+            (found, outcome) => {
+                found?.map_or(Ok(Settled::AlreadyDone), |lease| self.settle_lease(step, &lease, outcome))
+            }
+        }
     }
 
     /// Applies an outcome to a valid lease.
@@ -77,7 +81,7 @@ impl LeaseTable {
         outcome: Outcome,
     ) -> Result<Settled, SettleError> {
         let offset = lease.slot.offset;
-        if !matches!(outcome, Outcome::Extend { .. }) {
+        if !matches!(outcome, Outcome::Extend { .. } | Outcome::Hide { ms: 1.. }) {
             self.workers.note_outcome(lease.slot.state, step.view.now());
         }
         match outcome {
@@ -108,7 +112,10 @@ impl LeaseTable {
             }
             Outcome::Lost { reason } => Ok(self.fail(step, lease, reason, Failure::WorkerLost)),
             Outcome::Reject { reason } => Ok(self.fail(step, lease, reason, Failure::Rejected)),
-            Outcome::Extend { lease_ms } => self.extend(step, lease, lease_ms),
+            Outcome::Hide { ms: 0 } => {
+                Ok(self.fail(step, lease, Reason::new("the visibility timeout was set to 0"), Failure::WorkerLost))
+            }
+            Outcome::Extend { lease_ms } | Outcome::Hide { ms: lease_ms } => self.extend(step, lease, lease_ms),
         }
     }
 
