@@ -5,7 +5,7 @@
 
 use std::fmt::Debug;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -126,6 +126,8 @@ pub struct Connection {
     pub stream: Stream,
     /// The other end; `None` on the socket in the data directory, and on a link between nodes.
     pub peer: Option<SocketAddr>,
+    /// This end, if the connection has a `peer`.
+    pub local: Option<SocketAddr>,
     /// The client before its login.
     pub guest: Guest,
     /// True if clients need a certificate. A monitored port also accepts connections without one.
@@ -147,6 +149,17 @@ pub struct Resources {
     pub client_timeout: Duration,
     /// Ends streams and waiting calls when a shutdown is requested.
     pub shutdown: Shutdown,
+    /// The addresses on which the node serves clients, once they are bound.
+    pub listeners: Arc<OnceLock<Vec<Listener>>>,
+}
+
+/// An address on which a front serves clients.
+#[derive(Clone, Debug)]
+pub struct Listener {
+    /// The name of the protocol's port.
+    pub protocol: &'static str,
+    pub address: SocketAddr,
+    pub is_encrypted: bool,
 }
 
 impl Resources {
@@ -154,6 +167,6 @@ impl Resources {
     pub fn new(sizes: Sizes, client_timeout: Duration) -> Self {
         let budgets = Budgets::new(sizes);
         let reader_memory = ReaderMemory::of(budgets.whole(Budget::Answers).clone());
-        Self { budgets, reader_memory, client_timeout, shutdown: Shutdown::new() }
+        Self { budgets, reader_memory, client_timeout, shutdown: Shutdown::new(), listeners: Arc::default() }
     }
 }

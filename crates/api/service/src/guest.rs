@@ -159,7 +159,7 @@ impl Guest {
         Ok((name, password))
     }
 
-    /// Logs in with a password. Clients without a login may also send one while the cluster has no users.
+    /// Logs in with a password. While the cluster has no administrator, any unknown name stands for no login.
     pub fn login_with_password<'a>(&'a self, name: &'a str, password: &'a str) -> BoxFuture<'a, Result<Session>> {
         Box::pin(async move {
             let service = self.service()?;

@@ -14,6 +14,7 @@ mod failures;
 mod hash;
 mod header;
 mod node_secret;
+mod passwords;
 mod pending;
 mod scram;
 mod sessions;
@@ -38,6 +39,7 @@ use self::credentials::verifier_of;
 use self::failures::Failures;
 use self::hash::Digest;
 pub use self::hash::{Mechanism, random};
+pub use self::passwords::Password;
 pub use self::pending::Expulsion;
 pub(crate) use self::pending::PendingLogin;
 pub(crate) use self::scram::ScramExchange;
@@ -246,13 +248,13 @@ impl Service {
         self.logins.options.provider.is_some() || !self.logins.options.certificate_rules.is_empty()
     }
 
-    /// Logs in with a password. Clients without a login may also send one while the cluster has no users.
+    /// Logs in with a password. While the cluster has no administrator, any unknown name stands for no login.
     ///
     /// # Errors
     /// When the user does not exist or the password is wrong.
     pub(crate) async fn login_with_password(&self, name: &str, password: &str) -> Result<Login> {
         let (image, from) = (self.router.image(), self.address());
-        if image.users().len() == 0 && !self.logins.options.expects_user {
+        if !image.has_admin() && !self.logins.options.expects_user && image.user(name).is_none() {
             return Ok(Login::Anonymous);
         }
         if let Some(login) = self.login_with_own_token(password, &image).filter(|login| login.name() == Some(name)) {
@@ -278,7 +280,8 @@ impl Service {
         let has =
             |mechanism: &Mechanism| user.as_ref().is_some_and(|user| verifier_of(user, *mechanism).iterations > 0);
         let mechanism = Mechanism::ALL.into_iter().find(has).unwrap_or(Mechanism::Sha256);
-        let verifier = user.as_ref().map_or_else(hash::nobody, |user| verifier_of(user, mechanism).clone());
+        let known = user.as_ref().filter(|_| has(&mechanism));
+        let verifier = known.map_or_else(hash::nobody, |user| verifier_of(user, mechanism).clone());
         let password = password.to_owned();
         let is_right = runtime::blocking(move || {
             password.len() <= PASSWORD_BYTES_MAX && hash::is_password(mechanism, &verifier, &password)

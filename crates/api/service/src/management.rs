@@ -8,14 +8,21 @@ mod counts;
 mod definitions;
 mod json;
 mod lists;
+mod permissions;
+mod policies;
+mod users;
 
 use highwater_routing::refusal::{Refusal, RefusalKind};
 use highwater_routing::topology::named;
 use highwater_types::ErrorCode;
 
+pub use self::changes::check_message;
 pub(crate) use self::definitions::ReadFile;
 pub use self::definitions::{Definitions, Rehearsal};
 pub use self::json::{table_of, text_of};
+pub use self::permissions::Permissions;
+pub(crate) use self::users::IMPERSONATOR;
+pub use self::users::{TaggedUser, UserChange};
 use crate::ApiError;
 
 /// Returns the error about a virtual host, exchange, queue, binding or connection that does not exist.

@@ -29,7 +29,7 @@ use highwater_routing::topology::QUEUE_GROUP;
 
 pub use self::blocking::{Blocked, Blocking};
 pub use self::channel::{Channel, Consume, Delivery, Event, Publish, Settlement};
-pub use self::connection::{Connection, ConnectionInfo, ConsumerInfo, Peer};
+pub use self::connection::{ChannelInfo, Connection, ConnectionInfo, ConsumerInfo, Peer};
 pub use self::protocol::QueueStatus;
 use crate::locked;
 

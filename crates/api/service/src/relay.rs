@@ -150,6 +150,6 @@ fn outgoing(inbound: Inbound, sinks: &mut Sinks) -> Option<(LinkId, Request)> {
             sinks.insert(link, (sink, matches!(request, Request::Ask { is_wait: false, .. })));
             Some((link, request))
         }
-        Inbound::Stop => None,
+        Inbound::Stop | Inbound::Wake => None,
     }
 }

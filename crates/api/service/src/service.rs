@@ -118,7 +118,7 @@ pub(crate) struct Shared {
 
 impl Shared {
     pub(crate) fn new(node: &Node, options: ServiceOptions, audit: audit::Audit) -> Self {
-        let Resources { budgets, reader_memory, client_timeout, shutdown } = options.resources;
+        let Resources { budgets, reader_memory, client_timeout, shutdown, .. } = options.resources;
         Self {
             router: node.router().clone(),
             controller: node.controller().clone(),
@@ -293,6 +293,11 @@ impl Service {
             error.leader_address = Some(node.address_for(self.listener()).to_owned());
         }
         error
+    }
+
+    /// Returns whether every node of the cluster knows what this level has.
+    pub(crate) fn is_at(&self, level: FeatureLevel) -> bool {
+        self.router.image().feature_level() >= level
     }
 
     /// Refuses something that not every node of the cluster knows yet.

@@ -7,6 +7,7 @@
 
 mod access;
 mod changes;
+mod names;
 mod owners;
 #[cfg(test)]
 mod tests;
@@ -15,11 +16,12 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use highwater_broker::controller::ControllerError;
-use highwater_metadata::Reply;
+use highwater_metadata::{Access, Reply};
 use highwater_routing::refusal::{Refusal, RefusalKind};
 use highwater_routing::table::Table;
 use highwater_routing::topology::{
-    Binding, ConnectionId, Destination, Exchange, Queue, QueueId, Request, Routed, Target, no_exchange, no_queue,
+    Applied, Binding, ConnectionId, Destination, Exchange, Policy, Queue, QueueId, QueueKind, Request, Routed, Target,
+    Topology, VhostSettings, no_exchange, no_queue,
 };
 pub use highwater_routing::topology::{DeclareExchange, DeclareQueue};
 use highwater_types::{Operation, PartitionId, TopicName, TopicPartition};
@@ -88,7 +90,9 @@ impl VirtualHost {
         if declare.is_passive {
             return Ok((self.queue_for("declare_queue", Operation::Describe, &declare.name)?, false));
         }
-        let Reply::Queue { queue, is_new } = self.submit(self.queue_request(declare)?).await? else {
+        let Reply::Queue { queue, is_new } =
+            self.submit(self.queue_request(self.service.router.image().topology(), declare)?).await?
+        else {
             return Err(ApiError::from(ControllerError::WrongReply).into());
         };
         Ok((queue, is_new))
@@ -100,15 +104,15 @@ impl VirtualHost {
         }
     }
 
-    /// Checks a declaration by itself, and returns the request that carries it out.
-    pub(crate) fn queue_request(&self, declare: DeclareQueue) -> Result<Request> {
+    /// Checks a declaration, and returns the request that carries it out.
+    pub(crate) fn queue_request(&self, topology: &Topology, declare: DeclareQueue) -> Result<Request> {
         if declare.is_exclusive && self.connection.is_none() {
             let text = "an exclusive queue belongs to a connection; declare it over AMQP";
             return Err(Refusal::new(RefusalKind::PreconditionFailed, text));
         }
         let id = QueueId::from_bytes(self.service.clock.unique_id().into_bytes());
         let by = self.connection.unwrap_or_else(|| self.service.new_connection_id());
-        let queue = Arc::new(declare.into_queue(&self.name, id, by)?);
+        let queue = Arc::new(topology.with_default_kind(&self.name, declare).into_queue(&self.name, id, by)?);
         let may_adopt = self.of_adoption(&queue).all(|need| self.may(Some(need)));
         Ok(Request::DeclareQueue { queue, may_adopt })
     }
@@ -165,6 +169,27 @@ impl VirtualHost {
             self.may(self.of_exchange(Operation::Describe, &binding.source)) && self.may_see(&binding.destination)
         };
         self.service.router.image().topology().bindings(&self.name).filter(is_visible).cloned().collect()
+    }
+
+    /// Returns the policies, if the client may see the settings of the whole virtual host.
+    pub fn policies(&self) -> Vec<Arc<Policy>> {
+        let is_visible = self.service.may(&Access::cluster(Operation::Describe))
+            || self.may(Some(self.of_whole(Operation::DescribeConfigs)));
+        self.service.router.image().topology().policies(&self.name).filter(|_| is_visible).cloned().collect()
+    }
+
+    /// Returns the policies of a queue of this kind that the client has listed; without a kind, those of an exchange.
+    pub fn applied(&self, name: &str, kind: Option<QueueKind>) -> Applied {
+        self.service.router.image().topology().applied(&self.name, name, kind)
+    }
+
+    pub fn settings(&self) -> VhostSettings {
+        self.service.router.image().topology().vhost_settings(&self.name)
+    }
+
+    /// Replaces the description, the tags and the default type of queues.
+    pub fn configure(&self, settings: VhostSettings) -> BoxFuture<'_, Result<()>> {
+        self.change(Request::ConfigureVhost { name: self.name.to_string(), settings })
     }
 
     /// Returns where a message would go, as far as the client may see.

@@ -2,6 +2,7 @@
 
 mod definitions;
 pub(crate) mod exchange;
+pub(crate) mod policy;
 pub(crate) mod report;
 pub(crate) mod vhost;
 
@@ -42,7 +43,7 @@ pub(crate) enum AmqpVerb {
     Connections(ListArgs),
     /// List the consumers on all nodes
     Consumers(ListArgs),
-    /// Print virtual hosts, exchanges, queues and bindings as RabbitMQ's definitions, which are JSON
+    /// Print virtual hosts, policies, exchanges, queues and bindings as RabbitMQ's JSON
     Export(ListArgs),
     /// Create what a file of RabbitMQ's definitions describes
     Import(ImportArgs),

@@ -74,6 +74,9 @@ pub(crate) enum Verb {
     /// Manage exchanges and bindings, and follow a routing key
     #[command(alias = "exchanges")]
     Exchange(OnCluster<amqp::exchange::ExchangeVerb>),
+    /// Set limits and dead-letter exchanges for queues by a pattern
+    #[command(alias = "policies")]
+    Policy(OnCluster<amqp::policy::PolicyVerb>),
     /// Show named queues and clients; export and import definitions
     Amqp(OnCluster<amqp::AmqpVerb>),
     /// Find a message and show its state

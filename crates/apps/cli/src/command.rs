@@ -20,7 +20,7 @@ pub(crate) use self::defaults::Defaults;
 const SECTIONS: [(&str, &[&str]); 6] = [
     ("Records", &["produce", "consume"]),
     ("Topics, groups and queues", &["topic", "group", "queue", "dlq", "webhook", "message", "transaction"]),
-    ("RabbitMQ's clients", &["vhost", "exchange", "amqp"]),
+    ("RabbitMQ's clients", &["vhost", "exchange", "policy", "amqp"]),
     (
         "Nodes and clusters",
         &["dev", "server", "cluster", "health", "connection", "config", "dump", "restore", "recover"],

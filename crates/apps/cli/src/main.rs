@@ -118,6 +118,7 @@ fn run(verb: Verb) -> Result<(), CliError> {
         Verb::AccessKey(args) => on_cluster(args.connect.clone(), Box::pin(access_key::run(args))),
         Verb::User(args) => on_cluster(args.connect.clone(), Box::pin(user::run(args))),
         Verb::Webhook(args) => on_cluster(args.connect.clone(), Box::pin(webhook::run(args))),
+        Verb::Policy(args) => on_cluster(args.connect.clone(), Box::pin(amqp::policy::run(args))),
         Verb::Vhost(args) => on_cluster(args.connect.clone(), Box::pin(amqp::vhost::run(args))),
         Verb::Exchange(args) => on_cluster(args.connect.clone(), Box::pin(amqp::exchange::run(args))),
         Verb::Amqp(args) => on_cluster(args.connect.clone(), Box::pin(amqp::run(args))),

@@ -77,7 +77,7 @@ pub use admin::{
 };
 pub use admin::{
     AmqpConnection, AmqpConnections, AmqpConsumer, Binding, Exchange, ImportedDefinitions, NamedQueue,
-    NamedQueueCounts, Route, SkippedDefinition, VirtualHost,
+    NamedQueueCounts, Policy, Route, SkippedDefinition, VirtualHost,
 };
 pub use admin::{
     ClientConnection, ClientConnections, Ending, MessageSearch, QueueConsumer, QueueCounts, QueueOverviews, QueueSetup,

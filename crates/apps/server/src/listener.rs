@@ -183,7 +183,8 @@ impl Entrance {
     /// directory, or a tunnel, which counts among the connections of nodes.
     fn admit_unlimited(&self, stream: Stream, guest: Guest) -> BoxFuture<'static, ()> {
         let closing = self.closing.clone();
-        let connection = Connection { stream, peer: None, guest, needs_certificate: false, is_reserve: false, closing };
+        let connection =
+            Connection { stream, peer: None, local: None, guest, needs_certificate: false, is_reserve: false, closing };
         Arc::clone(&self.front).serve(connection)
     }
 
@@ -204,6 +205,7 @@ impl Entrance {
             return;
         }
         let served = async {
+            let local = stream.local_addr().ok();
             // On the heap, so that an open connection does not keep the memory of its handshake.
             let opening = Box::pin(acceptor.accept(stream, peer, front.protocol().first_byte_timeout));
             let Some(Some(stream)) = closing.token().run_until_cancelled(opening).await else { return };
@@ -214,6 +216,7 @@ impl Entrance {
             let connection = Connection {
                 stream: stream.taking_turns(),
                 peer: Some(peer),
+                local,
                 guest,
                 needs_certificate: acceptor.needs_client_certificate(),
                 is_reserve: place.is_reserve,

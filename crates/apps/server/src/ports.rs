@@ -10,7 +10,7 @@ use std::time::Duration;
 use highwater_broker::peer::Peers;
 use highwater_net::{Port, Tls};
 use highwater_runtime::shutdown::Shutdown;
-use highwater_service::front::{Resources, Stage};
+use highwater_service::front::{self, Resources, Stage};
 use highwater_service::{Host, Running};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -61,7 +61,7 @@ impl Ports {
             monitored: Served { closing: Shutdown::new(), tasks: JoinSet::new() },
             contact: JoinSet::new(),
         };
-        let settings = config.client_ports();
+        let (settings, mut shown) = (config.client_ports(), Vec::new());
         for front in fronts::all(config, resources) {
             front.enter(Stage::Starting).await;
             let protocol = front.protocol();
@@ -77,12 +77,20 @@ impl Ports {
                 }
                 bound => bound?,
             };
+            let is_encrypted = tls.acceptor(protocol.port).is_encrypted();
+            let bound = addresses.main.iter().chain(addresses.named.values());
+            shown.extend(bound.map(|address| front::Listener {
+                protocol: port.section,
+                address: *address,
+                is_encrypted,
+            }));
             ports.addresses.insert(port.section, addresses);
             match protocol.is_monitored {
                 true => listeners.into_iter().for_each(|listener| drop(ports.monitored.tasks.spawn(listener.serve()))),
                 false => ports.waiting.extend(listeners),
             }
         }
+        resources.listeners.get_or_init(|| shown);
         Ok(ports)
     }
 

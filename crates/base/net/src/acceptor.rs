@@ -44,6 +44,11 @@ impl Acceptor {
         self.tls.needs_client_certificate()
     }
 
+    /// Returns whether clients can use TLS.
+    pub fn is_encrypted(&self) -> bool {
+        self.tls.is_on()
+    }
+
     /// Waits for the first byte of a new connection, for at most `patience`, and encrypts the connection if the client
     /// does. `None` means that the connection has to be closed; the reason is in the log.
     pub async fn accept(&self, stream: TcpStream, from: SocketAddr, patience: Duration) -> Option<Stream> {

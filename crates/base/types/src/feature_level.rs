@@ -67,7 +67,9 @@ impl FeatureLevel {
     pub const FIFTEEN: Self = Self::new(15);
     /// Replayed messages, and the calls about dead-letter queues, stuck consumers and connections.
     pub const SIXTEEN: Self = Self::new(16);
+    /// Policies, further exchange types and queue arguments of RabbitMQ, and SNS subscriptions over HTTP.
+    pub const SEVENTEEN: Self = Self::new(17);
 
     /// Highest level that this version supports.
-    pub const NEWEST: Self = Self::SIXTEEN;
+    pub const NEWEST: Self = Self::SEVENTEEN;
 }

@@ -5,7 +5,7 @@ pub mod settings;
 /// The highest priority of a message.
 pub const PRIORITY_MAX: u8 = 9;
 
-/// The highest priority of a message in a named queue.
+/// The highest priority of a message in a quorum queue, and in any named queue below feature level 17.
 pub const PRIORITY_LEVEL_MAX: u8 = 31;
 
 /// The most bytes of a reason that are stored; the rest is cut off.
@@ -33,8 +33,7 @@ pub mod headers {
     pub const TTL: &str = "ttl";
     /// The priority, from 0 to [`PRIORITY_MAX`](super::PRIORITY_MAX), which is delivered first.
     pub const PRIORITY: &str = "priority";
-    /// The priority in a named queue, from 0 to [`PRIORITY_LEVEL_MAX`](super::PRIORITY_LEVEL_MAX). It overrides
-    /// [`PRIORITY`].
+    /// The priority in a named queue, from 0 to 255. It overrides [`PRIORITY`].
     pub const PRIORITY_LEVEL: &str = "highwater-priority";
     /// The tenant that the message belongs to.
     pub const TENANT: &str = "tenant";

@@ -36,6 +36,8 @@ pub(crate) enum End {
     Requested,
     /// The node closes the connection, and tells the client why.
     Failed(Exception),
+    /// The same for a refused login of a client that has not asked to be told.
+    Unannounced(Exception),
     /// The client is gone.
     Broken(io::Error),
 }
@@ -73,7 +75,7 @@ struct Socket {
 
 /// Serves a connection until one side ends it.
 pub(crate) async fn serve(front: Arc<Amqp>, connection: Connection) {
-    let Connection { mut stream, peer, guest, closing, .. } = connection;
+    let Connection { mut stream, peer, local: local_address, guest, closing, .. } = connection;
     if let Err(end) = opening(&closing, agree_on_protocol(&mut stream)).await {
         return front.log(peer, &end);
     }
@@ -83,7 +85,8 @@ pub(crate) async fn serve(front: Arc<Amqp>, connection: Connection) {
     socket.writer.spawn(Arc::clone(&socket.outbox).write_to(sending));
 
     let (input, outbox) = (&mut socket.input, &socket.outbox);
-    let handshake = Handshake { input, outbox, guest: &guest, address: peer, is_encrypted, has_certificate };
+    let handshake =
+        Handshake { input, outbox, guest: &guest, address: peer, local_address, is_encrypted, has_certificate };
     // On the heap, so that an open connection does not keep the memory of its handshake.
     let Opened { terms, session, connection } = match opening(&closing, Box::pin(handshake.run())).await {
         Ok(opened) => opened,
@@ -138,7 +141,7 @@ impl Socket {
         let last = match end {
             End::Requested => Some(Method::ConnectionCloseOk),
             End::Failed(exception) => Some(exception.close_connection()),
-            End::Broken(_) => None,
+            End::Unannounced(_) | End::Broken(_) => None,
         };
         self.outbox.seal(last.as_ref());
         let closing = async {

@@ -38,7 +38,7 @@ impl Amqp {
         let (reason, is_notable) = match end {
             End::Requested => return,
             End::Broken(error) => (error.to_string(), error.kind() == std::io::ErrorKind::TimedOut && is_first(None)),
-            End::Failed(error) => {
+            End::Failed(error) | End::Unannounced(error) => {
                 (error.to_string(), error.code != Code::ConnectionForced && is_first(Some(error.code as u16)))
             }
         };

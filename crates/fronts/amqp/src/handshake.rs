@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use highwater_amqp_wire::{Code, Exception, FRAME_BYTES_MIN, Frame, FrameKind, Method, PROTOCOL_HEADER};
 use highwater_net::Stream;
+use highwater_routing::extensions::RABBITMQ_VERSION;
 use highwater_routing::refusal::Refusal;
+use highwater_routing::table::encoding::Field;
 use highwater_routing::table::{Table, Value};
 use highwater_service::messaging::{Connection, Peer};
 use highwater_service::{Guest, RequestHead, Session};
@@ -24,8 +26,11 @@ const OLDER_HEADER: &[u8; 8] = b"AMQP\x01\x01\x00\x09";
 
 const BLOCKED: &str = "connection.blocked";
 const CANCEL_NOTIFY: &str = "consumer_cancel_notify";
+const FAILURE_CLOSE: &str = "authentication_failure_close";
+/// The most bytes of the properties of a client. RabbitMQ takes no larger frame before the limits are agreed on.
+const PROPERTIES_BYTES_MAX: usize = 8 << 10;
 const CAPABILITIES: [&str; 9] = [
-    "authentication_failure_close",
+    FAILURE_CLOSE,
     "basic.nack",
     BLOCKED,
     CANCEL_NOTIFY,
@@ -62,6 +67,7 @@ pub(crate) struct Handshake<'a> {
     pub(crate) outbox: &'a Outbox,
     pub(crate) guest: &'a Guest,
     pub(crate) address: Option<SocketAddr>,
+    pub(crate) local_address: Option<SocketAddr>,
     pub(crate) is_encrypted: bool,
     pub(crate) has_certificate: bool,
 }
@@ -89,14 +95,19 @@ pub(crate) async fn agree_on_protocol(stream: &mut Stream) -> Result<(), End> {
 
 impl Handshake<'_> {
     pub(crate) async fn run(mut self) -> Result<Opened, End> {
-        self.outbox.send(0, &start(self.has_certificate));
+        self.outbox.send(0, &start(login::mechanisms(self.guest, self.has_certificate)));
         let Method::ConnectionStartOk { properties, mechanism, response, .. } = self.next().await? else {
             return Err(expected("connection.start_ok"));
         };
         let (name, product) = (text_of(&properties, "connection_name"), text_of(&properties, "product"));
-        let [hears_blocked, hears_cancel] = [BLOCKED, CANCEL_NOTIFY].map(|name| has_capability(&properties, name));
-        drop(properties);
-        let session = login::log_in(self.guest, &mechanism, &response).await?;
+        let [hears_blocked, hears_cancel, hears_refusal] =
+            [BLOCKED, CANCEL_NOTIFY, FAILURE_CLOSE].map(|name| has_capability(&properties, name));
+        check_size(properties)?;
+        let login = login::log_in(self.guest, &mechanism, &response).await;
+        let (session, claimed_user) = login.map_err(|error| match error.code {
+            Code::AccessRefused if !hears_refusal => End::Unannounced(error),
+            _ => End::Failed(error),
+        })?;
 
         let (channel_max, frame_max) = (CHANNELS_MAX, FRAME_BYTES_MAX);
         self.outbox.send(0, &Method::ConnectionTune { channel_max, frame_max, heartbeat: HEARTBEAT_SECONDS });
@@ -117,7 +128,8 @@ impl Handshake<'_> {
         let client = session.request(RequestHead { client_id: &name, ..RequestHead::default() }).await;
         let host = client.map_err(Refusal::from).and_then(|client| client.virtual_host(vhost));
         let host = host.map_err(|refusal| Exception::from(refusal).caused_by(open.id()))?;
-        let connection = host.connect(Peer { address: self.address, name, product, is_encrypted: self.is_encrypted });
+        let Self { address, local_address, is_encrypted, .. } = self;
+        let connection = host.connect(Peer { address, local_address, claimed_user, name, product, is_encrypted });
         self.outbox.send(0, &Method::ConnectionOpenOk);
         Ok(Opened { terms, session, connection })
     }
@@ -139,15 +151,27 @@ impl Handshake<'_> {
     }
 }
 
-fn start(has_certificate: bool) -> Method {
+fn start(mechanisms: String) -> Method {
     let properties = Table::from([
         ("capabilities", Value::Table(CAPABILITIES.map(|name| (name, Value::Bool(true))).into())),
+        ("highwater_version", env!("CARGO_PKG_VERSION").into()),
         ("platform", "Rust".into()),
         ("product", "Highwater".into()),
-        ("version", env!("CARGO_PKG_VERSION").into()),
+        ("version", RABBITMQ_VERSION.into()),
     ]);
-    let mechanisms = login::mechanisms(has_certificate).into();
-    Method::ConnectionStart { major: 0, minor: 9, properties, mechanisms, locales: "en_US".into() }
+    Method::ConnectionStart { major: 0, minor: 9, properties, mechanisms: mechanisms.into(), locales: "en_US".into() }
+}
+
+/// Takes the table, which must be gone before the login waits.
+fn check_size(properties: Table) -> Result<(), Exception> {
+    let mut encoded = Vec::new();
+    properties.put(&mut encoded);
+    if encoded.len() > PROPERTIES_BYTES_MAX {
+        let text =
+            format!("the client properties have {} bytes, and the limit is {PROPERTIES_BYTES_MAX}", encoded.len());
+        return Err(Exception::new(Code::FrameError, text));
+    }
+    Ok(())
 }
 
 fn expected(method: &str) -> End {

@@ -6,17 +6,29 @@ use highwater_routing::table::encoding::Field;
 use highwater_routing::table::{Table, Value};
 use highwater_service::{ApiError, Guest, Session};
 
-/// Returns the mechanisms that a client can choose, separated by spaces.
-pub(crate) const fn mechanisms(has_certificate: bool) -> &'static str {
-    if has_certificate { "PLAIN AMQPLAIN EXTERNAL" } else { "PLAIN AMQPLAIN" }
+/// The user for whom `ANONYMOUS` stands, as in RabbitMQ.
+const ANONYMOUS_USER: &str = "guest";
+/// The longest name that is kept although nobody has checked it. A message has no room for a longer `user_id`.
+const CLAIMED_BYTES_MAX: usize = 255;
+
+/// Returns the mechanisms that a client can choose, separated by spaces. Some clients take the first one that they know.
+pub(crate) fn mechanisms(guest: &Guest, has_certificate: bool) -> String {
+    let all = [("PLAIN AMQPLAIN", true), ("EXTERNAL", has_certificate), ("ANONYMOUS", !guest.needs_login())];
+    all.into_iter().filter_map(|(name, is_offered)| is_offered.then_some(name)).collect::<Vec<_>>().join(" ")
 }
 
-/// Logs in with the client's only message.
-pub(crate) async fn log_in(guest: &Guest, mechanism: &str, response: &Bytes) -> Result<Session, Exception> {
-    by_mechanism(guest, mechanism, response).await.map_err(|error| {
+/// Logs in with the client's only message. Also returns the name that the client has given, if no user stands behind it.
+pub(crate) async fn log_in(
+    guest: &Guest,
+    mechanism: &str,
+    response: &Bytes,
+) -> Result<(Session, Option<String>), Exception> {
+    let (session, name) = by_mechanism(guest, mechanism, response).await.map_err(|error| {
         let text = format!("Login was refused using authentication mechanism {mechanism}.");
         refused(Code::AccessRefused, &text, &error)
-    })
+    })?;
+    let claimed = Some(name).filter(|name| session.user().is_none() && (1..=CLAIMED_BYTES_MAX).contains(&name.len()));
+    Ok((session, claimed))
 }
 
 /// Continues a session with a new token or password of its user.
@@ -33,22 +45,20 @@ fn refused(code: Code, text: &str, error: &ApiError) -> Exception {
     Exception::new(code, format!("{text} Reason: {}", error.message))
 }
 
-async fn by_mechanism(guest: &Guest, mechanism: &str, response: &Bytes) -> Result<Session, ApiError> {
-    match mechanism {
-        "PLAIN" => {
-            let (name, password) = Guest::plain_credentials(response)?;
-            by_password(guest, name, password).await
+async fn by_mechanism(guest: &Guest, mechanism: &str, response: &Bytes) -> Result<(Session, String), ApiError> {
+    let without_password = |why: &str| guest.login_without_password().ok_or_else(|| ApiError::invalid(why));
+    let (name, password) = match mechanism {
+        "PLAIN" => Guest::plain_credentials(response).map(|(name, password)| (name.to_owned(), password.to_owned()))?,
+        "AMQPLAIN" => credentials_in_table(response)
+            .ok_or_else(|| ApiError::invalid("the response must be a table with the strings LOGIN and PASSWORD"))?,
+        "EXTERNAL" => {
+            let why = "the connection has no certificate that stands for a user; see auth.certificate_users";
+            return Ok((without_password(why)?, String::new()));
         }
-        "AMQPLAIN" => {
-            let invalid = || ApiError::invalid("the response must be a table with the strings LOGIN and PASSWORD");
-            let (name, password) = credentials_in_table(response).ok_or_else(invalid)?;
-            by_password(guest, &name, &password).await
-        }
-        "EXTERNAL" => guest.login_without_password().ok_or_else(|| {
-            ApiError::invalid("the connection has no certificate that stands for a user; see auth.certificate_users")
-        }),
-        _ => Err(ApiError::invalid("the mechanism is unknown; use PLAIN")),
-    }
+        "ANONYMOUS" => return Ok((without_password("this cluster has users; use PLAIN")?, ANONYMOUS_USER.to_owned())),
+        _ => return Err(ApiError::invalid("the mechanism is unknown; use PLAIN")),
+    };
+    Ok((by_password(guest, &name, &password).await?, name))
 }
 
 /// Reads the response of `AMQPLAIN`, which is a table without its length. A table can take 40 times its encoded size in

@@ -3,20 +3,23 @@
 use std::collections::BTreeSet;
 
 use highwater_proto::v1;
-use highwater_routing::topology::RESERVED_PREFIX;
+use highwater_routing::extensions::RABBITMQ_VERSION;
+use highwater_routing::topology::{RESERVED_PREFIX, VhostSettings};
 use highwater_service::management::Definitions;
 use highwater_service::{Client, Result};
 use serde_json::{Map, Value, json};
 
-use super::RABBITMQ_VERSION;
-
 /// The section for the bindings to topics. RabbitMQ passes over it, and would refuse them among its own.
 pub(super) const TOPIC_BINDINGS: &str = "topic_bindings";
+
+/// The component of those parameters that are operator policies.
+pub(super) const OPERATOR_POLICY: &str = "operator_policy";
 
 /// Returns the definitions that the client may see, without the built-in exchanges and the exclusive queues.
 pub async fn export(client: &Client, request: v1::ExportDefinitionsRequest) -> Result<v1::ExportDefinitionsResponse> {
     let is_whole = request.vhost.is_none();
-    let Definitions { vhosts, mut exchanges, mut queues, mut bindings } = client.export_definitions(request).await?;
+    let Definitions { vhosts, policies, mut exchanges, mut queues, mut bindings } =
+        client.export_definitions(request).await?;
     exchanges.retain(|it| !it.name.is_empty() && !it.name.starts_with(RESERVED_PREFIX));
     queues.retain(|it| !it.exclusive);
     let exported: BTreeSet<_> = queues.iter().map(|it| (&it.vhost, &it.name)).collect();
@@ -31,14 +34,44 @@ pub async fn export(client: &Client, request: v1::ExportDefinitionsRequest) -> R
     let file = json!({
         "product_name": "Highwater", "product_version": env!("CARGO_PKG_VERSION"),
         "rabbit_version": RABBITMQ_VERSION, "rabbitmq_version": RABBITMQ_VERSION,
-        "users": [], "permissions": [], "policies": [], "parameters": [],
-        "vhosts": vhosts.iter().map(|name| json!({"name": name})).collect::<Value>(),
+        "users": [], "permissions": [],
+        "policies": section(policies.iter().filter(|it| !it.operator).map(policy_json).collect()),
+        "parameters": section(policies.iter().filter(|it| it.operator).map(as_parameter).collect()),
+        "vhosts": vhosts.iter().map(exported_vhost).collect::<Value>(),
         "exchanges": section(exchanges.iter().map(exchange_json).collect()),
         "queues": section(queues.iter().map(queue_json).collect()),
         "bindings": section(bindings.into_iter().map(binding_json).collect()),
         TOPIC_BINDINGS: section(to_topics.into_iter().map(binding_json).collect()),
     });
     Ok(v1::ExportDefinitionsResponse { json: file.to_string() })
+}
+
+fn exported_vhost((name, settings): &(String, VhostSettings)) -> Value {
+    if *settings == VhostSettings::default() { json!({"name": name}) } else { vhost_json(name, settings) }
+}
+
+/// Returns the definition of a virtual host. RabbitMQ has its settings in two places.
+pub fn vhost_json(name: &str, VhostSettings { description, tags, default_kind }: &VhostSettings) -> Value {
+    let kind = default_kind.name();
+    json!({
+        "name": name, "description": description, "tags": tags, "default_queue_type": kind, "tracing": false,
+        "metadata": {"description": description, "tags": tags, "default_queue_type": kind},
+    })
+}
+
+/// Returns the definition of a policy.
+pub fn policy_json(it: &v1::Policy) -> Value {
+    json!({
+        "vhost": it.vhost, "name": it.name, "pattern": it.pattern, "apply-to": it.apply_to,
+        "definition": parsed(&it.definition), "priority": it.priority,
+    })
+}
+
+fn as_parameter(it: &v1::Policy) -> Value {
+    let value = json!({
+        "pattern": it.pattern, "apply-to": it.apply_to, "definition": parsed(&it.definition), "priority": it.priority,
+    });
+    json!({"vhost": it.vhost, "component": OPERATOR_POLICY, "name": it.name, "value": value})
 }
 
 /// Returns the definition of an exchange.
@@ -65,6 +98,7 @@ pub fn binding_json(it: &v1::Binding) -> Value {
     })
 }
 
-fn parsed(arguments: &str) -> Map<String, Value> {
+/// Reads arguments or settings as `highwater.v1` has them.
+pub fn parsed(arguments: &str) -> Map<String, Value> {
     serde_json::from_str(arguments).unwrap_or_default()
 }

@@ -1,11 +1,14 @@
 //! Reads a declaration in RabbitMQ's JSON, which is the same in a request and in a file of definitions.
 
 use highwater_proto::v1;
-use highwater_routing::topology::DeclareQueue;
+use highwater_routing::topology::{DeclareQueue, QueueKind, VhostSettings};
 use highwater_service::management::{table_of, text_of};
 use highwater_service::{ApiError, Result};
 use highwater_types::text_file;
 use serde_json::{Map, Value};
+
+/// What RabbitMQ writes for the virtual host `/`, although nobody has set it.
+pub(super) const DEFAULT_DESCRIPTION: &str = "Default virtual host";
 
 /// A JSON object. Missing fields have RabbitMQ's defaults.
 #[derive(Clone, Debug, Default)]
@@ -55,6 +58,54 @@ impl Fields {
         Ok(v1::Binding { routing_key, arguments: text_of(&table_of("arguments", &self.arguments())?), ..ends })
     }
 
+    /// Returns the policy that the fields describe.
+    pub fn policy(&self, vhost: &str, name: &str, operator: bool) -> Result<v1::Policy> {
+        Ok(v1::Policy {
+            vhost: vhost.to_owned(),
+            name: name.to_owned(),
+            operator,
+            pattern: self.required("pattern")?.to_owned(),
+            apply_to: self.text("apply-to")?.unwrap_or_default().to_owned(),
+            priority: self.integer("priority")?.unwrap_or(0),
+            definition: self.object("definition"),
+        })
+    }
+
+    /// Returns the settings of a virtual host with those that the fields name.
+    pub fn vhost_settings(&self, mut settings: VhostSettings) -> Result<VhostSettings> {
+        let nested = Self(self.0.get("metadata").and_then(Value::as_object).cloned().unwrap_or_default());
+        for fields in [&nested, self] {
+            let description = fields.text("description")?.filter(|text| *text != DEFAULT_DESCRIPTION);
+            settings.description = description.map_or(settings.description, str::to_owned);
+            settings.tags = fields.tags()?.unwrap_or(settings.tags);
+            settings.default_kind = match fields.text("default_queue_type")? {
+                None | Some("" | "undefined") => settings.default_kind,
+                Some(kind) => QueueKind::from_name(kind).ok_or_else(|| {
+                    ApiError::invalid(format!("default_queue_type must be classic, quorum or stream, not {kind:?}"))
+                })?,
+            };
+        }
+        Ok(settings)
+    }
+
+    /// Reads tags, which are a list, or a text with commas.
+    pub(super) fn tags(&self) -> Result<Option<Vec<String>>> {
+        let tags: Option<Vec<&str>> = match self.0.get("tags") {
+            None | Some(Value::Null) => return Ok(None),
+            Some(Value::Array(tags)) => tags.iter().map(Value::as_str).collect(),
+            Some(text) => text.as_str().map(|text| text.split(',').collect()),
+        };
+        let tags = tags.ok_or_else(|| ApiError::invalid("'tags' must be a string or a list of strings"))?;
+        Ok(Some(tags.into_iter().map(str::trim).filter(|tag| !tag.is_empty()).map(str::to_owned).collect()))
+    }
+
+    /// Reads a number, which `rabbitmqadmin` sends as a string.
+    pub(super) fn integer<T: std::str::FromStr>(&self, name: &str) -> Result<Option<T>> {
+        let read = |value: &Value| value.as_str().map_or_else(|| value.to_string().parse(), str::parse).ok();
+        let invalid = || ApiError::invalid(format!("'{name}' must be an integer within its range"));
+        self.0.get(name).filter(|value| !value.is_null()).map(|value| read(value).ok_or_else(invalid)).transpose()
+    }
+
     pub(super) fn text(&self, name: &str) -> Result<Option<&str>> {
         let value = self.0.get(name).filter(|value| !value.is_null());
         value
@@ -74,7 +125,12 @@ impl Fields {
     }
 
     fn arguments(&self) -> String {
-        self.0.get("arguments").filter(|value| !is_blank(value)).map(Value::to_string).unwrap_or_default()
+        self.object("arguments")
+    }
+
+    /// Returns an object as text, which is empty if there is none.
+    pub(super) fn object(&self, name: &str) -> String {
+        self.0.get(name).filter(|value| !is_blank(value)).map(Value::to_string).unwrap_or_default()
     }
 }
 

@@ -1,13 +1,14 @@
 //! Imports a file of definitions.
 
 use highwater_proto::v1;
-use highwater_routing::topology::{RESERVED_PREFIX, named};
+use highwater_routing::extensions::QUEUE_TYPE;
+use highwater_routing::topology::{QueueKind, RESERVED_PREFIX, is_policy_key, named};
 use highwater_service::management::Rehearsal;
 use highwater_service::{ApiError, Client, Result};
 use highwater_types::ErrorCode;
 use serde_json::{Map, Value};
 
-use super::export::TOPIC_BINDINGS;
+use super::export::{OPERATOR_POLICY, TOPIC_BINDINGS};
 use super::{Fields, SkippedDefinitions};
 
 const FILE_BYTES_MAX: usize = 8 << 20;
@@ -16,6 +17,9 @@ const FAULTS_SHOWN: usize = 8;
 const SKIPPED_LOGGED: usize = 100;
 const RESERVED: &str = "only a server gives names that begin with 'amq.'; clients declare such queues again when they \
                         connect, and there are no exchanges for logs, events or traces";
+
+const UNKNOWN_KEY: &str = "there is neither mirroring nor federation; every durable queue is replicated";
+const OPERATORS: &str = "operator_policies";
 
 struct Reader<'a> {
     rehearsal: &'a mut Rehearsal,
@@ -43,14 +47,47 @@ fn read(rehearsal: &mut Rehearsal, request: v1::ImportDefinitionsRequest) -> Res
     let mut file = Fields::parse(&request.json)?;
     let mut reader = Reader { rehearsal, vhost: request.vhost, skipped: Default::default(), faults: Vec::new() };
     reader.section(&mut file, "vhosts", Reader::vhost);
+    if reader.rehearsal.has_policies() {
+        let operators = take_operator_policies(&mut file);
+        reader.section(&mut file, "policies", |reader, item| reader.policy(item, false));
+        reader.section(
+            &mut Fields(Map::from_iter([(OPERATORS.to_owned(), operators)])),
+            OPERATORS,
+            Reader::operator_policy,
+        );
+        reader.section(&mut file, OPERATORS, Reader::operator_policy);
+    }
     reader.section(&mut file, "exchanges", Reader::exchange);
     reader.section(&mut file, "queues", Reader::queue);
     reader.section(&mut file, "bindings", Reader::binding);
     reader.section(&mut file, TOPIC_BINDINGS, Reader::binding);
     reader.check_faults()?;
-    reader.skipped.add_vhost(reader.vhost.as_deref().unwrap_or_default(), &file);
+    reader.skipped.add_vhost(reader.vhost.as_deref().unwrap_or_default(), &file, false);
     reader.skipped.add_rest(&file);
     Ok(reader.skipped.into_list())
+}
+
+/// Takes the operator policies out of the parameters, and returns them in the form of policies.
+fn take_operator_policies(file: &mut Fields) -> Value {
+    let Some(Value::Array(parameters)) = file.0.get_mut("parameters") else { return Value::Null };
+    let as_policy = |parameter: Value| {
+        // Some releases write an object as a list of pairs.
+        let mut policy = object_of(parameter.get("value"));
+        policy.extend(
+            ["vhost", "name"].into_iter().filter_map(|key| Some((key.to_owned(), parameter.get(key)?.clone()))),
+        );
+        Value::Object(policy)
+    };
+    parameters.extract_if(.., |it| it.get("component").is_some_and(|it| it == OPERATOR_POLICY)).map(as_policy).collect()
+}
+
+fn object_of(value: Option<&Value>) -> Map<String, Value> {
+    let pair = |pair: &Value| Some((pair.get(0)?.as_str()?.to_owned(), pair.get(1)?.clone()));
+    match value {
+        Some(Value::Object(fields)) => fields.clone(),
+        Some(Value::Array(pairs)) => pairs.iter().filter_map(pair).collect(),
+        _ => Map::new(),
+    }
 }
 
 impl Reader<'_> {
@@ -71,11 +108,40 @@ impl Reader<'_> {
 
     fn vhost(&mut self, item: &Fields) -> Result<()> {
         let name = item.required("name")?;
-        self.skipped.add_vhost(name, item);
-        match self.vhost {
-            Some(_) => Ok(()),
-            None => self.rehearsal.vhost(name),
+        let has_settings = self.vhost.is_none() && self.rehearsal.has_policies();
+        self.skipped.add_vhost(name, item, has_settings);
+        if self.vhost.is_none() {
+            self.rehearsal.vhost(name)?;
         }
+        if has_settings {
+            self.rehearsal.configure(name, item.vhost_settings(self.rehearsal.settings(name))?)?;
+        }
+        Ok(())
+    }
+
+    fn operator_policy(&mut self, item: &Fields) -> Result<()> {
+        self.policy(item, true)
+    }
+
+    /// Leaves out the settings of plugins and of former releases, and a policy that cannot be used at all.
+    fn policy(&mut self, item: &Fields, is_operator: bool) -> Result<()> {
+        let (host, name) = (self.host_of(item)?, item.required("name")?);
+        let what = named(if is_operator { "operator policy" } else { "policy" }, &host, name);
+        let (known, unknown): (Map<_, _>, Map<_, _>) =
+            object_of(item.0.get("definition")).into_iter().partition(|(key, _)| is_policy_key(key));
+        unknown.keys().for_each(|key| self.skipped.add(&format!("'{key}' of {what}"), UNKNOWN_KEY));
+        if known.is_empty() && !unknown.is_empty() {
+            self.skipped.add(&what, "none of its settings has an effect here");
+            return Ok(());
+        }
+        let policy = item.policy(&host, name, is_operator);
+        match policy
+            .and_then(|it| self.rehearsal.policy(v1::Policy { definition: Value::Object(known).to_string(), ..it }))
+        {
+            Err(error) if error.code == ErrorCode::InvalidRequest => self.skipped.add(&what, &error.message),
+            result => result?,
+        }
+        Ok(())
     }
 
     fn exchange(&mut self, item: &Fields) -> Result<()> {
@@ -95,7 +161,15 @@ impl Reader<'_> {
         if self.is_reserved(&host, "queue", name) {
             return self.skip(&named("queue", &host, name));
         }
-        let declared = self.rehearsal.queue(&host, item.queue(name)?)?;
+        let (mut queue, classic) = (item.queue(name)?, QueueKind::Classic.name());
+        // It may be older than the default of its virtual host.
+        if self.rehearsal.settings(&host).default_kind != QueueKind::Classic
+            && item.text("type")? == Some(classic)
+            && queue.arguments.get(QUEUE_TYPE).is_none()
+        {
+            queue.arguments.insert(QUEUE_TYPE, classic.into());
+        }
+        let declared = self.rehearsal.queue(&host, queue)?;
         if declared.zip(item.text("type")?).is_some_and(|(declared, given)| declared.name() != given) {
             self.skipped.add(
                 &format!("type of {}", named("queue", &host, name)),

@@ -1,16 +1,16 @@
-//! RabbitMQ's JSON for exchanges, queues and bindings, which the fronts `http` and `grpc` both serve.
+//! RabbitMQ's JSON for declarations, policies, users and messages, which the fronts `http` and `grpc` both serve.
 //!
 //! Never: decides whether a declaration is valid or allowed; the service does, as for a client of AMQP.
 
 mod export;
 mod fields;
 mod import;
+mod message;
 mod skipped;
+mod users;
 
-pub use self::export::{binding_json, exchange_json, export, queue_json};
+pub use self::export::{binding_json, exchange_json, export, parsed, policy_json, queue_json, vhost_json};
 pub use self::fields::Fields;
 pub use self::import::import;
+pub use self::message::{Get, message_json};
 pub use self::skipped::{SkippedDefinitions, Unsupported};
-
-/// The version of RabbitMQ whose formats are served. Its tools choose their requests by it.
-pub const RABBITMQ_VERSION: &str = "4.2.0";

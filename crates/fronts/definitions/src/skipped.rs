@@ -6,7 +6,7 @@ use highwater_proto::v1;
 use highwater_service::management::printable;
 use serde_json::Value;
 
-use super::fields::{Fields, is_blank};
+use super::fields::{DEFAULT_DESCRIPTION, Fields, is_blank};
 
 /// A kind of definition that only RabbitMQ has.
 #[derive(Clone, Copy, Debug)]
@@ -20,23 +20,20 @@ impl Unsupported {
     /// Returns the kind that a section of the definitions has, if that is one of these.
     pub fn of_section(section: &str) -> Option<Self> {
         let (noun, advice) = match section {
-            "users" => ("user", "passwords are hashed differently here; add users with 'highwater user create'"),
-            "permissions" => (
-                "permissions of user",
-                "rules take names and prefixes, not regular expressions; add them with 'highwater acl allow'",
-            ),
+            "users" => ("user", "add users with 'highwater user create', or with PUT /api/users/NAME and their hashes"),
+            "permissions" => {
+                ("permissions of user", "add them with 'highwater acl allow', or with PUT /api/permissions/VHOST/USER")
+            }
             "topic_permissions" => (
                 "topic permissions of user",
                 "rules do not look at routing keys; use separate exchanges, and 'highwater acl allow'",
             ),
-            "policies" | "operator_policies" => (
-                "policy",
-                "there are no policies; declare queues and exchanges with the same arguments, such as x-message-ttl; durable queues are replicated without one",
-            ),
+            "policies" | "operator_policies" => ("policy", "policies need feature level 17; upgrade all nodes"),
             "parameters" => (
                 "parameter",
-                "there are no shovels, federation links or operator policies; run a shovel in RabbitMQ, and set limits with queue arguments or 'highwater quota set'",
+                "there are no shovels, federation links or limits of virtual hosts; run a shovel in RabbitMQ, and limit users with 'highwater quota set'",
             ),
+            "vhost_limits" | "user_limits" => ("limit", "limit users with 'highwater quota set'"),
             "global_parameters" => {
                 ("global parameter", "there are no global parameters; 'highwater config' shows the settings")
             }
@@ -60,8 +57,12 @@ const HEAD: [&str; 11] = [
     "metadata",
     "limits",
 ];
-/// The fields of exchanges, queues and bindings that are read, and those of virtual hosts beside [`OF_VHOST`].
-const READ: [&str; 12] = [
+/// The fields of policies, exchanges, queues and bindings that are read, and those of virtual hosts beside [`OF_VHOST`].
+const READ: [&str; 16] = [
+    "pattern",
+    "apply-to",
+    "priority",
+    "definition",
     "name",
     "vhost",
     "type",
@@ -75,21 +76,18 @@ const READ: [&str; 12] = [
     "routing_key",
     "metadata",
 ];
-const NO_LABELS: &str = "a virtual host has only a name; keep notes about it elsewhere";
-/// The properties of a virtual host in RabbitMQ, with what to do instead.
+const SET_ALONE: &str = "set it with PUT /api/vhosts/NAME, which needs feature level 17";
+/// The properties of a virtual host in RabbitMQ, with what to do where they are not carried over.
 const OF_VHOST: [(&str, &str); 6] = [
-    ("description", NO_LABELS),
-    ("tags", NO_LABELS),
-    (
-        "default_queue_type",
-        "queues are classic unless their declaration has x-queue-type; all durable ones are replicated",
-    ),
+    ("description", SET_ALONE),
+    ("tags", SET_ALONE),
+    ("default_queue_type", SET_ALONE),
     ("limits", "virtual hosts have no limits of their own; limit their users with 'highwater quota set'"),
     ("tracing", "there is no firehose; copy messages to a topic with 'highwater exchange bind --topic'"),
     ("protected_from_deletion", "whoever may alter the cluster can delete it; see 'highwater acl list'"),
 ];
 /// The values that RabbitMQ writes for properties which nobody has set.
-const DEFAULTS: [&str; 3] = ["classic", "undefined", "Default virtual host"];
+const DEFAULTS: [&str; 3] = ["classic", "undefined", DEFAULT_DESCRIPTION];
 
 /// What an import leaves out.
 #[derive(Debug, Default)]
@@ -100,10 +98,10 @@ impl SkippedDefinitions {
         self.0.push(v1::SkippedDefinition { what: printable(what), advice: advice.to_owned() });
     }
 
-    /// Adds the properties of a virtual host.
-    pub fn add_vhost(&mut self, name: &str, Fields(fields): &Fields) {
+    /// Adds the properties of a virtual host, apart from its settings if it `has_settings`.
+    pub fn add_vhost(&mut self, name: &str, Fields(fields): &Fields, has_settings: bool) {
         let is_set = |value: &Value| !is_blank(value) && !DEFAULTS.iter().any(|default| value == default);
-        for (property, advice) in OF_VHOST {
+        for (property, advice) in OF_VHOST.into_iter().filter(|(_, advice)| !has_settings || *advice != SET_ALONE) {
             let nested = fields.get("metadata").and_then(|metadata| metadata.get(property));
             if fields.get(property).into_iter().chain(nested).any(is_set) {
                 self.add(&format!("{property} of vhost '{name}'"), advice);

@@ -31,7 +31,7 @@ const HEADERS_MAX: usize = 64;
 
 /// Serves a connection until one side ends it.
 pub(crate) async fn serve(gate: Arc<Gate>, connection: Connection) {
-    let Connection { stream, peer, guest, needs_certificate, is_reserve, closing } = connection;
+    let Connection { stream, peer, guest, needs_certificate, is_reserve, closing, .. } = connection;
     let visitor = Visitor {
         guest,
         is_on_this_machine: peer.is_some_and(|peer| peer.ip().is_loopback()),

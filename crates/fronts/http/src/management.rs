@@ -6,9 +6,13 @@ mod bindings;
 mod cluster;
 mod connections;
 mod exchanges;
+mod health;
 mod listing;
+mod messages;
+mod policies;
 mod queues;
 mod request;
+mod users;
 mod vhosts;
 
 use axum::body::Body;
@@ -22,7 +26,7 @@ use highwater_service::front::Stage;
 use highwater_service::management::unknown;
 use highwater_types::ErrorCode;
 use percent_encoding::percent_decode_str;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use self::bindings::Ends;
 use self::request::Request;
@@ -37,7 +41,7 @@ pub(crate) fn answer(head: Parts, body: Body, stage: Stage) -> BoxFuture<'static
         let path: Result<Vec<_>, _> = path.map(|segment| percent_decode_str(segment).decode_utf8()).collect();
         let path = path.map_err(|_| Problem::invalid("the path is not percent-encoded UTF-8"))?;
         let path: Vec<&str> = path.iter().map(AsRef::as_ref).collect();
-        let request = Request::read(&head, body, path.first() == Some(&"definitions"), stage).await?;
+        let request = Request::read(&head, body, matches!(*path, ["definitions", ..] | [.., "publish"]), stage).await?;
         let method = if head.method == "HEAD" { "GET" } else { head.method.as_str() };
         if let Some(answer) = route(&request, method, &path) {
             return answer.await;
@@ -53,30 +57,105 @@ pub(crate) fn answer(head: Parts, body: Body, stage: Stage) -> BoxFuture<'static
     })
 }
 
-fn route<'a>(request: &'a Request, method: &str, path: &[&'a str]) -> Option<BoxFuture<'a, Result<Response>>> {
+type Answer<'a> = BoxFuture<'a, Result<Response>>;
+
+fn route<'a>(request: &'a Request, method: &str, path: &[&'a str]) -> Option<Answer<'a>> {
+    [of_cluster, of_clients, of_access, of_declarations].into_iter().find_map(|route| route(request, method, path))
+}
+
+fn of_cluster<'a>(request: &'a Request, method: &str, path: &[&'a str]) -> Option<Answer<'a>> {
     let scope = path.get(1).map(|vhost| (*vhost).to_owned());
     Some(match (method, path) {
         ("GET", ["overview"]) => Box::pin(cluster::overview(request)),
-        ("GET", ["whoami"]) => Box::pin(cluster::whoami(request)),
-        ("GET", ["health", "checks", "alarms"]) => Box::pin(cluster::alarms(request, false)),
-        ("GET", ["health", "checks", "local-alarms"]) => Box::pin(cluster::alarms(request, true)),
+        ("GET", ["cluster-name"]) => Box::pin(cluster::name(request)),
+        ("GET", ["nodes"] | ["nodes", _]) => Box::pin(cluster::nodes(request, scope)),
+        ("GET", ["feature-flags"]) => Box::pin(cluster::feature_flags(request)),
+        ("PUT", ["feature-flags", name, "enable"]) => Box::pin(cluster::enable(name)),
+        ("GET", ["health", "checks", "alarms"]) => Box::pin(health::alarms(request, false)),
+        ("GET", ["health", "checks", "local-alarms"]) => Box::pin(health::alarms(request, true)),
+        ("GET", ["health", "checks", "node-is-quorum-critical"]) => Box::pin(health::quorum_critical(request)),
+        ("GET", ["health", "checks", "port-listener", port]) => Box::pin(health::port(request, port)),
+        ("GET", ["health", "checks", "protocol-listener", names]) => Box::pin(health::protocols(request, names)),
         (
             "GET",
             ["health", "checks", "ready-to-serve-clients" | "is-in-service" | "virtual-hosts"]
             | ["healthchecks", "node"],
-        ) => Box::pin(cluster::ready(request, None)),
-        ("GET", ["aliveness-test", vhost]) => Box::pin(cluster::ready(request, Some(vhost))),
+        ) => Box::pin(health::ready(request, None)),
+        ("GET", ["aliveness-test", vhost]) => Box::pin(health::ready(request, Some(vhost))),
         ("GET", ["definitions"] | ["definitions", _]) => Box::pin(vhosts::export(request, scope)),
         ("POST", ["definitions"] | ["definitions", _]) => Box::pin(vhosts::import(request, scope)),
+        // Tools list these on their way, and there are none.
+        (
+            "GET",
+            ["parameters" | "vhost-limits" | "user-limits", ..]
+            | ["global-parameters" | "topic-permissions" | "deprecated-features"]
+            | ["deprecated-features", "used"]
+            | ["users" | "vhosts", _, "topic-permissions"],
+        ) if path.len() <= 2 + usize::from(!path.first()?.ends_with("limits")) => {
+            Box::pin(async { request.many(Vec::new()) })
+        }
+        _ => return None,
+    })
+}
 
+fn of_clients<'a>(request: &'a Request, method: &str, path: &[&'a str]) -> Option<Answer<'a>> {
+    let scope = path.get(1).map(|vhost| (*vhost).to_owned());
+    Some(match (method, path) {
+        ("GET", ["connections"] | ["vhosts", _, "connections"]) => Box::pin(connections::list(request, scope, None)),
+        ("GET", ["connections", "username", user]) => Box::pin(connections::list(request, None, Some(user))),
+        ("DELETE", ["connections", "username", user]) => Box::pin(connections::close_of(request, user)),
+        ("GET", ["connections", name]) => Box::pin(connections::get(request, name)),
+        ("DELETE", ["connections", name]) => Box::pin(connections::close(request, name)),
+        ("GET", ["connections", name, "channels"]) => Box::pin(connections::channels_of(request, name)),
+        ("GET", ["channels"] | ["vhosts", _, "channels"]) => Box::pin(connections::channels(request, scope)),
+        ("GET", ["channels", name]) => Box::pin(connections::channel(request, name)),
+        ("GET", ["consumers"] | ["consumers", _]) => Box::pin(connections::consumers(request, scope)),
+        ("POST", ["exchanges", vhost, name, "publish"]) => Box::pin(messages::publish(request, vhost, name)),
+        ("POST", ["queues", vhost, name, "get"]) => Box::pin(messages::get(request, vhost, name)),
+        _ => return None,
+    })
+}
+
+fn of_access<'a>(request: &'a Request, method: &str, path: &[&'a str]) -> Option<Answer<'a>> {
+    Some(match (method, path) {
+        ("GET", ["whoami"]) => Box::pin(users::whoami(request)),
+        ("GET", ["users"]) => Box::pin(users::list(request, false)),
+        ("GET", ["users", "without-permissions"]) => Box::pin(users::list(request, true)),
+        ("GET", ["users", name]) => Box::pin(users::get(request, name)),
+        ("PUT", ["users", name]) => Box::pin(users::put(request, name)),
+        ("DELETE", ["users", name]) => Box::pin(users::delete(request, name)),
+        ("GET", ["permissions"]) => Box::pin(users::permissions(request, None, None)),
+        ("GET", ["users", user, "permissions"]) => Box::pin(users::permissions(request, None, Some(user))),
+        ("GET", ["vhosts", vhost, "permissions"]) => Box::pin(users::permissions(request, Some(vhost), None)),
+        ("GET", ["permissions", vhost, user]) => Box::pin(users::permissions(request, Some(vhost), Some(user))),
+        ("PUT", ["permissions", vhost, user]) => Box::pin(users::permit(request, vhost, user)),
+        ("DELETE", ["permissions", vhost, user]) => Box::pin(users::revoke(request, vhost, user)),
+        _ => return None,
+    })
+}
+
+fn of_declarations<'a>(request: &'a Request, method: &str, path: &[&'a str]) -> Option<Answer<'a>> {
+    let scope = path.get(1).map(|vhost| (*vhost).to_owned());
+    Some(match (method, path) {
         ("GET", ["vhosts"]) => Box::pin(vhosts::list(request)),
         ("GET", ["vhosts", name]) => Box::pin(vhosts::get(request, name)),
         ("PUT", ["vhosts", name]) => Box::pin(vhosts::put(request, name)),
         ("DELETE", ["vhosts", name]) => Box::pin(vhosts::delete(request, name)),
-        ("GET", ["connections"] | ["vhosts", _, "connections"]) => Box::pin(connections::list(request, scope)),
-        ("GET", ["connections", name]) => Box::pin(connections::get(request, name)),
-        ("GET", ["consumers"] | ["consumers", _]) => Box::pin(connections::consumers(request, scope)),
 
+        (_, [section @ ("policies" | "operator-policies"), rest @ ..]) => {
+            let is_operator = *section != "policies";
+            match (method, rest) {
+                ("GET", [] | [_]) => Box::pin(policies::list(request, scope, is_operator)),
+                ("GET", [vhost, name]) => Box::pin(policies::get(request, vhost, name, is_operator)),
+                ("PUT", [vhost, name]) => Box::pin(policies::put(request, vhost, name, is_operator)),
+                ("DELETE", [vhost, name]) => Box::pin(policies::delete(request, vhost, name, is_operator)),
+                _ => return None,
+            }
+        }
+
+        ("GET", ["queues", "detailed"]) if request.client.managed_host("detailed").is_err() => {
+            Box::pin(queues::list(request, None))
+        }
         ("GET", ["queues"] | ["queues", _]) => Box::pin(queues::list(request, scope)),
         ("GET", ["queues", vhost, name]) => Box::pin(queues::get(request, vhost, name)),
         ("PUT", ["queues", vhost, name]) => Box::pin(queues::put(request, vhost, name)),
@@ -108,7 +187,8 @@ fn route<'a>(request: &'a Request, method: &str, path: &[&'a str]) -> Option<Box
 }
 
 fn no_such_path(section: &str) -> ApiError {
-    match Unsupported::of_section(&section.replace('-', "_")) {
+    let is_served = matches!(section, "users" | "permissions" | "policies" | "operator-policies");
+    match Unsupported::of_section(&section.replace('-', "_")).filter(|_| !is_served) {
         Some(part) => ApiError::new(ErrorCode::Unsupported, format!("/api/{section} is not served: {}", part.advice)),
         None => unknown("this route of RabbitMQ's management API is not served; docs/rabbitmq-management.md lists all"),
     }
@@ -124,7 +204,11 @@ pub(crate) fn refusal(problem: Problem) -> Response {
         status if kind == "invalid_request" => (status, "bad_request"),
         status => (status, kind.as_str()),
     };
-    let body = json!({"error": error, "reason": problem.detail});
+    // Tools compare the reason of a 404.
+    let body = match status {
+        StatusCode::NOT_FOUND => json!({"error": error, "reason": "Not Found", "detail": problem.detail}),
+        _ => json!({"error": error, "reason": problem.detail}),
+    };
     (status, problem.with_body(value::JSON, &body.to_string())).into_response()
 }
 
@@ -135,6 +219,11 @@ fn reply(json: impl ToString) -> Response {
 /// Answers a change.
 fn done(is_created: bool) -> Response {
     if is_created { StatusCode::CREATED } else { StatusCode::NO_CONTENT }.into_response()
+}
+
+/// Returns the fields of several objects in one.
+fn merged(parts: impl IntoIterator<Item = Value>) -> Value {
+    Value::Object(parts.into_iter().filter_map(|mut part| part.as_object_mut().map(std::mem::take)).flatten().collect())
 }
 
 fn node_name(node: u64) -> String {

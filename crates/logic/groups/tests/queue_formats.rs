@@ -70,6 +70,8 @@ fn config() -> QueueConfig {
         retries_without_limit: false,
         creator: None,
         counts_requeues: false,
+        has_high_limit: false,
+        ttl_from: Offset::ZERO,
         delays_keep_order: false,
         breaker: Some(BreakerConfig {
             failures_percent: 80,

@@ -5,10 +5,12 @@
 use std::borrow::Cow;
 use std::net::IpAddr;
 
+use highwater_routing::topology::DEFAULT_VHOST;
 use highwater_types::access::{ANY, CLUSTER_NAME, ROLE_PREFIX};
 use highwater_types::{AccessRule, Operation, ResourceKind};
 
 use crate::image::MetadataImage;
+use crate::queue_names::is_of_default_vhost;
 
 /// The most rules of a cluster.
 pub const RULES_MAX: usize = 10_000;
@@ -74,8 +76,11 @@ impl MetadataImage {
 
     /// Returns whether a user is an administrator, or has a rule that allows something about some topic.
     pub fn has_use_for_topics(&self, user: &str, from: Option<IpAddr>) -> bool {
+        let only_opens_vhost =
+            |rule: &AccessRule| rule.operation == Operation::Describe && !rule.is_prefix && rule.name.ends_with('.');
+        let is_of_use = |rule: &AccessRule| !rule.is_denied && rule.resource == ResourceKind::Topic;
         self.user(user).is_some_and(|user| user.is_admin)
-            || self.rules_for(user, from).any(|rule| !rule.is_denied && rule.resource == ResourceKind::Topic)
+            || self.rules_for(user, from).any(|rule| is_of_use(rule) && !only_opens_vhost(rule))
     }
 
     fn has_permission(&self, user: &str, from: Option<IpAddr>, access: &Access<'_>) -> bool {
@@ -148,14 +153,26 @@ fn allows(rule: Operation, operation: Operation) -> bool {
 /// Returns whether a rule is about everything that a name, or names with this prefix, stand for.
 fn covers(rule: &AccessRule, name: &str, is_prefix: bool) -> bool {
     match rule.is_prefix {
-        true => name.starts_with(&rule.name),
+        true => {
+            let is_within = |prefix| name.starts_with(prefix) && is_of_default_vhost(name, is_prefix);
+            name.starts_with(&rule.name) || prefix_in_default_vhost(rule).is_some_and(is_within)
+        }
         false => rule.name == ANY || (!is_prefix && rule.name == name),
     }
 }
 
 /// Returns whether a rule is about anything that the client wants.
 fn concerns(rule: &AccessRule, access: &Access<'_>) -> bool {
-    covers(rule, &access.name, access.is_prefix) || (access.is_prefix && rule.name.starts_with(&*access.name))
+    let own = prefix_in_default_vhost(rule).unwrap_or(&rule.name);
+    let wanted = if access.name == DEFAULT_VHOST { "" } else { &access.name };
+    covers(rule, &access.name, access.is_prefix)
+        || access.is_prefix && (own.starts_with(wanted) || own != rule.name && wanted.starts_with(own))
+}
+
+/// Returns the rest of a prefix that begins with `/`, which no topic does. Such a rule is only about the names of the virtual
+/// host `/`, while a short prefix such as `a` would also cover the `amq.` of all others. Needs feature level 17.
+pub(crate) fn prefix_in_default_vhost(rule: &AccessRule) -> Option<&str> {
+    rule.name.strip_prefix(DEFAULT_VHOST).filter(|_| rule.is_prefix && rule.resource == ResourceKind::Topic)
 }
 
 #[cfg(test)]

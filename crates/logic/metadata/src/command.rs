@@ -147,6 +147,11 @@ pub enum Command {
         /// The names of the roles.
         roles: Vec<String>,
     },
+    /// Makes a user an administrator, or an ordinary user. Needs feature level 17.
+    SetAdmin {
+        name: String,
+        is_admin: bool,
+    },
     /// Adds rules about permissions. Those that exist already stay.
     AddRules {
         rules: Vec<AccessRule>,
@@ -247,6 +252,7 @@ oneof! {
         CreateTopicOn(topic) = 33,
         AlterTopicOn(topic) = 34,
         ResizePartition { partition, target = 3 } = 35,
+        SetAdmin { name = 1, is_admin = 2 } = 36,
         ConfigureGroup { group = 1, change = 2 } = 40,
         Sqs(command) = 50,
         CreateAccessKey(key) = 55,

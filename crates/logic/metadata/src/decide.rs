@@ -79,6 +79,7 @@ fn carry_out(image: &MetadataImage, command: &Command, context: &Context) -> Res
         Command::EnsureNodeSecret { secret } => users::ensure_node_secret(image, secret, context),
         Command::RemoveUser { name } => users::remove(image, name),
         Command::SetRoles { name, roles } => users::set_roles(image, name, roles),
+        Command::SetAdmin { name, is_admin } => users::set_admin(image, name, *is_admin),
         Command::AddRules { rules } => access::add(image, rules, context),
         Command::RemoveRules { rules } => access::remove(image, rules),
         Command::SetWebhook(webhook) => webhooks::set(image, webhook, context),

@@ -61,5 +61,5 @@ pub use shared_bucket::{BucketFound, SharedBucket};
 pub use sqs::{MoveProgress, MoveStatus, MoveTask, Redrive, SQS_GROUP, SqsCommand, SqsQueue};
 pub use token::Token;
 pub use topic::{GROUPS_TOPIC, Topic, TopicHolder, is_internal};
-pub use user::{User, Verifier};
+pub use user::{ROLES_MAX, User, Verifier};
 pub use webhook::Webhook;

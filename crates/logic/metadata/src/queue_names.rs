@@ -6,6 +6,7 @@
 //! - A name keeps its beginning, so a rule about a prefix covers it.
 //! - The names of other virtual hosts than `/` begin with `amq.`, which no client can give to a queue of `/`.
 
+use highwater_routing::extensions::REPLY_TO;
 use highwater_routing::topology::{DEFAULT_VHOST, RESERVED_PREFIX};
 use highwater_types::limits::TOPIC_NAME_BYTES_MAX;
 
@@ -20,6 +21,22 @@ pub fn of_vhost(vhost: &str) -> String {
         DEFAULT_VHOST => String::new(),
         // With a dot in it, the prefix of one virtual host could cover another one.
         _ => format!("{RESERVED_PREFIX}{}.", fitted(vhost, "_-", VHOST_BYTES_MAX)),
+    }
+}
+
+/// Returns the prefix by which a rule names all queues and exchanges of one virtual host, and those of no other.
+pub fn whole_vhost(vhost: &str) -> String {
+    if vhost == DEFAULT_VHOST { DEFAULT_VHOST.to_owned() } else { of_vhost(vhost) }
+}
+
+/// Returns whether a name belongs to the virtual host `/`; with `is_prefix`, whether all that begin with it do.
+pub fn is_of_default_vhost(name: &str, is_prefix: bool) -> bool {
+    match name.strip_prefix(RESERVED_PREFIX) {
+        Some(_) if is_prefix => false,
+        // The built-in exchanges, generated names, and the names that would otherwise be internal.
+        Some(rest) => !rest.contains('.') || rest.starts_with('.') || name.starts_with(REPLY_TO),
+        None if is_prefix => !RESERVED_PREFIX.starts_with(name) && !name.starts_with('_'),
+        None => !is_internal_name(name),
     }
 }
 

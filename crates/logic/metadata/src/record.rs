@@ -171,8 +171,7 @@ impl MetadataRecord {
     /// Returns whether the record is about an exchange, a named queue, a binding, or the progress of a move task. These
     /// are frequent, and they concern neither nodes, nor topics, nor logins.
     pub const fn is_declaration(&self) -> bool {
-        matches!(self, Self::SqsMoveAdvanced(_))
-            || matches!(self, Self::Topology(change) if !matches!(change, Change::VhostCreated(_) | Change::VhostDeleted(_)))
+        matches!(self, Self::SqsMoveAdvanced(_)) || matches!(self, Self::Topology(change) if change.is_frequent())
     }
 }
 

@@ -12,8 +12,18 @@ pub const REPLY_TO: &str = "amq.rabbitmq.reply-to";
 pub const STREAM_OFFSET: &str = "x-stream-offset";
 /// The header with the partition of a message, if its topic has several.
 pub const STREAM_PARTITION: &str = "x-stream-partition";
-/// The header with the number of earlier deliveries from a quorum queue.
+/// The header with the number of failed deliveries from a quorum queue.
 pub const DELIVERY_COUNT: &str = "x-delivery-count";
+/// The header that also counts the deliveries after which the message was only put back.
+pub const ACQUIRED_COUNT: &str = "x-acquired-count";
+/// The argument of a queue or a consumer with the longest time for which a message may stay unacked.
+pub const CONSUMER_TIMEOUT: &str = "x-consumer-timeout";
+/// The argument with the priority of a consumer.
+pub const CONSUMER_PRIORITY: &str = "x-priority";
+/// The argument with the [`QueueKind`](crate::topology::QueueKind).
+pub const QUEUE_TYPE: &str = "x-queue-type";
+/// The release of RabbitMQ whose behaviour is followed. Clients and tools choose their requests by it.
+pub const RABBITMQ_VERSION: &str = "4.3.5";
 /// The header with further routing keys that no consumer sees.
 pub const HIDDEN_KEYS: &str = "BCC";
 /// The beginning of a generated consumer tag.
@@ -45,8 +55,15 @@ pub fn priority_of(queue: &Queue, arguments: &Table) -> Result<i64, Refusal> {
     if arguments.get(STREAM_OFFSET).is_some() {
         return Err(invalid_argument(queue, STREAM_OFFSET, "it needs a queue with x-queue-type=stream"));
     }
-    let priority = arguments.get("x-priority").map_or(Some(0), Value::as_i64);
-    priority.ok_or_else(|| invalid_argument(queue, "x-priority", "it must be an integer"))
+    let priority = arguments.get(CONSUMER_PRIORITY).map_or(Some(0), Value::as_i64);
+    priority.ok_or_else(|| invalid_argument(queue, CONSUMER_PRIORITY, "it must be an integer"))
+}
+
+/// Returns the timeout that a consumer names for itself, in place of that of its queue.
+pub fn timeout_ms_of(queue: &Queue, arguments: &Table) -> Result<Option<u64>, Refusal> {
+    let read = |value: &Value| value.as_i64().and_then(|ms| u64::try_from(ms).ok());
+    let invalid = || invalid_argument(queue, CONSUMER_TIMEOUT, "it must be a number of milliseconds");
+    arguments.get(CONSUMER_TIMEOUT).map(|value| read(value).ok_or_else(invalid)).transpose()
 }
 
 pub fn invalid_argument(queue: &Queue, name: &str, rule: &str) -> Refusal {

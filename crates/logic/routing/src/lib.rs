@@ -6,6 +6,8 @@ pub mod extensions;
 pub mod filter;
 pub mod message;
 pub mod misuse;
+pub mod name_pattern;
 pub mod refusal;
+mod selector;
 pub mod table;
 pub mod topology;

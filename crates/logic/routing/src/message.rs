@@ -14,6 +14,9 @@ use highwater_types::wire::{self, DecodeError, Fields, Raw};
 pub use death::{Death, DeathReason};
 pub use properties::Properties;
 
+use crate::extensions::HIDDEN_KEYS;
+use crate::table::Value;
+
 /// The maximum size of a message's body in bytes, which is RabbitMQ's default.
 pub const BODY_BYTES_MAX: usize = 16 << 20;
 
@@ -33,6 +36,29 @@ impl Message {
     pub fn size(&self) -> usize {
         size_of::<Self>() + self.exchange.len() + self.routing_key.len() + self.properties.heap_size() + self.body.len()
     }
+
+    /// Returns whether it has routing keys that no consumer may see. A queue keeps them for the case that it dies.
+    pub fn has_hidden_keys(&self) -> bool {
+        self.properties.headers.as_ref().is_some_and(|headers| headers.iter().any(is_hidden))
+    }
+
+    /// Removes these keys, and copies the message only if it has some.
+    pub fn hide_keys(self: &mut Arc<Self>) {
+        if self.has_hidden_keys() {
+            Arc::make_mut(self).remove_hidden_keys();
+        }
+    }
+
+    pub fn remove_hidden_keys(&mut self) {
+        if self.has_hidden_keys() {
+            self.properties.headers.iter_mut().for_each(|headers| _ = headers.remove(HIDDEN_KEYS));
+        }
+    }
+}
+
+/// A record of another protocol may have an ordinary header with the same name, which is text.
+fn is_hidden((name, value): (&str, &Value)) -> bool {
+    name == HIDDEN_KEYS && matches!(value, Value::Array(_))
 }
 
 impl wire::Value for Message {

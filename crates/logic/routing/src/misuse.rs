@@ -17,6 +17,11 @@ pub enum Misuse<'a> {
     PartialCommit,
     #[error("unknown delivery tag {0}")]
     UnknownDelivery(u64),
+    #[error(
+        "delivery acknowledgement on channel {channel} timed out. Timeout value used: {ms} ms. Ack sooner, or raise \
+         x-consumer-timeout"
+    )]
+    AckTimeout { channel: u16, ms: u64 },
     #[error("attempt to reuse consumer tag '{0}'")]
     ReusedTag(&'a str),
     #[error("user_id property set to '{claimed}' but authenticated user was '{user}'")]

@@ -15,7 +15,9 @@ mod change;
 mod dead_letters;
 mod equivalence;
 mod exchange;
+mod hashing;
 pub mod limits;
+mod policy;
 mod queue;
 mod request;
 mod route;
@@ -25,22 +27,25 @@ mod tests;
 mod trie;
 mod usage;
 mod vhost;
+mod vhost_settings;
 
 use std::sync::Arc;
 
 use highwater_types::{NodeId, TopicId};
 use rpds::RedBlackTreeMapSync as Map;
 
-pub use self::arguments::{Overflow, QueueKind, QueueOptions, TopicOptions, age_ms};
+pub use self::arguments::{DelayedRetry, Overflow, QueueKind, QueueOptions, TopicOptions, age_ms};
 pub use self::binding::{Binding, Destination};
 pub use self::change::Change;
 pub use self::exchange::{DeclareExchange, Exchange, ExchangeKind};
+pub use self::policy::{Applied, ApplyTo, Policy, is_policy_key};
 pub use self::queue::{ConnectionId, DeclareQueue, Home, Queue, QueueId};
 pub use self::request::Request;
 pub use self::route::{Envelope, Routed, Target, routing_keys};
 pub use self::subscription::{FIFO_SUFFIX, SNS_VHOST, no_subscription};
 pub use self::usage::Creator;
 use self::vhost::Vhost;
+pub use self::vhost_settings::VhostSettings;
 use crate::refusal::{Refusal, RefusalKind};
 
 /// The virtual host that every cluster has.

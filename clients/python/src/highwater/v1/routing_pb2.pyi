@@ -45,6 +45,52 @@ class RemoveVirtualHostRequest(_message.Message):
     name: str
     def __init__(self, name: _Optional[str] = ...) -> None: ...
 
+class Policy(_message.Message):
+    __slots__ = ("vhost", "name", "operator", "pattern", "apply_to", "priority", "definition")
+    VHOST_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    OPERATOR_FIELD_NUMBER: _ClassVar[int]
+    PATTERN_FIELD_NUMBER: _ClassVar[int]
+    APPLY_TO_FIELD_NUMBER: _ClassVar[int]
+    PRIORITY_FIELD_NUMBER: _ClassVar[int]
+    DEFINITION_FIELD_NUMBER: _ClassVar[int]
+    vhost: str
+    name: str
+    operator: bool
+    pattern: str
+    apply_to: str
+    priority: int
+    definition: str
+    def __init__(self, vhost: _Optional[str] = ..., name: _Optional[str] = ..., operator: bool = ..., pattern: _Optional[str] = ..., apply_to: _Optional[str] = ..., priority: _Optional[int] = ..., definition: _Optional[str] = ...) -> None: ...
+
+class ListPoliciesRequest(_message.Message):
+    __slots__ = ("vhost",)
+    VHOST_FIELD_NUMBER: _ClassVar[int]
+    vhost: str
+    def __init__(self, vhost: _Optional[str] = ...) -> None: ...
+
+class ListPoliciesResponse(_message.Message):
+    __slots__ = ("policies",)
+    POLICIES_FIELD_NUMBER: _ClassVar[int]
+    policies: _containers.RepeatedCompositeFieldContainer[Policy]
+    def __init__(self, policies: _Optional[_Iterable[_Union[Policy, _Mapping]]] = ...) -> None: ...
+
+class SetPolicyResponse(_message.Message):
+    __slots__ = ("created",)
+    CREATED_FIELD_NUMBER: _ClassVar[int]
+    created: bool
+    def __init__(self, created: bool = ...) -> None: ...
+
+class RemovePolicyRequest(_message.Message):
+    __slots__ = ("vhost", "name", "operator")
+    VHOST_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    OPERATOR_FIELD_NUMBER: _ClassVar[int]
+    vhost: str
+    name: str
+    operator: bool
+    def __init__(self, vhost: _Optional[str] = ..., name: _Optional[str] = ..., operator: bool = ...) -> None: ...
+
 class Exchange(_message.Message):
     __slots__ = ("vhost", "name", "kind", "durable", "auto_delete", "internal", "arguments")
     VHOST_FIELD_NUMBER: _ClassVar[int]
@@ -140,7 +186,7 @@ class LookupRouteResponse(_message.Message):
     def __init__(self, queues: _Optional[_Iterable[_Union[NamedQueue, _Mapping]]] = ..., topics: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class NamedQueue(_message.Message):
-    __slots__ = ("vhost", "name", "kind", "durable", "auto_delete", "exclusive", "arguments", "topic", "node", "counts")
+    __slots__ = ("vhost", "name", "kind", "durable", "auto_delete", "exclusive", "arguments", "topic", "node", "counts", "policy", "operator_policy", "policy_definition")
     VHOST_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     KIND_FIELD_NUMBER: _ClassVar[int]
@@ -151,6 +197,9 @@ class NamedQueue(_message.Message):
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
     COUNTS_FIELD_NUMBER: _ClassVar[int]
+    POLICY_FIELD_NUMBER: _ClassVar[int]
+    OPERATOR_POLICY_FIELD_NUMBER: _ClassVar[int]
+    POLICY_DEFINITION_FIELD_NUMBER: _ClassVar[int]
     vhost: str
     name: str
     kind: str
@@ -161,7 +210,10 @@ class NamedQueue(_message.Message):
     topic: str
     node: int
     counts: NamedQueueCounts
-    def __init__(self, vhost: _Optional[str] = ..., name: _Optional[str] = ..., kind: _Optional[str] = ..., durable: bool = ..., auto_delete: bool = ..., exclusive: bool = ..., arguments: _Optional[str] = ..., topic: _Optional[str] = ..., node: _Optional[int] = ..., counts: _Optional[_Union[NamedQueueCounts, _Mapping]] = ...) -> None: ...
+    policy: str
+    operator_policy: str
+    policy_definition: str
+    def __init__(self, vhost: _Optional[str] = ..., name: _Optional[str] = ..., kind: _Optional[str] = ..., durable: bool = ..., auto_delete: bool = ..., exclusive: bool = ..., arguments: _Optional[str] = ..., topic: _Optional[str] = ..., node: _Optional[int] = ..., counts: _Optional[_Union[NamedQueueCounts, _Mapping]] = ..., policy: _Optional[str] = ..., operator_policy: _Optional[str] = ..., policy_definition: _Optional[str] = ...) -> None: ...
 
 class NamedQueueCounts(_message.Message):
     __slots__ = ("ready", "unacked", "consumers", "traffic")
@@ -246,7 +298,7 @@ class PublishToExchangeResponse(_message.Message):
     def __init__(self, copies: _Optional[int] = ...) -> None: ...
 
 class AmqpConnection(_message.Message):
-    __slots__ = ("node", "number", "vhost", "user", "address", "name", "product", "encrypted", "connected_at_ms", "channels", "consumers", "blocked_by")
+    __slots__ = ("node", "number", "vhost", "user", "address", "name", "product", "encrypted", "connected_at_ms", "channels", "consumers", "blocked_by", "claimed_user", "local_address", "open_channels")
     NODE_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     VHOST_FIELD_NUMBER: _ClassVar[int]
@@ -259,6 +311,9 @@ class AmqpConnection(_message.Message):
     CHANNELS_FIELD_NUMBER: _ClassVar[int]
     CONSUMERS_FIELD_NUMBER: _ClassVar[int]
     BLOCKED_BY_FIELD_NUMBER: _ClassVar[int]
+    CLAIMED_USER_FIELD_NUMBER: _ClassVar[int]
+    LOCAL_ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    OPEN_CHANNELS_FIELD_NUMBER: _ClassVar[int]
     node: int
     number: int
     vhost: str
@@ -271,10 +326,31 @@ class AmqpConnection(_message.Message):
     channels: int
     consumers: _containers.RepeatedCompositeFieldContainer[AmqpConsumer]
     blocked_by: str
-    def __init__(self, node: _Optional[int] = ..., number: _Optional[int] = ..., vhost: _Optional[str] = ..., user: _Optional[str] = ..., address: _Optional[str] = ..., name: _Optional[str] = ..., product: _Optional[str] = ..., encrypted: bool = ..., connected_at_ms: _Optional[int] = ..., channels: _Optional[int] = ..., consumers: _Optional[_Iterable[_Union[AmqpConsumer, _Mapping]]] = ..., blocked_by: _Optional[str] = ...) -> None: ...
+    claimed_user: str
+    local_address: str
+    open_channels: _containers.RepeatedCompositeFieldContainer[AmqpChannel]
+    def __init__(self, node: _Optional[int] = ..., number: _Optional[int] = ..., vhost: _Optional[str] = ..., user: _Optional[str] = ..., address: _Optional[str] = ..., name: _Optional[str] = ..., product: _Optional[str] = ..., encrypted: bool = ..., connected_at_ms: _Optional[int] = ..., channels: _Optional[int] = ..., consumers: _Optional[_Iterable[_Union[AmqpConsumer, _Mapping]]] = ..., blocked_by: _Optional[str] = ..., claimed_user: _Optional[str] = ..., local_address: _Optional[str] = ..., open_channels: _Optional[_Iterable[_Union[AmqpChannel, _Mapping]]] = ...) -> None: ...
+
+class AmqpChannel(_message.Message):
+    __slots__ = ("number", "prefetch", "shared_prefetch", "confirms", "transactional", "unacked", "unconfirmed")
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    PREFETCH_FIELD_NUMBER: _ClassVar[int]
+    SHARED_PREFETCH_FIELD_NUMBER: _ClassVar[int]
+    CONFIRMS_FIELD_NUMBER: _ClassVar[int]
+    TRANSACTIONAL_FIELD_NUMBER: _ClassVar[int]
+    UNACKED_FIELD_NUMBER: _ClassVar[int]
+    UNCONFIRMED_FIELD_NUMBER: _ClassVar[int]
+    number: int
+    prefetch: int
+    shared_prefetch: int
+    confirms: bool
+    transactional: bool
+    unacked: int
+    unconfirmed: int
+    def __init__(self, number: _Optional[int] = ..., prefetch: _Optional[int] = ..., shared_prefetch: _Optional[int] = ..., confirms: bool = ..., transactional: bool = ..., unacked: _Optional[int] = ..., unconfirmed: _Optional[int] = ...) -> None: ...
 
 class AmqpConsumer(_message.Message):
-    __slots__ = ("channel", "tag", "queue", "prefetch", "needs_ack", "exclusive", "unacked")
+    __slots__ = ("channel", "tag", "queue", "prefetch", "needs_ack", "exclusive", "unacked", "arguments")
     CHANNEL_FIELD_NUMBER: _ClassVar[int]
     TAG_FIELD_NUMBER: _ClassVar[int]
     QUEUE_FIELD_NUMBER: _ClassVar[int]
@@ -282,6 +358,7 @@ class AmqpConsumer(_message.Message):
     NEEDS_ACK_FIELD_NUMBER: _ClassVar[int]
     EXCLUSIVE_FIELD_NUMBER: _ClassVar[int]
     UNACKED_FIELD_NUMBER: _ClassVar[int]
+    ARGUMENTS_FIELD_NUMBER: _ClassVar[int]
     channel: int
     tag: str
     queue: str
@@ -289,13 +366,16 @@ class AmqpConsumer(_message.Message):
     needs_ack: bool
     exclusive: bool
     unacked: int
-    def __init__(self, channel: _Optional[int] = ..., tag: _Optional[str] = ..., queue: _Optional[str] = ..., prefetch: _Optional[int] = ..., needs_ack: bool = ..., exclusive: bool = ..., unacked: _Optional[int] = ...) -> None: ...
+    arguments: str
+    def __init__(self, channel: _Optional[int] = ..., tag: _Optional[str] = ..., queue: _Optional[str] = ..., prefetch: _Optional[int] = ..., needs_ack: bool = ..., exclusive: bool = ..., unacked: _Optional[int] = ..., arguments: _Optional[str] = ...) -> None: ...
 
 class ListConnectionsRequest(_message.Message):
-    __slots__ = ("vhost",)
+    __slots__ = ("vhost", "with_channels")
     VHOST_FIELD_NUMBER: _ClassVar[int]
+    WITH_CHANNELS_FIELD_NUMBER: _ClassVar[int]
     vhost: str
-    def __init__(self, vhost: _Optional[str] = ...) -> None: ...
+    with_channels: bool
+    def __init__(self, vhost: _Optional[str] = ..., with_channels: bool = ...) -> None: ...
 
 class ListConnectionsResponse(_message.Message):
     __slots__ = ("connections", "silent_nodes")
@@ -328,20 +408,22 @@ class ImportDefinitionsRequest(_message.Message):
     def __init__(self, json: _Optional[bytes] = ..., vhost: _Optional[str] = ..., validate_only: bool = ...) -> None: ...
 
 class ImportDefinitionsResponse(_message.Message):
-    __slots__ = ("virtual_hosts", "exchanges", "queues", "bindings", "existing", "skipped")
+    __slots__ = ("virtual_hosts", "exchanges", "queues", "bindings", "existing", "skipped", "policies")
     VIRTUAL_HOSTS_FIELD_NUMBER: _ClassVar[int]
     EXCHANGES_FIELD_NUMBER: _ClassVar[int]
     QUEUES_FIELD_NUMBER: _ClassVar[int]
     BINDINGS_FIELD_NUMBER: _ClassVar[int]
     EXISTING_FIELD_NUMBER: _ClassVar[int]
     SKIPPED_FIELD_NUMBER: _ClassVar[int]
+    POLICIES_FIELD_NUMBER: _ClassVar[int]
     virtual_hosts: int
     exchanges: int
     queues: int
     bindings: int
     existing: int
     skipped: _containers.RepeatedCompositeFieldContainer[SkippedDefinition]
-    def __init__(self, virtual_hosts: _Optional[int] = ..., exchanges: _Optional[int] = ..., queues: _Optional[int] = ..., bindings: _Optional[int] = ..., existing: _Optional[int] = ..., skipped: _Optional[_Iterable[_Union[SkippedDefinition, _Mapping]]] = ...) -> None: ...
+    policies: int
+    def __init__(self, virtual_hosts: _Optional[int] = ..., exchanges: _Optional[int] = ..., queues: _Optional[int] = ..., bindings: _Optional[int] = ..., existing: _Optional[int] = ..., skipped: _Optional[_Iterable[_Union[SkippedDefinition, _Mapping]]] = ..., policies: _Optional[int] = ...) -> None: ...
 
 class SkippedDefinition(_message.Message):
     __slots__ = ("what", "advice")

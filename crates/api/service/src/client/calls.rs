@@ -186,6 +186,11 @@ calls! {
     declare_virtual_host(DeclareVirtualHostRequest) -> RoutingChange;
     /// Deletes an existing virtual host with everything in it.
     remove_virtual_host(RemoveVirtualHostRequest) -> RoutingChange;
+    list_policies(ListPoliciesRequest) -> ListPoliciesResponse;
+    /// Creates or replaces a policy.
+    set_policy(Policy) -> SetPolicyResponse;
+    /// Deletes an existing policy.
+    remove_policy(RemovePolicyRequest) -> RoutingChange;
     list_exchanges(ListExchangesRequest) -> ListExchangesResponse;
     /// Creates an exchange unless it exists.
     declare_exchange(Exchange) -> RoutingChange;

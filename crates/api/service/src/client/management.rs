@@ -1,12 +1,14 @@
 //! The operations for RabbitMQ's management routes that are no plain calls of `highwater.v1`; those are in `calls`.
 
 use futures_util::future::BoxFuture;
+use highwater_metadata::Access;
 use highwater_proto::v1;
-use highwater_types::NodeId;
+use highwater_types::Operation::{Alter, Describe};
+use highwater_types::{FeatureLevel, NodeId};
 
 use super::Client;
 use crate::Result;
-use crate::management::{Definitions, ReadFile};
+use crate::management::{Definitions, Permissions, ReadFile, TaggedUser, UserChange};
 use crate::topology::VirtualHost;
 
 impl Client {
@@ -38,6 +40,54 @@ impl Client {
     /// Adds their counts to those listed queues that the client may see, so that a front can first select a page.
     pub fn count_named_queues<'a>(&'a self, queues: &'a mut [v1::NamedQueue]) -> BoxFuture<'a, Result<()>> {
         Box::pin(self.0.count_named_queues(queues))
+    }
+
+    /// Returns whether the cluster can have policies, and settings of virtual hosts.
+    pub fn has_policies(&self) -> bool {
+        self.0.is_at(FeatureLevel::SEVENTEEN)
+    }
+
+    pub fn tagged_users(&self) -> Result<Vec<TaggedUser>> {
+        self.0.check("list_users", &Access::cluster(Describe)).map(|()| self.0.tagged_users())
+    }
+
+    /// Creates or changes a user, and returns whether it is new.
+    pub fn put_user(&self, change: UserChange) -> BoxFuture<'_, Result<bool>> {
+        let about = format!("user:{} tags:{}", change.name, change.tags.join(","));
+        self.altering("put_user", about, self.0.put_user(change))
+    }
+
+    /// Deletes a user with the rules that name it.
+    pub fn remove_user_with_rules<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<()>> {
+        self.altering("delete_user", format!("user:{name}"), self.0.remove_user_with_rules(name))
+    }
+
+    /// Returns the permissions of all users in all virtual hosts.
+    pub fn permissions(&self) -> Result<Vec<Permissions>> {
+        self.0.check("list_rules", &Access::cluster(Describe)).map(|()| self.0.permissions())
+    }
+
+    /// Replaces the permissions of a user in a virtual host, and returns whether there were none.
+    pub fn set_permissions(&self, permissions: Permissions) -> BoxFuture<'_, Result<bool>> {
+        let about = format!("user:{} vhost:{} {:?}", permissions.user, permissions.vhost, permissions.patterns);
+        self.altering("set_permissions", about, self.0.set_permissions(permissions))
+    }
+
+    pub fn clear_permissions<'a>(&'a self, user: &'a str, vhost: &'a str) -> BoxFuture<'a, Result<()>> {
+        self.altering("clear_permissions", format!("user:{user} vhost:{vhost}"), self.0.clear_permissions(user, vhost))
+    }
+
+    /// Does work that needs the permission to alter the cluster.
+    fn altering<'a, T: Send>(
+        &'a self,
+        action: &'static str,
+        about: String,
+        work: impl Future<Output = Result<T>> + Send + 'a,
+    ) -> BoxFuture<'a, Result<T>> {
+        Box::pin(async move {
+            let grant = self.0.authorize(action, &[Access::cluster(Alter)], &|| about.clone())?;
+            grant.end(self.0.unless_isolated(action, std::pin::pin!(work)).await)
+        })
     }
 
     /// Returns the nodes that refuse messages for lack of space. Needs no permission, because any publisher learns that.

@@ -33,11 +33,12 @@ const GROUP: &str = "secret-group";
 const USER: &str = "stranger";
 
 /// The operations that need no permission. They return only what the client may see, or nothing about the cluster's data.
-const FOR_EVERYBODY: [&str; 26] = [
+const FOR_EVERYBODY: [&str; 28] = [
     "allowed_operations",
     "cluster_view",
     "count_named_queues",
     "describe_cluster",
+    "has_policies",
     "has_users",
     "list_bindings",
     "list_clients",
@@ -47,6 +48,7 @@ const FOR_EVERYBODY: [&str; 26] = [
     "list_exchanges",
     "list_groups",
     "list_named_queues",
+    "list_policies",
     "list_queues",
     "list_topics",
     "list_transactions",
@@ -171,7 +173,14 @@ const TOPICS: [Row; 20] = rows! { id;
     delete_topic_by(TopicKey::Id(id));
 };
 
-const CLUSTER: [Row; 29] = rows! { id;
+const CLUSTER: [Row; 36] = rows! { id;
+    has_policies() sync;
+    tagged_users() sync;
+    put_user(crate::management::UserChange { name: USER.to_owned(), password: None, tags: vec!["administrator".into()] });
+    remove_user_with_rules(USER);
+    permissions() sync;
+    set_permissions(Default::default());
+    clear_permissions(USER, "/");
     cluster_view() sync;
     has_users() sync;
     allowed_operations(ResourceKind::Topic, TOPIC) sync;
@@ -284,6 +293,8 @@ async fn fill(node: &Client) -> TopicId {
     }
     node.create_topic(new_topic(TOPIC)).await.unwrap();
     node.create_virtual_host("secret-vhost").await.unwrap();
+    let [vhost, name, definition] = ["/", "secret-policy", r#"{"max-length": 9}"#].map(str::to_owned);
+    node.set_policy(v1::Policy { vhost, name, definition, ..Default::default() }).await.unwrap();
     node.prepare_job(TOPIC, GROUP).await.unwrap();
     let offsets = vec![v1::OffsetCommit { topic: TOPIC.to_owned(), ..Default::default() }];
     let commit = v1::CommitOffsetsRequest { group: GROUP.to_owned(), offsets };

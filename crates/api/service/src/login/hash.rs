@@ -96,13 +96,22 @@ pub(super) fn verifier(mechanism: Mechanism, password: &str) -> Verifier {
 pub(super) fn nobody() -> Verifier {
     let (salt, key) = (random::<SALT_BYTES>(), random::<32>());
     let stored_key = Bytes::copy_from_slice(&key);
-    Verifier { iterations: ITERATIONS.get(), salt: Bytes::copy_from_slice(&salt), stored_key, server_key: Bytes::new() }
+    Verifier { iterations: ITERATIONS.get(), salt: Bytes::copy_from_slice(&salt), stored_key, ..Verifier::default() }
 }
 
 /// Checks a password against the values of a mechanism.
 pub(super) fn is_password(mechanism: Mechanism, verifier: &Verifier, password: &str) -> bool {
+    if verifier.rabbitmq_salt.is_empty() {
+        return is_derived_from(mechanism, verifier, password);
+    }
+    let hash = mechanism.hash(&[&verifier.rabbitmq_salt, password.as_bytes()].concat());
+    is_derived_from(mechanism, verifier, &to_base64(&[&verifier.rabbitmq_salt, &hash[..]].concat()))
+}
+
+/// Checks the text from which a verifier was made: the password, or RabbitMQ's hash of it.
+pub(super) fn is_derived_from(mechanism: Mechanism, verifier: &Verifier, text: &str) -> bool {
     let Some(iterations) = NonZeroU32::new(verifier.iterations) else { return false };
-    let derived = derive(mechanism, password, &verifier.salt, iterations);
+    let derived = derive(mechanism, text, &verifier.salt, iterations);
     derived.stored_key.ct_eq(&verifier.stored_key).into()
 }
 
@@ -120,6 +129,7 @@ pub(super) fn from_salted(mechanism: Mechanism, salted: &[u8], salt: &[u8], iter
         salt: Bytes::copy_from_slice(salt),
         stored_key: mechanism.hash(&client_key).into(),
         server_key: mechanism.sign(salted, b"Server Key").into(),
+        rabbitmq_salt: Bytes::new(),
     }
 }
 

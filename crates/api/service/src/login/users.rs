@@ -4,21 +4,21 @@ use highwater_metadata::{Command, SetUserMode, User};
 use highwater_proto::v1;
 use highwater_runtime as runtime;
 
-use super::PASSWORD_BYTES_MAX;
-use super::hash::{self, Mechanism, random};
+use super::Password;
+use super::hash::{Mechanism, random};
 use super::node_secret::new_node_secret;
 use crate::Service;
 use crate::error::{ApiError, Result};
 
 impl Service {
     pub(crate) async fn create_user(&self, request: v1::CreateUserRequest) -> Result<v1::CreateUserResponse> {
-        self.set_user(request.name, request.password, request.admin, SetUserMode::Create).await?;
+        self.set_user(request.name, Password::Plain(request.password), request.admin, SetUserMode::Create).await?;
         Ok(v1::CreateUserResponse {})
     }
 
     /// Replaces the password of a user.
     pub(crate) async fn set_password(&self, request: v1::SetPasswordRequest) -> Result<v1::SetPasswordResponse> {
-        self.set_user(request.name, request.password, false, SetUserMode::Replace).await?;
+        self.set_user(request.name, Password::Plain(request.password), false, SetUserMode::Replace).await?;
         Ok(v1::SetPasswordResponse {})
     }
 
@@ -45,18 +45,29 @@ impl Service {
 
     /// Creates the first user of a cluster. Returns whether it did: a cluster with an administrator stays as it is.
     pub(crate) async fn create_first_user(&self, name: &str, password: &str) -> Result<bool> {
-        let password_id = self.set_user(name.to_owned(), password.to_owned(), true, SetUserMode::First).await?;
+        let password_id =
+            self.set_user(name.to_owned(), Password::Plain(password.to_owned()), true, SetUserMode::First).await?;
         Ok(self.router.image().user(name).is_some_and(|user| user.password_id == password_id))
     }
 
+    /// Returns whether a user has this password already.
+    pub(crate) async fn has_password(&self, user: User, password: Password) -> Result<bool> {
+        let _turn = self.budget(crate::Budget::PasswordChecks).acquire(1).await;
+        runtime::blocking(move || password.is_of(&user)).await.map_err(|_| ApiError::shutting_down())
+    }
+
     /// Returns the number of the new password. A known user stays an administrator, or none.
-    async fn set_user(&self, name: String, password: String, is_admin: bool, mode: SetUserMode) -> Result<u64> {
-        if password.is_empty() || password.len() > PASSWORD_BYTES_MAX {
-            return Err(ApiError::invalid(format!("password must be between 1 and {PASSWORD_BYTES_MAX} bytes long")));
-        }
+    pub(crate) async fn set_user(
+        &self,
+        name: String,
+        password: Password,
+        is_admin: bool,
+        mode: SetUserMode,
+    ) -> Result<u64> {
+        password.check()?;
         let turn = self.budget(crate::Budget::PasswordChecks).acquire(1).await;
         let made = runtime::blocking(move || {
-            let [sha256, sha512] = Mechanism::ALL.map(|mechanism| hash::verifier(mechanism, &password));
+            let [sha256, sha512] = Mechanism::ALL.map(|mechanism| password.verifier(mechanism));
             let password_id = u64::from_le_bytes(random::<8>());
             User { name, password_id, sha256, sha512, is_admin, roles: Vec::new() }
         });

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use highwater_proto::v1;
-use highwater_routing::message::{Message, Properties};
+use highwater_routing::message::{BODY_BYTES_MAX, Message, Properties};
 use highwater_routing::table::NAME_BYTES_MAX;
 use highwater_routing::topology::{Binding, DeclareExchange, DeclareQueue, Destination, Request, no_vhost};
 use highwater_types::{ErrorCode, Operation};
@@ -16,7 +16,7 @@ use crate::{ApiError, Client, Result, Service};
 const HEADERS_BYTES_MAX: usize = 16 << 10;
 const PERSISTENT: u8 = 2;
 
-type Changed = Result<v1::RoutingChange>;
+pub(super) type Changed = Result<v1::RoutingChange>;
 
 impl Service {
     pub(crate) async fn declare_virtual_host(&self, request: v1::DeclareVirtualHostRequest) -> Changed {
@@ -66,10 +66,6 @@ impl Service {
     ) -> Result<v1::PublishToExchangeResponse> {
         let v1::PublishToExchangeRequest { vhost, exchange, routing_key, body, headers, content_type } = request;
         let (host, headers) = (self.managed_host(&vhost)?, table_of("headers", &headers)?);
-        if routing_key.len().max(content_type.len()) > NAME_BYTES_MAX || headers.to_string().len() > HEADERS_BYTES_MAX {
-            let limits = format!("{NAME_BYTES_MAX} bytes, and the headers {HEADERS_BYTES_MAX}");
-            return Err(ApiError::invalid(format!("the routing key and the content type may have {limits}")));
-        }
         let properties = Properties {
             content_type: (!content_type.is_empty()).then(|| content_type.into()),
             headers: Some(headers).filter(|headers| headers.iter().next().is_some()),
@@ -77,7 +73,9 @@ impl Service {
             ..Properties::default()
         };
         let (exchange, key, body) = (exchange.into(), routing_key.as_str().into(), Bytes::copy_from_slice(&body));
-        let outcomes = host.publish(Message { exchange, routing_key: key, properties, body }).await?;
+        let message = Message { exchange, routing_key: key, properties, body };
+        check_message(&message)?;
+        let outcomes = host.publish(message).await?;
         let copies = outcomes.iter().filter(|outcome| outcome.refusal().is_none()).count();
         match outcomes.iter().find_map(|outcome| outcome.refusal()) {
             Some(why) => {
@@ -111,10 +109,25 @@ impl Service {
     }
 }
 
-async fn change(host: &VirtualHost, request: Request) -> Changed {
+pub(super) async fn change(host: &VirtualHost, request: Request) -> Changed {
     let changed = !host.service.router.image().topology().decide(&request).is_ok_and(|changes| changes.is_empty());
     host.change(request).await?;
     Ok(v1::RoutingChange { changed })
+}
+
+/// Checks that AMQP can carry a message that has come by another way.
+pub fn check_message(Message { routing_key, properties, body, .. }: &Message) -> Result<()> {
+    let headers = properties.headers.as_ref().map_or(0, |headers| headers.to_string().len());
+    if routing_key.len().max(properties.content_type.as_ref().map_or(0, Bytes::len)) > NAME_BYTES_MAX
+        || headers > HEADERS_BYTES_MAX
+    {
+        let limits = format!("{NAME_BYTES_MAX} bytes, and the headers {HEADERS_BYTES_MAX}");
+        return Err(ApiError::invalid(format!("the routing key and the content type may have {limits}")));
+    }
+    if body.len() > BODY_BYTES_MAX {
+        return Err(ApiError::invalid(format!("the body of a message may have {BODY_BYTES_MAX} bytes")));
+    }
+    Ok(())
 }
 
 pub(super) fn exchange_request(exchange: v1::Exchange) -> Result<Request> {

@@ -4,9 +4,11 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use highwater_proto::{methods, v1};
+use highwater_routing::table::Value;
 use highwater_types::FeatureLevel;
 
-use crate::messaging::ConnectionInfo;
+use super::text_of;
+use crate::messaging::{ChannelInfo, ConnectionInfo};
 use crate::{Result, Service};
 
 const NODE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -17,7 +19,8 @@ impl Service {
         request: v1::ListConnectionsRequest,
     ) -> Result<v1::ListConnectionsResponse> {
         request.vhost.as_deref().map(|name| self.managed_host(name)).transpose()?;
-        let mut connections: Vec<_> = self.local_connections().into_iter().map(listed).collect();
+        let mut connections: Vec<_> =
+            self.local_connections().into_iter().map(|it| listed(it, request.with_channels)).collect();
         // Below this level no node takes such connections, and some do not know the call.
         let (answers, silent_nodes) =
             self.ask_other_nodes(FeatureLevel::NINE, methods::LIST_CONNECTIONS, &request, NODE_TIMEOUT).await;
@@ -30,7 +33,19 @@ impl Service {
     }
 }
 
-fn listed(connection: ConnectionInfo) -> v1::AmqpConnection {
+fn listed_channel(it: &ChannelInfo) -> v1::AmqpChannel {
+    v1::AmqpChannel {
+        number: it.number.into(),
+        prefetch: it.prefetch.load(Ordering::Relaxed).into(),
+        shared_prefetch: it.shared_prefetch.load(Ordering::Relaxed).into(),
+        confirms: it.has_confirms.load(Ordering::Relaxed),
+        transactional: it.is_transactional.load(Ordering::Relaxed),
+        unacked: it.unacked.load(Ordering::Relaxed) as u64,
+        unconfirmed: it.unconfirmed.load(Ordering::Relaxed) as u64,
+    }
+}
+
+fn listed(connection: ConnectionInfo, with_channels: bool) -> v1::AmqpConnection {
     let consumers = connection.consumers.into_iter().map(|it| v1::AmqpConsumer {
         channel: it.channel.into(),
         tag: it.tag.to_string(),
@@ -39,6 +54,9 @@ fn listed(connection: ConnectionInfo) -> v1::AmqpConnection {
         needs_ack: it.needs_ack,
         exclusive: it.is_exclusive,
         unacked: Some(it.unacked.load(Ordering::Relaxed)),
+        arguments: text_of(
+            &it.arguments.iter().map(|(name, value)| ((*name).to_owned(), Value::I64(*value))).collect(),
+        ),
     });
     v1::AmqpConnection {
         node: connection.id.node.get(),
@@ -50,7 +68,10 @@ fn listed(connection: ConnectionInfo) -> v1::AmqpConnection {
         product: connection.peer.product,
         encrypted: connection.peer.is_encrypted,
         connected_at_ms: connection.since.as_ms(),
-        channels: connection.channels as u64,
+        channels: connection.channels.len() as u64,
+        open_channels: connection.channels.iter().filter(|_| with_channels).map(|it| listed_channel(it)).collect(),
+        claimed_user: connection.peer.claimed_user,
+        local_address: connection.peer.local_address.map(|address| address.to_string()).unwrap_or_default(),
         consumers: consumers.collect(),
         blocked_by: connection.blocking.reason(),
     }

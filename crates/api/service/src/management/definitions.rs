@@ -5,10 +5,11 @@
 use futures_util::stream::{self, StreamExt as _};
 use highwater_metadata::{MetadataImage, Reply};
 use highwater_proto::v1::{self, ImportDefinitionsRequest, ImportDefinitionsResponse};
-use highwater_routing::topology::{DeclareQueue, QueueKind, Request};
+use highwater_routing::topology::{DeclareQueue, QueueKind, Request, VhostSettings};
 use highwater_types::{FeatureLevel, PartitionId, TopicPartition};
 
 use super::changes::{binding_request, exchange_request};
+use super::policies::policy_request;
 use crate::forward::done_in_part;
 use crate::topology::VirtualHost;
 use crate::{ApiError, Result, Service};
@@ -19,13 +20,25 @@ const CHANGES_AT_ONCE: usize = 32;
 /// A change, with the virtual host that makes it.
 type Step = (VirtualHost, Request);
 
+/// The kinds of definitions, of which each needs the ones before it.
+#[derive(Clone, Copy)]
+enum Stage {
+    Vhosts,
+    Settings,
+    Policies,
+    Exchanges,
+    Queues,
+    Bindings,
+}
+
 /// Declares what a file has, and returns the parts that it has left out.
 pub(crate) type ReadFile = fn(&mut Rehearsal, ImportDefinitionsRequest) -> Result<Vec<v1::SkippedDefinition>>;
 
 /// What a client may see. `vhosts` is empty if it has asked for one.
 #[derive(Debug)]
 pub struct Definitions {
-    pub vhosts: Vec<String>,
+    pub vhosts: Vec<(String, VhostSettings)>,
+    pub policies: Vec<v1::Policy>,
     pub exchanges: Vec<v1::Exchange>,
     pub queues: Vec<v1::NamedQueue>,
     pub bindings: Vec<v1::Binding>,
@@ -38,15 +51,16 @@ pub struct Rehearsal {
     image: MetadataImage,
     /// The number of definitions that needed no change.
     pub existing: u64,
-    /// Virtual hosts, exchanges, queues and bindings, of which each needs the ones before it.
-    stages: [Vec<Step>; 4],
+    /// The changes of each [`Stage`].
+    stages: [Vec<Step>; 6],
 }
 
 impl Service {
     pub(crate) async fn definitions(&self, vhost: Option<String>) -> Result<Definitions> {
         let (hosts, vhost) = (if vhost.is_none() { self.managed_hosts(None)? } else { Vec::new() }, || vhost.clone());
         Ok(Definitions {
-            vhosts: hosts.iter().map(|host| host.name().to_owned()).collect(),
+            vhosts: hosts.iter().map(|host| (host.name().to_owned(), host.settings())).collect(),
+            policies: self.list_policies(v1::ListPoliciesRequest { vhost: vhost() }).await?.policies,
             exchanges: self.list_exchanges(v1::ListExchangesRequest { vhost: vhost() }).await?.exchanges,
             queues: self
                 .list_named_queues(v1::ListNamedQueuesRequest { vhost: vhost(), ..Default::default() })
@@ -69,14 +83,15 @@ impl Service {
             highwater_runtime::blocking(move || read(&mut rehearsal, request).map(|skipped| (skipped, rehearsal)));
         let (skipped, Rehearsal { existing, stages, .. }) =
             rehearsed.await.map_err(|_| ApiError::shutting_down())??;
-        let [virtual_hosts, exchanges, queues, bindings] = stages.each_ref().map(|steps| steps.len() as u64);
+        let [virtual_hosts, _, policies, exchanges, queues, bindings] =
+            stages.each_ref().map(|steps| steps.len() as u64);
         for steps in if validate_only { Default::default() } else { stages } {
             let mut results = stream::iter(steps).map(carry_out).buffer_unordered(CHANGES_AT_ONCE).boxed();
             while let Some(result) = results.next().await {
                 result.map_err(|cause| done_in_part("repeat the import: some definitions may be created", &cause))?;
             }
         }
-        Ok(ImportDefinitionsResponse { virtual_hosts, exchanges, queues, bindings, existing, skipped })
+        Ok(ImportDefinitionsResponse { virtual_hosts, policies, exchanges, queues, bindings, existing, skipped })
     }
 }
 
@@ -92,23 +107,43 @@ async fn carry_out((host, request): Step) -> Result<()> {
 
 impl Rehearsal {
     pub fn vhost(&mut self, name: &str) -> Result<()> {
-        self.attempt(0, VirtualHost::new(self.service.clone(), name), Request::CreateVhost(name.to_owned()))
+        self.attempt(Stage::Vhosts, VirtualHost::new(self.service.clone(), name), Request::CreateVhost(name.to_owned()))
+    }
+
+    /// Returns whether the cluster can have policies, and settings of virtual hosts.
+    pub fn has_policies(&self) -> bool {
+        self.image.feature_level() >= FeatureLevel::SEVENTEEN
+    }
+
+    pub fn settings(&self, vhost: &str) -> VhostSettings {
+        self.image.topology().vhost_settings(vhost)
+    }
+
+    pub fn configure(&mut self, name: &str, settings: VhostSettings) -> Result<()> {
+        if settings == self.settings(name) {
+            return Ok(());
+        }
+        self.attempt(Stage::Settings, self.enter(name)?, Request::ConfigureVhost { name: name.to_owned(), settings })
+    }
+
+    pub fn policy(&mut self, policy: v1::Policy) -> Result<()> {
+        self.attempt(Stage::Policies, self.enter(&policy.vhost)?, policy_request(policy)?)
     }
 
     pub fn exchange(&mut self, exchange: v1::Exchange) -> Result<()> {
-        self.attempt(1, self.enter(&exchange.vhost)?, exchange_request(exchange)?)
+        self.attempt(Stage::Exchanges, self.enter(&exchange.vhost)?, exchange_request(exchange)?)
     }
 
     /// Returns the kind that follows from the arguments.
     pub fn queue(&mut self, vhost: &str, queue: DeclareQueue) -> Result<Option<QueueKind>> {
         let host = self.enter(vhost)?;
-        let request = host.queue_request(queue)?;
+        let request = host.queue_request(self.image.topology(), queue)?;
         let kind = if let Request::DeclareQueue { queue, .. } = &request { Some(queue.options.kind) } else { None };
-        self.attempt(2, host, request).map(|()| kind)
+        self.attempt(Stage::Queues, host, request).map(|()| kind)
     }
 
     pub fn binding(&mut self, binding: v1::Binding) -> Result<()> {
-        self.attempt(3, self.enter(&binding.vhost)?, binding_request(binding)?)
+        self.attempt(Stage::Bindings, self.enter(&binding.vhost)?, binding_request(binding)?)
     }
 
     pub fn has_exchange(&self, vhost: &str, name: &str) -> bool {
@@ -121,10 +156,10 @@ impl Rehearsal {
         Ok(host)
     }
 
-    fn attempt(&mut self, stage: usize, host: VirtualHost, request: Request) -> Result<()> {
+    fn attempt(&mut self, stage: Stage, host: VirtualHost, request: Request) -> Result<()> {
         let exists = self.image.topology().decide(&request).is_ok_and(|changes| changes.is_empty());
         host.rehearse(&mut self.image, request.clone())?;
-        match self.stages.get_mut(stage).filter(|_| !exists) {
+        match self.stages.get_mut(stage as usize).filter(|_| !exists) {
             Some(steps) => steps.push((host, request)),
             None => self.existing += 1,
         }

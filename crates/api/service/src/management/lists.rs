@@ -108,7 +108,11 @@ impl Service {
 }
 
 fn listed(host: &VirtualHost, queue: &Queue) -> v1::NamedQueue {
+    let applied = host.applied(&queue.name, Some(queue.options.kind));
     v1::NamedQueue {
+        policy_definition: text_of(&applied.definition()),
+        policy: applied.policy.map(|policy| policy.name.clone()),
+        operator_policy: applied.operator_policy.map(|policy| policy.name.clone()),
         vhost: queue.vhost.clone(),
         name: queue.name.clone(),
         kind: queue.options.kind.name().to_owned(),

@@ -9,12 +9,14 @@ mod deliveries;
 mod publish;
 mod replies;
 mod streams;
+mod timeouts;
 mod transaction;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
 use std::future::poll_fn;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, Waker, ready};
 
 use futures_util::future::BoxFuture;
@@ -30,12 +32,13 @@ use self::deliveries::Deliveries;
 pub use self::deliveries::{Delivery, Settlement};
 pub use self::publish::Publish;
 use self::streams::StreamConsumer;
+use self::timeouts::Timeouts;
 use self::transaction::Transaction;
 use super::links::{Links, Report};
 use super::protocol::{Call, ConsumerId, NO_CONSUMER};
 use super::reservation::Reservation;
 use super::series::Series;
-use super::{Connection, QueueStatus, Result};
+use super::{ChannelInfo, Connection, QueueStatus, Result};
 use crate::Budget;
 use crate::service::Service;
 
@@ -62,6 +65,9 @@ pub enum Event {
     Return(Arc<Message>),
     /// The consumer with this tag has ended, because its queue is gone.
     Cancelled(Arc<str>),
+    /// The consumer with this tag has ended, because it has kept a message for too long. A client that cannot be told so gets
+    /// the refusal.
+    TimedOut(Arc<str>, Refusal),
     /// The channel cannot go on.
     Failed(Refusal),
 }
@@ -71,7 +77,7 @@ pub enum Event {
 pub struct Channel {
     connection: Connection,
     service: Service,
-    number: u16,
+    info: Arc<ChannelInfo>,
     links: Links,
     series: Series,
     events: VecDeque<Event>,
@@ -81,6 +87,7 @@ pub struct Channel {
     last_consumer: ConsumerId,
     streams: VecDeque<StreamConsumer>,
     deliveries: Deliveries,
+    timeouts: Timeouts,
     /// For the next message that is passed on.
     memory: Reservation,
     /// True if the next message is charged to the quota already.
@@ -89,7 +96,7 @@ pub struct Channel {
 }
 
 impl Channel {
-    pub(super) fn new(connection: Connection, number: u16, client: String, place: BytePermit) -> Self {
+    pub(super) fn new(connection: Connection, info: Arc<ChannelInfo>, client: String, place: BytePermit) -> Self {
         let service = connection.virtual_host().service.clone();
         let mut links = Links::new(service.clone(), client);
         links.blocking = Some(connection.blocking());
@@ -98,7 +105,7 @@ impl Channel {
             memory: Reservation::of(service.holder().map(|_| service.budget(Budget::UnsentMessages))),
             connection,
             service,
-            number,
+            info,
             links,
             series: Series::default(),
             events,
@@ -109,6 +116,7 @@ impl Channel {
             is_prepaid: false,
             streams,
             deliveries,
+            timeouts: Timeouts::default(),
             _place: place,
         }
     }
@@ -143,7 +151,7 @@ impl Channel {
                 if let Some(event) = self.event(context) {
                     return Poll::Ready(event);
                 }
-                ready!(self.links.poll_progress(context));
+                ready!(self.poll_progress(context));
             }
         })
         .await
@@ -158,7 +166,7 @@ impl Channel {
     pub async fn keep_up(&mut self) -> Infallible {
         loop {
             self.take_reports();
-            poll_fn(|context| self.links.poll_progress(context)).await;
+            poll_fn(|context| self.poll_progress(context)).await;
         }
     }
 
@@ -200,6 +208,10 @@ impl Channel {
         self.take_reports();
     }
 
+    fn poll_progress(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        if self.poll_timeouts(context).is_ready() { Poll::Ready(()) } else { self.links.poll_progress(context) }
+    }
+
     fn event(&mut self, context: &mut Context<'_>) -> Option<Event> {
         self.take_reports();
         self.events.pop_front().or_else(|| self.next_delivery(context))
@@ -227,6 +239,7 @@ impl Channel {
             }
         }
         self.confirms.report(&mut self.events);
+        self.info.unconfirmed.store(self.confirms.unconfirmed(), Ordering::Relaxed);
         if self.links.is_held_back() {
             self.confirms.park(&self.service.budget(Budget::WaitingCommands));
         }
@@ -236,8 +249,8 @@ impl Channel {
 impl Drop for Channel {
     fn drop(&mut self) {
         self.connection.with_info(|info| {
-            info.channels -= 1;
-            info.consumers.retain(|consumer| consumer.channel != self.number);
+            info.channels.retain(|channel| !Arc::ptr_eq(channel, &self.info));
+            info.consumers.retain(|consumer| consumer.channel != self.info.number);
         });
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, AtomicUsize};
 use std::sync::{Arc, Mutex};
 
 use futures_util::future::{BoxFuture, OptionFuture};
@@ -26,6 +26,10 @@ const CONSUMERS_MAX: usize = 20_000;
 #[derive(Clone, Debug, Default)]
 pub struct Peer {
     pub address: Option<SocketAddr>,
+    /// The address at which it has reached the node.
+    pub local_address: Option<SocketAddr>,
+    /// The name with which it has logged in, which a cluster without users does not check.
+    pub claimed_user: Option<String>,
     /// The name that it gives the connection; may be empty.
     pub name: String,
     /// Its library; may be empty.
@@ -46,10 +50,23 @@ pub struct ConnectionInfo {
     pub vhost: Arc<str>,
     /// The time at which it was opened.
     pub since: Timestamp,
-    pub channels: usize,
+    pub channels: Vec<Arc<ChannelInfo>>,
     pub consumers: Vec<ConsumerInfo>,
     /// Whether its publishers are held back.
     pub blocking: Blocking,
+}
+
+/// An open channel, which keeps these values current.
+#[derive(Debug, Default)]
+pub struct ChannelInfo {
+    pub number: u16,
+    /// The most unacked messages of each consumer, and of all together; 0 means no limit.
+    pub prefetch: AtomicU16,
+    pub shared_prefetch: AtomicU16,
+    pub has_confirms: AtomicBool,
+    pub is_transactional: AtomicBool,
+    pub unacked: AtomicUsize,
+    pub unconfirmed: AtomicUsize,
 }
 
 /// A running consumer.
@@ -67,6 +84,8 @@ pub struct ConsumerInfo {
     pub is_exclusive: bool,
     /// The messages that its client has not settled.
     pub unacked: Arc<AtomicU64>,
+    /// Its priority and its timeout, if it has named them.
+    pub arguments: Vec<(&'static str, i64)>,
 }
 
 /// The connections of this node.
@@ -86,6 +105,7 @@ struct Open {
     vhost: VirtualHost,
     /// Names the client in the history of dead letters.
     client: String,
+    claimed_user: Option<String>,
 }
 
 impl VirtualHost {
@@ -98,18 +118,19 @@ impl VirtualHost {
             notes.note_name(if peer.name.is_empty() { &peer.product } else { &peer.name });
         }
         let (user, since) = (self.service.login().name().map(str::to_owned), self.service.clock.now());
+        let claimed_user = peer.claimed_user.clone();
         let info = ConnectionInfo {
             id,
             peer,
             user,
             vhost: Arc::clone(&self.name),
             since,
-            channels: 0,
+            channels: Vec::new(),
             consumers: Vec::new(),
             blocking: Blocking::default(),
         };
         locked(&self.service.messaging.connections.open).insert(id, info);
-        Connection(Arc::new(Open { id, vhost: self, client }))
+        Connection(Arc::new(Open { id, vhost: self, client, claimed_user }))
     }
 }
 
@@ -129,13 +150,18 @@ impl Connection {
     /// When the node has no room for it.
     pub fn open_channel(&self, number: u16) -> Result<Channel> {
         let place = self.take_place()?;
-        self.with_info(|info| info.channels += 1);
-        Ok(Channel::new(self.clone(), number, self.0.client.clone(), place))
+        let channel = Arc::new(ChannelInfo { number, ..ChannelInfo::default() });
+        self.with_info(|info| info.channels.push(Arc::clone(&channel)));
+        Ok(Channel::new(self.clone(), channel, self.0.client.clone(), place))
     }
 
     /// Returns the name under which the client has messages.
     pub(super) fn client(&self) -> &str {
         &self.0.client
+    }
+
+    pub(super) fn claimed_user(&self) -> Option<&str> {
+        self.0.claimed_user.as_deref()
     }
 
     /// Takes the place of a channel or a consumer.

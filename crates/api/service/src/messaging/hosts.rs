@@ -29,7 +29,7 @@ use self::queue::QueueHost;
 use super::mailbox::Mailbox;
 use super::protocol::{Address, Inbound, turn_away};
 use super::{QUEUE_GROUP, locked};
-use crate::queues::LocalQueue;
+use crate::queues::{Declared, LocalQueue};
 use crate::service::Service;
 use crate::{ApiError, Budget, Result};
 
@@ -101,10 +101,10 @@ impl Service {
     /// Starts the hosts that have work without a client, and stops those of deleted queues.
     pub(crate) async fn supervise_hosts(self) {
         let (mut check_at, mut images) = (self.clock.instant(), self.controller.every_image());
-        let (mut image, mut round, mut intervals) = (self.stop_deleted_hosts(), 0, 1);
+        let (mut image, mut round, mut intervals) = (self.announce_changes(&self.router.image()), 0, 1);
         loop {
             if image.revision() != self.router.image().revision() {
-                image = self.stop_deleted_hosts();
+                image = self.announce_changes(&image);
             }
             if self.clock.instant() >= check_at {
                 let mut count = 0;
@@ -125,20 +125,23 @@ impl Service {
         }
     }
 
-    /// Returns the metadata that it has used.
-    fn stop_deleted_hosts(&self) -> Arc<MetadataImage> {
+    /// Tells hosts that their queues are deleted, or have other options than `before`. Returns the metadata that it has used.
+    fn announce_changes(&self, before: &MetadataImage) -> Arc<MetadataImage> {
         // The lock comes first, so that no host is newer than the image.
         let (hosts, image) = (locked(&self.messaging.hosts.0), self.router.image());
         for (address, mailbox) in hosts.iter() {
-            if matches!(address, Address::Queue { id } if image.topology().queue_by_id(*id).is_none()) {
-                mailbox.push(Inbound::Stop);
+            let Address::Queue { id } = address else { continue };
+            match (image.topology().queue_by_id(*id), before.topology().queue_by_id(*id)) {
+                (None, _) => mailbox.push(Inbound::Stop),
+                (Some(now), Some(old)) if Arc::ptr_eq(now, old) => {}
+                (Some(_), _) => mailbox.push(Inbound::Wake),
             }
         }
         image
     }
 
     /// Returns whether a queue of this node has to be looked after even if no channel uses it.
-    fn needs_host(&self, queue: &Queue) -> bool {
+    fn needs_host(&self, queue: &Arc<Queue>) -> bool {
         let options = &queue.options;
         let topic = match queue.home {
             Home::Memory { node, .. } => return node == self.router.node() && options.expires_ms.is_some(),
@@ -148,8 +151,10 @@ impl Service {
         let handle = self.router.open_partition(TopicPartition { topic, partition: PartitionId::new(0) });
         let Some(handle) = handle.filter(|handle| handle.leadership().serves_writes) else { return false };
         let end = handle.last_stable();
-        let start = LocalQueue::of_node(handle, QUEUE_GROUP).ok().and_then(|local| local.start());
-        options.expires_ms.is_some() || start.is_none_or(|start| has_rules(queue) && start < end)
+        let Ok(local) = LocalQueue::of_node(handle, QUEUE_GROUP) else { return false };
+        options.expires_ms.is_some()
+            || local.start().is_none_or(|start| has_rules(queue) && start < end)
+            || local.config().is_some_and(|now| Declared::Amqp(Arc::clone(queue)).config(Some(now)) != now)
     }
 }
 

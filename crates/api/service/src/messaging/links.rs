@@ -99,6 +99,14 @@ impl Links {
         }
     }
 
+    /// Ends a consumer without waiting for its host.
+    pub(super) fn cancel(&mut self, address: Address, consumer: ConsumerId) {
+        if let Some(link) = self.links.get_mut(&address) {
+            link.unsubscribe(consumer);
+            link.send(Request::Cancel { consumer });
+        }
+    }
+
     /// Notes that a delivered message has left the window.
     pub(super) fn taken(&mut self, address: Address, bytes: usize) {
         if let Some(link) = self.links.get_mut(&address) {

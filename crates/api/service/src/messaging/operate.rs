@@ -3,12 +3,11 @@
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use highwater_routing::extensions::HIDDEN_KEYS;
 use highwater_routing::message::Message;
 use highwater_routing::misuse::Misuse;
 use highwater_routing::refusal::RefusalKind;
 use highwater_routing::topology::{DeclareQueue, Queue, QueueKind, no_queue};
-use highwater_types::{ErrorCode, Operation, QuotaKind, TopicPartition};
+use highwater_types::{ErrorCode, FeatureLevel, Operation, QuotaKind, TopicPartition};
 
 use super::links::Links;
 use super::protocol::{Address, Answer, Call, Publication, Stamp, Stored, WhenFull};
@@ -41,7 +40,10 @@ impl VirtualHost {
     pub(super) fn route_publication(&self, message: &mut Message) -> Result<(Vec<Address>, u64)> {
         self.check_publish(&message.exchange, &message.routing_key, message.properties.headers.as_ref())?;
         let routed = route_message(&self.service.router.image(), &self.name, message, false)?;
-        message.properties.headers.iter_mut().for_each(|headers| _ = headers.remove(HIDDEN_KEYS));
+        // The host of an earlier release would show them to consumers.
+        if message.has_hidden_keys() && !self.service.is_at(FeatureLevel::SEVENTEEN) {
+            message.remove_hidden_keys();
+        }
         Ok(routed)
     }
 
@@ -72,6 +74,9 @@ impl VirtualHost {
         loop {
             let (queue, is_new) = self.record_queue(request.clone()).await?;
             if is_new && queue.topic().is_none() {
+                if queue.options.expires_ms.is_some() {
+                    self.service.start_host(Address::Queue { id: queue.id }, None, None);
+                }
                 return Ok((queue, QueueStatus::default()));
             }
             if is_new && !queue.is_adopted() && series.admit(self.service.clock.instant()).await {

@@ -68,12 +68,17 @@ pub(crate) enum Request {
         call: Bytes,
         is_wait: bool,
     },
+    /// Ends a consumer without an answer (feature level 17).
+    Cancel {
+        consumer: ConsumerId,
+    },
 }
 
 oneof! {
     Request {
         Attach(attach) = 1, Publish(publication) = 2, Settle { verdict = 1, offsets = 2 } = 3, Flush {} = 4,
         Prefetch { count = 1 } = 5, Taken { bytes = 1 } = 6, Call(call) = 7, Detach {} = 8, Ask { call = 1, is_wait = 2 } = 9,
+        Cancel { consumer = 1 } = 10,
     }
 }
 
@@ -158,12 +163,15 @@ message! { Subscription { consumer = 1, needs_ack = 2, is_exclusive = 3, priorit
 pub(crate) enum Verdict {
     Ack,
     Reject,
+    /// It goes back after a failed delivery.
     Requeue,
     /// The client never got it.
     Unsent,
+    /// It goes back without a failure (feature level 17).
+    Return,
 }
 
-codes! { Verdict { Ack = 0, Reject = 1, Requeue = 2, Unsent = 3 } }
+codes! { Verdict { Ack = 0, Reject = 1, Requeue = 2, Unsent = 3, Return = 4 } }
 
 impl Verdict {
     /// Returns whether the message leaves the queue, which the host confirms with [`Notice::Settled`].
@@ -187,12 +195,14 @@ pub(crate) enum Call {
         is_use: bool,
     },
     Purge {},
+    /// Waits briefly until the rejected messages have reached their dead-letter queues (feature level 17).
+    Drain {},
 }
 
 oneof! {
     Call {
         Subscribe(subscription) = 1, Cancel { consumer = 1 } = 2, Leave {} = 3, Get {} = 4, Status { is_use = 1 } = 5,
-        Purge {} = 6,
+        Purge {} = 6, Drain {} = 7,
     }
 }
 
@@ -347,9 +357,11 @@ pub(crate) struct Item {
     pub(crate) message: Arc<Message>,
     /// Its part of the window.
     pub(crate) bytes: usize,
+    /// The consumer timeout of its queue.
+    pub(crate) timeout_ms: Option<u64>,
 }
 
-message! { Item { consumer = 1, offset = 2, is_redelivered = 3, message = 4, bytes = 5 } }
+message! { Item { consumer = 1, offset = 2, is_redelivered = 3, message = 4, bytes = 5, timeout_ms = 6 } }
 
 /// The way back to a link.
 #[derive(Clone, Debug)]
@@ -377,6 +389,8 @@ pub(crate) enum Inbound {
     Ask(Request, Sink),
     /// The queue was deleted.
     Stop,
+    /// A policy has changed the options of the queue.
+    Wake,
 }
 
 /// Turns away the links that tried to attach while a host or a relay was ending.
@@ -385,7 +399,7 @@ pub(crate) fn turn_away(mailbox: &Mailbox<Inbound>, reason: &str) {
         match inbound {
             Inbound::Attach(_, _, sink) => sink.detach(reason),
             Inbound::Ask(_, sink) => sink.send(Notice::reply(Err(ApiError::new(ErrorCode::LeaderUnavailable, reason)))),
-            Inbound::Request(..) | Inbound::Stop => {}
+            Inbound::Request(..) | Inbound::Stop | Inbound::Wake => {}
         }
     }
 }

@@ -194,6 +194,9 @@ needs! {
     ListVirtualHostsRequest(_) => [];
     DeclareVirtualHostRequest(_) => [];
     RemoveVirtualHostRequest(_) => [];
+    ListPoliciesRequest(_) => [];
+    Policy(_) => [];
+    RemovePolicyRequest(_) => [];
     ListExchangesRequest(_) => [];
     Exchange(_) => [];
     RemoveExchangeRequest(_) => [];

@@ -7,6 +7,7 @@ use highwater_groups::queue::{Backoff, OnExpiry, Order, QueueConfig};
 use highwater_metadata::{MetadataImage, SQS_GROUP, SqsQueue};
 use highwater_proto::v1;
 use highwater_routing::topology::{QUEUE_GROUP, Queue, QueueKind, QueueOptions};
+use highwater_types::queue::settings::ATTEMPTS_MAX;
 use highwater_types::{FeatureLevel, TopicId, TopicName};
 
 use crate::sqs::SqsService;
@@ -109,9 +110,9 @@ impl Declared {
         let settings: &[_] = match self {
             Self::Amqp(queue) => &[
                 (
-                    attempts && queue.options.delivery_limit.is_some(),
+                    attempts && (queue.options.delivery_limit.is_some() || queue.options.retry.is_some()),
                     "max-attempts",
-                    "it follows from x-delivery-limit",
+                    "it follows from x-delivery-limit, or from a policy",
                 ),
                 (on_expiry, "on-expiry", "it follows from its dead-letter exchange"),
             ],
@@ -203,8 +204,16 @@ fn of_named(existing: Option<QueueConfig>, options: &QueueOptions) -> QueueConfi
         worker_in_flight_max: defaults.in_flight_max,
         ..defaults
     });
+    let attempts_max = match options.delivery_limit {
+        Some(limit) => limit.saturating_add(1),
+        // The wait grows with the failures, so they are counted even without a limit.
+        None if options.retry.is_some() => u32::MAX,
+        None if base.has_high_limit => defaults.attempts_max,
+        None => base.attempts_max,
+    };
     QueueConfig {
-        attempts_max: options.delivery_limit.map_or(base.attempts_max, |limit| limit + 1),
+        attempts_max,
+        has_high_limit: u64::from(attempts_max) > ATTEMPTS_MAX.max,
         on_expiry: if options.dead_letter_exchange.is_some() { OnExpiry::Dead } else { OnExpiry::Drop },
         ttl_ms: options.message_ttl_ms,
         ..base

@@ -88,14 +88,19 @@ impl LocalQueue {
     pub(crate) async fn declare(&self, configure: impl FnOnce(Option<QueueConfig>) -> QueueConfig) -> Result<()> {
         let Some(old) = self.config() else { return self.create(configure(None), Offset::ZERO).await };
         let config = configure(Some(old));
-        if config != old
-            && let Answer::Configure(result) = self.ask(Command::Configure { config: Box::new(config) }).await?
-        {
-            result?;
+        if config != old {
+            self.configure(config).await?;
         }
         if config.retries_without_limit && !old.retries_without_limit {
             // The dead-letter target was removed, so nothing would move the dead letters that are still here.
             self.change_dead(|| Command::Redrive { ranges: vec![from(Offset::ZERO)] }).await?;
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn configure(&self, config: QueueConfig) -> Result<()> {
+        if let Answer::Configure(result) = self.ask(Command::Configure { config: Box::new(config) }).await? {
+            result?;
         }
         Ok(())
     }

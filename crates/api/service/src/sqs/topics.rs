@@ -49,6 +49,7 @@ impl SnsTopic {
         let mut by_queue = BTreeMap::<_, Vec<_>>::new();
         for message in messages {
             let envelope = Envelope {
+                properties: None,
                 vhost: SNS_VHOST,
                 exchange: &self.exchange.name,
                 key: "",

@@ -11,7 +11,7 @@ use highwater_routing::misuse::Misuse;
 use highwater_routing::refusal::{Refusal, RefusalKind};
 use highwater_routing::table::Table;
 use highwater_routing::topology::{
-    Binding, DEFAULT_VHOST, Destination, Queue, QueueKind, RESERVED_PREFIX, Request, routing_keys,
+    Binding, DEFAULT_VHOST, Destination, Policy, Queue, QueueKind, RESERVED_PREFIX, Request, routing_keys,
 };
 use highwater_types::Operation::{self, Alter, AlterConfigs, Create, Delete, Describe, Read, Write};
 use highwater_types::{ErrorCode, TopicName};
@@ -95,8 +95,16 @@ impl VirtualHost {
             need(if self.may(need(Describe)) { Describe } else { Create })
         };
         let needs = match request {
-            Request::CreateVhost(name) | Request::DeleteVhost(name) => {
+            Request::CreateVhost(name)
+            | Request::DeleteVhost(name)
+            | Request::ConfigureVhost { name, .. }
+            | Request::SetPolicy { vhost: name, policy: Policy { is_operator: true, .. } }
+            | Request::DeletePolicy { vhost: name, is_operator: true, .. } => {
                 vec![Some(Need { access: Access::cluster(Alter), kind: "vhost", name })]
+            }
+            Request::SetPolicy { policy, .. } => self.of_policy(policy),
+            Request::DeletePolicy { name, .. } => {
+                vec![Some(Need { name, kind: "policy", ..self.of_whole(AlterConfigs) })]
             }
             Request::DeclareExchange { exchange, .. } => {
                 let need = |operation| self.of_exchange(operation, &exchange.name);
@@ -122,6 +130,20 @@ impl VirtualHost {
             Request::SetArguments { exchange, destination: None, .. } => vec![self.of_exchange(AlterConfigs, exchange)],
         };
         needs.into_iter().flatten().collect()
+    }
+
+    /// A pattern may match any name, also of queues that are declared later.
+    fn of_policy<'a>(&self, policy: &'a Policy) -> Vec<Option<Need<'a>>> {
+        let need = |operation| Some(Need { name: &policy.name, kind: "policy", ..self.of_whole(operation) });
+        let ways = policy.forwardings().flat_map(|(exchange, key)| [need(Read), self.of_forwarding(exchange, key)]);
+        [need(AlterConfigs)].into_iter().chain(ways).collect()
+    }
+
+    /// Returns what it takes to do something to all queues and exchanges of the virtual host.
+    pub(super) fn of_whole(&self, operation: Operation) -> Need<'static> {
+        let mut need = Need::new(operation, "exchange", "", queue_names::whole_vhost(&self.name));
+        need.access.is_prefix = true;
+        need
     }
 
     fn of_new_queue<'a>(&self, image: &MetadataImage, queue: &'a Arc<Queue>) -> Vec<Need<'a>> {
@@ -150,11 +172,7 @@ impl VirtualHost {
     fn of_forwarding<'a>(&self, exchange: &'a str, key: Option<&'a str>) -> Option<Need<'a>> {
         match (exchange, key) {
             ("", Some(queue)) => self.of_queue(Write, queue),
-            ("", None) => {
-                let mut need = Need::new(Write, "exchange", "", queue_names::of_vhost(&self.name));
-                need.access.is_prefix = true;
-                Some(need)
-            }
+            ("", None) => Some(self.of_whole(Write)),
             _ => self.of_exchange(Write, exchange),
         }
     }

@@ -120,13 +120,20 @@ const fn action_of(request: &Request) -> &'static str {
         Request::SetBinding { is_bound: true, .. } | Request::SetArguments { destination: Some(_), .. } => "bind",
         Request::SetArguments { destination: None, .. } => "alter_exchange",
         Request::SetBinding { is_bound: false, .. } => "unbind",
+        Request::SetPolicy { .. } => "set_policy",
+        Request::DeletePolicy { .. } => "remove_policy",
+        Request::ConfigureVhost { .. } => "configure_virtual_host",
     }
 }
 
 /// Returns what a request changes, if that is more than its resource.
 fn about(request: &Request) -> String {
     match request {
-        Request::CreateVhost(name) | Request::DeleteVhost(name) => format!("vhost:{name}"),
+        Request::CreateVhost(name) | Request::DeleteVhost(name) | Request::ConfigureVhost { name, .. } => {
+            format!("vhost:{name}")
+        }
+        Request::SetPolicy { vhost, policy } => format!("vhost:{vhost} policy:{} {}", policy.name, policy.definition),
+        Request::DeletePolicy { vhost, name, .. } => format!("vhost:{vhost} policy:{name}"),
         Request::SetBinding { binding, .. } => binding.to_string(),
         Request::SetArguments { values, .. } => values.iter().map(|(name, _)| name).collect::<Vec<_>>().join(","),
         _ => String::new(),

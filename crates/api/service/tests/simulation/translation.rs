@@ -27,8 +27,12 @@ pub fn outcomes(outcomes: &[(AckToken, Outcome)]) -> Vec<(Token, queue::Outcome)
         Outcome::Ack | Outcome::AckWithResult(_) | Outcome::AckIn(_) | Outcome::Vanished | Outcome::Cancel => {
             queue::Outcome::Ack
         }
-        Outcome::Release | Outcome::Requeue | Outcome::Unsent => queue::Outcome::Release,
-        Outcome::Fail { .. } | Outcome::Lost { .. } | Outcome::Hide { ms: 0 } => queue::Outcome::Fail,
+        Outcome::Release | Outcome::Requeue | Outcome::Unsent | Outcome::Postpone { failure: None, .. } => {
+            queue::Outcome::Release
+        }
+        Outcome::Fail { .. } | Outcome::Lost { .. } | Outcome::Hide { ms: 0 } | Outcome::Postpone { .. } => {
+            queue::Outcome::Fail
+        }
         Outcome::Reject { .. } => queue::Outcome::Reject,
         Outcome::Extend { lease_ms } | Outcome::Hide { ms: lease_ms } => queue::Outcome::Extend(*lease_ms),
     };

@@ -38,6 +38,11 @@ pub(super) async fn import(admin: &Admin, args: ImportArgs) -> Result<(), CliErr
         count(done.bindings, "binding"),
         done.existing,
     );
+    if done.policies > 0 {
+        let (verb, noun) =
+            (if args.dry_run { "would set" } else { "set" }, if done.policies == 1 { "policy" } else { "policies" });
+        text.push_str(&format!("\n{verb} {} {noun}", done.policies));
+    }
     for alike in done.skipped.chunk_by(|one, next| one.advice == next.advice) {
         text.extend(alike.iter().map(|skipped| format!("\nnot imported: {}", skipped.what)));
         text.extend(alike.first().map(|skipped| format!("\n  {}", skipped.advice)));
@@ -45,7 +50,7 @@ pub(super) async fn import(admin: &Admin, args: ImportArgs) -> Result<(), CliErr
     let skipped: Vec<_> = done.skipped.iter().map(|it| json!({"what": it.what, "advice": it.advice})).collect();
     let object = json!({
         "dry_run": args.dry_run, "vhosts": done.virtual_hosts, "exchanges": done.exchanges, "queues": done.queues,
-        "bindings": done.bindings, "existing": done.existing, "skipped": skipped,
+        "bindings": done.bindings, "policies": done.policies, "existing": done.existing, "skipped": skipped,
     });
     args.output.done(text, &object)
 }

@@ -90,7 +90,7 @@ pub(crate) struct Named {
 pub(crate) struct CreateArgs {
     #[command(flatten)]
     exchange: Named,
-    /// How it routes: direct, fanout, topic, headers or x-delayed-message
+    /// How it routes: direct, fanout, topic, headers, x-delayed-message, x-consistent-hash, x-modulus-hash or x-jms-topic
     #[arg(long = "type", value_name = "TYPE", default_value = "direct")]
     kind: String,
     /// Delete it when its last binding is removed

@@ -1,6 +1,8 @@
-//! The lists of virtual hosts, exchanges, bindings, named queues, connections and consumers.
+//! The lists of virtual hosts, policies, exchanges, bindings, named queues, connections and consumers.
 
-use highwater_client::{AmqpConnection, AmqpConsumer, Binding, Exchange, NamedQueue, NodeId, Timestamp, VirtualHost};
+use highwater_client::{
+    AmqpConnection, AmqpConsumer, Binding, Exchange, NamedQueue, NodeId, Policy, Timestamp, VirtualHost,
+};
 use serde_json::Value;
 
 use crate::output::{Page, Report, Table, row};
@@ -19,6 +21,29 @@ impl Report for Vec<VhostRow> {
     fn table(&self, page: Page) -> String {
         let rows = self.iter().map(|it| (&it.vhost, it.exchanges, it.queues, it.bindings));
         Table::new(["VHOST", "EXCHANGES", "QUEUES", "BINDINGS"]).rows(rows).render(page)
+    }
+}
+
+row! {
+    pub(super) struct PolicyRow(policy: Policy) {
+        vhost: String = policy.vhost,
+        policy: String = policy.name,
+        operator: bool = policy.operator,
+        pattern: String = policy.pattern,
+        apply_to: String = policy.apply_to,
+        priority: i64 = policy.priority,
+        definition: Value = parsed(&policy.definition),
+    }
+}
+
+impl Report for Vec<PolicyRow> {
+    fn table(&self, page: Page) -> String {
+        let rows = self.iter().map(|it| {
+            let settings = features(&[("operator", it.operator)], &it.definition);
+            (&it.vhost, &it.policy, &it.pattern, &it.apply_to, it.priority, settings)
+        });
+        let table = Table::new(["VHOST", "POLICY", "PATTERN", "FOR", "PRIORITY", "SETTINGS"]);
+        table.keys(2).wrap(["SETTINGS"]).rows(rows).render(page)
     }
 }
 
@@ -102,6 +127,8 @@ row! {
         auto_delete: bool = queue.auto_delete,
         exclusive: bool = queue.exclusive,
         arguments: Value = parsed(&queue.arguments),
+        policy: Option<String> = queue.policy,
+        operator_policy: Option<String> = queue.operator_policy,
         topic: Option<String> = queue.topic,
         node: Option<u64> = queue.node.map(NodeId::get),
         ready: Option<u64> = queue.counts.as_ref().map(|counts| counts.ready),
@@ -115,7 +142,10 @@ impl Report for Vec<QueueRow> {
         let rows = self.iter().map(|it| {
             let home = it.node.map(|node| format!("(memory of node {node})")).or_else(|| it.topic.clone());
             let flags = [("durable", it.durable), ("auto-delete", it.auto_delete), ("exclusive", it.exclusive)];
-            (&it.vhost, &it.queue, it.ready, it.unacked, it.consumers, home, features(&flags, &it.arguments))
+            let policies = [("policy", &it.policy), ("operator-policy", &it.operator_policy)];
+            let policies = policies.into_iter().filter_map(|(kind, name)| Some(format!("{kind}={}", name.as_ref()?)));
+            let all = features(&flags, &it.arguments).into_iter().chain(policies).reduce(|all, next| all + " " + &next);
+            (&it.vhost, &it.queue, it.ready, it.unacked, it.consumers, home, all)
         });
         Table::new(["VHOST", "QUEUE", "READY", "UNACKED", "CONSUMERS", "TOPIC", "FEATURES"])
             .keys(2)

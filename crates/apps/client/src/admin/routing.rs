@@ -42,6 +42,34 @@ impl Admin {
         self.call(RetryPolicy::OnlyIfNotDone, message, |_| ()).await
     }
 
+    /// Returns the policies of one virtual host, or of all.
+    ///
+    /// # Errors
+    /// Fails if the virtual host does not exist, or if the request fails.
+    pub async fn list_policies(&self, vhost: Option<&str>) -> Result<Vec<Policy>, RequestError> {
+        let message = v1::ListPoliciesRequest { vhost: vhost.map(str::to_owned) };
+        self.call(RetryPolicy::Idempotent, message, |answer| answer.policies).await
+    }
+
+    /// Creates or replaces a policy. Returns whether it is new.
+    ///
+    /// # Errors
+    /// Fails if its pattern or one of its settings is invalid, or if the request fails.
+    pub async fn set_policy(&self, policy: Policy) -> Result<bool, RequestError> {
+        let Policy { vhost, name, operator, pattern, apply_to, priority, definition } = policy;
+        let message = v1::Policy { vhost, name, operator, pattern, apply_to, priority, definition };
+        self.call(RetryPolicy::Idempotent, message, |answer| answer.created).await
+    }
+
+    /// Deletes a policy, or with `operator` an operator policy.
+    ///
+    /// # Errors
+    /// Fails if it does not exist, or if the request fails.
+    pub async fn remove_policy(&self, vhost: &str, name: &str, operator: bool) -> Result<(), RequestError> {
+        let message = v1::RemovePolicyRequest { vhost: vhost.to_owned(), name: name.to_owned(), operator };
+        self.call(RetryPolicy::OnlyIfNotDone, message, |_| ()).await
+    }
+
     /// Returns the exchanges of one virtual host, or of all.
     ///
     /// # Errors
@@ -167,7 +195,7 @@ impl Admin {
     /// # Errors
     /// Fails if the virtual host does not exist, or if the request fails.
     pub async fn list_connections(&self, vhost: Option<&str>) -> Result<AmqpConnections, RequestError> {
-        let message = v1::ListConnectionsRequest { vhost: vhost.map(str::to_owned) };
+        let message = v1::ListConnectionsRequest { vhost: vhost.map(str::to_owned), with_channels: false };
         self.call(RetryPolicy::Idempotent, message, |answer| answer).await
     }
 

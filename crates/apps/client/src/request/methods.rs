@@ -102,6 +102,9 @@ methods! {
     list_virtual_hosts, LIST_VIRTUAL_HOSTS(ListVirtualHostsRequest) -> ListVirtualHostsResponse;
     declare_virtual_host, DECLARE_VIRTUAL_HOST(DeclareVirtualHostRequest) -> RoutingChange;
     remove_virtual_host, REMOVE_VIRTUAL_HOST(RemoveVirtualHostRequest) -> RoutingChange;
+    list_policies, LIST_POLICIES(ListPoliciesRequest) -> ListPoliciesResponse;
+    set_policy, SET_POLICY(Policy) -> SetPolicyResponse;
+    remove_policy, REMOVE_POLICY(RemovePolicyRequest) -> RoutingChange;
     list_exchanges, LIST_EXCHANGES(ListExchangesRequest) -> ListExchangesResponse;
     declare_exchange, DECLARE_EXCHANGE(Exchange) -> RoutingChange;
     remove_exchange, REMOVE_EXCHANGE(RemoveExchangeRequest) -> RoutingChange;

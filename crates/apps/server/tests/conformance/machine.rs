@@ -219,7 +219,8 @@ impl Serving {
                 peer.map_or_else(|| host.tunnel_guest(protocol), |peer| host.guest(protocol, None, peer.ip()));
             let (stream, closing) = (Stream::tunnel(stream), Shutdown::new());
             let registration = peer.and_then(|peer| host.register(&guest, &stream, peer));
-            let connection = Connection { stream, peer, guest, needs_certificate: false, is_reserve: false, closing };
+            let connection =
+                Connection { stream, peer, local: None, guest, needs_certificate: false, is_reserve: false, closing };
             tokio::select! {
                 biased;
                 () = front.serve(connection) => {}

@@ -19,7 +19,7 @@ use super::raw::{call_as, ended, first_bytes, framed};
 use crate::users::{self, GROUP, TOPIC, USERS};
 
 /// The calls for every user: what they list is only what the user may see.
-const FOR_EVERYBODY: [&str; 11] = [
+const FOR_EVERYBODY: [&str; 12] = [
     "AdminService/ListTransactions",
     "AdminService/DescribeCluster",
     "AdminService/ListTopics",
@@ -27,6 +27,7 @@ const FOR_EVERYBODY: [&str; 11] = [
     "OperatorService/LookupQueue",
     "OperatorService/LocateAnywhere",
     "RoutingService/ListVirtualHosts",
+    "RoutingService/ListPolicies",
     "RoutingService/ListExchanges",
     "RoutingService/ListBindings",
     "RoutingService/ListNamedQueues",

@@ -39,7 +39,7 @@ macro_rules! queue_settings {
                 $crate::queue::settings::LEASE_TOTAL_MS;
             attempts_max, attempts_max: u32, "max-attempts",
                 "Number of failed attempts after which a message is dead",
-                Number::new("the attempt limit", 5, 1..=1_000);
+                $crate::queue::settings::ATTEMPTS_MAX;
             backoff, backoff: QueueBackoff, "backoff",
                 "Back-off before a message is retried after a failure";
             order, order: QueueOrder, "order",
@@ -72,6 +72,8 @@ macro_rules! queue_settings {
 
 /// The longest lease of a group. Its minimum is the group's lease.
 pub const LEASE_TOTAL_MS: Number = Number::new("the maximum lease in milliseconds", LEASE_MS_MAX, 1..=LEASE_MS_MAX);
+/// The number of failed attempts after which a message is dead.
+pub const ATTEMPTS_MAX: Number = Number::new("the attempt limit", 5, 1..=1_000);
 
 /// The first back-off. By default it doubles with each further failed attempt.
 pub const BACKOFF_FIRST_MS: Number = Number::new("the initial back-off in milliseconds", SECOND_MS, 0..=BACKOFF_MS_MAX);

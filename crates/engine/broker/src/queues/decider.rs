@@ -307,9 +307,9 @@ impl Decider for QueueGroups {
             group.wake(queue, &context, now);
             let reads = [group.next_scan(queue, &context, now), group.next_to_index(queue, &context, now)];
             for (purpose, wanted) in reads.into_iter().flatten() {
-                let (ttl_ms, log_start) = (queue.config().ttl_ms, self.reader.log_start());
+                let (QueueConfig { ttl_ms, ttl_from, .. }, log_start) = (*queue.config(), self.reader.log_start());
                 let (topic, reads_uncommitted) = (Arc::clone(&self.topic), queue.config().reads_uncommitted());
-                let name = ScannedGroup { topic, group: name.clone(), ttl_ms, reads_uncommitted };
+                let name = ScannedGroup { topic, group: name.clone(), ttl_ms, ttl_from, reads_uncommitted };
                 let retained = (wanted.start < log_start).then(|| scan_retained(queue, &name, wanted, log_start));
                 state.scans.push(Box::pin(scan(self.reader.clone(), name, (purpose, wanted), retained)));
             }
@@ -378,7 +378,12 @@ impl QueueGroups {
         queue: &Queue,
         context: &Context,
     ) -> &'a mut ActiveGroup {
-        let leases = |name: &GroupId| LeaseTable::new(name.clone(), self.nonce(), queue, context);
+        let first_log_end = state.first_log_end;
+        let leases = |name: &GroupId| {
+            let mut leases = LeaseTable::new(name.clone(), self.nonce(), queue, context);
+            leases.lead_from(first_log_end);
+            leases
+        };
         state.groups.entry(name).or_insert_with_key(|name| ActiveGroup::new(name.clone(), leases(name), queue))
     }
 

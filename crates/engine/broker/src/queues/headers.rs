@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_groups::queue::{GroupId, KeyHash, Message, Priority, Tenant};
-use highwater_types::Timestamp;
 use highwater_types::batch::Record;
 use highwater_types::queue::headers::{DELAY, DELIVER_AT, MESSAGE_ID, PRIORITY, PRIORITY_LEVEL, QUEUE, TENANT, TTL};
+use highwater_types::{Offset, Timestamp};
 
 /// Extracts what a queue needs to know about a record.
 pub fn message_of(record: &Record) -> Message {
@@ -43,6 +43,7 @@ pub(super) struct ScannedGroup {
     pub(super) group: GroupId,
     /// The time to live of messages without one, in milliseconds.
     pub(super) ttl_ms: Option<u64>,
+    pub(super) ttl_from: Offset,
     pub(super) reads_uncommitted: bool,
 }
 
@@ -51,7 +52,8 @@ impl ScannedGroup {
     pub(super) fn message_of(&self, record: &Record) -> Option<Message> {
         let mut message = is_for(record, &self.topic, &self.group).then(|| message_of(record))?;
         let due = message.deliver_at.unwrap_or(record.timestamp);
-        message.expires_at = message.expires_at.or_else(|| self.ttl_ms.map(|ttl_ms| due.plus_ms(ttl_ms)));
+        let ttl_ms = self.ttl_ms.filter(|_| record.offset >= self.ttl_from);
+        message.expires_at = message.expires_at.or_else(|| ttl_ms.map(|ttl_ms| due.plus_ms(ttl_ms)));
         Some(message)
     }
 }

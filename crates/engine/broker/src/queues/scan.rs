@@ -139,6 +139,7 @@ mod tests {
             topic: "t".into(),
             group: GroupId::new("g").unwrap(),
             ttl_ms: None,
+            ttl_from: Offset::ZERO,
             reads_uncommitted: false,
         };
         let scan = taken(vec![bytes.into()], range, &name).unwrap();

@@ -24,21 +24,34 @@ impl Task {
                 no_wait,
                 arguments,
             } => {
+                let name = host.meant_exchange(name);
                 let declare =
                     DeclareExchange { name, kind, is_passive, is_durable, is_auto_delete, is_internal, arguments };
                 host.declare_exchange(declare).await?;
                 reply(no_wait, Method::ExchangeDeclareOk)
             }
             Method::ExchangeDelete { name, if_unused, no_wait } => {
-                host.delete_exchange(&name, if_unused).await?;
+                host.delete_exchange(&host.meant_exchange(name), if_unused).await?;
                 reply(no_wait, Method::ExchangeDeleteOk)
             }
             Method::ExchangeBind { destination, source, key, no_wait, arguments } => {
-                host.bind(binding(source, Destination::Exchange(destination), key, arguments)).await?;
+                host.bind(self.binding(
+                    source,
+                    Destination::Exchange(host.meant_exchange(destination)),
+                    key,
+                    arguments,
+                ))
+                .await?;
                 reply(no_wait, Method::ExchangeBindOk)
             }
             Method::ExchangeUnbind { destination, source, key, no_wait, arguments } => {
-                host.unbind(binding(source, Destination::Exchange(destination), key, arguments)).await?;
+                host.unbind(self.binding(
+                    source,
+                    Destination::Exchange(host.meant_exchange(destination)),
+                    key,
+                    arguments,
+                ))
+                .await?;
                 reply(no_wait, Method::ExchangeUnbindOk)
             }
             Method::QueueBind { queue, source, key, no_wait, arguments } => {
@@ -58,6 +71,7 @@ impl Task {
     async fn queue_method(&mut self, method: Method) -> Reply {
         match method {
             Method::QueueDeclare { name, is_passive, is_durable, is_exclusive, is_auto_delete, no_wait, arguments } => {
+                let name = self.connection.virtual_host().meant_queue(name);
                 let declare = DeclareQueue { name, is_passive, is_durable, is_exclusive, is_auto_delete, arguments };
                 let (queue, status) = self.channel.declare_queue(declare).await?;
                 let name = self.last_queue.insert(queue.name.clone()).clone();
@@ -81,7 +95,11 @@ impl Task {
 
     /// Returns `name`, or for an empty one the queue that the channel has declared last.
     pub(super) fn queue_or_last(&self, name: String) -> Result<String, Exception> {
-        let name = if name.is_empty() { self.last_queue.clone() } else { Some(name) };
+        let name = if name.is_empty() {
+            self.last_queue.clone()
+        } else {
+            Some(self.connection.virtual_host().meant_queue(name))
+        };
         name.ok_or_else(|| Exception::new(Code::NotFound, "no previously declared queue"))
     }
 
@@ -93,12 +111,13 @@ impl Task {
         key: String,
         arguments: Table,
     ) -> Result<Binding, Exception> {
-        let key = if queue.is_empty() { self.queue_or_last(key)? } else { key };
-        Ok(binding(source, Destination::Queue(self.queue_or_last(queue)?), key, arguments))
+        let key = if queue.is_empty() && key.is_empty() { self.queue_or_last(key)? } else { key };
+        Ok(self.binding(source, Destination::Queue(self.queue_or_last(queue)?), key, arguments))
     }
-}
 
-/// The service fills in the creator.
-fn binding(source: String, destination: Destination, key: String, arguments: Table) -> Binding {
-    Binding { source, destination, key, arguments, creator: Creator::default() }
+    /// The service fills in the creator.
+    fn binding(&self, source: String, destination: Destination, key: String, arguments: Table) -> Binding {
+        let source = self.connection.virtual_host().meant_exchange(source);
+        Binding { source, destination, key, arguments, creator: Creator::default() }
+    }
 }

@@ -70,11 +70,11 @@ impl Task {
                     key,
                 });
             }
-            Event::Cancelled(consumer) if self.link.terms.hears_cancel => {
+            Event::Cancelled(consumer) | Event::TimedOut(consumer, _) if self.link.terms.hears_cancel => {
                 self.send(&Method::BasicCancel { consumer, no_wait: true })
             }
             Event::Cancelled(_) => {}
-            Event::Failed(refusal) => return Err(refusal.into()),
+            Event::Failed(refusal) | Event::TimedOut(_, refusal) => return Err(refusal.into()),
         }
         Ok(())
     }

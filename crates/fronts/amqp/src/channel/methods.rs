@@ -16,11 +16,16 @@ pub(super) fn reply(no_wait: bool, answer: Method) -> Reply {
 impl Task {
     /// Carries out an ack, a nack or a rejection. Returns false for any other method.
     pub(super) fn try_settle(&mut self, method: &Method) -> Result<bool, Exception> {
-        let refusal = |requeue| if requeue { Settlement::Requeue } else { Settlement::Reject };
+        let refusal = |requeue, back| if requeue { back } else { Settlement::Reject };
         let settled = match *method {
             Method::BasicAck { tag, is_multiple } => self.channel.settle(tag, is_multiple, Settlement::Ack),
-            Method::BasicNack { tag, is_multiple, requeue } => self.channel.settle(tag, is_multiple, refusal(requeue)),
-            Method::BasicReject { tag, requeue } => self.channel.settle(tag, false, refusal(requeue)),
+            // Since RabbitMQ 4.3, a nack only puts a message back, while a rejection counts as a failed delivery.
+            Method::BasicNack { tag, is_multiple, requeue } => {
+                self.channel.settle(tag, is_multiple, refusal(requeue, Settlement::Return))
+            }
+            Method::BasicReject { tag, requeue } => {
+                self.channel.settle(tag, false, refusal(requeue, Settlement::Requeue))
+            }
             _ => return Ok(false),
         };
         settled.map(|()| true).map_err(|refusal| Exception::from(refusal).caused_by(method.id()))

@@ -1,60 +1,138 @@
-//! The connections and the consumers of all nodes.
+//! The connections, channels and consumers of all nodes.
 
 use std::net::SocketAddr;
 
 use axum::response::Response;
+use highwater_definitions::parsed;
 use highwater_proto::v1;
+use highwater_routing::extensions::CONSUMER_TIMEOUT;
 use highwater_service::management::unknown;
+use highwater_types::ErrorCode;
 use serde_json::{Value, json};
 
-use super::{Request, node_name};
+use super::{Request, done, node_name};
 use crate::problem::Result;
 
 fn name_of(connection: &v1::AmqpConnection) -> String {
     format!("{} -> {}", connection.address, node_name(connection.node))
 }
 
-fn peer_of(connection: &v1::AmqpConnection) -> (Option<String>, Option<u16>) {
-    connection.address.parse().ok().map(|peer: SocketAddr| (peer.ip().to_string(), peer.port())).unzip()
+fn channel_name(on: &v1::AmqpConnection, number: u32) -> String {
+    format!("{} ({number})", name_of(on))
+}
+
+fn user_of(connection: &v1::AmqpConnection) -> &str {
+    connection.user.as_deref().unwrap_or(connection.claimed_user())
+}
+
+fn host_and_port(address: &str) -> (Option<String>, Option<u16>) {
+    address.parse().ok().map(|it: SocketAddr| (it.ip().to_string(), it.port())).unzip()
 }
 
 fn shown(it: &v1::AmqpConnection) -> Value {
-    let (host, port) = peer_of(it);
+    let ((peer_host, peer_port), (host, port)) = (host_and_port(&it.address), host_and_port(&it.local_address));
     let state = if it.blocked_by.is_some() { "blocked" } else { "running" };
     json!({
-        "name": name_of(it), "node": node_name(it.node), "vhost": it.vhost, "user": it.user(), "state": state,
-        "type": "network", "protocol": "AMQP 0-9-1", "ssl": it.encrypted, "peer_host": host, "peer_port": port,
+        "name": name_of(it), "node": node_name(it.node), "vhost": it.vhost, "user": user_of(it), "state": state,
+        "type": "network", "protocol": "AMQP 0-9-1", "ssl": it.encrypted, "peer_host": peer_host, "peer_port": peer_port,
+        "host": host, "port": port,
         "channels": it.channels, "connected_at": it.connected_at_ms, "user_provided_name": it.name,
         "client_properties": {"product": it.product, "connection_name": it.name},
     })
 }
 
-fn shown_consumer(it: &v1::AmqpConsumer, on: &v1::AmqpConnection) -> Value {
-    let ((host, port), name) = (peer_of(on), name_of(on));
-    json!({
-        "consumer_tag": it.tag, "queue": {"name": it.queue, "vhost": on.vhost}, "ack_required": it.needs_ack,
-        "exclusive": it.exclusive, "prefetch_count": it.prefetch,
-        "channel_details": {
-            "name": format!("{name} ({})", it.channel), "number": it.channel, "connection_name": name,
-            "node": node_name(on.node), "user": on.user(), "peer_host": host, "peer_port": port,
-        },
+fn shown_channels(on: &v1::AmqpConnection) -> impl Iterator<Item = Value> {
+    let (host, port) = host_and_port(&on.address);
+    on.open_channels.iter().map(move |it| {
+        json!({
+            "name": channel_name(on, it.number), "number": it.number, "node": node_name(on.node), "vhost": on.vhost,
+            "user": user_of(on), "state": if on.blocked_by.is_some() { "flow" } else { "running" },
+            "connection_details": {"name": name_of(on), "peer_host": host, "peer_port": port},
+            "consumer_count": on.consumers.iter().filter(|consumer| consumer.channel == it.number).count(),
+            "confirm": it.confirms, "transactional": it.transactional, "prefetch_count": it.prefetch,
+            "global_prefetch_count": it.shared_prefetch, "messages_unacknowledged": it.unacked,
+            "messages_unconfirmed": it.unconfirmed,
+        })
     })
 }
 
-pub(super) async fn all(request: &Request, vhost: Option<String>) -> Result<Vec<v1::AmqpConnection>> {
-    Ok(request.client.list_connections(v1::ListConnectionsRequest { vhost }).await?.connections)
+fn shown_consumers(on: &v1::AmqpConnection) -> impl Iterator<Item = Value> {
+    let (host, port) = host_and_port(&on.address);
+    on.consumers.iter().map(move |it| {
+        let arguments = parsed(&it.arguments);
+        json!({
+            "consumer_tag": it.tag, "queue": {"name": it.queue, "vhost": on.vhost}, "ack_required": it.needs_ack,
+            "exclusive": it.exclusive, "prefetch_count": it.prefetch, "active": true, "activity_status": "up",
+            "consumer_timeout": arguments.get(CONSUMER_TIMEOUT).unwrap_or(&json!(0)), "arguments": arguments,
+            "channel_details": {
+                "name": channel_name(on, it.channel), "number": it.channel, "connection_name": name_of(on),
+                "node": node_name(on.node), "user": user_of(on), "peer_host": host, "peer_port": port,
+            },
+        })
+    })
 }
 
-pub(super) async fn list(request: &Request, vhost: Option<String>) -> Result<Response> {
-    request.many(all(request, vhost).await?.iter().map(shown).collect())
+pub(super) async fn all(
+    request: &Request,
+    vhost: Option<String>,
+    with_channels: bool,
+) -> Result<Vec<v1::AmqpConnection>> {
+    Ok(request.client.list_connections(v1::ListConnectionsRequest { vhost, with_channels }).await?.connections)
+}
+
+async fn find(request: &Request, name: &str) -> Result<v1::AmqpConnection> {
+    let found = all(request, None, true).await?.into_iter().find(|connection| name_of(connection) == name);
+    Ok(found.ok_or_else(|| unknown(format!("no connection {name:?}")))?)
+}
+
+pub(super) async fn list(request: &Request, vhost: Option<String>, user: Option<&str>) -> Result<Response> {
+    let all = all(request, vhost, false).await?;
+    request.many(all.iter().filter(|it| user.is_none_or(|user| user == user_of(it))).map(shown).collect())
 }
 
 pub(super) async fn get(request: &Request, name: &str) -> Result<Response> {
-    let found = all(request, None).await?.iter().find(|connection| name_of(connection) == name).map(shown);
-    request.one(found.ok_or_else(|| unknown(format!("no connection {name:?}")))?)
+    request.one(shown(&find(request, name).await?))
+}
+
+pub(super) async fn close(request: &Request, name: &str) -> Result<Response> {
+    close_all(request, &[find(request, name).await?]).await
+}
+
+pub(super) async fn close_of(request: &Request, user: &str) -> Result<Response> {
+    let mut connections = all(request, None, false).await?;
+    connections.retain(|connection| user_of(connection) == user);
+    close_all(request, &connections).await
+}
+
+async fn close_all(request: &Request, connections: &[v1::AmqpConnection]) -> Result<Response> {
+    for client in request.client.list_clients(v1::ListClientsRequest::default()).await?.connections {
+        if client.protocol == "amqp"
+            && connections.iter().any(|it| (it.node, &it.address) == (client.node, &client.address))
+        {
+            match request.client.close_client(v1::CloseClientRequest { id: client.id }).await {
+                // It has ended meanwhile.
+                Err(error) if error.code == ErrorCode::UnknownResource => {}
+                closed => closed.map(drop)?,
+            }
+        }
+    }
+    Ok(done(false))
+}
+
+pub(super) async fn channels(request: &Request, vhost: Option<String>) -> Result<Response> {
+    request.many(all(request, vhost, true).await?.iter().flat_map(shown_channels).collect())
+}
+
+pub(super) async fn channels_of(request: &Request, connection: &str) -> Result<Response> {
+    request.many(shown_channels(&find(request, connection).await?).collect())
+}
+
+pub(super) async fn channel(request: &Request, name: &str) -> Result<Response> {
+    let connection = find(request, name.rsplit_once(" (").map_or(name, |(connection, _)| connection)).await?;
+    let found = shown_channels(&connection).find(|channel| channel.get("name").is_some_and(|its| its == name));
+    request.one(found.ok_or_else(|| unknown(format!("no channel {name:?}")))?)
 }
 
 pub(super) async fn consumers(request: &Request, vhost: Option<String>) -> Result<Response> {
-    let all = all(request, vhost).await?;
-    request.many(all.iter().flat_map(|on| on.consumers.iter().map(move |it| shown_consumer(it, on))).collect())
+    request.many(all(request, vhost, false).await?.iter().flat_map(shown_consumers).collect())
 }

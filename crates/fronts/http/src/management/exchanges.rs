@@ -4,8 +4,9 @@ use axum::response::Response;
 use highwater_definitions::exchange_json;
 use highwater_proto::v1;
 use highwater_service::management::missing;
+use serde_json::{Value, json};
 
-use super::{Request, done};
+use super::{Request, done, merged};
 use crate::problem::Result;
 
 /// Returns the name that a segment of a path stands for. That of the default exchange is empty.
@@ -13,9 +14,15 @@ pub(super) fn name_of(segment: &str) -> &str {
     if segment == "amq.default" { "" } else { segment }
 }
 
+fn shown(request: &Request, exchange: &v1::Exchange) -> Value {
+    let policy =
+        request.client.managed_host(&exchange.vhost).ok().and_then(|host| host.applied(&exchange.name, None).policy);
+    merged([exchange_json(exchange)].into_iter().chain(policy.map(|policy| json!({"policy": policy.name}))))
+}
+
 pub(super) async fn list(request: &Request, vhost: Option<String>) -> Result<Response> {
     let listed = request.client.list_exchanges(v1::ListExchangesRequest { vhost }).await?;
-    request.many(listed.exchanges.iter().map(exchange_json).collect())
+    request.many(listed.exchanges.iter().map(|exchange| shown(request, exchange)).collect())
 }
 
 pub(super) async fn find(request: &Request, vhost: &str, name: &str) -> Result<v1::Exchange> {
@@ -25,7 +32,7 @@ pub(super) async fn find(request: &Request, vhost: &str, name: &str) -> Result<v
 }
 
 pub(super) async fn get(request: &Request, vhost: &str, name: &str) -> Result<Response> {
-    request.one(exchange_json(&find(request, vhost, name).await?))
+    request.one(shown(request, &find(request, vhost, name).await?))
 }
 
 pub(super) async fn put(request: &Request, vhost: &str, name: &str) -> Result<Response> {

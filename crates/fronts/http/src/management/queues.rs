@@ -1,7 +1,7 @@
 //! Named queues, with the counts by which autoscalers and monitors decide.
 
 use axum::response::Response;
-use highwater_definitions::queue_json;
+use highwater_definitions::{parsed, queue_json};
 use highwater_proto::v1;
 use highwater_service::ApiError;
 use highwater_service::management::missing;
@@ -9,22 +9,30 @@ use highwater_types::ErrorCode;
 use serde_json::{Value, json};
 
 use super::listing::Listing;
-use super::{Request, done, node_name};
+use super::{Request, done, merged, node_name};
 use crate::problem::Result;
 
 fn shown(queue: &v1::NamedQueue) -> Value {
-    let own = json!({"exclusive": queue.exclusive, "topic": queue.topic});
+    let own = json!({
+        "exclusive": queue.exclusive, "topic": queue.topic, "policy": queue.policy,
+        "operator_policy": queue.operator_policy, "effective_policy_definition": parsed(&queue.policy_definition),
+    });
     let node = queue.node.map(|node| json!({"node": node_name(node)}));
     let counts = queue.counts.map(|v1::NamedQueueCounts { ready, unacked, consumers, .. }| {
-        json!({
-            "state": "running", "messages": ready + unacked, "messages_ready": ready,
-            "messages_unacknowledged": unacked, "consumers": consumers,
-        })
+        merged([json!({"state": "running", "consumers": consumers}), totals(ready, unacked)])
     });
     let traffic =
         queue.counts.and_then(|counts| counts.traffic).map(|it| json!({"message_stats": message_stats(&[it])}));
-    let parts = [queue_json(queue), own].into_iter().chain(node).chain(counts).chain(traffic);
-    Value::Object(parts.filter_map(|mut part| part.as_object_mut().map(std::mem::take)).flatten().collect())
+    merged([queue_json(queue), own].into_iter().chain(node).chain(counts).chain(traffic))
+}
+
+/// Returns the numbers of messages. They are not sampled, so nothing is known of their rates of change.
+pub(super) fn totals(ready: u64, unacked: u64) -> Value {
+    let unknown = json!({"rate": 0.0});
+    json!({
+        "messages": ready + unacked, "messages_ready": ready, "messages_unacknowledged": unacked,
+        "messages_details": unknown, "messages_ready_details": unknown, "messages_unacknowledged_details": unknown,
+    })
 }
 
 /// Returns the traffic of some queues together.
@@ -76,18 +84,18 @@ pub(super) async fn get(request: &Request, vhost: &str, name: &str) -> Result<Re
 
 pub(super) async fn put(request: &Request, vhost: &str, name: &str) -> Result<Response> {
     let (host, queue) = (request.client.managed_host(vhost)?, request.fields()?.queue(name)?);
-    Ok(done(host.declare_queue(queue).await.map_err(ApiError::from)?.1))
+    Ok(done(host.declare_queue(queue).await?.1))
 }
 
 pub(super) async fn delete(request: &Request, vhost: &str, name: &str) -> Result<Response> {
     let (if_unused, if_empty) = (request.flag("if-unused")?, request.flag("if-empty")?);
     // In AMQP it is no error to delete a queue that does not exist. A missing permission is reported first.
     let found = find(request, vhost, name).await;
-    request.client.managed_host(vhost)?.delete_queue(name, if_unused, if_empty).await.map_err(ApiError::from)?;
+    request.client.managed_host(vhost)?.delete_queue(name, if_unused, if_empty).await?;
     found.map(|_| done(false))
 }
 
 pub(super) async fn purge(request: &Request, vhost: &str, name: &str) -> Result<Response> {
-    request.client.managed_host(vhost)?.purge_queue(name).await.map_err(ApiError::from)?;
+    request.client.managed_host(vhost)?.purge_queue(name).await?;
     Ok(done(false))
 }

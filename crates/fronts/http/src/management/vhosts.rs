@@ -1,39 +1,44 @@
 //! Virtual hosts, and their definitions.
 
 use axum::response::Response;
-use highwater_definitions::SkippedDefinitions;
+use highwater_definitions::{SkippedDefinitions, vhost_json};
 use highwater_proto::v1;
 use serde_json::{Value, json};
 
 use super::{Request, done, reply};
 use crate::problem::{Problem, Result};
 
-fn shown(name: &str) -> Value {
-    json!({
-        "name": name, "description": "", "tags": [], "default_queue_type": "classic", "tracing": false,
-        "metadata": {"description": "", "tags": [], "default_queue_type": "classic"},
-    })
+fn shown(request: &Request, name: &str) -> Result<Value> {
+    Ok(vhost_json(name, &request.client.managed_host(name)?.settings()))
 }
 
 pub(super) async fn list(request: &Request) -> Result<Response> {
-    let listed = request.client.list_virtual_hosts(v1::ListVirtualHostsRequest {}).await?;
-    request.many(listed.virtual_hosts.iter().map(|host| shown(&host.name)).collect())
+    request.many(request.client.virtual_hosts().iter().filter_map(|name| shown(request, name).ok()).collect())
 }
 
 pub(super) async fn get(request: &Request, name: &str) -> Result<Response> {
-    request.client.managed_host(name)?;
-    request.one(shown(name))
+    request.one(shown(request, name)?)
 }
 
 pub(super) async fn put(request: &Request, name: &str) -> Result<Response> {
-    let mut skipped = SkippedDefinitions::default();
-    skipped.add_vhost(name, &request.fields()?);
-    let change = request.client.declare_virtual_host(v1::DeclareVirtualHostRequest { name: name.to_owned() }).await?;
+    let (fields, mut skipped, client) = (request.fields()?, SkippedDefinitions::default(), &request.client);
+    skipped.add_vhost(name, &fields, client.has_policies());
+    let before = client.managed_host(name).map(|host| host.settings()).unwrap_or_default();
+    let settings = fields.vhost_settings(before.clone())?;
+    let change = client.declare_virtual_host(v1::DeclareVirtualHostRequest { name: name.to_owned() }).await?;
+    if settings != before && client.has_policies() {
+        client.managed_host(name)?.configure(settings).await?;
+    }
     Ok(done_except(change.changed, &skipped.into_list()))
 }
 
+/// Also removes the permissions, which would otherwise apply to a later virtual host of this name.
 pub(super) async fn delete(request: &Request, name: &str) -> Result<Response> {
+    let permissions = request.client.permissions().unwrap_or_default();
     request.client.remove_virtual_host(v1::RemoveVirtualHostRequest { name: name.to_owned() }).await?;
+    for entry in permissions.iter().filter(|entry| entry.vhost == name) {
+        request.client.clear_permissions(&entry.user, name).await?;
+    }
     Ok(done(false))
 }
 

@@ -5,7 +5,7 @@ mod error;
 use bytes::Bytes;
 use highwater_types::{Holes, Offset, OffsetRange, Timestamp};
 
-use super::config::{ConfigError, QueueConfig};
+use super::config::{Backoff, ConfigError, QueueConfig};
 use super::entry::DeathCause;
 use super::ids::{AckToken, Reason, WorkerId};
 use super::record::{PausedBy, QueueRecord};
@@ -41,6 +41,8 @@ pub enum Command {
     },
     /// Requeues all messages whose leases do not expire.
     EndHolds,
+    /// Brings the end of the time to live forward for leased messages that have one. Only this leader knows of it.
+    ExpireSooner { deadlines: Vec<(Offset, Timestamp)> },
     /// Reports outcomes by offset. None is taken unless the worker has every message among them that is not done.
     SettleRanges {
         /// The worker that reports.
@@ -153,6 +155,8 @@ pub enum Outcome {
     Release,
     /// The message goes back to its place at once, however often, without counting as a failed attempt.
     Requeue,
+    /// The message goes back after the wait for its number of failures. With a reason, this attempt is one of them.
+    Postpone { backoff: Backoff, failure: Option<Reason> },
     /// The message never reached the worker. It goes back at once and counts neither as an attempt nor as a release.
     Unsent,
     /// The message is done, and counts as cancelled.
@@ -192,8 +196,10 @@ pub struct Lease {
     pub token: AckToken,
     /// The number of this attempt within the current budget, from 1.
     pub attempt: u32,
-    /// `true` if a worker has released or requeued the message under this leader since its last failed attempt.
-    pub was_released: bool,
+    /// How often workers have released or requeued the message under this leader since its last failed attempt.
+    pub releases: u8,
+    /// `true` if an earlier leader may have delivered the message.
+    pub is_inherited: bool,
     /// `true` if the message was finished before, and an operator has replayed it.
     pub is_replayed: bool,
     /// The time at which the lease expires.

@@ -5,7 +5,7 @@
 
 use highwater_types::queue::settings::{self, Number};
 use highwater_types::wire::{DecodeError, Field, Fields, Raw, Value, malformed};
-use highwater_types::{codes, message, queue_settings};
+use highwater_types::{Offset, codes, message, queue_settings};
 
 use super::limits;
 
@@ -190,6 +190,10 @@ pub struct QueueConfig {
     pub creator: Option<u64>,
     /// True if an operator has asked that requeues over AMQP count as failed attempts; needs feature level 13.
     pub counts_requeues: bool,
+    /// True if a declaration has set `attempts_max` beyond what operators can; needs feature level 17.
+    pub has_high_limit: bool,
+    /// The first message to which `ttl_ms` applies; needs feature level 17.
+    pub ttl_from: Offset,
 }
 
 // A later version that allows more than today's bounds has to increment the format.
@@ -198,7 +202,7 @@ message! {
         lease_ms = 1, lease_total_ms_max = 2, attempts_max = 3, backoff, order = 7, in_flight_max = 8,
         worker_in_flight_max = 9, oldest_every = 10, look_ahead = 11, entries_max = 12, dead_max = 13,
         on_expiry = 14, breaker = 15, ttl_ms = 16, share = 17, retries_without_limit = 18, delays_keep_order = 19,
-        creator = 20, counts_requeues = 21,
+        creator = 20, counts_requeues = 21, has_high_limit = 22, ttl_from = 23,
     }.check()
 }
 
@@ -219,16 +223,13 @@ macro_rules! derive_numbers {
                     delays_keep_order: false,
                     creator: None,
                     counts_requeues: false,
+                    has_high_limit: false,
+                    ttl_from: Offset::ZERO,
                 }
             }
         }
 
         impl QueueConfig {
-    /// Returns whether the rules of a FIFO queue of SQS apply. Only in these do delays keep the order.
-    pub(crate) const fn is_fifo(&self) -> bool {
-        self.delays_keep_order
-    }
-
             /// Returns each duration and count with its range.
             fn numbers(&self) -> impl Iterator<Item = (Number, u64)> {
                 [$($(($number, wide(self.$key)),)?)*].into_iter()
@@ -274,6 +275,11 @@ pub struct ConfigError {
 }
 
 impl QueueConfig {
+    /// Returns whether the rules of a FIFO queue of SQS apply. Only in these do delays keep the order.
+    pub(crate) const fn is_fifo(&self) -> bool {
+        self.delays_keep_order
+    }
+
     /// Returns whether one of Kafka's clients has created the queue group. As their users expect, it then neither stops
     /// at its limit of dead messages, nor keeps segments beyond the topic's retention.
     pub fn is_share_group(&self) -> bool {
@@ -309,6 +315,7 @@ impl QueueConfig {
         for (number, value) in self.numbers().chain(parts) {
             let Number { subject: setting, min, max, .. } = number;
             let min = if number == settings::LEASE_TOTAL_MS { self.lease_ms } else { min };
+            let max = if number == settings::ATTEMPTS_MAX && self.has_high_limit { u64::MAX } else { max };
             if value < min || value > max {
                 return Err(ConfigError { setting, value, min, max });
             }

@@ -3,6 +3,7 @@
 use highwater_types::{Timestamp, message};
 
 use super::ids::{AckToken, WorkerId};
+use super::ranges::RangeSet;
 
 /// The leases of a queue at one time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -11,9 +12,13 @@ pub struct Handover {
     pub at: Timestamp,
     /// The leases of each worker.
     pub workers: Vec<(WorkerId, Vec<HandedLease>)>,
+    /// True if no message outside of `delivered` has ever been delivered, or else has a failed attempt. A release that
+    /// skips this field takes every message for delivered.
+    pub knows_deliveries: bool,
+    pub delivered: RangeSet,
 }
 
-message! { Handover { at = 1, workers = 2 } }
+message! { Handover { at = 1, workers = 2, knows_deliveries = 3, delivered = 4 } }
 
 /// A lease, with the properties of its message, which the next leader may not have scanned when the lease ends.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,12 +37,13 @@ message! { HandedLease { token = 1, held_ms = 2, left_ms = 3, key = 4, priority 
 impl Handover {
     /// The most bytes of one encoded lease.
     pub(super) const LEASE_BYTES_MAX: usize = 80;
+    const RANGE_BYTES_MAX: usize = 20;
 
     /// Returns an upper bound of the encoded size.
     pub fn weight_bytes(&self) -> usize {
         let of_worker = |(worker, leases): &(WorkerId, Vec<HandedLease>)| {
             worker.as_str().len() + (leases.len() + 1) * Self::LEASE_BYTES_MAX
         };
-        self.workers.iter().map(of_worker).sum()
+        self.workers.iter().map(of_worker).sum::<usize>() + self.delivered.len() * Self::RANGE_BYTES_MAX
     }
 }

@@ -63,13 +63,13 @@ impl Priority {
     }
 
     /// Does the same on the wider scale of named queues.
-    pub fn of_level(value: u8) -> Self {
-        Self(value.min(PRIORITY_LEVEL_MAX))
+    pub const fn of_level(value: u8) -> Self {
+        Self(value)
     }
 
-    /// Returns all priorities, the highest first.
-    pub(super) fn descending() -> impl Iterator<Item = Self> {
-        (0..=PRIORITY_LEVEL_MAX).rev().map(Self)
+    /// Returns the priorities from this one down. The usual ones are always among them.
+    pub(super) fn descending(self) -> impl Iterator<Item = Self> {
+        (0..=self.0.max(PRIORITY_LEVEL_MAX)).rev().map(Self)
     }
 
     pub const fn get(self) -> u8 {

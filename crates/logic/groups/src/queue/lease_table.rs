@@ -47,7 +47,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_types::{Offset, Timestamp};
 
-use super::command::{Command, Context, Decision};
+use super::command::{Answer, Command, Context, Decision};
 use super::config::Order;
 use super::ids::{Nonce, Serial};
 use super::image::Queue;
@@ -164,6 +164,10 @@ impl LeaseTable {
         match command {
             Command::Acquire { worker, max, terms } => self.acquire(&mut step, ticket, &worker, max, &terms),
             Command::EndHolds => self.end_holds(&mut step, ticket),
+            Command::ExpireSooner { deadlines } => {
+                deadlines.into_iter().for_each(|(offset, at)| self.slots.expire_sooner(offset, at));
+                step.answer_now(ticket, Answer::Done);
+            }
             Command::SettleRanges { worker, outcomes } => self.settle_ranges(&mut step, ticket, &worker, &outcomes),
             Command::EndLocks { worker } => self.end_locks(&mut step, ticket, &worker),
             Command::Remove { tokens } => self.remove_received(&mut step, ticket, tokens),

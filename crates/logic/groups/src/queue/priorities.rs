@@ -68,10 +68,15 @@ impl PriorityIndex {
     }
 
     pub(super) fn add_all(&mut self, other: &Self) {
-        for priority in Priority::descending() {
+        for priority in other.highest().descending() {
             other.of(priority).into_iter().flat_map(RangeSet::iter).for_each(|range| self.add(priority, range));
         }
         self.extend_to(other.end);
+    }
+
+    /// Returns the highest priority that the index has had.
+    pub(super) fn highest(&self) -> Priority {
+        Priority::of_level(self.ranges.last_key_value().map_or(0, |(level, _)| u8::try_from(*level).unwrap_or(u8::MAX)))
     }
 
     pub(super) fn of(&self, priority: Priority) -> Option<&RangeSet> {

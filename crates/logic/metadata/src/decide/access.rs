@@ -6,7 +6,7 @@ use highwater_types::access::{ANY, CLUSTER_NAME};
 use highwater_types::{AccessRule, FeatureLevel, ResourceKind};
 
 use super::done;
-use crate::access::RULES_MAX;
+use crate::access::{RULES_MAX, prefix_in_default_vhost};
 use crate::command::{CommandError, Context, Decision};
 use crate::image::MetadataImage;
 use crate::record::MetadataRecord;
@@ -17,6 +17,9 @@ const NAME_BYTES_MAX: usize = 256;
 pub(super) fn add(image: &MetadataImage, rules: &[AccessRule], context: &Context) -> Result<Decision, CommandError> {
     context.require(image, FeatureLevel::THREE, "an ACL rule")?;
     for rule in rules {
+        if prefix_in_default_vhost(rule).is_some() {
+            context.require(image, FeatureLevel::SEVENTEEN, "a rule about the virtual host '/'")?;
+        }
         if let Some(reason) = invalid(rule) {
             return Err(CommandError::InvalidRule { rule: rule.to_string(), reason });
         }

@@ -6,22 +6,26 @@
 //! - A topic has at most one queue, and has one partition unless that queue is a stream.
 //! - No queue is in the memory of a node that is fenced or removed.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use highwater_routing::refusal::{Refusal, RefusalKind};
 use highwater_routing::topology::{
     Binding, Change, Destination, Home, QUEUE_GROUP, Queue, QueueId, QueueKind, Request, SNS_VHOST, TopicOptions,
+    Topology,
 };
 use highwater_types::{NodeId, TopicName, limits};
 
 use super::topics;
 use crate::{
-    CommandError, Context, CreateTopic, Decision, MetadataImage, MetadataRecord, PlacementError, Reply, Setting, Topic,
-    queue_names,
+    AlterTopic, CommandError, Context, CreateTopic, Decision, MetadataImage, MetadataRecord, PlacementError, Reply,
+    Setting, Topic, queue_names,
 };
 
 /// The size of a queue's segments. Acked messages free their space a segment at a time.
 pub(super) const SEGMENT_BYTES: u64 = 16 << 20;
+/// The sizes of segments that a topic allows. A stream gets the nearest one, which only changes the steps of its retention.
+const STREAM_SEGMENT_BYTES: RangeInclusive<u64> = 1 << 20..=1 << 30;
 
 pub(super) fn decide(image: &MetadataImage, request: &Request, context: &Context) -> Result<Decision, CommandError> {
     let (level, what) = request.needed_level();
@@ -49,6 +53,9 @@ fn carry_out(image: &MetadataImage, request: &Request, context: &Context) -> Res
             }
             Change::Bound { binding: Binding { destination: Destination::Topic(name), .. }, .. } => {
                 check_topic(image, name)?
+            }
+            Change::PolicySet { vhost, .. } | Change::PolicyDeleted { vhost, .. } => {
+                records.extend(retention_of_streams(image, vhost, &change, context)?);
             }
             _ => {}
         }
@@ -78,7 +85,51 @@ fn create_queue(image: &MetadataImage, asked: &Queue, may_adopt: bool, context: 
     }
     let queue = Arc::new(queue);
     records.push(MetadataRecord::Topology(Change::QueueDeclared(Arc::clone(&queue))));
-    Ok(Decision { records, reply: Reply::Queue { queue, is_new: true } })
+    Ok(Decision { records, reply: Reply::Queue { queue: image.topology().governed(&queue), is_new: true } })
+}
+
+/// Returns the settings of a topic that the arguments and policies of its stream decide.
+fn stream_settings(options: TopicOptions) -> [(Setting, Option<String>); 3] {
+    let (min, max) = STREAM_SEGMENT_BYTES.into_inner();
+    [
+        (Setting::RetentionBytes, options.retention_bytes.map(|bytes| bytes.to_string())),
+        (Setting::RetentionMs, Some(options.retention_ms.map_or_else(|| "unlimited".to_owned(), |ms| ms.to_string()))),
+        (Setting::SegmentBytes, options.segment_bytes.map(|bytes| bytes.clamp(min, max).to_string())),
+    ]
+}
+
+/// Returns the records that carry the change of a policy over to the topics of streams. Other settings stay as they are.
+fn retention_of_streams(
+    image: &MetadataImage,
+    vhost: &str,
+    change: &Change,
+    context: &Context,
+) -> Result<Vec<MetadataRecord>, Refusal> {
+    let is_stream = |queue: &&Arc<Queue>| queue.options.kind == QueueKind::Stream && !queue.is_adopted();
+    let (mut records, mut after): (_, Option<Topology>) = (Vec::new(), None);
+    for queue in image.topology().queues_in(vhost).filter(is_stream) {
+        let Some(topic) = queue.topic().and_then(|id| image.topic_by_id(id)) else { continue };
+        let after = after.get_or_insert_with(|| {
+            let mut after = image.topology().clone();
+            after.apply(change);
+            after
+        });
+        let old = stream_settings(image.topology().topic_options(queue)?);
+        let mut alter = AlterTopic { name: topic.name.clone(), set: Vec::new(), unset: Vec::new(), partitions: None };
+        for (setting, value) in stream_settings(after.topic_options(queue)?).into_iter().filter(|it| !old.contains(it))
+        {
+            match value {
+                Some(value) => alter.set.push((setting.to_string(), value)),
+                None => alter.unset.push(setting.to_string()),
+            }
+        }
+        if !alter.set.is_empty() || !alter.unset.is_empty() {
+            let refused =
+                |error| Refusal::new(RefusalKind::PreconditionFailed, format!("cannot change {queue}: {error}"));
+            records.extend(topics::alter(image, &alter, None, context).map_err(refused)?.records);
+        }
+    }
+    Ok(records)
 }
 
 fn check_adoption(image: &MetadataImage, queue: &Queue, topic: &Topic, may_adopt: bool) -> Result<(), Refusal> {
@@ -111,16 +162,14 @@ fn create_topic(
     name: TopicName,
     context: &Context,
 ) -> Result<Vec<MetadataRecord>, Refusal> {
-    let (options, is_stream) = (queue.topic_options()?, queue.options.kind == QueueKind::Stream);
-    let text = |number: Option<u64>| number.map(|number| number.to_string());
-    let settings = [
+    let (options, is_stream) = (image.topology().topic_options(queue)?, queue.options.kind == QueueKind::Stream);
+    let segment_bytes = if is_stream { options.segment_bytes } else { Some(SEGMENT_BYTES) };
+    let own = [
         (Setting::MaxMessageBytes, Some(limits::BATCH_BYTES_MAX.to_string())),
-        (Setting::RetentionBytes, text(options.retention_bytes)),
-        (Setting::RetentionMs, text(options.retention_ms).or_else(|| Some("unlimited".to_owned()))),
         (Setting::RetentionQueues, (!is_stream).then(|| format!("ack:{QUEUE_GROUP}"))),
-        (Setting::SegmentBytes, text(if is_stream { options.segment_bytes } else { Some(SEGMENT_BYTES) })),
     ];
-    let settings = settings.into_iter().filter_map(|(setting, value)| Some((setting.to_string(), value?))).collect();
+    let settings = own.into_iter().chain(stream_settings(TopicOptions { segment_bytes, ..options }));
+    let settings = settings.filter_map(|(setting, value)| Some((setting.to_string(), value?))).collect();
     let replicas = options.replicas.unwrap_or(0).min(topics::places(image).count() as u64);
     let replicas = u32::try_from(replicas).unwrap_or(u32::MAX);
     let created = match replicas {

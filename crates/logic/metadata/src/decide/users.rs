@@ -68,13 +68,23 @@ pub(super) fn set_roles(image: &MetadataImage, name: &str, roles: &[String]) -> 
     done(vec![MetadataRecord::UserSet(user)])
 }
 
+pub(super) fn set_admin(image: &MetadataImage, name: &str, is_admin: bool) -> Result<Decision, CommandError> {
+    match image.user(name) {
+        None => Err(CommandError::UnknownUser { name: name.to_owned() }),
+        Some(user) if !is_admin && is_last_admin(image, user) => Err(CommandError::LastAdmin { name: name.to_owned() }),
+        Some(user) => done(vec![MetadataRecord::UserSet(User { is_admin, ..User::clone(user) })]),
+    }
+}
+
+fn is_last_admin(image: &MetadataImage, user: &User) -> bool {
+    user.is_admin && image.users().filter(|user| user.is_admin).count() == 1
+}
+
 pub(super) fn remove(image: &MetadataImage, name: &str) -> Result<Decision, CommandError> {
     let name = name.to_owned();
     match image.user(&name) {
         None => Err(CommandError::UnknownUser { name }),
-        Some(user) if user.is_admin && image.users().filter(|user| user.is_admin).count() == 1 => {
-            Err(CommandError::LastAdmin { name })
-        }
+        Some(user) if is_last_admin(image, user) => Err(CommandError::LastAdmin { name }),
         Some(_) => {
             let mut records: Vec<_> = tokens::removed_with(image, &name).collect();
             records.extend(access_keys::removed_with(image, &name));

@@ -13,7 +13,7 @@ use highwater_types::limits::RECORD_HEADERS_MAX;
 use highwater_types::protocol_headers::{self, AMQP_EXCHANGE, AMQP_PROPERTIES, AMQP_ROUTING_KEY};
 use highwater_types::queue::headers::{DELAY, DELIVER_AT, MESSAGE_ID, PRIORITY, TENANT, TTL};
 
-use super::{Message, Properties};
+use super::{Message, Properties, is_hidden};
 use crate::table::{NAME_BYTES_MAX, Table, Value};
 
 /// The prefix for a header of a message whose name has a meaning in a record.
@@ -86,7 +86,8 @@ impl Message {
 /// Returns the headers of a record that repeat properties as text.
 fn text_copies(properties: &Properties) -> impl Iterator<Item = (Cow<'_, str>, Bytes)> {
     let (mut room, count_max) = (COPIED_BYTES_MAX, HEADERS_MAX - EXACT_HEADERS - shown(properties).count());
-    let headers = properties.headers.iter().flat_map(Table::iter).take(count_max).map(|(name, value)| {
+    let visible = properties.headers.iter().flat_map(Table::iter).filter(|header| !is_hidden(*header));
+    let headers = visible.take(count_max).map(|(name, value)| {
         let name: Cow<'_, str> = if is_reserved(name) { format!("{ESCAPE}{name}").into() } else { name.into() };
         match value {
             Value::Text(bytes) | Value::Bytes(bytes) => (name, bytes.clone()),

@@ -4,23 +4,26 @@
 
 use std::fmt::Display;
 
+use highwater_types::queue::PRIORITY_LEVEL_MAX;
+use highwater_types::queue::settings::{ATTEMPTS_MAX, BACKOFF_MS_MAX};
 use highwater_types::{codes, message};
 
 use self::QueueKind::{Classic, Quorum, Stream};
 use super::equivalence::type_name;
 use super::{failed, limits};
+use crate::extensions::{CONSUMER_TIMEOUT, QUEUE_TYPE};
 use crate::refusal::Refusal;
 use crate::table::{Table, Value};
 
 /// RabbitMQ's longest time to live: ten years.
-const DURATION_MS_MAX: u64 = 3_650 * DAY_MS;
+pub(super) const DURATION_MS_MAX: u64 = 3_650 * DAY_MS;
 const DAY_MS: u64 = 86_400_000;
 
 /// The `x-delivery-limit` of a quorum queue that has none.
 const DELIVERY_LIMIT_DEFAULT: u32 = 20;
 
 /// The arguments of queues that RabbitMQ knows, with the kinds of queues that take them.
-const KNOWN: [(&str, &[QueueKind]); 19] = [
+const KNOWN: [(&str, &[QueueKind]); 23] = [
     ("x-expires", &[Classic, Quorum]),
     ("x-message-ttl", &[Classic, Quorum]),
     ("x-dead-letter-exchange", &[Classic, Quorum]),
@@ -34,6 +37,11 @@ const KNOWN: [(&str, &[QueueKind]); 19] = [
     ("x-queue-version", &[Classic]),
     ("x-single-active-consumer", &[Classic, Quorum]),
     ("x-delivery-limit", &[Quorum]),
+    // RabbitMQ took it for classic queues until 4.2.
+    (CONSUMER_TIMEOUT, &[Classic, Quorum]),
+    ("x-delayed-retry-type", &[Quorum]),
+    ("x-delayed-retry-min", &[Quorum]),
+    ("x-delayed-retry-max", &[Quorum]),
     ("x-quorum-initial-group-size", &[Quorum]),
     ("x-max-age", &[Stream]),
     ("x-stream-max-segment-size-bytes", &[Stream]),
@@ -42,11 +50,10 @@ const KNOWN: [(&str, &[QueueKind]); 19] = [
     ("x-queue-leader-locator", &[Classic, Quorum, Stream]),
 ];
 
-/// The prefixes of arguments that change delivery in RabbitMQ and are not carried out, with what happens instead.
-const UNSUPPORTED: [(&str, &str); 2] = [
-    ("x-consumer-timeout", "a consumer keeps a message for as long as its channel is open"),
-    ("x-delayed-retry-", "a requeued message is available again at once"),
-];
+/// Returns whether an argument means something to a kind of queue.
+pub(super) fn is_known_to(name: &str, kind: QueueKind) -> bool {
+    KNOWN.iter().any(|(known, kinds)| *known == name && kinds.contains(&kind))
+}
 
 /// Returns the arguments in which two declarations of a queue have to agree.
 pub(super) fn known() -> impl Iterator<Item = &'static str> {
@@ -67,6 +74,12 @@ pub enum QueueKind {
 codes! { QueueKind { Classic = 0, Quorum = 1, Stream = 2 } }
 
 impl QueueKind {
+    pub const ALL: [Self; 3] = [Classic, Quorum, Stream];
+
+    pub fn from_name(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|kind| kind.name() == name)
+    }
+
     /// Returns the value of `x-queue-type`.
     pub const fn name(self) -> &'static str {
         match self {
@@ -91,7 +104,21 @@ pub enum Overflow {
 
 codes! { Overflow { DropHead = 0, RejectPublish = 1, RejectPublishDlx = 2 } }
 
-/// The behaviour that the arguments of a queue ask for.
+/// The wait of a returned message, which grows with its failed deliveries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DelayedRetry {
+    /// Whether it applies after `basic.reject`, and when a channel closes.
+    pub after_failure: bool,
+    /// Whether it applies to a message that is only put back.
+    pub after_return: bool,
+    /// The first wait, and the step for each further failure.
+    pub min_ms: u64,
+    pub max_ms: u64,
+}
+
+message! { DelayedRetry { after_failure = 1, after_return = 2, min_ms = 3, max_ms = 4 } }
+
+/// The behaviour that the arguments of a queue and its policies ask for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QueueOptions {
     pub kind: QueueKind,
@@ -115,13 +142,29 @@ pub struct QueueOptions {
     pub is_single_active: bool,
     /// The most times that a message is delivered again.
     pub delivery_limit: Option<u32>,
+    /// The longest time for which a message may stay unacked.
+    pub consumer_timeout_ms: Option<u64>,
+    pub retry: Option<DelayedRetry>,
 }
 
 message! {
     QueueOptions {
         kind = 1, message_ttl_ms = 2, expires_ms = 3, max_length = 4, max_length_bytes = 5, overflow = 6,
         dead_letter_exchange = 7, dead_letter_routing_key = 8, max_priority = 9, is_single_active = 10,
-        delivery_limit = 11,
+        delivery_limit = 11, consumer_timeout_ms = 12, retry = 13,
+    }
+}
+
+impl QueueOptions {
+    /// Returns those of the arguments that need feature level 17.
+    pub(super) fn newer_argument(&self) -> Option<&'static str> {
+        let newer = [
+            (self.max_priority > Some(PRIORITY_LEVEL_MAX), "an x-max-priority above 31"),
+            (self.delivery_limit.map(u64::from) >= Some(ATTEMPTS_MAX.max), "an x-delivery-limit above 999"),
+            (self.consumer_timeout_ms.is_some(), CONSUMER_TIMEOUT),
+            (self.retry.is_some(), "a delayed retry"),
+        ];
+        newer.into_iter().find_map(|(is_used, what)| is_used.then_some(what))
     }
 }
 
@@ -146,19 +189,28 @@ pub(super) struct Arguments<'a> {
 }
 
 impl<'a> Arguments<'a> {
+    /// Checks the arguments of a declaration, and returns their meaning.
     pub(super) fn queue_options(&self) -> Result<QueueOptions, Refusal> {
-        let kinds = [Classic, Quorum, Stream].map(|kind| (kind.name(), kind));
-        let kind = self.one_of("x-queue-type", &kinds, |word| format!("\"unsupported queue type '{word}'\""))?;
+        let kinds = QueueKind::ALL.map(|kind| (kind.name(), kind));
+        let kind = self.one_of(QUEUE_TYPE, &kinds, |word| format!("\"unsupported queue type '{word}'\""))?;
         let kind = kind.unwrap_or_default();
         self.check_supported(kind)?;
         self.check_without_effect()?;
         self.topic_options(kind)?;
+        let options = self.options_of(kind)?;
+        if options.dead_letter_routing_key.is_some() && options.dead_letter_exchange.is_none() {
+            return Err(self.invalid("x-dead-letter-routing-key", "routing_key_but_no_dlx_defined"));
+        }
+        Ok(options)
+    }
+
+    pub(super) fn options_of(&self, kind: QueueKind) -> Result<QueueOptions, Refusal> {
         let overflows = [
             ("drop-head", Overflow::DropHead),
             ("reject-publish", Overflow::RejectPublish),
             ("reject-publish-dlx", Overflow::RejectPublishDlx),
         ];
-        let options = QueueOptions {
+        Ok(QueueOptions {
             kind,
             message_ttl_ms: self.number("x-message-ttl", 0, DURATION_MS_MAX)?,
             expires_ms: self.number("x-expires", 1, DURATION_MS_MAX)?,
@@ -167,18 +219,36 @@ impl<'a> Arguments<'a> {
             overflow: self.one_of("x-overflow", &overflows, |_| "invalid_overflow".into())?.unwrap_or_default(),
             dead_letter_exchange: self.exchange("x-dead-letter-exchange")?.map(str::to_owned),
             dead_letter_routing_key: self.text("x-dead-letter-routing-key")?.map(str::to_owned),
-            max_priority: self.at_most("x-max-priority", limits::PRIORITY_MAX)?.filter(|max| *max > 0),
+            max_priority: self.at_most("x-max-priority", u8::MAX)?.filter(|max| *max > 0),
             is_single_active: self.typed("x-single-active-consumer", Value::as_bool)?.unwrap_or(false),
             delivery_limit: match self.integer("x-delivery-limit")? {
                 None => (kind == Quorum).then_some(DELIVERY_LIMIT_DEFAULT),
                 Some(..0) => None,
-                Some(_) => self.at_most("x-delivery-limit", limits::DELIVERY_LIMIT_MAX)?,
+                // No message lives to see four billion deliveries.
+                Some(limit) => Some(u32::try_from(limit).unwrap_or(u32::MAX)),
             },
+            consumer_timeout_ms: self.number(CONSUMER_TIMEOUT, 0, u64::MAX)?,
+            retry: self.retry()?,
+        })
+    }
+
+    /// As in RabbitMQ, the type and the minimum are both needed. A policy may give one of them.
+    fn retry(&self) -> Result<Option<DelayedRetry>, Refusal> {
+        let types = [
+            ("disabled", (false, false)),
+            ("all", (true, true)),
+            ("failed", (true, false)),
+            ("returned", (false, true)),
+        ];
+        let occasions =
+            self.one_of("x-delayed-retry-type", &types, |_| "use all, failed, returned or disabled".into())?;
+        let wait = |name| Ok::<_, Refusal>(self.at_most(name, BACKOFF_MS_MAX)?.filter(|ms| *ms > 0));
+        let (min_ms, max_ms) = (wait("x-delayed-retry-min")?, wait("x-delayed-retry-max")?);
+        let ((after_failure, after_return), min_ms) = match (occasions, min_ms) {
+            (Some(occasions @ ((true, _) | (_, true))), Some(min_ms)) => (occasions, min_ms),
+            _ => return Ok(None),
         };
-        if options.dead_letter_routing_key.is_some() && options.dead_letter_exchange.is_none() {
-            return Err(self.invalid("x-dead-letter-routing-key", "routing_key_but_no_dlx_defined"));
-        }
-        Ok(options)
+        Ok(Some(DelayedRetry { after_failure, after_return, min_ms, max_ms: max_ms.unwrap_or(min_ms) }))
     }
 
     pub(super) fn topic_options(&self, kind: QueueKind) -> Result<TopicOptions, Refusal> {
@@ -209,9 +279,6 @@ impl<'a> Arguments<'a> {
             if KNOWN.iter().any(|(known, kinds)| *known == name && !kinds.contains(&kind)) {
                 let (of, kind) = (self.of, kind.name());
                 return Err(failed(format!("invalid arg '{name}' for {of} of queue type rabbit_{kind}_queue")));
-            }
-            if let Some((_, instead)) = UNSUPPORTED.iter().find(|(prefix, _)| name.starts_with(prefix)) {
-                return Err(self.invalid(name, format!("not supported, because {instead}; remove the argument")));
             }
         }
         Ok(())
@@ -259,7 +326,7 @@ impl<'a> Arguments<'a> {
         Err(self.invalid(name, format!("{{{fault},{given}}}")))
     }
 
-    /// Returns a number whose limit is lower than RabbitMQ's.
+    /// Returns a number up to a limit that the refusal names.
     fn at_most<T: TryFrom<u64> + Ord + Display>(&self, name: &str, max: T) -> Result<Option<T>, Refusal> {
         let Some(given) = self.number(name, 0, u64::MAX)? else { return Ok(None) };
         match T::try_from(given) {

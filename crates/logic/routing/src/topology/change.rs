@@ -8,7 +8,7 @@ use std::sync::Arc;
 use highwater_types::{TopicId, TopicName, oneof};
 
 use super::vhost::Vhost;
-use super::{Binding, DEFAULT_VHOST, Destination, Exchange, Home, Queue, QueueId, Topology};
+use super::{Binding, DEFAULT_VHOST, Destination, Exchange, Home, Policy, Queue, QueueId, Topology, VhostSettings};
 use crate::table::Table;
 
 /// A decided change. A deletion includes the bindings of what is deleted, and the auto-delete exchanges that lose their last
@@ -53,6 +53,20 @@ pub enum Change {
         vhost: String,
         binding: Binding,
     },
+    /// A policy exists with this definition. Needs feature level 17, as do the following.
+    PolicySet {
+        vhost: String,
+        policy: Policy,
+    },
+    PolicyDeleted {
+        vhost: String,
+        is_operator: bool,
+        name: String,
+    },
+    VhostConfigured {
+        name: String,
+        settings: VhostSettings,
+    },
 }
 
 oneof! {
@@ -66,6 +80,23 @@ oneof! {
         Bound { vhost = 1, binding = 2 } = 7,
         Unbound { vhost = 1, binding = 2 } = 8,
         ExchangeAltered { vhost = 1, name = 2, arguments = 3 } = 9,
+        PolicySet { vhost = 1, policy = 2 } = 10,
+        PolicyDeleted { vhost = 1, is_operator = 2, name = 3 } = 11,
+        VhostConfigured { name = 1, settings = 2 } = 12,
+    }
+}
+
+impl Change {
+    /// Returns whether programs make such changes as they run. The others come from operators.
+    pub const fn is_frequent(&self) -> bool {
+        !matches!(
+            self,
+            Self::VhostCreated(_)
+                | Self::VhostDeleted(_)
+                | Self::VhostConfigured { .. }
+                | Self::PolicySet { .. }
+                | Self::PolicyDeleted { .. }
+        )
     }
 }
 
@@ -89,6 +120,16 @@ impl fmt::Display for Change {
             Self::QueueDeleted(id) => write!(f, "queue-deleted queue={id}"),
             Self::Bound { vhost, binding } => write!(f, "bound vhost={vhost:?} {binding}"),
             Self::Unbound { vhost, binding } => write!(f, "unbound vhost={vhost:?} {binding}"),
+            Self::PolicySet { vhost, policy: Policy { name, is_operator, pattern, definition, .. } } => write!(
+                f,
+                "policy-set vhost={vhost:?} name={name:?} is_operator={is_operator} pattern={pattern:?} {definition}"
+            ),
+            Self::PolicyDeleted { vhost, is_operator, name } => {
+                write!(f, "policy-deleted vhost={vhost:?} name={name:?} is_operator={is_operator}")
+            }
+            Self::VhostConfigured { name, settings } => {
+                write!(f, "vhost-configured name={name:?} default_queue_type={}", settings.default_kind.name())
+            }
         }
     }
 }
@@ -115,6 +156,11 @@ impl Topology {
             Change::QueueDeleted(id) => self.remove_queue(*id),
             Change::Bound { vhost, binding } => self.within(vhost, |it| it.bind(binding)),
             Change::Unbound { vhost, binding } => self.within(vhost, |it| it.unbind(binding)),
+            Change::PolicySet { vhost, policy } => {
+                self.replace_policy(vhost, policy.is_operator, &policy.name, Some(policy))
+            }
+            Change::PolicyDeleted { vhost, is_operator, name } => self.replace_policy(vhost, *is_operator, name, None),
+            Change::VhostConfigured { name, settings } => self.within(name, |it| it.settings.clone_from(settings)),
         }
     }
 
@@ -135,6 +181,10 @@ impl Topology {
         for name in self.vhosts() {
             let vhost = || name.to_owned();
             changes.extend((name != DEFAULT_VHOST).then(|| Change::VhostCreated(vhost())));
+            let settings = Some(self.vhost_settings(name)).filter(|it| *it != VhostSettings::default());
+            changes.extend(settings.map(|settings| Change::VhostConfigured { name: vhost(), settings }));
+            changes
+                .extend(self.policies(name).map(|it| Change::PolicySet { vhost: vhost(), policy: Policy::clone(it) }));
             let declared = self.exchanges(name).filter(|exchange| !exchange.is_built_in()).cloned();
             changes.extend(declared.map(|exchange| Change::ExchangeDeclared { vhost: vhost(), exchange }));
             changes.extend(self.queues_in(name).cloned().map(Change::QueueDeclared));
@@ -153,7 +203,30 @@ impl Topology {
         if !self.has_vhost(&queue.vhost) || self.queue(&queue.vhost, &queue.name).is_some() {
             return;
         }
-        self.within(&queue.vhost, |it| it.add_queue(queue));
+        // Without policies, a queue has the options that its record says, whichever release wrote that.
+        let has_policies = self.policies(&queue.vhost).next().is_some();
+        self.store_queue(&if has_policies { self.governed(queue) } else { Arc::clone(queue) });
+    }
+
+    /// Sets or removes a policy, and renews what it has governed or governs now.
+    fn replace_policy(&mut self, vhost: &str, is_operator: bool, name: &str, policy: Option<&Policy>) {
+        let Some(contents) = self.vhosts.get_mut(vhost) else { return };
+        let changed = contents.policies.replace(is_operator, name, policy);
+        let is_affected = |name: &str, kind| changed.iter().any(|policy| policy.matches(name, kind));
+        let before = contents.clone();
+        let exchanges = before.sources().map(|source| &source.exchange.name);
+        exchanges.filter(|name| is_affected(name, None)).for_each(|name| contents.renew_alternate(name));
+        for queue in before.queues().filter(|queue| is_affected(&queue.name, Some(queue.options.kind))) {
+            let governed = self.governed(queue);
+            if !Arc::ptr_eq(&governed, queue) {
+                self.store_queue(&governed);
+            }
+        }
+    }
+
+    /// Adds a queue, or replaces the one with its id.
+    fn store_queue(&mut self, queue: &Arc<Queue>) {
+        self.within(&queue.vhost, |it| it.put_queue(queue));
         self.queues.insert_mut(queue.id, Arc::clone(queue));
         match queue.home {
             Home::Topic(topic) => self.by_topic.insert_mut(topic, Arc::clone(queue)),

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::{Destination, ExchangeKind, Queue, Target, Topology};
+use super::{Destination, Queue, Target, Topology};
 
 impl Topology {
     /// Returns the queues to which a dead letter may be routed, sorted by name. Where that depends on the key or the headers
@@ -18,12 +18,12 @@ impl Topology {
         names.extend(
             routed.targets.iter().filter_map(|it| if let Target::Queue(it) = it { Some(&*it.name) } else { None }),
         );
-        let goes_by_headers = vhost.source(first).is_some_and(|it| it.exchange.kind == ExchangeKind::Headers);
+        let goes_by_headers = vhost.source(first).is_some_and(|it| it.exchange.kind.reads_message());
         let (mut seen, mut waiting) =
             (BTreeSet::new(), Vec::from_iter((key.is_none() || goes_by_headers).then_some(first)));
         while let Some(name) = waiting.pop() {
             let Some(source) = vhost.source(name).filter(|_| seen.insert(name)) else { continue };
-            waiting.extend(source.exchange.alternate());
+            waiting.extend(source.alternate.as_deref());
             for binding in &source.bindings {
                 match &binding.destination {
                     Destination::Queue(name) => _ = names.insert(name),

@@ -4,11 +4,11 @@ use highwater_types::{codes, message};
 
 use super::arguments::Arguments;
 use super::equivalence::Comparison;
-use super::{Creator, RESERVED_PREFIX, failed, limits, named};
+use super::{Creator, RESERVED_PREFIX, failed, hashing, limits, named};
 use crate::refusal::{Refusal, RefusalKind};
 use crate::table::{Table, Value};
 
-const ALTERNATE: &str = "alternate-exchange";
+pub(super) const ALTERNATE: &str = "alternate-exchange";
 const DELAYED: &str = "x-delayed-message";
 const DELAYED_TYPE: &str = "x-delayed-type";
 
@@ -26,12 +26,30 @@ pub enum ExchangeKind {
     Headers,
     /// Those whose filter policy matches the message. The exchange is a topic of SNS.
     Sns,
+    /// One of them by a hash of the message, in proportion to their keys, which are weights.
+    ConsistentHash,
+    /// Those whose JMS selector matches the headers.
+    JmsTopic,
+    /// One of them by a hash of the routing key, modulo their number.
+    ModulusHash,
 }
 
-codes! { ExchangeKind { Direct = 0, Fanout = 1, Topic = 2, Headers = 3, Sns = 4 } }
+codes! { ExchangeKind { Direct = 0, Fanout = 1, Topic = 2, Headers = 3, Sns = 4, ConsistentHash = 5, JmsTopic = 6, ModulusHash = 7 } }
 
 impl ExchangeKind {
     const OF_AMQP: [Self; 4] = [Self::Direct, Self::Fanout, Self::Topic, Self::Headers];
+    /// The kinds that need feature level 17.
+    pub(super) const NEWER: [Self; 3] = [Self::ConsistentHash, Self::JmsTopic, Self::ModulusHash];
+
+    /// Returns the types that clients can declare.
+    pub fn type_names() -> impl Iterator<Item = &'static str> {
+        Self::OF_AMQP.into_iter().chain(Self::NEWER).map(Self::name).chain([DELAYED])
+    }
+
+    /// Returns whether more than the routing key may decide where a message goes.
+    pub(super) const fn reads_message(self) -> bool {
+        matches!(self, Self::Headers | Self::ConsistentHash | Self::JmsTopic)
+    }
 
     /// Returns the name that clients declare.
     pub const fn name(self) -> &'static str {
@@ -41,6 +59,9 @@ impl ExchangeKind {
             Self::Topic => "topic",
             Self::Headers => "headers",
             Self::Sns => "x-sns",
+            Self::ConsistentHash => "x-consistent-hash",
+            Self::JmsTopic => "x-jms-topic",
+            Self::ModulusHash => "x-modulus-hash",
         }
     }
 
@@ -50,7 +71,7 @@ impl ExchangeKind {
     }
 
     fn from_name(name: &str) -> Option<Self> {
-        Self::OF_AMQP.into_iter().find(|kind| kind.name() == name)
+        Self::OF_AMQP.into_iter().chain(Self::NEWER).find(|kind| kind.name() == name)
     }
 }
 
@@ -99,7 +120,7 @@ impl Exchange {
         if self.is_delayed { DELAYED } else { self.kind.name() }
     }
 
-    /// Returns the exchange that gets the messages which no binding of this one matches.
+    /// Returns the exchange that its declaration names for the messages which no binding matches.
     pub fn alternate(&self) -> Option<&str> {
         self.arguments.get(ALTERNATE)?.as_str()
     }
@@ -163,6 +184,9 @@ impl DeclareExchange {
             ExchangeKind::from_name(&kind).ok_or_else(|| failed(format!("unknown exchange type '{kind}'")))?
         };
         limits::check_arguments(&arguments, kind.arguments_bytes_max())?;
+        if kind == ExchangeKind::ConsistentHash {
+            hashing::check_arguments(&arguments)?;
+        }
         Ok(Exchange {
             name,
             kind,

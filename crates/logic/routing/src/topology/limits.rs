@@ -30,10 +30,10 @@ pub const SNS_ARGUMENTS_BYTES_MAX: usize = (256 << 10) + ARGUMENTS_BYTES_MAX;
 const ARGUMENTS_MEMORY_FACTOR: usize = 4;
 /// The most routing keys in each of the headers `CC` and `BCC`.
 pub const EXTRA_KEYS_MAX: usize = 1_000;
-/// The highest `x-max-priority`.
-pub const PRIORITY_MAX: u8 = highwater_types::queue::PRIORITY_LEVEL_MAX;
-/// The highest `x-delivery-limit`.
-pub const DELIVERY_LIMIT_MAX: u32 = 999;
+/// The most policies of a cluster. Each new queue is compared with all those of its virtual host.
+pub const POLICIES_MAX: usize = 2_000;
+/// The longest pattern of a policy, and the longest description or list of tags of a virtual host, in bytes.
+pub const TEXT_BYTES_MAX: usize = 4 << 10;
 
 pub(super) fn encoded_bytes(value: &impl wire::Value) -> usize {
     let mut out = Vec::new();
@@ -53,7 +53,7 @@ pub(super) fn check_arguments(arguments: &Table, bytes_max: usize) -> Result<(),
     check_size("decoded table of arguments", arguments.size(), bytes_max * ARGUMENTS_MEMORY_FACTOR)
 }
 
-fn check_size(what: &str, bytes: usize, max: usize) -> Result<(), Refusal> {
+pub(super) fn check_size(what: &str, bytes: usize, max: usize) -> Result<(), Refusal> {
     if bytes > max { Err(failed(format!("the {what} has {bytes} bytes, and the limit is {max}"))) } else { Ok(()) }
 }
 

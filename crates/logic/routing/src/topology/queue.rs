@@ -91,7 +91,7 @@ pub struct Queue {
     pub owner: Option<ConnectionId>,
     /// The arguments of its declaration, including unknown ones.
     pub arguments: Table,
-    /// The meaning of the arguments.
+    /// The meaning of the arguments, together with the policies that govern the queue.
     pub options: QueueOptions,
     /// The place of its messages.
     pub home: Home,
@@ -219,7 +219,7 @@ impl DeclareQueue {
     }
 
     /// Refuses the properties that quorum queues and streams cannot have.
-    fn check_replicated(&self, kind: QueueKind, of: &str) -> Result<(), Refusal> {
+    pub(super) fn check_replicated(&self, kind: QueueKind, of: &str) -> Result<(), Refusal> {
         if self.name.is_empty() {
             return Err(failed(format!("Cannot declare a server-named queue for type rabbit_{}_queue", kind.name())));
         }

@@ -9,9 +9,11 @@ use highwater_types::{FeatureLevel, oneof};
 use super::limits::{self, check_room};
 use super::usage::Measure;
 use super::vhost::Vhost;
-use super::{Binding, Change, Creator, Destination, Exchange, ExchangeKind, Queue, QueueId, Topology};
+use super::{Binding, Change, Creator, Destination, Exchange, ExchangeKind, Policy, Queue, QueueId, Topology};
 use super::{DEFAULT_VHOST, RESERVED_PREFIX, check_unreserved, failed, named, no_exchange, no_queue, no_vhost};
+use super::{VhostSettings, hashing};
 use crate::refusal::{Refusal, RefusalKind};
+use crate::selector::Selector;
 use crate::table::Table;
 
 /// A request to change a topology. Creating what exists and deleting what does not both succeed without a change.
@@ -61,6 +63,21 @@ pub enum Request {
         /// The arguments. One without a value is removed.
         values: Table,
     },
+    /// Creates or replaces a policy.
+    SetPolicy {
+        vhost: String,
+        policy: Policy,
+    },
+    DeletePolicy {
+        vhost: String,
+        is_operator: bool,
+        name: String,
+    },
+    /// Replaces the settings of a virtual host.
+    ConfigureVhost {
+        name: String,
+        settings: VhostSettings,
+    },
 }
 
 oneof! {
@@ -73,6 +90,9 @@ oneof! {
         DeleteQueues { ids = 1 } = 6,
         SetBinding { vhost = 1, binding = 2, is_bound = 3 } = 7,
         SetArguments { exchange = 1, destination = 2, values = 3 } = 8,
+        SetPolicy { vhost = 1, policy = 2 } = 9,
+        DeletePolicy { vhost = 1, is_operator = 2, name = 3 } = 10,
+        ConfigureVhost { name = 1, settings = 2 } = 11,
     }
 }
 
@@ -90,8 +110,18 @@ impl Request {
     }
 
     /// Returns the feature level from which all nodes know the request, and what needs that level.
-    pub const fn needed_level(&self) -> (FeatureLevel, &'static str) {
+    pub fn needed_level(&self) -> (FeatureLevel, &'static str) {
+        if let Self::DeclareQueue { queue, .. } = self
+            && let Some(argument) = queue.options.newer_argument()
+        {
+            return (FeatureLevel::SEVENTEEN, argument);
+        }
         match self {
+            Self::SetPolicy { .. } | Self::DeletePolicy { .. } => (FeatureLevel::SEVENTEEN, "a policy"),
+            Self::ConfigureVhost { .. } => (FeatureLevel::SEVENTEEN, "a setting of a virtual host"),
+            Self::DeclareExchange { exchange, .. } if ExchangeKind::NEWER.contains(&exchange.kind) => {
+                (FeatureLevel::SEVENTEEN, exchange.kind.name())
+            }
             Self::DeclareExchange { exchange: Exchange { kind: ExchangeKind::Sns, .. }, .. }
             | Self::SetArguments { .. } => (FeatureLevel::ELEVEN, "an SNS topic"),
             _ => (FeatureLevel::NINE, "a virtual host, exchange or named queue"),
@@ -128,6 +158,11 @@ impl Topology {
             Request::SetArguments { exchange, destination, values } => {
                 return self.set_arguments(exchange, destination.as_ref(), values);
             }
+            Request::SetPolicy { vhost, policy } => self.set_policy(vhost, policy)?,
+            Request::DeletePolicy { vhost, is_operator, name } => self
+                .policy(vhost, *is_operator, name)
+                .map(|_| Change::PolicyDeleted { vhost: vhost.clone(), is_operator: *is_operator, name: name.clone() }),
+            Request::ConfigureVhost { name, settings } => self.configure_vhost(name, settings)?,
         };
         Ok(change.into_iter().collect())
     }
@@ -192,6 +227,8 @@ impl Topology {
         match source.exchange.kind {
             ExchangeKind::Headers => received.check_match()?,
             ExchangeKind::Sns => source.check_subscription(&binding)?,
+            ExchangeKind::ConsistentHash => hashing::weight_of(&binding.key).map(drop)?,
+            ExchangeKind::JmsTopic => Selector::of(&binding.arguments).map(drop).map_err(failed)?,
             _ => {}
         }
         self.check_room_for(Measure::Bindings, &binding.creator)?;

@@ -11,8 +11,9 @@ use super::equivalence::type_name;
 use super::limits::{self, EXTRA_KEYS_MAX};
 use super::trie::Trie;
 use super::vhost::{Source, Vhost};
-use super::{Destination, ExchangeKind, Queue, Topology, failed, no_exchange};
+use super::{Binding, Destination, ExchangeKind, Queue, Topology, failed, hashing, no_exchange};
 use crate::filter::Content;
+use crate::message::Properties;
 use crate::refusal::Refusal;
 use crate::table::{Table, Value};
 
@@ -42,6 +43,8 @@ pub struct Envelope<'a> {
     pub headers: Option<&'a Table>,
     /// What filter policies see in place of the headers.
     pub content: Option<&'a Content<'a>>,
+    /// What an exchange with `hash-property` reads.
+    pub properties: Option<&'a Properties>,
 }
 
 /// The result of routing a message.
@@ -80,7 +83,7 @@ impl Topology {
     /// # Errors
     /// When the exchange does not exist, or as [`routing_keys`].
     pub fn route(&self, vhost: &str, exchange: &str, key: &str, headers: Option<&Table>) -> Result<Routed, Refusal> {
-        self.route_by(&Envelope { vhost, exchange, key, headers, content: None })
+        self.route_by(&Envelope { vhost, exchange, key, headers, content: None, properties: None })
     }
 
     /// Does the same for a message whose body may count too.
@@ -129,6 +132,13 @@ impl<'a> Walk<'a> {
             ExchangeKind::Direct => keys.filter_map(|key| trie.exact(key)).collect(),
             ExchangeKind::Topic => keys.flat_map(|key| trie.matching(key)).collect(),
             ExchangeKind::Fanout | ExchangeKind::Headers => vec![trie],
+            ExchangeKind::ConsistentHash | ExchangeKind::ModulusHash => {
+                return self.follow(source, hashing::chosen(source, envelope).into_iter());
+            }
+            ExchangeKind::JmsTopic => {
+                let selected = source.selectors.iter().filter(|(_, selector)| selector.matches(headers));
+                return self.follow(source, selected.map(|(binding, _)| binding));
+            }
             ExchangeKind::Sns => {
                 let selected =
                     content.map_or_else(|| source.selected(&Content::of_headers(headers)), |it| source.selected(it));
@@ -137,8 +147,13 @@ impl<'a> Walk<'a> {
         };
         Trie::dedup(&mut nodes);
         let bindings = nodes.into_iter().flat_map(Trie::bindings);
-        let mut alternate = exchange.alternate();
-        for binding in bindings.filter(|binding| exchange.kind != ExchangeKind::Headers || binding.matches(headers)) {
+        self.follow(source, bindings.filter(|it| exchange.kind != ExchangeKind::Headers || it.matches(headers)));
+    }
+
+    /// Follows the bindings that an exchange has selected; without any, the way to its alternate exchange.
+    fn follow(&mut self, source: &'a Source, selected: impl Iterator<Item = &'a Arc<Binding>>) {
+        let mut alternate = source.alternate.as_deref();
+        for binding in selected {
             alternate = None;
             self.reach(&binding.destination);
         }

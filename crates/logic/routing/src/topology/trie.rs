@@ -27,13 +27,13 @@ pub(super) struct Trie {
 /// Returns the path to the bindings with a key.
 pub(super) fn path(kind: ExchangeKind, key: &str) -> Vec<&str> {
     match kind {
-        ExchangeKind::Fanout | ExchangeKind::Headers | ExchangeKind::Sns => Vec::new(),
         ExchangeKind::Direct => vec![key],
         ExchangeKind::Topic => {
             let mut path: Vec<_> = words(key).collect();
             path.dedup_by(|word, before| *word == ANY_WORDS && *before == ANY_WORDS);
             path
         }
+        _ => Vec::new(),
     }
 }
 

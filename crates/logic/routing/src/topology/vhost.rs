@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
+use super::policy::Policies;
 use super::subscription::Subscription;
 use super::trie::{self, Bindings, Trie};
 use super::usage::{Accounts, Usage};
-use super::{Binding, Destination, Exchange, ExchangeKind, Map, Queue};
+use super::{Binding, Destination, Exchange, ExchangeKind, Map, Queue, VhostSettings};
+use crate::selector::Selector;
 use crate::table::Table;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -15,6 +17,8 @@ pub(super) struct Vhost {
     /// The same bindings as in `sources`. No set is empty.
     by_destination: Map<Destination, Bindings>,
     pub(super) accounts: Accounts,
+    pub(super) policies: Policies,
+    pub(super) settings: VhostSettings,
 }
 
 /// An exchange with the bindings of which it is the source.
@@ -25,6 +29,10 @@ pub(super) struct Source {
     pub(super) trie: Trie,
     /// The same bindings, if the exchange is a topic of SNS.
     pub(super) subscriptions: Map<Destination, Subscription>,
+    /// The same bindings, if the exchange has the type `x-jms-topic`.
+    pub(super) selectors: Map<Arc<Binding>, Selector>,
+    /// The alternate exchange, by an argument or a policy.
+    pub(super) alternate: Option<String>,
 }
 
 impl Vhost {
@@ -61,8 +69,14 @@ impl Vhost {
     pub(super) fn add_exchange(&mut self, exchange: Exchange) {
         if !self.sources.contains_key(&exchange.name) {
             self.accounts.add(&exchange.creator, Usage::of_exchange(&exchange));
-            self.sources
-                .insert_mut(exchange.name.clone(), Source { exchange: Arc::new(exchange), ..Source::default() });
+            let (name, alternate) = (exchange.name.clone(), self.policies.alternate_of(&exchange));
+            self.sources.insert_mut(name, Source { exchange: Arc::new(exchange), alternate, ..Source::default() });
+        }
+    }
+
+    pub(super) fn renew_alternate(&mut self, name: &str) {
+        if let Some(source) = self.sources.get_mut(name) {
+            source.alternate = self.policies.alternate_of(&source.exchange);
         }
     }
 
@@ -74,8 +88,11 @@ impl Vhost {
         }
     }
 
-    /// Adds a queue whose name is free.
-    pub(super) fn add_queue(&mut self, queue: &Arc<Queue>) {
+    /// Adds a queue, or replaces it.
+    pub(super) fn put_queue(&mut self, queue: &Arc<Queue>) {
+        if let Some(old) = self.queues.get(&queue.name) {
+            self.accounts.remove(&old.creator, Usage::of_queue(old));
+        }
         self.accounts.add(&queue.creator, Usage::of_queue(queue));
         self.queues.insert_mut(queue.name.clone(), Arc::clone(queue));
     }
@@ -144,6 +161,12 @@ impl Vhost {
             match source.bindings.get(binding).cloned().map(Subscription::new) {
                 Some(added) => source.subscriptions.insert_mut(binding.destination.clone(), added),
                 None => _ = source.subscriptions.remove_mut(&binding.destination),
+            }
+        }
+        if source.exchange.kind == ExchangeKind::JmsTopic {
+            match source.bindings.get(binding).cloned().zip(Selector::of(&binding.arguments).ok()) {
+                Some((added, selector)) => source.selectors.insert_mut(added, selector),
+                None => _ = source.selectors.remove_mut(binding),
             }
         }
         let mut incoming = self.by_destination.get(&binding.destination).cloned().unwrap_or_default();

@@ -35,6 +35,10 @@ impl Confirms {
         self.selected_from.is_some()
     }
 
+    pub(super) fn unconfirmed(&self) -> usize {
+        if self.is_selected() { self.waiting.len() } else { 0 }
+    }
+
     pub(super) fn select(&mut self) {
         self.selected_from.get_or_insert(self.first + self.waiting.len() as u64);
     }

@@ -6,12 +6,14 @@ use std::sync::atomic::AtomicU64;
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use futures_util::future::BoxFuture;
-use highwater_routing::extensions::{REPLY_TO, TAG_PREFIX, priority_of};
+use highwater_routing::extensions::{
+    CONSUMER_PRIORITY, CONSUMER_TIMEOUT, REPLY_TO, TAG_PREFIX, priority_of, timeout_ms_of,
+};
 use highwater_routing::misuse::Misuse;
 use highwater_routing::table::Table;
 use highwater_routing::topology::{QUEUE_GROUP, QueueKind, no_queue};
 use highwater_runtime::admission::BytePermit;
-use highwater_types::Operation;
+use highwater_types::{FeatureLevel, Operation};
 
 use super::Channel;
 use super::streams::StreamConsumer;
@@ -29,7 +31,7 @@ pub struct Consume {
     pub needs_ack: bool,
     /// True if the queue may have no other consumer.
     pub is_exclusive: bool,
-    /// `x-priority`, and `x-stream-offset` for a stream.
+    /// `x-priority` and `x-consumer-timeout`, or `x-stream-offset` for a stream.
     pub arguments: Table,
 }
 
@@ -40,6 +42,8 @@ pub(super) struct Consumer {
     /// `None` for a stream.
     pub(super) address: Option<Address>,
     pub(super) unacked: Arc<AtomicU64>,
+    /// The timeout that applies in place of that of its queue.
+    pub(super) timeout_ms: Option<u64>,
     _place: BytePermit,
     _work: Option<Arc<Work>>,
 }
@@ -50,7 +54,7 @@ impl Channel {
         Box::pin(async move {
             let (tag, _place) = (self.new_tag(&request.tag)?, self.connection.take_place()?);
             let Consume { needs_ack, is_exclusive, .. } = request;
-            let (channel, queue, prefetch) = (self.number, request.queue.clone(), self.deliveries.prefetch);
+            let (channel, queue, prefetch) = (self.info.number, request.queue.clone(), self.deliveries.prefetch);
             let unacked = Arc::<AtomicU64>::default();
             // Listed before the check, so that no withdrawal of the permission falls between the two.
             self.connection.add_consumer(ConsumerInfo {
@@ -61,14 +65,15 @@ impl Channel {
                 needs_ack,
                 is_exclusive,
                 unacked: Arc::clone(&unacked),
+                arguments: shown(&request.arguments),
             })?;
             self.last_consumer += 1;
-            let address = self.subscribe(self.last_consumer, &request).await?;
+            let (address, timeout_ms) = self.subscribe(self.last_consumer, &request).await?;
             let image = self.service.router.image();
             let topic =
                 image.topology().queue(self.connection.virtual_host().name(), &request.queue).and_then(|it| it.topic());
             let _work = topic.map(|id| self.service.note_worker(Some(id), QUEUE_GROUP, self.connection.client()));
-            let consumer = Consumer { tag: Arc::clone(&tag), needs_ack, address, unacked, _place, _work };
+            let consumer = Consumer { tag: Arc::clone(&tag), needs_ack, address, unacked, timeout_ms, _place, _work };
             self.consumers.insert(self.last_consumer, consumer);
             Ok(tag)
         })
@@ -95,7 +100,8 @@ impl Channel {
         }
     }
 
-    async fn subscribe(&mut self, consumer: ConsumerId, request: &Consume) -> Result<Option<Address>> {
+    /// Returns the host of the consumer, and its timeout.
+    async fn subscribe(&mut self, consumer: ConsumerId, request: &Consume) -> Result<(Option<Address>, Option<u64>)> {
         let (queue, address) = if request.queue == REPLY_TO {
             self.open_replies(request)?
         } else {
@@ -107,14 +113,17 @@ impl Channel {
             let stream =
                 StreamConsumer::start(&self.service, &queue, consumer, request, self.deliveries.prefetch).await?;
             self.streams.push_back(stream);
-            return Ok(None);
+            return Ok((None, None));
         }
         let Consume { needs_ack, is_exclusive, .. } = *request;
         let (priority, since) = (priority_of(&queue, &request.arguments)?, self.service.clock.now().as_ms());
+        // The host of an earlier release cannot take messages back.
+        let timeout_ms =
+            timeout_ms_of(&queue, &request.arguments)?.filter(|_| self.service.is_at(FeatureLevel::SEVENTEEN));
         let call = Call::Subscribe(Subscription { consumer, needs_ack, is_exclusive, priority, since });
         match self.links.call(address, call).await?.ok_or_else(|| no_queue(&queue.vhost, &queue.name))?.is_refused {
             true => Err(Misuse::InExclusiveUse(&queue).into()),
-            false => Ok(Some(address)),
+            false => Ok((Some(address), timeout_ms)),
         }
     }
 
@@ -132,7 +141,14 @@ impl Channel {
         let tag = self.consumers.remove(&id)?.tag;
         self.streams.retain(|stream| stream.id != id);
         self.return_unsent();
-        self.connection.with_info(|info| info.consumers.retain(|one| one.channel != self.number || one.tag != tag));
+        self.connection
+            .with_info(|info| info.consumers.retain(|one| one.channel != self.info.number || one.tag != tag));
         Some(tag)
     }
+}
+
+/// Returns the arguments that operators see. The others have no effect, and may be large.
+fn shown(arguments: &Table) -> Vec<(&'static str, i64)> {
+    let number = |name| Some((name, arguments.get(name)?.as_i64()?));
+    [CONSUMER_PRIORITY, CONSUMER_TIMEOUT].into_iter().filter_map(number).collect()
 }

@@ -1,6 +1,6 @@
 //! Passes messages on to the client within its prefetch and its quota, numbers them, and settles them by these numbers.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -14,14 +14,17 @@ use highwater_routing::misuse::Misuse;
 use highwater_routing::refusal::{Refusal, RefusalKind};
 use highwater_routing::topology::QUEUE_GROUP;
 use highwater_runtime::admission::BytePermit;
-use highwater_types::{Offset, Operation, QuotaKind};
+use highwater_types::{FeatureLevel, Offset, Operation, QuotaKind};
 use tokio::time::{Sleep, sleep};
 
 use super::{Channel, Event};
 use crate::messaging::Result;
 use crate::messaging::operate::{call, check_not_stream};
-use crate::messaging::protocol::{Address, Call, ConsumerId, Item, Verdict};
+use crate::messaging::protocol::{Address, Call, ConsumerId, Item, NO_CONSUMER, Verdict};
 use crate::traces::{Delivered, TRACEPARENT};
+
+/// The most queues for whose dead letters a `get` waits.
+const REJECTED_QUEUES_MAX: usize = 8;
 
 /// A message for the client.
 #[derive(Debug)]
@@ -40,8 +43,10 @@ pub struct Delivery {
 pub enum Settlement {
     /// It is done.
     Ack,
-    /// It goes back to its place in the queue.
+    /// It goes back to its place in the queue, and the delivery counts as failed.
     Requeue,
+    /// It goes back without a failure.
+    Return,
     /// It is dead.
     Reject,
 }
@@ -61,9 +66,13 @@ pub(super) struct Deliveries {
     shared_prefetch: u16,
     last_tag: u64,
     pub(super) unacked: BTreeMap<u64, Origin>,
-    /// Messages that have arrived for consumers that ack.
+    /// The number of messages that consumers have, including those whose acks wait for a commit.
+    with_consumers: usize,
+    /// The queues in which the channel has rejected messages since it last waited for their dead letters.
+    rejected_in: BTreeSet<Address>,
+    /// Messages that have arrived for consumers.
     counted: VecDeque<(Address, Item)>,
-    /// Those for the others, to which no prefetch applies.
+    /// Direct replies, to which no prefetch applies.
     uncounted: VecDeque<(Address, Item)>,
     quota_pause: Option<Pin<Box<Sleep>>>,
 }
@@ -75,8 +84,12 @@ impl Channel {
         *(if is_global { &mut *shared_prefetch } else { &mut *prefetch }) = count;
         let lowest = [*prefetch, *shared_prefetch].into_iter().filter(|limit| *limit > 0).min();
         self.links.set_prefetch(lowest.unwrap_or(0).into());
+        (if is_global { &self.info.shared_prefetch } else { &self.info.prefetch }).store(count, Ordering::Relaxed);
         self.connection.with_info(|info| {
-            info.consumers.iter_mut().filter(|one| one.channel == self.number).for_each(|one| one.prefetch = *prefetch);
+            info.consumers
+                .iter_mut()
+                .filter(|one| one.channel == self.info.number)
+                .for_each(|one| one.prefetch = *prefetch);
         });
     }
 
@@ -89,8 +102,11 @@ impl Channel {
             while let Some(pause) = self.service.consumer_pause().filter(|_| !self.service.shutdown.is_requested()) {
                 sleep(pause).await;
             }
-            let (answer, address) =
+            let (mut answer, address) =
                 (call(&mut self.links, &queue, Call::Get {}).await?, Address::Queue { id: queue.id });
+            if answer.item.is_none() && !answer.is_refused && self.await_dead_letters().await? {
+                answer = call(&mut self.links, &queue, Call::Get {}).await?;
+            }
             if answer.is_refused {
                 let text = format!(
                     "no memory for a message of {queue}: the user's consumers do not read what was sent to them; close them, or lower their prefetch"
@@ -103,12 +119,27 @@ impl Channel {
         })
     }
 
+    /// Lets the messages that the channel has rejected arrive, because programs look for them at once. Returns whether
+    /// there were any.
+    async fn await_dead_letters(&mut self) -> Result<bool> {
+        let queues = std::mem::take(&mut self.deliveries.rejected_in);
+        if queues.is_empty() || !self.service.is_at(FeatureLevel::SEVENTEEN) {
+            return Ok(false);
+        }
+        for address in queues {
+            self.links.call(address, Call::Drain {}).await?;
+        }
+        Ok(true)
+    }
+
     /// Settles a message, or with `is_multiple` all up to it; the tag 0 then stands for all.
     pub fn settle(&mut self, tag: u64, is_multiple: bool, settlement: Settlement) -> Result<()> {
         let unacked = &mut self.deliveries.unacked;
         let tags = match (tag, is_multiple) {
             (0, true) => 0..=u64::MAX,
-            _ if !unacked.contains_key(&tag) => return Err(Misuse::UnknownDelivery(tag).into()),
+            _ if !unacked.contains_key(&tag) && !(1..=self.timeouts.last_expired).contains(&tag) => {
+                return Err(Misuse::UnknownDelivery(tag).into());
+            }
             (_, true) => 0..=tag,
             (_, false) => tag..=tag,
         };
@@ -123,18 +154,22 @@ impl Channel {
     /// Requeues all unacked messages.
     pub fn recover(&mut self) {
         let unacked = std::mem::take(&mut self.deliveries.unacked);
-        self.apply(unacked.into_iter().collect(), Settlement::Requeue);
+        self.apply(unacked.into_iter().collect(), Settlement::Return);
     }
 
     pub(super) fn apply(&mut self, settled: Vec<(u64, Origin)>, settlement: Settlement) {
         let verdict = match settlement {
             Settlement::Ack => Verdict::Ack,
-            Settlement::Requeue => Verdict::Requeue,
+            Settlement::Return if self.service.is_at(FeatureLevel::SEVENTEEN) => Verdict::Return,
+            Settlement::Requeue | Settlement::Return => Verdict::Requeue,
             Settlement::Reject => Verdict::Reject,
         };
         let mut by_host = BTreeMap::<Address, Vec<Offset>>::new();
-        for (_, origin) in settled {
+        self.info.unacked.fetch_sub(settled.len(), Ordering::Relaxed);
+        for (tag, origin) in settled {
             let (Origin::Queue(.., consumer) | Origin::Stream(consumer)) = origin;
+            self.timeouts.end(tag);
+            self.deliveries.with_consumers -= usize::from(consumer != NO_CONSUMER);
             self.consumers.get(&consumer).into_iter().for_each(|it| _ = it.unacked.fetch_sub(1, Ordering::Relaxed));
             match origin {
                 Origin::Queue(address, offset, _) => by_host.entry(address).or_default().push(offset),
@@ -143,13 +178,16 @@ impl Channel {
                 }
             }
         }
+        if settlement == Settlement::Reject && self.deliveries.rejected_in.len() < REJECTED_QUEUES_MAX {
+            self.deliveries.rejected_in.extend(by_host.keys());
+        }
         by_host.into_iter().for_each(|(address, offsets)| self.links.settle(address, verdict, offsets));
     }
 
     pub(super) fn arrive(&mut self, address: Address, item: Item) {
-        match self.consumers.get(&item.consumer).map(|consumer| consumer.needs_ack) {
-            Some(true) => self.deliveries.counted.push_back((address, item)),
-            Some(false) => self.deliveries.uncounted.push_back((address, item)),
+        match self.consumers.get(&item.consumer).map(|_| address) {
+            Some(Address::Replies { .. }) => self.deliveries.uncounted.push_back((address, item)),
+            Some(_) => self.deliveries.counted.push_back((address, item)),
             None => {
                 self.links.taken(address, item.bytes);
                 self.links.settle(address, Verdict::Unsent, vec![item.offset]);
@@ -169,8 +207,8 @@ impl Channel {
         if self.is_paused(context) {
             return None;
         }
-        let Deliveries { shared_prefetch, unacked, last_tag, .. } = &self.deliveries;
-        let (has_room, first) = (*shared_prefetch == 0 || unacked.len() < usize::from(*shared_prefetch), *last_tag);
+        let Deliveries { shared_prefetch, with_consumers, last_tag, .. } = &self.deliveries;
+        let (has_room, first) = (*shared_prefetch == 0 || *with_consumers < usize::from(*shared_prefetch), *last_tag);
         // The three sources take turns.
         (first..first + 3).find_map(|turn| {
             let source = match turn % 3 {
@@ -231,9 +269,13 @@ impl Channel {
         let tag = self.next_tag(item.bytes);
         self.trace(address, &item);
         self.links.taken(address, item.bytes);
-        match needs_ack {
-            true => self.await_ack(tag, Origin::Queue(address, item.offset, item.consumer)),
-            false => self.links.settle(address, Verdict::Ack, vec![item.offset]),
+        if needs_ack {
+            self.await_ack(tag, Origin::Queue(address, item.offset, item.consumer));
+            if let Some(ms) = self.consumers.get(&item.consumer).and_then(|it| it.timeout_ms).or(item.timeout_ms) {
+                self.timeouts.start(tag, self.service.clock.instant(), ms);
+            }
+        } else {
+            self.links.settle(address, Verdict::Ack, vec![item.offset]);
         }
         Delivery { tag, is_redelivered: item.is_redelivered, message: item.message, permit }
     }
@@ -241,6 +283,8 @@ impl Channel {
     fn await_ack(&mut self, tag: u64, origin: Origin) {
         let (Origin::Queue(.., consumer) | Origin::Stream(consumer)) = origin;
         self.consumers.get(&consumer).into_iter().for_each(|it| _ = it.unacked.fetch_add(1, Ordering::Relaxed));
+        self.deliveries.with_consumers += usize::from(consumer != NO_CONSUMER);
+        self.info.unacked.fetch_add(1, Ordering::Relaxed);
         self.deliveries.unacked.insert(tag, origin);
     }
 

@@ -1,6 +1,7 @@
 //! Checks and routes what a channel publishes.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use futures_util::future::BoxFuture;
 use highwater_routing::extensions::expiration_ms;
@@ -11,6 +12,7 @@ use highwater_types::QuotaKind;
 
 use super::{Channel, Event, replies};
 use crate::Budget;
+use crate::management::IMPERSONATOR;
 use crate::messaging::Result;
 use crate::messaging::protocol::{Address, Publication, Stamp, WhenFull};
 
@@ -47,6 +49,7 @@ impl Channel {
             return Err(Misuse::ConfirmsInTransaction.into());
         }
         self.confirms.select();
+        self.info.has_confirms.store(true, Ordering::Relaxed);
         Ok(())
     }
 
@@ -73,6 +76,7 @@ impl Channel {
     fn route(&self, mut publish: Publish) -> Result<Outgoing> {
         let (vhost, message) = (self.connection.virtual_host(), &mut publish.message);
         expiration_ms(message)?;
+        vhost.correct_address(message);
         self.check_user_id(message)?;
         self.set_reply_address(message)?;
         if message.exchange.is_empty()
@@ -86,8 +90,9 @@ impl Channel {
     }
 
     fn check_user_id(&self, message: &Message) -> Result<()> {
-        match (&message.properties.user_id, self.service.login().name()) {
-            (Some(claimed), Some(user)) if claimed != user => {
+        let Some(claimed) = &message.properties.user_id else { return Ok(()) };
+        match self.service.login().name().or(self.connection.claimed_user()) {
+            Some(user) if claimed != user && !self.service.has_tag(IMPERSONATOR) => {
                 let claimed = String::from_utf8_lossy(claimed);
                 Err(Misuse::OtherUser { claimed: &claimed, user }.into())
             }
@@ -96,8 +101,9 @@ impl Channel {
     }
 
     pub(super) fn send(&mut self, Outgoing { publish, addresses, delay_ms }: Outgoing) {
-        let (sequence, message) = (self.confirms.add(addresses.len(), publish.permits), Arc::new(publish.message));
+        let (sequence, mut message) = (self.confirms.add(addresses.len(), publish.permits), Arc::new(publish.message));
         if addresses.is_empty() && publish.is_mandatory {
+            message.hide_keys();
             return self.events.push_back(Event::Return(message));
         }
         let stamp = Stamp { id: (self.links.owner, sequence), since: self.service.clock.now(), is_repeated: false };

@@ -2,6 +2,8 @@
 //!
 //! A commit is not atomic. It stores the publications before the acks, so a failure in between repeats work and loses none.
 
+use std::sync::atomic::Ordering;
+
 use futures_util::future::BoxFuture;
 use highwater_routing::misuse::Misuse;
 use highwater_routing::refusal::{Refusal, RefusalKind};
@@ -49,6 +51,7 @@ impl Channel {
             return Err(Misuse::TransactionWithConfirms.into());
         }
         self.transaction.get_or_insert_default();
+        self.info.is_transactional.store(true, Ordering::Relaxed);
         Ok(())
     }
 

@@ -11,6 +11,7 @@ use std::task::{Context, Poll, ready};
 use bytes::Bytes;
 use highwater_broker::raft::ProposalGuard;
 use highwater_routing::extensions::expiration_ms;
+use highwater_routing::message::Message;
 use highwater_routing::topology::{QueueKind, QueueOptions};
 use highwater_types::batch::{BatchBuilder, BatchError, Compression};
 use highwater_types::queue::{PRIORITY_LEVEL_MAX, headers};
@@ -39,10 +40,15 @@ pub(super) struct Incoming {
     pub(super) priority: Option<u8>,
 }
 
+/// Returns the time to live that a message has in a queue.
+pub(super) fn ttl_ms_of(message: &Message, options: &QueueOptions) -> Option<u64> {
+    expiration_ms(message).ok().flatten().into_iter().chain(options.message_ttl_ms).min()
+}
+
 impl Incoming {
     pub(super) fn new(link: LinkId, publication: Publication, options: &QueueOptions) -> Self {
         let message = &publication.message;
-        let ttl_ms = expiration_ms(message).ok().flatten().into_iter().chain(options.message_ttl_ms).min();
+        let ttl_ms = ttl_ms_of(message, options);
         let priority = match (options.max_priority, message.properties.priority) {
             (Some(max), given) => Some(given.unwrap_or(0).min(max)),
             (None, Some(given)) if options.kind == QueueKind::Quorum => Some(given.min(PRIORITY_LEVEL_MAX)),

@@ -46,7 +46,7 @@ impl Attached {
             }
             Inbound::Request(link, request @ Request::Detach {}) => self.sinks.remove(&link).map(|_| (link, request)),
             Inbound::Request(link, request) => self.sinks.contains_key(&link).then_some((link, request)),
-            Inbound::Ask(..) => None,
+            Inbound::Ask(..) | Inbound::Wake => None,
             Inbound::Stop => {
                 self.is_stopped = true;
                 None

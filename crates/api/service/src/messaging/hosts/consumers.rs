@@ -160,6 +160,12 @@ impl Consumers {
         self.last_bytes = bytes;
     }
 
+    /// Returns the messages that all links have.
+    pub(super) fn held(&self) -> Vec<Offset> {
+        let of = |holder: &Holder| holder.held.lock().messages.keys().copied().collect::<Vec<_>>();
+        self.holders.values().flat_map(of).collect()
+    }
+
     /// Takes a message from a link, if it has it.
     pub(super) fn release(&mut self, link: LinkId, offset: Offset, now: Instant) -> Option<AckToken> {
         let mut held = self.holders.get(&link)?.held.lock();

@@ -4,6 +4,7 @@
 mod deliver;
 mod lifetime;
 mod limits;
+mod policies;
 mod settle;
 
 use std::future::poll_fn;
@@ -149,8 +150,12 @@ impl<'a> QueueHost<'a> {
 
     /// Takes the requests, and returns the publications among them.
     async fn take_requests(&mut self) -> Result<Vec<Incoming>> {
-        let mut incoming = Vec::new();
-        for (link, request) in self.links.take_requests() {
+        let (requests, mut incoming) = (self.links.take_requests(), Vec::new());
+        // In this order, so that a request finds every policy that was answered before it was sent.
+        if let Some(queue) = self.changed_queue() {
+            Box::pin(self.follow(queue)).await?;
+        }
+        for (link, request) in requests {
             match request {
                 Request::Attach(attach) => Box::pin(self.restore(link, attach)).await?,
                 Request::Publish(publication) => incoming.push(Incoming::new(link, publication, &self.queue.options)),
@@ -159,6 +164,7 @@ impl<'a> QueueHost<'a> {
                 Request::Prefetch { count } => self.consumers.set_prefetch(link, count),
                 Request::Taken { bytes } => self.consumers.taken(link, bytes),
                 Request::Call(call) => self.begin_call(link, call),
+                Request::Cancel { consumer } => self.consumers.cancel((link, consumer)),
                 Request::Ask { .. } => {}
                 Request::Detach {} => {
                     self.calls.retain(|(caller, ..)| *caller != link);
@@ -180,7 +186,7 @@ impl<'a> QueueHost<'a> {
             Call::Cancel { consumer } => self.consumers.cancel((link, consumer)),
             Call::Leave {} => self.leave(link),
             Call::Get {} | Call::Status { is_use: true } => self.lifetime.used_at = self.now,
-            Call::Status { is_use: false } | Call::Purge {} => {}
+            Call::Status { is_use: false } | Call::Purge {} | Call::Drain {} => {}
         }
         self.calls.push((link, call, self.now));
     }
@@ -212,11 +218,23 @@ impl<'a> QueueHost<'a> {
                 Call::Purge {} => {
                     answer.status.ready = self.store.queue.purge().await? + self.dead_letters.purge().await?
                 }
-                Call::Subscribe(_) | Call::Cancel { .. } | Call::Leave {} => {}
+                Call::Drain {} if self.now < since + CHECK_INTERVAL && self.is_dead_lettering().await? => {
+                    self.calls.push((link, call, since));
+                    continue;
+                }
+                Call::Subscribe(_) | Call::Cancel { .. } | Call::Leave {} | Call::Drain {} => {}
             }
             self.links.send(link, Notice::Answer(answer));
         }
         Ok(())
+    }
+
+    async fn is_dead_lettering(&mut self) -> Result<bool> {
+        if self.queue.options.dead_letter_exchange.is_none() {
+            return Ok(false);
+        }
+        self.store_settlements().await?;
+        self.dead_letters.are_owed().await
     }
 
     async fn status(&mut self) -> Result<QueueStatus> {

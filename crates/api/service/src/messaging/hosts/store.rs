@@ -65,6 +65,14 @@ impl Store {
         })
     }
 
+    /// Gives the engine the settings that follow from new options.
+    pub(super) async fn configure(&mut self, queue: &Arc<Queue>) -> Result<()> {
+        match self.medium {
+            Medium::Log(_) => log::declare(&self.queue, queue).await,
+            Medium::Memory(_) => self.queue.configure(memory::config_of(queue)).await,
+        }
+    }
+
     /// Returns the end of the messages that an earlier leader may have delivered, and the time until which channels may
     /// claim them.
     pub(super) fn inherited(&self) -> (Offset, Option<Instant>) {

@@ -198,7 +198,7 @@ impl Link {
         self.call.take()
     }
 
-    fn unsubscribe(&mut self, consumer: ConsumerId) {
+    pub(super) fn unsubscribe(&mut self, consumer: ConsumerId) {
         self.subscriptions.retain(|subscription| subscription.consumer != consumer);
     }
 }

@@ -82,6 +82,11 @@ impl LocalQueue {
         self.send(Command::NoteCopies { target, deaths }).await.map(drop)
     }
 
+    /// Brings the end of the time to live forward for leased messages.
+    pub(crate) async fn expire_sooner(&self, deadlines: Vec<(Offset, Timestamp)>) -> Result<()> {
+        self.send(Command::ExpireSooner { deadlines }).await.map(drop)
+    }
+
     /// Requeues all messages whose leases do not expire.
     pub(crate) async fn end_holds(&self) -> Result<Pending> {
         Ok(self.send(Command::EndHolds).await?.map_ok(drop).boxed())

@@ -18,6 +18,25 @@ pub struct VirtualHost {
     pub bindings: u64,
 }
 
+/// Settings for all queues or exchanges of a virtual host whose names match a pattern.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Policy {
+    /// The virtual host.
+    pub vhost: String,
+    /// The name.
+    pub name: String,
+    /// True for an operator policy, which sets limits in addition to the ordinary policy of a queue.
+    pub operator: bool,
+    /// A regular expression, which may match any part of a name.
+    pub pattern: String,
+    /// `all` (or empty), `exchanges`, `queues`, `classic_queues`, `quorum_queues` or `streams`.
+    pub apply_to: String,
+    /// Of the policies that match, only the one with the highest priority applies.
+    pub priority: i64,
+    /// The settings, as a JSON object.
+    pub definition: String,
+}
+
 /// An exchange, which routes messages by its bindings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Exchange {
@@ -25,7 +44,7 @@ pub struct Exchange {
     pub vhost: String,
     /// The name; empty for the default exchange.
     pub name: String,
-    /// `direct`, `fanout`, `topic`, `headers` or `x-delayed-message`.
+    /// `direct`, `fanout`, `topic`, `headers`, or a further type such as `x-consistent-hash`.
     pub kind: String,
     /// True if it is declared as durable.
     pub durable: bool,
@@ -88,6 +107,10 @@ pub struct NamedQueue {
     pub node: Option<NodeId>,
     /// `None` if the node that serves it did not answer.
     pub counts: Option<NamedQueueCounts>,
+    /// The name of the policy that governs it.
+    pub policy: Option<String>,
+    /// The name of the operator policy that does.
+    pub operator_policy: Option<String>,
 }
 
 /// The messages and consumers of a [`NamedQueue`].
@@ -174,6 +197,8 @@ pub struct ImportedDefinitions {
     pub bindings: u64,
     /// The number of definitions that existed already.
     pub existing: u64,
+    /// The number of policies that were created or replaced.
+    pub policies: u64,
     /// What cannot be carried over.
     pub skipped: Vec<SkippedDefinition>,
 }
@@ -190,10 +215,13 @@ pub struct SkippedDefinition {
 
 wire_structs! {
     VirtualHost => VirtualHost { name, exchanges, queues, bindings }
+    Policy => Policy { vhost, name, operator, pattern, apply_to, priority, definition }
     Exchange => Exchange { vhost, name, kind, durable, auto_delete, internal, arguments }
     Binding => Binding { vhost, source, destination_kind, destination, routing_key, arguments }
     LookupRouteResponse => Route { queues, topics }
-    NamedQueue => NamedQueue { vhost, name, kind, durable, auto_delete, exclusive, arguments, topic, node, counts }
+    NamedQueue => NamedQueue {
+        vhost, name, kind, durable, auto_delete, exclusive, arguments, topic, node, counts, policy, operator_policy
+    }
     NamedQueueCounts => NamedQueueCounts { ready, unacked, consumers }
     ListConnectionsResponse => AmqpConnections { connections, silent_nodes }
     AmqpConnection => AmqpConnection {
@@ -201,6 +229,8 @@ wire_structs! {
         blocked_by
     }
     AmqpConsumer => AmqpConsumer { channel, tag, queue, prefetch, needs_ack, exclusive, unacked }
-    ImportDefinitionsResponse => ImportedDefinitions { virtual_hosts, exchanges, queues, bindings, existing, skipped }
+    ImportDefinitionsResponse => ImportedDefinitions {
+        virtual_hosts, exchanges, queues, bindings, existing, policies, skipped
+    }
     SkippedDefinition => SkippedDefinition { what, advice }
 }

@@ -173,7 +173,7 @@ impl LeaseTable {
             let serial = self.serial;
             self.handed.nonces.remove(&offset);
             let slot = self.slots.get(offset);
-            let was_released = slot.is_some_and(Slot::was_released);
+            let releases = slot.map_or(0, Slot::releases);
             if let Some(at) = slot.and_then(Slot::expires_at) {
                 self.expiries.remove(&(at, offset));
             }
@@ -186,7 +186,8 @@ impl LeaseTable {
                 offset,
                 token: AckToken { offset, nonce: self.nonce, serial },
                 attempt,
-                was_released,
+                releases,
+                is_inherited: self.handed.delivered.range_of(offset).is_some(),
                 is_replayed: view.queue.entry(offset).is_some_and(|entry| entry.is_replayed),
                 deadline,
                 first_attempt_at: None,

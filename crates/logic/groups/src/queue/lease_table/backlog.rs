@@ -60,7 +60,7 @@ impl LeaseTable {
             return None;
         }
         let mut ready = 0;
-        for priority in Priority::descending() {
+        for priority in self.highest_priority().descending() {
             ready += self.ready.count(priority);
             // Messages that are done out of order take room in the window. Each priority leaves some to higher ones.
             let room =
@@ -100,7 +100,7 @@ impl LeaseTable {
             for slot in self.slots.range(OffsetRange::new(self.cursor, Offset::MAX)) {
                 index.add_one(slot.priority, slot.offset);
             }
-            for priority in Priority::descending() {
+            for priority in self.highest_priority().descending() {
                 index.add(priority, OffsetRange::new(queue.start(), self.cursor));
             }
             index.add_all(&self.backlog.unscanned);
@@ -127,6 +127,10 @@ impl LeaseTable {
         self.cursor = view.queue.start();
         self.forget_scanned_ahead(view);
         self.adopt_delays(view);
+    }
+
+    fn highest_priority(&self) -> Priority {
+        self.backlog.unscanned.highest().max(self.ready.highest())
     }
 
     /// Returns whether scanning in order has stopped before the end of the log because the look-ahead is full.

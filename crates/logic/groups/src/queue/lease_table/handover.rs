@@ -17,7 +17,11 @@ use crate::queue::handover::{HandedLease, Handover};
 use crate::queue::ids::{AckToken, KeyHash, Nonce, Priority, Tenant, WorkerId};
 use crate::queue::limits;
 use crate::queue::message::Message;
+use crate::queue::ranges::{RangeSet, from_sorted};
 use crate::queue::record::Change;
+
+/// The most ranges of delivered messages in a handover.
+const DELIVERED_RANGES_MAX: usize = 10_000;
 
 /// What a lease table knows about recorded leases.
 #[derive(Debug, Default)]
@@ -30,6 +34,10 @@ pub(super) struct Handed {
     is_recorded: bool,
     /// The number of withdrawals in flight.
     pub(super) withdrawals: usize,
+    /// The messages that earlier leaders may have delivered.
+    pub(super) delivered: RangeSet,
+    /// True if the queue's clients are told whether a message was delivered before, so that the next leader has to know.
+    pub(super) passes_deliveries: bool,
 }
 
 impl LeaseTable {
@@ -45,12 +53,32 @@ impl LeaseTable {
             }
             workers.entry(worker.clone()).or_default().push(lease);
         }
-        if !workers.is_empty() {
-            let handover = Handover { at: step.view.wall(), workers: workers.into_iter().collect() };
+        let knows_deliveries = self.handed.passes_deliveries && step.view.queue.start() < step.view.context.log_end;
+        if !workers.is_empty() || knows_deliveries {
+            let delivered = if knows_deliveries { self.delivered(step.view) } else { RangeSet::default() };
+            let (at, workers) = (step.view.wall(), workers.into_iter().collect());
+            let handover = Handover { at, workers, knows_deliveries, delivered };
             step.record(Change::HandedOver { handover: Some(handover) });
             self.handed.is_recorded = true;
         }
         step.answer(ticket, Answer::Done);
+    }
+
+    /// Returns the messages that this leader or an earlier one may have delivered. Too many ranges are joined to one.
+    fn delivered(&self, view: View<'_>) -> RangeSet {
+        let open = OffsetRange::new(view.queue.start(), Offset::MAX);
+        let was_delivered = |slot: &&Slot| slot.releases() > 0 || matches!(slot.state, State::Leased { .. });
+        let mut all: RangeSet = self.handed.delivered.within(open).collect();
+        all.extend(from_sorted(self.slots.range(open).filter(was_delivered).map(|slot| slot.offset)));
+        match all.first().zip(all.last()).filter(|_| all.len() > DELIVERED_RANGES_MAX) {
+            Some((first, last)) => [OffsetRange::new(first.start, last.end)].into_iter().collect(),
+            None => all,
+        }
+    }
+
+    /// Notes that the messages from an offset on were stored under this leader, so that no other one has delivered them.
+    pub fn lead_from(&mut self, offset: Offset) {
+        self.handed.delivered.remove(OffsetRange::new(offset, Offset::MAX));
     }
 
     fn lease_of(&self, slot: &Slot, now: Moment) -> Option<(&WorkerId, HandedLease)> {
@@ -77,6 +105,10 @@ impl LeaseTable {
 
     /// Takes over the recorded leases that have not expired since.
     pub(super) fn take_over(&mut self, view: View<'_>) {
+        let known = view.queue.handover().filter(|handover| handover.knows_deliveries);
+        let everything = || [OffsetRange::new(Offset::ZERO, view.context.log_end)].into_iter().collect();
+        self.handed.delivered = known.map_or_else(everything, |handover| handover.delivered.clone());
+        self.handed.passes_deliveries = known.is_some();
         let Some(handover) = view.queue.handover() else { return };
         self.handed.is_recorded = true;
         let passed_ms = view.wall().ms_since(handover.at);

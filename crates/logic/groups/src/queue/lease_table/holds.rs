@@ -30,6 +30,7 @@ impl LeaseTable {
     }
 
     pub(super) fn end_holds(&mut self, step: &mut Step<'_>, ticket: Ticket) {
+        self.handed.passes_deliveries = true;
         let slots = self.slots.range(OffsetRange::new(Offset::ZERO, Offset::MAX));
         let held = slots.filter(|slot| matches!(slot.state, State::Leased { deadline: NEVER, .. }));
         for offset in held.map(|slot| slot.offset).collect::<Vec<_>>() {

@@ -99,6 +99,11 @@ impl ReadyMessages {
         }
     }
 
+    /// Returns the highest priority that was seen.
+    pub(super) fn highest(&self) -> Priority {
+        Priority::of_level(u8::try_from(self.by_priority.len().saturating_sub(1)).unwrap_or(u8::MAX))
+    }
+
     pub(super) fn count(&self, priority: Priority) -> usize {
         self.by_priority.get(usize::from(priority.get())).map_or(0, |tenants| tenants.count)
     }

@@ -9,6 +9,7 @@ use super::step::Step;
 use crate::consumer::ids::{Moment, Ticket};
 use crate::planted::{Bug, is_planted};
 use crate::queue::command::{Answer, Outcome, SettleError, Settled, TooLarge};
+use crate::queue::config::Backoff;
 use crate::queue::entry::{Attempt, DeathCause, DropCause, Entry};
 use crate::queue::ids::{AckToken, Reason, Serial, WorkerId};
 use crate::queue::limits;
@@ -100,6 +101,7 @@ impl LeaseTable {
                 Ok(self.release(step, offset, backoff_ms))
             }
             Outcome::Requeue => Ok(self.requeue(step, offset)),
+            Outcome::Postpone { backoff, failure } => Ok(self.postpone(step, lease, backoff, failure)),
             Outcome::Unsent => Ok(self.release(step, offset, 0)),
             Outcome::Vanished | Outcome::Cancel => {
                 let cause = if outcome == Outcome::Cancel { DropCause::Cancelled } else { DropCause::Absent };
@@ -133,6 +135,23 @@ impl LeaseTable {
         self.index(step.view, offset, None, Some(now.plus_ms(backoff_ms)));
         self.breaker.released(offset, now);
         Settled::Released
+    }
+
+    fn postpone(
+        &mut self,
+        step: &mut Step<'_>,
+        lease: &ActiveLease,
+        backoff: Backoff,
+        failure: Option<Reason>,
+    ) -> Settled {
+        let offset = lease.slot.offset;
+        let failures = self.attempts.count(step.view.queue, offset).saturating_add(failure.is_some().into());
+        let wait_ms = backoff.after_ms(failures.max(1));
+        let Some(reason) = failure else {
+            self.slots.count_release(offset);
+            return self.release(step, offset, wait_ms);
+        };
+        self.fail(step, lease, reason, Failure::Retry { after_ms: Some(wait_ms) })
     }
 
     /// Returns the lease of a token, or `None` for an ack of a message that is acked already.

@@ -94,8 +94,8 @@ impl Slot {
         }
     }
 
-    pub(super) fn was_released(&self) -> bool {
-        self.releases > 0
+    pub(super) const fn releases(&self) -> u8 {
+        self.releases
     }
 
     pub(super) fn expires_at(&self) -> Option<Timestamp> {
@@ -129,6 +129,14 @@ impl Slots {
             slot.releases = slot.releases.saturating_add(1);
             slot.releases
         })
+    }
+
+    /// Shortens the time to live of a leased message, which is in no index of expiries.
+    pub(super) fn expire_sooner(&mut self, offset: Offset, at: Timestamp) {
+        let slot = self.by_offset.get_mut(offset).filter(|slot| matches!(slot.state, State::Leased { .. }));
+        if let Some(slot) = slot.filter(|slot| slot.expires_at != Slot::NEVER) {
+            slot.expires_at = slot.expires_at.min(at);
+        }
     }
 
     /// Resets the count of consecutive releases.

@@ -137,6 +137,7 @@ impl Reader {
 
     fn message_of(&self, record: &Record, partition: Option<u32>) -> Message {
         let mut message = Message::from_record(record, &self.queue.name);
+        message.remove_hidden_keys();
         let headers = message.properties.headers.get_or_insert_default();
         headers.insert(STREAM_OFFSET, Value::I64(record.offset.to_wire()));
         if let Some(partition) = partition {

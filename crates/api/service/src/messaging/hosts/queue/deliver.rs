@@ -6,7 +6,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use highwater_groups::queue::{Lease, Outcome};
-use highwater_routing::extensions::DELIVERY_COUNT;
+use highwater_routing::extensions::{ACQUIRED_COUNT, DELIVERY_COUNT};
 use highwater_routing::table::Value;
 use highwater_routing::topology::QueueKind;
 use highwater_runtime::admission::Holder;
@@ -15,6 +15,8 @@ use highwater_types::queue::headers::REPLAYED;
 use tokio::time::Instant;
 
 use super::QueueHost;
+use super::limits::HANDOFF_MS;
+use crate::messaging::hosts::appender::ttl_ms_of;
 use crate::messaging::hosts::consumers::Key;
 use crate::messaging::protocol::{Answer, Attach, ConsumerId, Item, LinkId, Lost, NO_CONSUMER, Notice};
 use crate::messaging::reservation::Reservation;
@@ -46,14 +48,21 @@ impl QueueHost<'_> {
         if room == 0 {
             return Ok(());
         }
-        let mut unsent = Vec::new();
+        let (mut unsent, mut deadlines) = (Vec::new(), Vec::new());
         for (lease, body) in self.hold(room).await? {
             // Later messages must not overtake one that returns to the queue.
             let turn = unsent.is_empty().then(|| self.consumers.next_turn()).flatten();
             match turn.and_then(|key| Some((key.0, self.item(key, &lease, body)?))) {
-                Some((link, item)) => self.links.send(link, Notice::Delivered(item)),
+                Some((link, item)) => {
+                    let brief_ms = ttl_ms_of(&item.message, &self.queue.options).filter(|ms| *ms < HANDOFF_MS);
+                    deadlines.extend(brief_ms.map(|ms| (item.offset, self.service.clock.now().plus_ms(ms))));
+                    self.links.send(link, Notice::Delivered(item));
+                }
                 None => unsent.push((lease.token, Outcome::Unsent)),
             }
+        }
+        if !deadlines.is_empty() {
+            self.store.queue.expire_sooner(deadlines).await?;
         }
         self.return_to_queue(unsent).await
     }
@@ -98,9 +107,15 @@ impl QueueHost<'_> {
     /// Notes that a consumer has a message, unless that finds no memory.
     fn item(&mut self, key: Key, lease: &Lease, body: Body) -> Option<Item> {
         let (offset, mut message) = (lease.offset, body.into_message(&self.queue.name));
-        if lease.attempt > 1 && self.queue.options.kind == QueueKind::Quorum {
+        message.hide_keys();
+        let failures = i64::from(lease.attempt.saturating_sub(1));
+        let returns = failures + i64::from(lease.releases);
+        if returns > 0 && self.queue.options.kind == QueueKind::Quorum {
             let headers = Arc::make_mut(&mut message).properties.headers.get_or_insert_default();
-            headers.insert(DELIVERY_COUNT, Value::I64((lease.attempt - 1).into()));
+            headers.insert(ACQUIRED_COUNT, Value::I64(returns));
+            if failures > 0 {
+                headers.insert(DELIVERY_COUNT, Value::I64(failures));
+            }
         }
         if lease.is_replayed {
             Arc::make_mut(&mut message).properties.headers.get_or_insert_default().insert(REPLAYED, Value::Bool(true));
@@ -112,12 +127,12 @@ impl QueueHost<'_> {
         self.consumers.hold(key, lease.token, bytes, self.now);
         self.sizes.hold(offset);
         self.delivered.add(1, self.now);
-        let is_redelivered =
-            lease.was_released || lease.is_replayed || lease.attempt > 1 || offset < self.inherited_end;
+        let is_redelivered = returns > 0 || lease.is_replayed || lease.is_inherited && offset < self.inherited_end;
         if !is_redelivered {
             self.store.note_progress(self.now);
         }
-        Some(Item { consumer: key.1, offset, is_redelivered, message, bytes })
+        let timeout_ms = self.queue.options.consumer_timeout_ms;
+        Some(Item { consumer: key.1, offset, is_redelivered, message, bytes, timeout_ms })
     }
 
     /// Gives a new link what its channel had before, here or at an earlier host, as far as nobody else has it by now.

@@ -50,11 +50,8 @@ impl QueueHost<'_> {
         if !self.queue.is_adopted() && self.store.queue.others_have_messages() {
             return Ok(false);
         }
-        if self.queue.options.dead_letter_exchange.is_some() {
-            self.store_settlements().await?;
-            if self.dead_letters.are_owed().await? {
-                return Ok(false);
-            }
+        if self.is_dead_lettering().await? {
+            return Ok(false);
         }
         // A node that was frozen has not seen the clients of its successor.
         self.store.queue.confirm_leader().await?;

@@ -12,8 +12,9 @@ use crate::messaging::hosts::length::{Length, is_limited};
 use crate::messaging::protocol::Stored;
 use crate::queues::OVER_LENGTH;
 
-/// The least time to live of a message for which a consumer waits, because it is synced before it is delivered.
-const HANDOFF_MS: u64 = 1_000;
+/// The least time to live of a message for which a consumer waits, because it is synced before it is delivered. Once the
+/// consumer has it, its own applies again.
+pub(super) const HANDOFF_MS: u64 = 1_000;
 
 impl QueueHost<'_> {
     pub(super) async fn store_publications(&mut self, mut incoming: Vec<Incoming>) -> Result<()> {

@@ -6,7 +6,8 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use highwater_groups::queue::command::SettleError;
-use highwater_groups::queue::{AckToken, Outcome, Reason, Settled};
+use highwater_groups::queue::{AckToken, Backoff, Outcome, Reason, Settled};
+use highwater_routing::topology::{DelayedRetry, QueueOptions};
 use highwater_types::Offset;
 use tokio::time::Instant;
 
@@ -62,10 +63,14 @@ impl QueueHost<'_> {
         let outcome = match verdict {
             Verdict::Ack => Outcome::Ack,
             Verdict::Reject => Outcome::Reject { reason: self.reason("rejected", link) },
-            Verdict::Requeue if self.store.counts_requeues() => {
+            Verdict::Requeue | Verdict::Return if self.store.counts_requeues() => {
                 Outcome::Fail { reason: self.reason("requeued", link), retry_after_ms: None }
             }
             Verdict::Requeue => self.requeued("requeued", link),
+            Verdict::Return => match self.queue.options.retry.filter(|retry| retry.after_return) {
+                Some(retry) => postponed(retry, None),
+                None => Outcome::Requeue,
+            },
             Verdict::Unsent => Outcome::Unsent,
         };
         let Settlements { finals, returns, receipts, due, .. } = &mut self.settlements;
@@ -96,11 +101,13 @@ impl QueueHost<'_> {
         }
     }
 
-    /// Only a queue with a limit of deliveries or attempts counts a return as an attempt, which needs a record.
+    /// Returns the outcome of a failed delivery. Counting it needs a record, so that is done only where the count matters.
     fn requeued(&self, how: &str, link: LinkId) -> Outcome {
-        match self.queue.options.delivery_limit.is_some() || self.store.counts_requeues() {
-            true => Outcome::Lost { reason: self.reason(how, link) },
-            false => Outcome::Requeue,
+        let QueueOptions { delivery_limit, retry, .. } = self.queue.options;
+        match retry {
+            Some(retry) if retry.after_failure => postponed(retry, Some(self.reason(how, link))),
+            None if delivery_limit.is_none() && !self.store.counts_requeues() => Outcome::Requeue,
+            _ => Outcome::Lost { reason: self.reason(how, link) },
         }
     }
 
@@ -136,4 +143,8 @@ impl QueueHost<'_> {
         }
         Ok(())
     }
+}
+
+const fn postponed(retry: DelayedRetry, failure: Option<Reason>) -> Outcome {
+    Outcome::Postpone { backoff: Backoff::Linear { step_ms: retry.min_ms, cap_ms: retry.max_ms }, failure }
 }

@@ -5,6 +5,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use highwater_groups::queue::QueueConfig;
 use highwater_routing::topology::{QUEUE_GROUP, Queue};
 use highwater_types::{Offset, PartitionId, TopicId, TopicPartition};
 use tokio::sync::oneshot;
@@ -32,7 +33,7 @@ impl LogStore {
     pub(super) async fn open(service: &Service, queue: &Arc<Queue>, topic: TopicId) -> Result<(Self, LocalQueue)> {
         let appender = Appender::open(service, TopicPartition { topic, partition: PartitionId::new(0) }, false)?;
         let local = LocalQueue::of_node(appender.replica.handle.clone(), QUEUE_GROUP)?;
-        local.declare(|now| Declared::Amqp(Arc::clone(queue)).config(now)).await?;
+        declare(&local, queue).await?;
         let death = Some(local.next_death().await?);
         // An earlier host may have failed without returning its messages.
         local.end_holds().await?.await?;
@@ -65,6 +66,17 @@ impl LogStore {
         news.has_deaths |= is_answered(&mut self.death, context)?;
         Ok(())
     }
+}
+
+/// Creates the queue group, or brings its settings up to date.
+pub(super) async fn declare(local: &LocalQueue, queue: &Arc<Queue>) -> Result<()> {
+    let is_ttl_of_policy = queue.options.message_ttl_ms.is_some() && queue.arguments.get("x-message-ttl").is_none();
+    // As in RabbitMQ, a policy gives no time to live to the messages that are older than it.
+    let ttl_from = match local.config() {
+        Some(now) if now.ttl_ms.is_none() && is_ttl_of_policy => local.open_range().await?.1,
+        now => now.map_or(Offset::ZERO, |now| now.ttl_from),
+    };
+    local.declare(|now| QueueConfig { ttl_from, ..Declared::Amqp(Arc::clone(queue)).config(now) }).await
 }
 
 fn is_answered<T>(request: &mut Option<oneshot::Receiver<T>>, context: &mut Context<'_>) -> Result<bool> {

@@ -40,12 +40,15 @@ pub(super) struct MemoryStore {
     full: Option<FullQueue>,
 }
 
+pub(super) fn config_of(queue: &Arc<Queue>) -> QueueConfig {
+    // With all messages scanned, priorities need no index.
+    let look_ahead = 2 * MEMORY_SHARE_BYTES / OVERHEAD_BYTES;
+    QueueConfig { look_ahead, ..Declared::Amqp(Arc::clone(queue)).config(None) }
+}
+
 impl MemoryStore {
     pub(super) fn open(service: &Service, queue: &Arc<Queue>) -> Result<(Self, LocalQueue)> {
-        // With all messages scanned, priorities need no index.
-        let look_ahead = 2 * MEMORY_SHARE_BYTES / OVERHEAD_BYTES;
-        let config = QueueConfig { look_ahead, ..Declared::Amqp(Arc::clone(queue)).config(None) };
-        let (messages, local) = MemoryQueue::create(&service.clock, QUEUE_GROUP, config)?;
+        let (messages, local) = MemoryQueue::create(&service.clock, QUEUE_GROUP, config_of(queue))?;
         let watched = service.cluster_description.watch_queue(queue.id.to_bytes(), messages.lock().activity.clone());
         let (memory, (held_back, consumed_at, full)) = (service.memory_of(queue), Default::default());
         let (service, queue) = (service.clone(), Arc::clone(queue));

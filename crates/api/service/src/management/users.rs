@@ -1,0 +1,122 @@
+//! Users as RabbitMQ's tools manage them. The tag `administrator` makes an administrator, and every other tag is a role.
+
+use highwater_metadata::{Command, ROLES_MAX, SetUserMode, User};
+use highwater_types::access::{CLUSTER_NAME, ROLE_PREFIX};
+use highwater_types::{AccessRule, FeatureLevel, Operation, ResourceKind};
+
+use super::{printable, unknown};
+use crate::login::Password;
+use crate::permissions::RuleFilter;
+use crate::{ApiError, Result, Service};
+
+const ADMINISTRATOR: &str = "administrator";
+const MONITORING: &str = "monitoring";
+/// The tag of a user who may put any name into `user_id`.
+pub(crate) const IMPERSONATOR: &str = "impersonator";
+/// The beginning of the role for a tag.
+const TAG_PREFIX: &str = "rabbitmq.";
+
+#[derive(Clone, Debug)]
+pub struct TaggedUser {
+    pub name: String,
+    pub tags: Vec<String>,
+}
+
+/// A user as it is to be.
+#[derive(Clone, Debug)]
+pub struct UserChange {
+    pub name: String,
+    /// `None` keeps the password of an existing user.
+    pub password: Option<Password>,
+    pub tags: Vec<String>,
+}
+
+fn tags_of(user: &User) -> impl Iterator<Item = &str> {
+    let of_roles = user.roles.iter().filter_map(|role| role.strip_prefix(TAG_PREFIX));
+    user.is_admin.then_some(ADMINISTRATOR).into_iter().chain(of_roles)
+}
+
+/// Returns the roles of a user with these tags. Those that stand for no tag stay.
+fn roles_with(user: Option<&User>, tags: &[String]) -> Result<Vec<String>> {
+    let kept = user.into_iter().flat_map(|user| &user.roles).filter(|role| !role.starts_with(TAG_PREFIX)).cloned();
+    let tagged = tags.iter().filter(|tag| *tag != ADMINISTRATOR).map(|tag| format!("{TAG_PREFIX}{tag}"));
+    let mut roles: Vec<String> = kept.chain(tagged).collect();
+    roles.sort();
+    roles.dedup();
+    match roles.iter().find_map(|role| Some((role, User::invalid_name(role)?))) {
+        Some((role, reason)) => {
+            Err(ApiError::invalid(printable(&format!("a tag cannot be the role '{role}': {reason}"))))
+        }
+        None if roles.len() > ROLES_MAX => {
+            Err(ApiError::invalid(format!("a user may have {ROLES_MAX} tags and roles")))
+        }
+        None => Ok(roles),
+    }
+}
+
+pub(super) fn no_user(name: &str) -> ApiError {
+    unknown(format!("no user '{name}'"))
+}
+
+impl Service {
+    /// Returns whether the client's user has a tag.
+    pub(crate) fn has_tag(&self, tag: &str) -> bool {
+        let image = self.router.image();
+        self.login().name().and_then(|name| image.user(name)).is_some_and(|user| tags_of(user).any(|it| it == tag))
+    }
+
+    pub(crate) fn tagged_users(&self) -> Vec<TaggedUser> {
+        let tagged =
+            |user: &User| TaggedUser { name: user.name.clone(), tags: tags_of(user).map(str::to_owned).collect() };
+        self.router.image().users().map(|user| tagged(user)).collect()
+    }
+
+    /// Creates or changes a user, and returns whether it is new.
+    pub(crate) async fn put_user(&self, UserChange { name, password, tags }: UserChange) -> Result<bool> {
+        self.require(FeatureLevel::SEVENTEEN, "a user with RabbitMQ's tags")?;
+        let known = self.router.image().user(&name).cloned();
+        let (roles, is_admin) = (roles_with(known.as_deref(), &tags)?, tags.iter().any(|tag| tag == ADMINISTRATOR));
+        match (&known, password) {
+            (None, None) => return Err(ApiError::invalid("a new user needs 'password' or 'password_hash'")),
+            (None, Some(password)) => {
+                self.set_user(name.clone(), password, is_admin, SetUserMode::CreateOrdinary).await.map(drop)?
+            }
+            (Some(user), password) => self.update_user(user, password, is_admin).await?,
+        }
+        if tags.iter().any(|tag| tag == MONITORING) {
+            let role = format!("{ROLE_PREFIX}{TAG_PREFIX}{MONITORING}");
+            self.add_rules(vec![AccessRule::allow(&role, Operation::Describe, ResourceKind::Cluster, CLUSTER_NAME)])
+                .await?;
+        }
+        if roles != known.as_ref().map_or(&[][..], |user| &user.roles) {
+            self.controller.submit(Command::SetRoles { name, roles }).await?;
+        }
+        // RabbitMQ's tools go on at once, at any node.
+        self.controller.until_applied_everywhere().await;
+        Ok(known.is_none())
+    }
+
+    async fn update_user(&self, user: &User, password: Option<Password>, is_admin: bool) -> Result<()> {
+        password.as_ref().map(Password::check).transpose()?;
+        if user.is_admin != is_admin {
+            self.controller.submit(Command::SetAdmin { name: user.name.clone(), is_admin }).await?;
+        }
+        // Tools repeat the password with every change, and a new one would end the user's connections.
+        if let Some(password) = password
+            && !self.has_password(user.clone(), password.clone()).await?
+        {
+            self.set_user(user.name.clone(), password, is_admin, SetUserMode::Replace).await?;
+        }
+        Ok(())
+    }
+
+    /// Deletes a user with the rules that name it, so that a later user of this name begins without permissions.
+    pub(crate) async fn remove_user_with_rules(&self, name: &str) -> Result<()> {
+        self.router.image().user(name).ok_or_else(|| no_user(name))?;
+        self.controller.submit(Command::RemoveUser { name: name.to_owned() }).await?;
+        self.remove_access_rules(self.rules(&RuleFilter { user: Some(name.to_owned()), ..RuleFilter::default() }))
+            .await?;
+        self.controller.until_applied_everywhere().await;
+        Ok(())
+    }
+}
