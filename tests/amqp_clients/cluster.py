@@ -54,6 +54,19 @@ def http(path: str, body: bytes | None = None, content_type: str = "application/
         raise
 
 
+def manage(method: str, path: str, fields: object = None) -> tuple[int, Any]:
+    """Send a request to RabbitMQ's management API, and return its status and its JSON."""
+    body = None if fields is None else json.dumps(fields).encode()
+    address = f"http://{os.environ['HTTP_SERVER']}/api/{path}"
+    request = urllib.request.Request(address, body, {"Content-Type": "application/json"}, method=method)
+    try:
+        response = urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=SECONDS_MAX)
+    except urllib.error.HTTPError as error:
+        response = error
+    with response:
+        return response.status, json.loads(response.read() or "null")
+
+
 def kafka(**settings: object) -> dict[str, object]:
     """Return the settings of a Kafka client; underscores stand for dots."""
     settings["bootstrap_servers"] = os.environ["KAFKA_SERVERS"]

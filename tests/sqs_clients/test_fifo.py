@@ -134,3 +134,24 @@ def test_a_handle_ends_with_its_visibility_timeout(fifo, there):
     assert bodies(queue.receive()) == ["a"]
     with refused("AWS.SimpleQueueService.MessageNotInflight"):
         queue.hide(old, 0)
+
+
+def test_a_repeated_receive_gets_the_same_messages_until_they_are_deleted(fifo, there):
+    queue = fifo()
+    queue.send("a", "b", MessageGroupId="g")
+    first = queue.receive(ReceiveRequestAttemptId="one", WaitTimeSeconds=5)
+    assert bodies(first) == ["a", "b"]
+    assert queue.receive(ReceiveRequestAttemptId="other") == []
+    assert queue.via(there).receive(ReceiveRequestAttemptId="one") == first
+    queue.delete(first[0])
+    assert queue.receive(ReceiveRequestAttemptId="one") == first[1:]
+    with refused("InvalidParameterValue", "ReceiveRequestAttemptId"):
+        queue.receive(ReceiveRequestAttemptId="a b")
+
+
+def test_a_purge_forgets_the_deduplication_ids(fifo, there):
+    queue = fifo()
+    queue.send("a", MessageGroupId="g")
+    queue.purge_queue()
+    queue.via(there).send("a", "a", MessageGroupId="g")
+    assert queue.counts() == (1, 0, 0)

@@ -153,3 +153,14 @@ def test_strangers_who_announce_large_bodies_do_not_hold_up_a_user(start):
             assert b"100 Continue" in stranger.recv(100)
         queue.send("a" * 2**20)
     assert queue.counts() == (1, 0, 0)
+
+
+def test_the_url_of_a_queue_has_only_its_own_actions_and_answers_in_json_on_request(nodes, create):
+    queue, wants_json = create(), {"Accept": "application/json"}
+    path = f"/123456789012/{queue.name}"
+    response, body = ask(nodes, path)
+    assert (response.status, body.strip()) == (404, b"<UnknownOperationException/>")
+    assert json.loads(ask(nodes, f"{path}?Action=ListQueues", headers=wants_json)[1])["Error"]["Code"] == "InvalidAction"
+    _, body = ask(nodes, f"{path}?Action=GetQueueAttributes&AttributeName.1=QueueArn", headers=wants_json)
+    result = json.loads(body)["GetQueueAttributesResponse"]["GetQueueAttributesResult"]
+    assert result == {"Attributes": [{"Name": "QueueArn", "Value": queue.arn}]}

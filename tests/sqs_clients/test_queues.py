@@ -219,3 +219,23 @@ def test_an_adopted_topic_outlives_its_queue(nodes, sqs):
         assert bodies(taken) == ["earlier"]
         queue.delete(*taken)
         queue.delete_queue()
+
+
+def test_each_kind_of_encryption_key_replaces_the_other(plain):
+    names = ["KmsMasterKeyId", "SqsManagedSseEnabled"]
+    with refused("InvalidAttributeName", "one type of server-side encryption"):
+        plain.set_queue_attributes(Attributes=dict(zip(names, ["key", "true"], strict=True)))
+    plain.set_queue_attributes(Attributes={"KmsMasterKeyId": "key"})
+    assert plain.attributes(*names) == {"KmsMasterKeyId": "key", "SqsManagedSseEnabled": "false"}
+    plain.set_queue_attributes(Attributes={"SqsManagedSseEnabled": "true"})
+    assert plain.attributes(*names) == {"SqsManagedSseEnabled": "true"}
+
+
+def test_a_queue_that_is_its_own_dead_letter_queue_keeps_its_messages(create):
+    queue = create()
+    queue.set_queue_attributes(Attributes={"RedrivePolicy": queue.as_target(1)})
+    [sent] = queue.send("a")
+    for _ in range(3):
+        [message] = queue.take(1)
+        assert message["MessageId"] == sent["MessageId"]
+        queue.hide(message, 0)

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from endpoint import is_authentic
 from sdk import Queue, bodies, client, refused, unique
 
 INVALID = "InvalidParameter"
@@ -44,17 +45,21 @@ def holds(queue, expected):
 
 def test_a_message_arrives_in_the_envelope_and_raw(sns, topic, create):
     wrapped, raw, text = create(), create(), '<a b="ü">&\r\n'
-    subscribe(sns, topic, wrapped)
+    subscription = subscribe(sns, topic, wrapped)
     subscribe(sns, topic, raw, **RAW)
     attributes = {"n": typed("Number", "1.5"), "b": typed("Binary", b"\xff")}
     sent = sns.publish(TargetArn=topic, Message=text, Subject="s", MessageAttributes=attributes)
     [envelope], [plain] = map(json.loads, bodies(wrapped.take(1))), raw.take(1)
+    assert is_authentic(envelope)
+    del envelope["Signature"], envelope["SigningCertURL"]
+    assert envelope.pop("UnsubscribeURL").endswith(f"/?Action=Unsubscribe&SubscriptionArn={subscription}")
     assert re.fullmatch(r"[\d-]{10}T[\d:]{8}\.\d{3}Z", envelope.pop("Timestamp"))
     assert envelope == {
         "Type": "Notification",
         "MessageId": sent["MessageId"],
         "TopicArn": topic,
         "Subject": "s",
+        "SignatureVersion": "1",
         "Message": text,
         "MessageAttributes": {"n": {"Type": "Number", "Value": "1.5"}, "b": {"Type": "Binary", "Value": "/w=="}},
     }
@@ -306,3 +311,53 @@ def test_definitions_and_copies_survive_a_kill_and_are_listed_in_pages(start):
     for text in ('{"a": 2}', '{"a": 1}'):
         sns.publish(TopicArn=topics[0], Message=text)
     holds(queue, ["before", '{"a": 1}'])
+
+
+def test_a_subscription_with_a_dead_letter_queue_outlives_its_queue(sqs, sns, topic, create):
+    queue, dead = create(), create()
+    arn = subscribe(sns, topic, queue, **RAW)
+    change(sns, arn, "RedrivePolicy", json.dumps({"deadLetterTargetArn": dead.arn}))
+    queue.delete_queue()
+    sns.publish(TopicArn=topic, Message="undeliverable")
+    sqs.create_queue(QueueName=queue.name)
+    sns.publish(TopicArn=topic, Message="delivered")
+    holds(dead, ["undeliverable"])
+    holds(queue, ["delivered"])
+    assert subscribe(sns, topic, queue) == arn
+
+
+def test_a_queue_can_be_subscribed_before_it_exists(sqs, sns, topic):
+    name = unique()
+    endpoint = f"arn:aws:sqs:us-east-1:123456789012:{name}"
+    arn = sns.subscribe(TopicArn=topic, Protocol="sqs", Endpoint=endpoint, Attributes=RAW)["SubscriptionArn"]
+    queue = Queue(sqs, sqs.create_queue(QueueName=name)["QueueUrl"])
+    sns.publish(TopicArn=topic, Message="a")
+    holds(queue, ["a"])
+    assert sns.get_subscription_attributes(SubscriptionArn=arn)["Attributes"]["Endpoint"] == endpoint
+
+
+def test_a_duplicate_is_answered_like_its_original_and_a_standard_queue_shows_no_group(nodes, sns, create):
+    topic, queue = fifo_topic(sns), create()
+    subscribe(sns, topic, queue)
+    message = {"TopicArn": topic, "Message": "a", "MessageGroupId": "g", "MessageDeduplicationId": "d"}
+    first, again = sns.publish(**message), client("sns", nodes.url(1)).publish(**message)
+    assert (again["MessageId"], again["SequenceNumber"]) == (first["MessageId"], first["SequenceNumber"])
+    [copy] = queue.take(1)
+    assert not {"MessageGroupId", "MessageDeduplicationId"} & set(copy["Attributes"])
+    assert "Signature" not in json.loads(copy["Body"])
+
+
+def test_envelopes_for_queues_need_not_be_signed(start):
+    url = start(1, {"sqs.sign_envelopes": False}).url()
+    sns, queue = client("sns", url), Queue.create(client("sqs", url))
+    topic = sns.create_topic(Name="a" * 256)["TopicArn"]
+    subscribe(sns, topic, queue)
+    sns.publish(TopicArn=topic, Message="a")
+    assert "Signature" not in json.loads(queue.take(1)[0]["Body"])
+
+
+def test_the_fault_in_a_filter_policy_has_its_place(sns, topic, create):
+    arn = subscribe(sns, topic, create())
+    for policy, text in [('{"a": "b"}', '"{"a":"b"}"; line: 1, column: 7]'), ("{a}", "('a' (code 97))")]:
+        with refused(INVALID, text):
+            change(sns, arn, "FilterPolicy", policy)

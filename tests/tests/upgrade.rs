@@ -95,6 +95,9 @@ async fn three_nodes_are_upgraded_one_after_the_other_under_load() {
     if old_level == FeatureLevel::TWELVE.get() {
         tokio::task::block_in_place(|| refuses_a_limit_of_attempts_for_amqp(&new, scene.cluster.address(1)));
     }
+    if (FeatureLevel::TWELVE.get()..FeatureLevel::SEVENTEEN.get()).contains(&old_level) {
+        tokio::task::block_in_place(|| refuses_what_only_new_nodes_keep(&new, scene.cluster.address(1)));
+    }
     restart_as(&mut scene, 3, &new).await;
 
     let deadline = Deadline::after(TIMEOUT);
@@ -124,6 +127,19 @@ fn refuses_a_limit_of_attempts_for_amqp(new: &Path, server: &str) {
     run(&["amqp", "import", "-"], &definitions.to_string()).ok();
     let refused = run(&["queue", "set", "limited", "-g", "amqp", "--max-attempts", "2"], "");
     assert!(refused.code != Some(0) && refused.stderr.contains("upgrade all nodes"), "{refused:?}");
+}
+
+/// Checks that nothing is stored or sent that the node which is not upgraded could not read.
+fn refuses_what_only_new_nodes_keep(new: &Path, server: &str) {
+    for line in [
+        "policy set limits ^limited$ max-length=5",
+        "exchange create shards --type x-consistent-hash",
+        "amqp declare timed --argument x-queue-type=quorum --argument x-consumer-timeout=1000",
+        "amqp declare urgent --argument x-max-priority=255",
+    ] {
+        let refused = highwater(&new.to_string_lossy(), server, &line.split(' ').collect::<Vec<_>>(), b"");
+        assert!(refused.code != Some(0) && refused.stderr.contains("upgrade all nodes"), "{line}: {refused:?}");
+    }
 }
 
 /// Checks that an old binary refuses to start once the cluster uses formats that it does not know.

@@ -45,6 +45,9 @@ pub trait SignedFront: Debug + Send + Sync + 'static {
     /// Returns the id of the access key that the head of a request names, if that key exists.
     fn known_key(&self, guest: &Guest, head: &Parts) -> Option<String>;
 
+    /// Answers a request that needs no login, because its address comes from a message that the node has sent.
+    fn answer_link(&self, guest: &Guest, head: &Parts, base_url: &str) -> Option<BoxFuture<'static, Reply>>;
+
     /// Logs in by the signature of a request, or returns the refusal.
     fn log_in<'a>(&'a self, guest: &'a Guest, head: &'a Parts, body: &'a [u8])
     -> BoxFuture<'a, Result<Session, Reply>>;
@@ -57,7 +60,12 @@ pub trait SignedFront: Debug + Send + Sync + 'static {
     fn refusal(&self, head: &Parts, status: StatusCode, text: String) -> Reply;
 
     /// Does a task of the console as a client of this front would. Returns names and values in the words of its protocol.
-    fn manage(&self, client: Client, task: Task) -> BoxFuture<'static, crate::Result<Vec<(String, String)>>>;
+    fn manage(
+        &self,
+        client: Client,
+        task: Task,
+        base_url: String,
+    ) -> BoxFuture<'static, crate::Result<Vec<(String, String)>>>;
 }
 
 /// What the console asks of a [`SignedFront`], which has the rules and the names for its queues and topics.

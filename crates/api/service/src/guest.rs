@@ -216,7 +216,7 @@ impl Guest {
     }
 
     /// Returns the service that checks a login. It never leaves this module, because it has no login itself.
-    fn service(&self) -> Result<Service> {
+    pub(crate) fn service(&self) -> Result<Service> {
         let starting = || ApiError::new(ErrorCode::LeaderUnavailable, "the node is starting; retry or use another one");
         Ok(Service::of(self.state.host.shared().ok_or_else(starting)?, self.identity()))
     }

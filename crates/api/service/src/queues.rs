@@ -47,7 +47,7 @@ mod worker;
 
 pub use highwater_groups::queue::{AckToken, Batching, Terms};
 
-pub(crate) use self::calls::{Call, answer_to_wire};
+pub(crate) use self::calls::{Call, Repeats, Reply, answer_to_wire};
 pub use self::calls::{Counts, Delivery, Proto, Verdict};
 pub(crate) use self::conditions::{Conditions, Oldest};
 pub(crate) use self::declared::Declared;
@@ -59,7 +59,7 @@ pub(crate) use self::mover::{Mover, Movers, OVER_LENGTH, Rule};
 pub(crate) use self::names::listing;
 pub use self::names::{AMQP_KIND, OWN_KIND, SQS_KIND};
 pub(crate) use self::partitions::CALLS_MAX;
-pub(crate) use self::router::{route, route_message};
+pub(crate) use self::router::route_message;
 pub use self::settings::default_queue_settings;
 pub(crate) use self::setup::stuck_text;
 pub(crate) use self::watch::Watches;

@@ -30,7 +30,7 @@ use tokio::sync::{OnceCell, watch};
 use crate::answers::{Answers, Requests};
 use crate::front::Resources;
 use crate::login::Login;
-use crate::queues::{Movers, Watches};
+use crate::queues::{Movers, Repeats, Watches};
 use crate::session::{Identity, Origin, RequestHead, SessionState};
 use crate::traces::{RemoteSpan, Tracer, Traces};
 use crate::webhooks::WebhookCaller;
@@ -93,6 +93,7 @@ pub(crate) struct Shared {
     pub(crate) patterns: groups::Patterns,
     pub(crate) watches: Watches,
     pub(crate) movers: Movers,
+    pub(crate) repeats: Repeats,
     pub(crate) oldest: crate::queues::Oldest,
     pub(crate) connections: crate::connections::Connections,
     pub(crate) relays: crate::relay::Relays,
@@ -140,6 +141,7 @@ impl Shared {
             patterns: groups::Patterns::default(),
             watches: Watches::default(),
             movers: Movers::default(),
+            repeats: Repeats::default(),
             oldest: Default::default(),
             connections: Default::default(),
             relays: crate::relay::Relays::default(),

@@ -3,7 +3,9 @@
 //!
 //! Never: knows Amazon's limits, names or texts; the front does.
 
+pub mod calls;
 mod changes;
+mod endpoints;
 mod move_tasks;
 pub mod record;
 mod store;
@@ -14,12 +16,13 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use highwater_metadata::{Access, SQS_GROUP};
-pub use highwater_metadata::{MoveStatus, MoveTask, Redrive, SqsQueue};
-use highwater_types::{ErrorCode, Operation, PartitionId, TopicId, TopicPartition};
+pub use highwater_metadata::{MoveStatus, MoveTask, Redrive, SigningKey, SqsQueue};
+use highwater_types::{ErrorCode, FeatureLevel, Operation, PartitionId, TopicId, TopicPartition};
 
+pub use self::endpoints::{Endpoints, NewEndpoint, Standing};
 pub use self::move_tasks::{NO_SOURCE, NO_TARGET};
 pub use self::store::NewRecord;
-pub use self::topics::SnsTopic;
+pub use self::topics::{Routed, SnsTopic, Subscription};
 use crate::queues::{Call, Counts, Worker};
 use crate::{ApiError, Result, Service};
 
@@ -31,15 +34,16 @@ impl SqsService {
     /// Returns a queue with whose topic the client may do something for as long as the request lasts.
     pub fn queue(&self, action: &'static str, operation: Operation, name: &str) -> Result<Arc<SqsQueue>> {
         self.0.hold_access(action, &Access::topic(operation, name))?;
-        self.0.sqs_queue(name)
+        Some(self.0.sqs_queue(name)?).filter(|queue| !queue.is_for_endpoint).ok_or_else(|| no_queue(name))
     }
 
     /// Returns the sorted names of the selected queues that the client may see.
     pub fn queue_names(&self, is_listed: &dyn Fn(&SqsQueue) -> bool, max: usize) -> Result<Vec<String>> {
         self.0.check_contact("list_sqs_queues")?;
         let image = self.0.router.image();
-        let listed = image.sqs_queues().filter(|queue| is_listed(queue)).map(|queue| queue.name.as_str());
+        let listed = image.sqs_queues().filter(|queue| !queue.is_for_endpoint && is_listed(queue));
         Ok(listed
+            .map(|queue| queue.name.as_str())
             .filter(|name| self.0.may(&Access::topic(Operation::Describe, name)))
             .take(max)
             .map(str::to_owned)
@@ -69,11 +73,22 @@ impl SqsService {
         })
     }
 
-    /// Deletes all messages, including those in flight.
+    /// Deletes all messages, including those in flight, and forgets the deduplication ids of a FIFO queue.
     pub fn purge<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let grant = self.0.authorize("purge_queue", &[Access::topic(Operation::Delete, name)], &String::new)?;
-            let purge = async { self.0.sqs_worker(&*self.0.sqs_queue(name)?)?.call(0, Call::Purge).await.map(drop) };
+            let forget = |queue: &mut SqsQueue| {
+                queue.purges += u64::from(queue.is_fifo && self.0.is_at(FeatureLevel::SEVENTEEN));
+                Ok(())
+            };
+            let purge = async {
+                let queue = self.0.sqs_queue(name)?;
+                self.0.sqs_worker(&queue)?.call(0, Call::Purge).await?;
+                match queue.is_fifo {
+                    true => self.0.commit_sqs(&|image| changes::edited(image, name, &forget)).await?,
+                    false => Ok(()),
+                }
+            };
             grant.end(self.0.unless_isolated("purge_queue", pin!(purge)).await)
         })
     }

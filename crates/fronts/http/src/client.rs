@@ -25,6 +25,8 @@ pub(crate) struct Client {
     pub(crate) context: Arc<Context>,
     /// What this client puts before every path. The gate adds it to headers and pages, but not to JSON.
     pub(crate) path_prefix: Arc<str>,
+    /// The address of the port for a browser that uses the console; otherwise empty.
+    pub(crate) base_url: String,
 }
 
 impl Deref for Client {
@@ -46,7 +48,7 @@ impl<S: Sync> FromRequestParts<S> for Client {
 impl Client {
     /// Has the front for SQS and SNS do something.
     pub(crate) fn manage(&self, task: Task) -> BoxFuture<'static, Result<Vec<(String, String)>>> {
-        self.context.signed.manage(self.service.clone(), task)
+        self.context.signed.manage(self.service.clone(), task, self.base_url.clone())
     }
 
     pub(crate) fn of(head: &Parts) -> Result<Self, Problem> {

@@ -208,10 +208,13 @@ impl Gate {
             return Ok(call(&self.console, head, body).await);
         }
         let service = visitor.admit(&self.login(area, caller, &head).await?, &head).await?;
+        let host = caller.forwarded_host.or_else(|| head.headers.get(header::HOST)?.to_str().ok());
+        let base_url = host.filter(|_| area == Area::Console).map(|host| caller.site.url(host)).unwrap_or_default();
         head.extensions.insert(Client {
             service: service.clone(),
             context,
             path_prefix: Arc::clone(&caller.site.prefix),
+            base_url,
         });
         let body = body::decoded(&head.headers, body)?;
         let response = match area {

@@ -59,7 +59,7 @@ async fn run(context: Arc<Context>, node: Client, sender: Arc<Sender>) {
         }
         for (name, assignment) in own {
             let drain = Shutdown::new();
-            let worker = Worker { node: node.clone(), sender: Arc::clone(&sender), assignment: assignment.clone() };
+            let worker = Worker::new(node.clone(), Arc::clone(&sender), assignment.clone());
             let task = context.resources.shutdown.spawn(worker.run(drain.clone()));
             running.insert(name, Running { assignment, drain, task });
         }

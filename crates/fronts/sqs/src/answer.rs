@@ -5,7 +5,7 @@ use std::fmt::Display;
 
 use highwater_runtime::admission::BytePermit;
 use highwater_service::front::Reply;
-use http::{HeaderName, HeaderValue, Response, header};
+use http::{HeaderName, HeaderValue, Response, StatusCode, header};
 use uuid::Uuid;
 
 use crate::dialect::Dialect;
@@ -24,13 +24,16 @@ impl Answer {
     pub(crate) fn to(dialect: Dialect, action: &str) -> Self {
         let mut out = Self::document(dialect, action);
         out.markup("", &["<", action, "Result>"]);
+        if dialect == Dialect::SqsQueryToJson {
+            append(&mut out.bytes, &["\"", action, "Response\":{\"", action, "Result\":{"]);
+        }
         out
     }
 
     /// Ends what [`Self::to`] has begun.
     pub(crate) fn finish(mut self, action: &str, request: Uuid) -> Reply {
         let id = request.to_string();
-        let is_empty = !self.dialect.is_json() && self.bytes.ends_with(format!("<{action}Result>").as_bytes());
+        let is_empty = !self.dialect.answers_json() && self.bytes.ends_with(format!("<{action}Result>").as_bytes());
         if is_empty {
             self.bytes.pop();
             self.markup("", &["/>"]);
@@ -38,6 +41,9 @@ impl Answer {
             self.markup("", &["</", action, "Result>"]);
         }
         self.markup("", &["<ResponseMetadata><RequestId>", &id, "</RequestId></ResponseMetadata>"]);
+        if self.dialect == Dialect::SqsQueryToJson {
+            append(&mut self.bytes, &["},\"ResponseMetadata\":{\"RequestId\":\"", &id, "\"}}"]);
+        }
         self.end_document(action, &id)
     }
 
@@ -50,8 +56,11 @@ impl Answer {
 
     pub(crate) fn end_document(mut self, name: &str, request_id: &str) -> Reply {
         self.markup("}", &["</", name, "Response>"]);
-        let content_type =
-            if self.dialect.is_json() { "application/x-amz-json-1.0" } else { "text/xml; charset=utf-8" };
+        let content_type = match self.dialect {
+            Dialect::SqsJson => "application/x-amz-json-1.0",
+            Dialect::SqsQueryToJson => "application/json",
+            _ => "text/xml; charset=utf-8",
+        };
         let mut response = Response::new(self.bytes.into());
         let headers = response.headers_mut();
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
@@ -109,10 +118,10 @@ impl Answer {
         write: impl Fn(&mut Self, &str, T),
     ) {
         let (key_name, value_name) = names.of_pair();
-        self.items(names, ["{", "}"], pairs, |out, (key, value)| {
-            if out.dialect.is_json() {
-                return write(out, key, value);
-            }
+        if self.dialect.is_json() {
+            return self.items(names, ["{", "}"], pairs, |out, (key, value)| write(out, key, value));
+        }
+        self.list(names, pairs, |out, (key, value)| {
             out.text(key_name, key);
             write(out, value_name, value);
         });
@@ -125,9 +134,13 @@ impl Answer {
         items: impl IntoIterator<Item = T>,
         mut write: impl FnMut(&mut Self, T),
     ) {
-        let has_whole = self.dialect.is_json() || !names.is_flat;
+        let has_whole = self.dialect.answers_json() || !names.is_flat;
         if has_whole {
-            self.name(names.whole);
+            self.name(match (self.dialect, names.whole) {
+                (Dialect::SqsQueryToJson, "Messages") => "messages",
+                (Dialect::SqsQueryToJson, "QueueUrls") => "queueUrls",
+                (_, whole) => whole,
+            });
             self.markup(open, &[]);
         }
         for item in items {
@@ -159,7 +172,11 @@ impl Answer {
     }
 
     fn string(&mut self, text: &str) {
-        if self.dialect.is_json() { escape::json(&mut self.bytes, text) } else { escape::xml(&mut self.bytes, text) }
+        if self.dialect.answers_json() {
+            escape::json(&mut self.bytes, text)
+        } else {
+            escape::xml(&mut self.bytes, text)
+        }
     }
 
     /// Returns what JSON needs before the next member or item.
@@ -168,6 +185,14 @@ impl Answer {
     }
 
     fn markup(&mut self, json: &str, xml: &[&str]) {
-        if self.dialect.is_json() { append(&mut self.bytes, &[json]) } else { append(&mut self.bytes, xml) }
+        if self.dialect.answers_json() { append(&mut self.bytes, &[json]) } else { append(&mut self.bytes, xml) }
     }
+}
+
+/// Returns an answer that is no document of the protocols.
+pub(crate) fn plain(status: StatusCode, content_type: &'static str, text: String) -> Reply {
+    let mut response = Response::new(text.into());
+    *response.status_mut() = status;
+    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
+    Reply { response, permit: None }
 }

@@ -17,7 +17,7 @@ impl<'a> Batch<'a> {
     pub(crate) fn read(params: Params<'a>, names: Names, entry: &str) -> Result<Self> {
         let entries = params.list(names)?;
         let ids = entries.iter().map(|entry| entry.required("Id")).collect::<Result<Vec<_>>>()?;
-        check_batch(entry, &ids)?;
+        check_batch(entry, &ids, !names.is_flat)?;
         Ok(Self { entries, ids })
     }
 

@@ -4,11 +4,14 @@ use highwater_service::front::Reply;
 use http::{HeaderName, HeaderValue, StatusCode};
 use uuid::Uuid;
 
-use crate::answer::Answer;
+use crate::answer::{Answer, plain};
 use crate::dialect::Dialect;
 use crate::operations::{ErrorKind as Kind, SqsError};
 
 pub(crate) fn reply(dialect: Dialect, request: Uuid, SqsError { kind, text }: &SqsError) -> Reply {
+    if *kind == Kind::UnknownOperation {
+        return plain(StatusCode::NOT_FOUND, "text/xml", "<UnknownOperationException/>\n".to_owned());
+    }
     let (code, status, id) = (code_of(dialect, *kind), status_of(dialect, *kind), request.to_string());
     let fault = if status.is_client_error() { "Sender" } else { "Receiver" };
     let mut out = Answer::document(dialect, "Error");

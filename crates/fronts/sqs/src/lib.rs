@@ -18,6 +18,8 @@ mod console;
 mod dialect;
 mod error;
 mod escape;
+mod hex;
+mod links;
 mod messages;
 mod names;
 mod operations;
@@ -43,6 +45,7 @@ use uuid::Uuid;
 use self::answer::Answer;
 use self::dialect::Dialect;
 pub use self::operations::Account;
+use self::operations::sns::{Issuer, SharedSigner};
 use self::operations::{ErrorKind, Sqs, SqsError};
 use self::request::Request;
 
@@ -50,11 +53,22 @@ use self::request::Request;
 struct Front {
     account: Account,
     clock: Clock,
+    signer: SharedSigner,
+    signs_for_queues: bool,
 }
 
-/// Returns the front. The region of the account is for requests that name none.
-pub fn front(account: Account) -> Box<dyn SignedFront> {
-    Box::new(Front { account, clock: Clock::system() })
+/// The settings of the front.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// Its region is for requests that name none.
+    pub account: Account,
+    /// False if SNS signs only the envelopes for HTTP endpoints.
+    pub signs_for_queues: bool,
+}
+
+/// Returns the front.
+pub fn front(Options { account, signs_for_queues }: Options) -> Box<dyn SignedFront> {
+    Box::new(Front { account, clock: Clock::system(), signer: SharedSigner::default(), signs_for_queues })
 }
 
 /// Returns whether a text can be the id of an account.
@@ -68,6 +82,14 @@ pub fn is_region(text: &str) -> bool {
 }
 
 impl Front {
+    fn operations(&self, client: &Client, account: Account, base_url: String) -> Sqs {
+        Sqs { service: client.sqs(), clock: client.clock().clone(), account, issuer: self.issuer(base_url) }
+    }
+
+    fn issuer(&self, base_url: String) -> Issuer {
+        Issuer { base_url, signer: Arc::clone(&self.signer), signs_for_queues: self.signs_for_queues }
+    }
+
     /// Answers with an error before the parameters are known.
     fn refuse(&self, head: &Parts, error: &SqsError) -> Reply {
         error::reply(Dialect::of(head), self.clock.unique_id(), error)
@@ -83,6 +105,10 @@ impl SignedFront for Front {
         signature::known_key(guest, head)
     }
 
+    fn answer_link(&self, guest: &Guest, head: &Parts, base_url: &str) -> Option<BoxFuture<'static, Reply>> {
+        links::answer(self, guest, head, base_url)
+    }
+
     fn log_in<'a>(
         &'a self,
         guest: &'a Guest,
@@ -96,7 +122,8 @@ impl SignedFront for Front {
     fn answer(&self, client: Client, head: &Parts, body: &[u8], base_url: String) -> BoxFuture<'static, Reply> {
         let region = signature::region_of(head).filter(|region| is_region(region));
         let region = region.map_or_else(|| Arc::clone(&self.account.region), Arc::from);
-        match Request::read(&client, Account { id: Arc::clone(&self.account.id), region }, head, body, base_url) {
+        let sqs = self.operations(&client, Account { id: Arc::clone(&self.account.id), region }, base_url);
+        match Request::read(sqs, client.user(), head, body) {
             Ok(request) => run(request, self.clock.unique_id()),
             Err(error) => Box::pin(ready(self.refuse(head, &error))),
         }
@@ -110,8 +137,9 @@ impl SignedFront for Front {
         &self,
         client: Client,
         task: Task,
+        base_url: String,
     ) -> BoxFuture<'static, highwater_service::Result<Vec<(String, String)>>> {
-        let sqs = Sqs { service: client.sqs(), clock: client.clock().clone(), account: self.account.clone() };
+        let sqs = self.operations(&client, self.account.clone(), base_url);
         Box::pin(async move { console::run(&sqs, task).await.map_err(console::api_error) })
     }
 }
@@ -128,7 +156,7 @@ fn run(request: Request, id: Uuid) -> BoxFuture<'static, Reply> {
 
 async fn act(request: &Request, out: &mut Answer) -> Result<(), SqsError> {
     let running = match request.dialect {
-        Dialect::SqsJson | Dialect::SqsQuery => match messages::action(&request.action) {
+        Dialect::SqsJson | Dialect::SqsQuery | Dialect::SqsQueryToJson => match messages::action(&request.action) {
             Some(action) => Some(action(request, out)),
             None => queues::run(request, out),
         },

@@ -111,6 +111,7 @@ fn write_checksum(out: &mut Answer, name: &str, checksum: Option<md5::Digest>) {
 async fn receive(request: &Request, out: &mut Answer) -> Result<()> {
     let params = request.params();
     let asked = Receive {
+        attempt_id: params.text("ReceiveRequestAttemptId")?,
         max: params.number("MaxNumberOfMessages")?,
         visibility_s: params.number("VisibilityTimeout")?,
         wait_s: params.number("WaitTimeSeconds")?,

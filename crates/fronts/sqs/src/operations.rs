@@ -35,6 +35,7 @@ pub(crate) struct Sqs {
     pub(crate) service: SqsService,
     pub(crate) clock: Clock,
     pub(crate) account: Account,
+    pub(crate) issuer: sns::Issuer,
 }
 
 /// The account and the region in the ARNs of an answer. All regions have the same queues and topics.

@@ -18,6 +18,7 @@ const TAGS: Names = Names::flat("Tags", "Tag");
 pub(crate) fn run<'a>(request: &'a Request, out: &'a mut Answer) -> Option<BoxFuture<'a, Result<()>>> {
     let (sqs, params) = (&request.sqs, request.params());
     Some(match request.action.as_str() {
+        "CreateQueue" | "ListQueues" if request.is_at_queue() => return None,
         "CreateQueue" => Box::pin(create(request, out)),
         "GetQueueUrl" => Box::pin(async { find(request, out) }),
         "ListQueues" => Box::pin(async { list(request, out) }),

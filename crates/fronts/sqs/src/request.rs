@@ -1,12 +1,12 @@
 //! A request after its login: the action, the parameters, and the URLs of queues.
 
-use highwater_service::Client;
 use http::request::Parts;
 use http::{Method, header};
 
 use crate::dialect::{Dialect, TARGET};
 use crate::is_account;
-use crate::operations::{Account, ErrorKind, Result, Sqs, SqsError, is_trace_header};
+use crate::operations::sns::certificate_name;
+use crate::operations::{ErrorKind, Result, Sqs, SqsError, is_trace_header};
 use crate::params::Params;
 use crate::tree::{self, Node};
 
@@ -18,13 +18,15 @@ pub(crate) struct Request {
     /// The trace that an SDK or a proxy has begun, which the messages of the request continue.
     pub(crate) trace_header: Option<String>,
     root: Node,
-    base_url: String,
     /// The path, if it is that of a queue.
     queue_path: Option<String>,
 }
 
 /// Returns whether an HTTP request is in one of Amazon's protocols.
 pub(crate) fn is_one(head: &Parts, path: &str) -> bool {
+    if head.method == Method::GET && certificate_name(path).is_some() {
+        return true;
+    }
     if path != "/" && !path.split('/').nth(1).is_some_and(is_account) {
         return false;
     }
@@ -33,14 +35,15 @@ pub(crate) fn is_one(head: &Parts, path: &str) -> bool {
     let is_form = content_type.is_some_and(|kind| kind.as_bytes().starts_with(b"application/x-www-form-urlencoded"));
     match head.method {
         Method::POST => has_action || is_form || Dialect::of(head).is_json(),
-        Method::GET => has_action,
+        Method::GET => has_action || split(path).0.is_some(),
         _ => false,
     }
 }
 
 impl Request {
-    pub(crate) fn read(client: &Client, account: Account, head: &Parts, body: &[u8], base_url: String) -> Result<Self> {
+    pub(crate) fn read(sqs: Sqs, user: Option<&str>, head: &Parts, body: &[u8]) -> Result<Self> {
         let malformed = |kind| move |fault| SqsError::new(kind, format!("The request cannot be parsed: {fault}."));
+        let queue_path = Some(head.uri.path()).filter(|path| split(path).0.is_some()).map(str::to_owned);
         let (dialect, action, root) = if let Some(target) = head.headers.get(TARGET) {
             let target = String::from_utf8_lossy(target.as_bytes());
             let action = target.strip_prefix("AmazonSQS.").unwrap_or(&target).to_owned();
@@ -49,21 +52,18 @@ impl Request {
             let forms = [head.uri.query().unwrap_or_default().as_bytes(), body];
             let root = tree::of_query(&forms).map_err(malformed(ErrorKind::MalformedQueryString))?;
             let params = Params { node: &root, is_json: false };
-            let missing = || SqsError { kind: ErrorKind::MissingAction, ..SqsError::missing("Action") };
-            (Dialect::of_version(params.text("Version")?), params.text("Action")?.ok_or_else(missing)?.to_owned(), root)
+            let kind = if head.method == Method::GET { ErrorKind::UnknownOperation } else { ErrorKind::MissingAction };
+            let action = params.text("Action")?.ok_or_else(|| SqsError { kind, ..SqsError::missing("Action") })?;
+            (Dialect::of_query(head, params.text("Version")?, action), action.to_owned(), root)
         };
-        let queue_path = Some(head.uri.path()).filter(|path| split(path).0.is_some()).map(str::to_owned);
         let trace = head.headers.get("x-amzn-trace-id").and_then(|value| value.to_str().ok());
-        Ok(Self {
-            sqs: Sqs { service: client.sqs(), clock: client.clock().clone(), account },
-            dialect,
-            action,
-            user: client.user().map(str::to_owned),
-            trace_header: trace.filter(|it| is_trace_header(it)).map(str::to_owned),
-            root,
-            base_url,
-            queue_path,
-        })
+        let trace_header = trace.filter(|it| is_trace_header(it)).map(str::to_owned);
+        Ok(Self { sqs, dialect, action, user: user.map(str::to_owned), trace_header, root, queue_path })
+    }
+
+    /// Returns whether the Query protocol is used at the URL of a queue, which has only the actions about that queue.
+    pub(crate) fn is_at_queue(&self) -> bool {
+        self.queue_path.is_some() && !self.dialect.is_json()
     }
 
     pub(crate) fn params(&self) -> Params<'_> {
@@ -84,7 +84,7 @@ impl Request {
     }
 
     pub(crate) fn queue_url(&self, name: &str) -> String {
-        format!("{}/{}/{name}", self.base_url, self.sqs.account().id)
+        format!("{}/{}/{name}", self.sqs.issuer.base_url, self.sqs.account().id)
     }
 }
 

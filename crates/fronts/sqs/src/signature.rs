@@ -27,6 +27,11 @@ pub(crate) fn known_key(guest: &Guest, head: &Parts) -> Option<String> {
     Some(Claim::of(head).ok()??.key_id.to_string()).filter(|id| guest.has_access_key(id))
 }
 
+/// Returns whether a request says who has sent it, truly or not.
+pub(crate) fn is_claimed(head: &Parts) -> bool {
+    head.headers.contains_key(AUTHORIZATION) || !matches!(Claim::of(head), Ok(None))
+}
+
 /// Logs in the sender of a request.
 pub(crate) async fn log_in(guest: &Guest, head: &Parts, body: &[u8]) -> Result<Session, SqsError> {
     let claim = match Claim::of(head) {

@@ -48,6 +48,7 @@ pub(crate) fn run<'a>(request: &'a Request, out: &'a mut Answer) -> Option<BoxFu
         "AddPermission" => Box::pin(add_permission(sqs, params)),
         "RemovePermission" => Box::pin(async move { sqs.remove_topic_permission(get(TOPIC)?, get("Label")?).await }),
         "Subscribe" => Box::pin(subscribe(sqs, params, out)),
+        "ConfirmSubscription" => Box::pin(confirm(sqs, params, out)),
         "Unsubscribe" => Box::pin(async move { sqs.unsubscribe(get(SUBSCRIPTION)?).await }),
         "ListSubscriptions" => Box::pin(async move { list_subscriptions(sqs, None, params, out) }),
         "ListSubscriptionsByTopic" => Box::pin(async move { list_subscriptions(sqs, Some(get(TOPIC)?), params, out) }),
@@ -169,8 +170,21 @@ fn list_topics(sqs: &Sqs, params: Params<'_>, out: &mut Answer) -> Result<()> {
 
 async fn subscribe(sqs: &Sqs, params: Params<'_>, out: &mut Answer) -> Result<()> {
     let [topic, protocol, endpoint] = [TOPIC, "Protocol", "Endpoint"].map(|name| required(params, name));
-    out.text(SUBSCRIPTION, &sqs.subscribe(topic?, protocol?, endpoint?, &params.map(ATTRIBUTES)?).await?);
+    let (arn, is_pending) = sqs.subscribe(topic?, protocol?, endpoint?, &params.map(ATTRIBUTES)?).await?;
+    let is_hidden = is_pending && !is_true(params, "ReturnSubscriptionArn")?;
+    out.text(SUBSCRIPTION, if is_hidden { "pending confirmation" } else { &arn });
     Ok(())
+}
+
+async fn confirm(sqs: &Sqs, params: Params<'_>, out: &mut Answer) -> Result<()> {
+    let (topic, token) = (required(params, TOPIC)?, required(params, "Token")?);
+    let protector = is_true(params, "AuthenticateOnUnsubscribe")?.then_some(&sqs.service);
+    out.text(SUBSCRIPTION, &sqs.confirmations().confirm(topic, token, protector).await?);
+    Ok(())
+}
+
+fn is_true(params: Params<'_>, name: &str) -> Result<bool> {
+    Ok(params.text(name)?.is_some_and(|flag| flag.eq_ignore_ascii_case("true")))
 }
 
 fn list_subscriptions(sqs: &Sqs, topic: Option<&str>, params: Params<'_>, out: &mut Answer) -> Result<()> {

@@ -15,6 +15,7 @@ mod quotas;
 mod restore;
 mod shares;
 mod sqs;
+mod subscriptions;
 mod tiering;
 mod tokens;
 mod topics;

@@ -37,7 +37,7 @@ use crate::group_config::{GroupConfig, GroupOverrides};
 use crate::node::{Member, NodeRegistration};
 use crate::quota::{Limits, Quota};
 use crate::record::MetadataRecord;
-use crate::sqs::SqsQueue;
+use crate::sqs::{SigningKey, SqsQueue};
 use crate::token::Token;
 use crate::topic::Topic;
 use crate::user::User;
@@ -73,6 +73,7 @@ pub struct MetadataImage {
     quotas: Arc<BTreeMap<QuotaEntity, Limits>>,
     topology: Topology,
     sqs_queues: RedBlackTreeMapSync<String, Arc<SqsQueue>>,
+    signing_key: Option<Arc<SigningKey>>,
     groups: RedBlackTreeMapSync<String, GroupOverrides>,
     group_creators: RedBlackTreeMapSync<String, UserName>,
 }
@@ -340,6 +341,7 @@ impl MetadataImage {
             MetadataRecord::SqsQueueSet(queue) => self.set_sqs_queue(queue),
             MetadataRecord::SqsQueueDeleted { name } => drop(self.sqs_queues.remove_mut(name.as_str())),
             MetadataRecord::SqsMoveAdvanced(progress) => self.advance_sqs_move(progress),
+            MetadataRecord::SigningKeySet(key) => self.signing_key = Some(Arc::clone(key)),
             MetadataRecord::QuotaSet(quota) => self.set_quota(quota),
         }
     }

@@ -58,7 +58,7 @@ pub use settings::{
     TopicSettings,
 };
 pub use shared_bucket::{BucketFound, SharedBucket};
-pub use sqs::{MoveProgress, MoveStatus, MoveTask, Redrive, SQS_GROUP, SqsCommand, SqsQueue};
+pub use sqs::{MoveProgress, MoveStatus, MoveTask, Redrive, SQS_GROUP, SigningKey, SqsCommand, SqsQueue};
 pub use token::Token;
 pub use topic::{GROUPS_TOPIC, Topic, TopicHolder, is_internal};
 pub use user::{ROLES_MAX, User, Verifier};

@@ -24,7 +24,7 @@ use crate::group_config::GroupOverrides;
 use crate::node::{NodeRegistration, NodeState};
 use crate::quota::Quota;
 use crate::settings::TopicSettings;
-use crate::sqs::{MoveProgress, SqsQueue};
+use crate::sqs::{MoveProgress, SigningKey, SqsQueue};
 use crate::token::Token;
 use crate::topic::Topic;
 use crate::user::User;
@@ -149,6 +149,8 @@ pub enum MetadataRecord {
     },
     /// A move task has moved more messages.
     SqsMoveAdvanced(MoveProgress),
+    /// The nodes sign the envelopes of SNS with this key.
+    SigningKeySet(Arc<SigningKey>),
     /// A deleted topic may have objects in the bucket.
     RemainsSet(crate::Remains),
     /// The objects of a deleted topic are removed, or belong to a restored one.
@@ -207,6 +209,7 @@ oneof! {
         SqsQueueSet(queue) = 40,
         SqsQueueDeleted { name = 1 } = 41,
         SqsMoveAdvanced(progress) = 42,
+        SigningKeySet(key) = 43,
         AccessKeySet(key) = 45,
         AccessKeyRemoved { id = 1 } = 46,
         RemainsSet(remains) = 50,
@@ -315,6 +318,7 @@ impl fmt::Display for MetadataRecord {
             Self::SqsQueueSet(queue) => write!(f, "sqs-queue-set name={} version={}", queue.name, queue.version),
             Self::SqsQueueDeleted { name } => write!(f, "sqs-queue-deleted name={name}"),
             Self::SqsMoveAdvanced(it) => write!(f, "sqs-move-advanced name={} moved={}", it.queue, it.moved),
+            Self::SigningKeySet(_) => write!(f, "signing-key-set"),
             Self::QuotaSet(Quota { entity, limits }) => {
                 write!(f, "quota-set {entity}")?;
                 limits.iter().try_for_each(|(kind, limit)| write!(f, " {kind}={limit}"))

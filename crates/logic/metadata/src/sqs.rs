@@ -3,7 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bytes::Bytes;
+use highwater_routing::topology::Binding;
 use highwater_types::{Timestamp, TopicId, TopicName, codes, message, oneof};
+
+use crate::Webhook;
 
 /// The queue group of an SQS queue's topic.
 pub const SQS_GROUP: &str = "sqs";
@@ -45,6 +49,11 @@ pub struct SqsQueue {
     pub tags: BTreeMap<String, String>,
     /// The last tasks that have moved its messages, the newest first. All but the first have ended.
     pub move_tasks: Vec<MoveTask>,
+    /// `true` if it holds what an SNS topic has yet to send to one HTTP endpoint. The webhook with its name is its only
+    /// receiver, and it ends with that subscription. Needs feature level 17, as does the next field.
+    pub is_for_endpoint: bool,
+    /// How often a FIFO queue was purged. Each purge begins a new set of deduplication ids.
+    pub purges: u64,
 }
 
 message! {
@@ -52,6 +61,7 @@ message! {
         topic = 1, name = 2, is_adopted = 3, version = 4, created_at = 5, modified_at = 6, is_fifo = 7,
         visibility_s = 8, delay_s = 9, wait_s = 10, retention_s = 11, message_bytes_max = 12, deduplicates_content = 13,
         deduplicates_by_group = 14, redrive = 15, other_attributes = 16, tags = 17, move_tasks = 18,
+        is_for_endpoint = 19, purges = 20,
     }
 }
 
@@ -77,6 +87,8 @@ impl SqsQueue {
             other_attributes: BTreeMap::new(),
             tags: BTreeMap::new(),
             move_tasks: Vec::new(),
+            is_for_endpoint: false,
+            purges: 0,
         }
     }
 
@@ -158,6 +170,23 @@ pub struct MoveProgress {
 
 message! { MoveProgress { queue = 1, task = 2, moved = 3 } }
 
+/// The key with which all nodes sign the envelopes of SNS.
+#[derive(Clone, PartialEq, Eq)]
+pub struct SigningKey {
+    /// An RSA key in PKCS #8.
+    pub secret: Bytes,
+    /// Its certificate in PEM.
+    pub certificate: String,
+}
+
+message! { SigningKey { secret = 1, certificate = 2 } }
+
+impl std::fmt::Debug for SigningKey {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("SigningKey").finish_non_exhaustive()
+    }
+}
+
 /// A command about an SQS queue. One that rests on an earlier state of the queue or of its topic changes nothing, and is
 /// answered with [`Reply::Outdated`](crate::Reply::Outdated).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -170,6 +199,16 @@ pub enum SqsCommand {
     Delete(TopicId),
     /// Records the progress of a move task.
     Advance(MoveProgress),
+    /// Subscribes the URL of a webhook to an SNS topic, unless it is subscribed. This creates the topic of the webhook,
+    /// to which the binding leads, and its queue. Needs feature level 17, as does the next command.
+    Subscribe { binding: Binding, webhook: Arc<Webhook> },
+    /// Gives the cluster its key, unless it has one.
+    EnsureSigningKey(Arc<SigningKey>),
 }
 
-oneof! { SqsCommand { Create(queue) = 1, Replace(queue) = 2, Delete(topic) = 3, Advance(progress) = 4 } }
+oneof! {
+    SqsCommand {
+        Create(queue) = 1, Replace(queue) = 2, Delete(topic) = 3, Advance(progress) = 4,
+        Subscribe { binding = 1, webhook = 2 } = 5, EnsureSigningKey(key) = 6,
+    }
+}

@@ -3,6 +3,7 @@
 //! Invariant: a policy that was accepted once stays valid, because stored policies are parsed again at each start.
 
 mod condition;
+mod faults;
 #[cfg(test)]
 mod tests;
 
@@ -11,6 +12,7 @@ use std::cell::OnceCell;
 use serde_json::{Map, Value as Json};
 
 use self::condition::{Condition, OPERATORS};
+pub use self::faults::unparsed;
 use crate::table::{Table, Value};
 
 /// The argument of a binding that has its policy, as JSON text.
@@ -104,9 +106,10 @@ impl Rule {
         if text.len() > POLICY_BYTES_MAX {
             return Err(format!("Filter policy can not be larger than {POLICY_BYTES_MAX} bytes"));
         }
-        let rule = match text.parse().map_err(|error| format!("failed to parse JSON. {error}"))? {
+        let rule = match text.parse().map_err(|error| unparsed(text, &error))? {
             Json::Object(object) if object.is_empty() => Self(Vec::new()),
-            Json::Object(object) => Self::parse(&object, may_nest)?,
+            Json::Object(object) => Self::parse(&object, may_nest)
+                .map_err(|fault| faults::located(&Json::Object(object.clone()).to_string(), fault))?,
             _ => return Err("Filter is not an object".to_owned()),
         };
         if rule.keys() > KEYS_MAX {
@@ -185,7 +188,7 @@ impl Term {
             }
             Json::Object(object) if may_nest => Ok(Self::Nested(key.to_owned(), Rule::parse(object, may_nest)?)),
             Json::Object(_) => Err(NOT_NESTED.to_owned()),
-            _ => Err(format!("\"{key}\" must be an object or an array")),
+            _ => Err(format!("\"{key}\"{}", faults::NO_LIST)),
         }
     }
 }

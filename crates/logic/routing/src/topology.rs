@@ -42,7 +42,9 @@ pub use self::policy::{Applied, ApplyTo, Policy, is_policy_key};
 pub use self::queue::{ConnectionId, DeclareQueue, Home, Queue, QueueId};
 pub use self::request::Request;
 pub use self::route::{Envelope, Routed, Target, routing_keys};
-pub use self::subscription::{FIFO_SUFFIX, SNS_VHOST, no_subscription};
+pub use self::subscription::{
+    DEAD_LETTER_QUEUE, FIFO_SUFFIX, SNS_NAME_BYTES_MAX, SNS_VHOST, SUBSCRIPTION_ID, no_subscription,
+};
 pub use self::usage::Creator;
 use self::vhost::Vhost;
 pub use self::vhost_settings::VhostSettings;

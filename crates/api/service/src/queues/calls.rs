@@ -4,6 +4,7 @@
 
 mod answer;
 mod older;
+mod repeats;
 mod send;
 
 use bytes::Bytes;
@@ -13,6 +14,7 @@ use highwater_types::wire::{self, DecodeError, Raw, malformed};
 use highwater_types::{Offset, PartitionId, Timestamp, TopicId, codes, message, oneof};
 
 pub(crate) use self::answer::answer_to_wire;
+pub(crate) use self::repeats::Repeats;
 use crate::{ApiError, Result};
 
 const FORMAT: u8 = 1;
@@ -37,6 +39,8 @@ pub(crate) enum Call {
         records: Vec<(Bytes, Proto<v1::Record>)>,
         /// True if they leave another queue afterwards.
         is_move: bool,
+        /// Asks for the headers of the earlier records that make these duplicates. Needs feature level 17.
+        tells_originals: bool,
     },
     /// Leases the messages that are deliverable now.
     Take(Take),
@@ -68,7 +72,7 @@ pub(crate) enum Call {
 
 oneof! {
     Call {
-        Store { records = 1, is_move = 2 } = 1, Take(take) = 2,
+        Store { records = 1, is_move = 2, tells_originals = 3 } = 1, Take(take) = 2,
         Wait { wait_ms = 1, awaited = 2 } = 3, Remove { tokens = 1 } = 4,
         SetLeases { leases = 1 } = 5, Count {} = 6, Purge {} = 7, Settle { outcomes = 1 } = 8, Abandon { tokens = 1 } = 9,
         Attend(attendance) = 10,
@@ -85,9 +89,11 @@ pub(crate) struct Take {
     pub(super) bytes_max: usize,
     /// False if the caller's answer has other messages already.
     pub(super) is_first: bool,
+    /// The id under which the client may repeat this request, to get the same messages. Needs feature level 17.
+    pub(super) repeat_id: Option<String>,
 }
 
-message! { Take { max = 1, lease_ms = 2, terms = 3, bytes_max = 4, is_first = 5 } }
+message! { Take { max = 1, lease_ms = 2, terms = 3, bytes_max = 4, is_first = 5, repeat_id = 6 } }
 
 /// The workers of a queue on one node.
 #[derive(Clone, Debug, Default)]
@@ -121,16 +127,22 @@ pub(crate) struct Reply {
     pub(super) next_bytes: usize,
     /// The next message, if it has to come from the bucket first.
     pub(super) awaited: Option<Offset>,
+    /// The originals of duplicates without their values, as far as the log still has them.
+    pub(crate) originals: Vec<Proto<v1::Record>>,
 }
 
 message! {
     Reply {
         offsets = 1, deliveries = 2, is_over_limit = 3, verdicts = 4, counts = 5, settled = 6, ready = 7, is_drained = 8,
-        is_held_back = 9, bytes = 10, next_bytes = 11, awaited = 12,
+        is_held_back = 9, bytes = 10, next_bytes = 11, awaited = 12, originals = 13,
     }
 }
 
 impl Reply {
+    pub(crate) fn stored_at(offsets: Vec<u64>) -> Self {
+        Self { offsets, ..Self::default() }
+    }
+
     /// Stands for the reply of a partition in an election. No leader sets both flags.
     pub(super) fn without_leader() -> Self {
         Self { is_drained: true, is_held_back: true, ..Self::default() }

@@ -77,9 +77,7 @@ impl Declared {
     pub(super) fn dead_letter_queues(&self, image: &MetadataImage) -> Vec<Self> {
         let mut queues: Vec<Self> = match self {
             Self::Amqp(queue) => image.topology().dead_letter_queues(queue).into_iter().map(Self::Amqp).collect(),
-            Self::Sqs(queue) => {
-                queue.redrive.iter().filter_map(|it| image.sqs_queue(&it.target)).cloned().map(Self::Sqs).collect()
-            }
+            Self::Sqs(queue) => Vec::from_iter(image.redrive_target(queue).cloned().map(Self::Sqs)),
         };
         queues.retain(|other| other.name() != self.name());
         queues
@@ -117,6 +115,7 @@ impl Declared {
                 (on_expiry, "on-expiry", "it follows from its dead-letter exchange"),
             ],
             Self::Sqs(queue) => &[
+                (attempts && queue.is_for_endpoint, "max-attempts", "set the DeliveryPolicy of its subscription"),
                 (
                     now.lease_ms != next.lease_ms && !next.lease_ms.is_multiple_of(1_000),
                     "lease",
@@ -237,7 +236,7 @@ fn of_sqs(existing: Option<QueueConfig>, queue: &SqsQueue) -> QueueConfig {
         lease_ms,
         lease_total_ms_max: config.lease_total_ms_max.max(lease_ms),
         attempts_max: queue.redrive.as_ref().map_or(1_000, |redrive| redrive.receives_max),
-        retries_without_limit: queue.redrive.is_none(),
+        retries_without_limit: queue.redrive.is_none() && !queue.is_for_endpoint,
         order: if queue.is_fifo { Order::Key } else { Order::None },
         delays_keep_order: queue.is_fifo,
         on_expiry: OnExpiry::Drop,

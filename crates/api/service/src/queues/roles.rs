@@ -10,7 +10,7 @@ use std::sync::Arc;
 use highwater_metadata::MetadataImage;
 use highwater_proto::v1::{self, DeathCause, QueueRole};
 use highwater_routing::message::{DeathReason, Message};
-use highwater_routing::topology::{Queue, QueueOptions};
+use highwater_routing::topology::{DEAD_LETTER_QUEUE, Queue, QueueOptions, SNS_VHOST};
 use highwater_types::Timestamp;
 use highwater_types::batch::Record;
 use highwater_types::protocol_headers::{SQS_DIED_AT, SQS_RECEIVES, SQS_SOURCE};
@@ -93,7 +93,9 @@ pub(super) struct Targets<'a>(&'a MetadataImage, BTreeSet<&'a str>);
 
 impl<'a> Targets<'a> {
     pub(super) fn of(image: &'a MetadataImage) -> Self {
-        Self(image, image.sqs_queues().filter_map(|it| it.redrive.as_ref()).map(|it| it.target.as_str()).collect())
+        let of_queues = image.sqs_queues().filter_map(|it| it.redrive.as_ref()).map(|it| it.target.as_str());
+        let of_subscriptions = image.topology().bindings(SNS_VHOST).filter_map(|it| it.text(DEAD_LETTER_QUEUE));
+        Self(image, of_queues.chain(of_subscriptions).collect())
     }
 
     /// Returns whether a message that waits in a queue is a dead letter, and not a job.

@@ -43,7 +43,7 @@ pub(crate) fn route_message(
     is_dead: bool,
 ) -> Result<(Vec<Address>, u64), Refusal> {
     let (exchange, key, headers) = (&message.exchange, &message.routing_key, message.properties.headers.as_ref());
-    let envelope = Envelope { vhost, exchange, key, headers, content: None, properties: Some(&message.properties) };
+    let envelope = Envelope { vhost, exchange, key, headers, properties: Some(&message.properties) };
     let (addresses, routed) = route(image, &envelope, |queue| is_dead && message.would_cycle(queue))?;
     Ok((addresses, delay_ms(&routed, message)))
 }

@@ -15,7 +15,7 @@ use highwater_groups::queue::{AckToken, GroupId, Terms, WorkerId};
 use highwater_metadata::Topic;
 use highwater_proto::v1;
 use highwater_runtime::admission::BytePermit;
-use highwater_types::{QuotaKind, TopicName};
+use highwater_types::{FeatureLevel, QuotaKind, TopicName};
 
 use super::calls::{Call, Delivery, Proto, Reply, Take, Verdict};
 use super::limits::ANSWER_BYTES;
@@ -37,6 +37,8 @@ pub struct Worker {
     pub(super) group: GroupId,
     pub(super) name: WorkerId,
     pub terms: Terms,
+    /// The id under which the client may repeat its request, to get the same messages.
+    pub repeat_id: Option<String>,
     /// Its only partition, if it has named one.
     pub(super) partition: Option<u32>,
     /// How overviews count it.
@@ -80,6 +82,7 @@ impl Worker {
             name: if name.is_empty() { generated() } else { WorkerId::new(name) }?,
             topic: service.router.topic(&TopicName::new(topic)?)?,
             terms: Terms::default(),
+            repeat_id: None,
             partition,
             is_pinned: partition.is_some(),
             is_polling: false,
@@ -168,8 +171,10 @@ impl Worker {
             let permit = if is_first { Some(memory.acquire(bytes_max).await?) } else { memory.try_acquire(bytes_max) };
             let Some(mut permit) = permit else { return Ok(Default::default()) };
             let (terms, lease_ms) = (self.terms.clone(), self.terms.lease_ms.unwrap_or(0));
-            let reply = match self.call(partition, Call::Take(Take { max, lease_ms, terms, bytes_max, is_first })).await
-            {
+            let is_known = |_: &String| self.service.is_at(FeatureLevel::SEVENTEEN);
+            let take =
+                Take { max, lease_ms, terms, bytes_max, is_first, repeat_id: self.repeat_id.clone().filter(is_known) };
+            let reply = match self.call(partition, Call::Take(take)).await {
                 Err(error) if is_elsewhere(&error) => Reply::without_leader(),
                 reply => reply?,
             };

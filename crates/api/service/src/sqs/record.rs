@@ -59,6 +59,10 @@ pub(crate) fn redriven(mut record: v1::Record) -> v1::Record {
 
 /// Returns the copy for a dead-letter queue. It keeps its id and its count, and in a standard queue also its age.
 pub(crate) fn dead_lettered(source: &SqsQueue, record: v1::Record, attempts: u32, at: Timestamp) -> v1::Record {
+    // The first queue that a receiver knows is the one that gets this copy.
+    if source.is_for_endpoint {
+        return renewed(super::calls::without_terms(record));
+    }
     let receives = earlier_receives(&record).saturating_add(attempts);
     let kept = [
         (ID, id_of(source, &record).to_string()),

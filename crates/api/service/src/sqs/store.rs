@@ -5,13 +5,13 @@ use futures_util::future::BoxFuture;
 use highwater_metadata::SqsQueue;
 use highwater_proto::v1;
 use highwater_types::protocol_headers::SQS_SENDER;
-use highwater_types::{Operation, PartitionId, QuotaKind};
+use highwater_types::{FeatureLevel, Operation, PartitionId, QuotaKind};
 use ring::digest::{SHA256, digest};
 
 use super::{SqsService, record};
 use crate::messaging::protocol::Stored;
 use crate::produce::plain::{batch_of, bytes_at_most};
-use crate::queues::{Call, Proto};
+use crate::queues::{Call, Proto, Reply};
 use crate::{Budget, Publish, Result, Service};
 
 #[derive(Debug)]
@@ -32,7 +32,10 @@ impl SqsService {
     /// Returns the offsets when a majority has synced the records. The caller holds the permit for their bytes. After an error,
     /// some of the first ones may be stored.
     pub fn send<'a>(&'a self, name: &'a str, records: Vec<NewRecord>) -> BoxFuture<'a, Result<Vec<u64>>> {
-        Box::pin(async move { self.0.sqs_store(&*self.queue("send_message", Operation::Write, name)?, records).await })
+        Box::pin(async move {
+            let queue = self.queue("send_message", Operation::Write, name)?;
+            Ok(self.0.sqs_store(&queue, records, false).await?.offsets)
+        })
     }
 }
 
@@ -41,23 +44,30 @@ impl Service {
         &'a self,
         queue: &'a SqsQueue,
         mut new: Vec<NewRecord>,
-    ) -> BoxFuture<'a, Result<Vec<u64>>> {
+        wants_originals: bool,
+    ) -> BoxFuture<'a, Result<Reply>> {
         Box::pin(async move {
             for NewRecord { record, .. } in &mut new {
                 record.headers.extend(self.login().name().map(|user| record::header(SQS_SENDER, user.to_owned())));
             }
-            let Some(keys) =
-                new.iter().map(|it| it.key.as_ref().map(|(scope, id)| key_of(scope, id))).collect::<Option<Vec<_>>>()
-            else {
-                return self.publish_to(queue, new.into_iter().map(|it| (Some(0), it.record)).collect()).await;
+            let key = |(scope, id): &(String, String)| match queue.purges {
+                0 => key_of(scope, id),
+                purges => key_of(&format!("{scope}\n{purges}"), id),
+            };
+            let Some(keys) = new.iter().map(|it| it.key.as_ref().map(key)).collect::<Option<Vec<_>>>() else {
+                let offsets = self.publish_to(queue, new.into_iter().map(|it| (Some(0), it.record)).collect()).await?;
+                return Ok(Reply::stored_at(offsets));
             };
             let (records, tracer): (Vec<_>, _) = (new.into_iter().map(|it| it.record).collect(), self.tracer());
             self.pay(QuotaKind::ProducerByteRate, || records.iter().map(bytes_at_most).sum()).await;
             let batch = tracer.is_on().then(|| batch_of(&records, self.clock.now()).ok()).flatten();
             let mut span = tracer.publish(queue.name.as_str(), PartitionId::new(0), batch.as_ref());
-            let call =
-                Call::Store { records: keys.into_iter().zip(records.into_iter().map(Proto)).collect(), is_move: false };
-            Ok(self.sqs_worker(queue)?.call(0, call).await.inspect_err(|error| span.refused(error))?.offsets)
+            let call = Call::Store {
+                records: keys.into_iter().zip(records.into_iter().map(Proto)).collect(),
+                is_move: false,
+                tells_originals: wants_originals && self.is_at(FeatureLevel::SEVENTEEN),
+            };
+            self.sqs_worker(queue)?.call(0, call).await.inspect_err(|error| span.refused(error))
         })
     }
 
@@ -73,7 +83,10 @@ impl Service {
             (key, Proto(if source.is_adopted { record::without_sender(copy) } else { copy }))
         };
         self.sqs_worker(target)?
-            .call(0, Call::Store { records: copies.into_iter().map(keyed).collect(), is_move: true })
+            .call(
+                0,
+                Call::Store { records: copies.into_iter().map(keyed).collect(), is_move: true, tells_originals: false },
+            )
             .await
             .map(drop)
     }

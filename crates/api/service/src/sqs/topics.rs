@@ -7,15 +7,15 @@ use std::sync::Arc;
 
 use futures_util::{StreamExt, stream};
 use highwater_metadata::{Access, MetadataImage, SqsQueue, queue_names};
+use highwater_proto::v1;
 use highwater_routing::filter::Content;
 use highwater_routing::refusal::Refusal;
-use highwater_routing::topology::{Binding, Envelope, Exchange, Request, SNS_VHOST};
+use highwater_routing::topology::{Binding, Exchange, Request, SNS_VHOST, SUBSCRIPTION_ID};
 use highwater_runtime::blocking;
-use highwater_types::{ErrorCode, Operation, TopicId};
+use highwater_types::{ErrorCode, Operation, TopicId, TopicName};
+use uuid::Uuid;
 
-use super::{NewRecord, SqsService};
-use crate::messaging::protocol::Address;
-use crate::queues::route;
+use super::{NewRecord, SqsService, Standing};
 use crate::topology::VirtualHost;
 use crate::{ApiError, Result};
 
@@ -32,37 +32,76 @@ pub struct SnsTopic {
     image: Arc<MetadataImage>,
 }
 
+/// A queue or an HTTP endpoint that gets the messages of a topic.
+#[derive(Clone, Debug)]
+pub struct Subscription {
+    pub binding: Arc<Binding>,
+    /// Tells it from the other subscriptions of its topic.
+    pub id: TopicId,
+    /// `None` while the queue does not exist.
+    queue: Option<Arc<SqsQueue>>,
+}
+
+/// The subscriptions that select messages, each with these in their order.
+pub type Routed<M> = Vec<(Subscription, Vec<Arc<M>>)>;
+type Copier<'a, M> = &'a (dyn Fn(&M, &Subscription, &SqsQueue) -> NewRecord + Sync);
+
+impl Subscription {
+    pub(super) fn of(image: &MetadataImage, binding: &Arc<Binding>) -> Option<Self> {
+        let name = binding.destination.name();
+        let stored = binding.text(SUBSCRIPTION_ID).and_then(|id| Uuid::try_parse(id).ok()).map(TopicId::new);
+        let id = stored.or_else(|| Some(image.topic(&TopicName::new(name).ok()?)?.id))?;
+        Some(Self { binding: Arc::clone(binding), id, queue: image.sqs_queue(name).cloned() })
+    }
+
+    pub fn is_of_endpoint(&self) -> bool {
+        self.queue.as_ref().is_some_and(|queue| queue.is_for_endpoint)
+    }
+
+    pub(super) const fn queue(&self) -> Option<&Arc<SqsQueue>> {
+        self.queue.as_ref()
+    }
+}
+
 impl SnsTopic {
-    /// Returns the subscriptions with their queues, sorted by these.
-    pub fn subscriptions(&self) -> impl Iterator<Item = (&Arc<Binding>, &Arc<SqsQueue>)> {
+    /// Returns the subscriptions, sorted by queue.
+    pub fn subscriptions(&self) -> impl Iterator<Item = Subscription> {
         let bindings = self.image.topology().subscriptions(&self.exchange.name);
-        bindings.filter_map(|binding| Some((binding, self.image.sqs_queue(binding.destination.name())?)))
+        bindings.filter_map(|binding| Subscription::of(&self.image, binding))
     }
 
-    pub fn subscription(&self, queue: TopicId) -> Option<(&Arc<Binding>, &Arc<SqsQueue>)> {
-        let queue = self.image.sqs_queue_of_topic(queue)?;
-        Some((self.image.topology().subscription(&self.exchange.name, queue.name.as_str())?, queue))
+    pub fn subscription(&self, id: TopicId) -> Option<Subscription> {
+        let of_topic = self.image.topic_by_id(id).and_then(|topic| self.subscription_of(topic.name.as_str()));
+        of_topic.into_iter().chain(self.subscriptions()).find(|subscription| subscription.id == id)
     }
 
-    /// Returns the messages that each queue gets, in their order.
-    fn route<M>(&self, messages: Vec<Arc<M>>, content: fn(&M) -> Content<'_>) -> BTreeMap<TopicId, Vec<Arc<M>>> {
-        let mut by_queue = BTreeMap::<_, Vec<_>>::new();
+    pub fn subscription_of(&self, queue: &str) -> Option<Subscription> {
+        Subscription::of(&self.image, self.image.topology().subscription(&self.exchange.name, queue)?)
+    }
+
+    /// Finds the confirmed subscriptions that select each of these messages, which have so many bytes together.
+    pub async fn route<M: Send + Sync + 'static>(
+        &self,
+        (messages, bytes): (&[Arc<M>], usize),
+        content: fn(&M) -> Content<'_>,
+    ) -> Result<Routed<M>> {
+        let name = &self.exchange.name;
+        if self.image.topology().subscriptions(name).nth(INLINE_WORK_MAX / bytes.max(1)).is_none() {
+            return Ok(self.select(messages, content));
+        }
+        let (topic, messages) = (self.clone(), messages.to_vec());
+        blocking(move || topic.select(&messages, content)).await.map_err(|_| ApiError::shutting_down())
+    }
+
+    fn select<M>(&self, messages: &[Arc<M>], content: fn(&M) -> Content<'_>) -> Routed<M> {
+        let mut by_queue = BTreeMap::new();
         for message in messages {
-            let envelope = Envelope {
-                properties: None,
-                vhost: SNS_VHOST,
-                exchange: &self.exchange.name,
-                key: "",
-                headers: None,
-                content: Some(&content(&message)),
-            };
-            for address in route(&self.image, &envelope, |_| false).unwrap_or_default().0 {
-                if let Address::Partition { id } = address {
-                    by_queue.entry(id.topic).or_default().push(Arc::clone(&message));
-                }
+            for binding in self.image.topology().selected(&self.exchange.name, &content(message)) {
+                by_queue.entry(&binding.destination).or_insert((binding, Vec::new())).1.push(Arc::clone(message));
             }
         }
-        by_queue
+        let found = by_queue.into_values().filter_map(|(it, all)| Some((Subscription::of(&self.image, it)?, all)));
+        found.filter(|(subscription, _)| subscription.standing() == Standing::Confirmed).collect()
     }
 }
 
@@ -81,8 +120,13 @@ impl SqsService {
         Ok(seen.filter_map(|it| self.existing_topic(&it.name)).collect())
     }
 
-    pub fn sees(&self, queue: &SqsQueue) -> bool {
-        self.0.may(&Access::topic(Operation::Describe, queue.name.as_str()))
+    /// The URL of an endpoint may contain a secret, so seeing it takes the same as seeing webhooks.
+    pub fn sees(&self, subscription: &Subscription) -> bool {
+        self.0.may(&seeing(subscription))
+    }
+
+    pub fn check_sight(&self, action: &'static str, subscription: &Subscription) -> Result<()> {
+        self.0.check(action, &seeing(subscription))
     }
 
     /// Checks, makes and audits a change to a topic, and returns what has become of it.
@@ -94,50 +138,64 @@ impl SqsService {
         VirtualHost::new(self.0.clone(), SNS_VHOST).submit_as(request).await.map(|_| self.existing_topic(name))
     }
 
-    /// Stores a copy of each message in the queues that select it. The caller holds the permit for their `bytes`. After an
-    /// error, some queues may have their copies.
-    pub async fn publish<M: Send + Sync + 'static>(
+    /// Stores the copies of messages. The caller holds the permit for their `bytes`. After an error, some queues may have
+    /// their copies. If the messages have keys, returns for each duplicate its original's record without the value.
+    pub async fn publish<M: Send + Sync>(
         &self,
         topic: &SnsTopic,
-        (messages, bytes): (Vec<Arc<M>>, usize),
-        content: fn(&M) -> Content<'_>,
-        copy: &(dyn Fn(&M, &Binding, &SqsQueue) -> NewRecord + Sync),
-    ) -> Result<()> {
+        (routed, bytes): (Routed<M>, usize),
+        copy: Copier<'_, M>,
+    ) -> Result<Vec<(Arc<M>, v1::Record)>> {
         self.0.check("publish", &access(Operation::Write, &topic.exchange.name))?;
-        let (is_slow, own) = (topic.subscriptions().nth(INLINE_WORK_MAX / bytes.max(1)).is_some(), topic.clone());
-        let route = move || own.route(messages, content);
-        let by_queue = if is_slow { blocking(route).await.map_err(|_| ApiError::shutting_down())? } else { route() };
-        let stores = stream::iter(by_queue).map(|(queue, messages)| async move {
-            let Some((binding, queue)) = topic.subscription(queue) else { return Ok(()) };
-            self.store_subscribed(queue, messages.iter().map(|message| copy(message, binding, queue)).collect()).await
-        });
+        let stores = stream::iter(routed).map(|(subscription, messages)| self.deliver(subscription, messages, copy));
         // A queue that fails does not keep the message from the others.
         let results: Vec<_> =
             stores.buffer_unordered((BYTES_AT_ONCE_MAX / bytes.max(1)).clamp(1, QUEUES_AT_ONCE_MAX)).collect().await;
-        results.into_iter().collect()
+        Ok(results.into_iter().collect::<Result<Vec<_>>>()?.into_iter().flatten().collect())
     }
 
-    async fn store_subscribed(&self, queue: &SqsQueue, copies: Vec<NewRecord>) -> Result<()> {
-        match self.0.sqs_store(queue, copies).await {
-            // The subscription has ended if its queue was deleted meanwhile.
-            Err(error) if self.0.router.image().sqs_queue_of_topic(queue.topic).is_some() => {
-                let code =
-                    if error.code == ErrorCode::UnknownTopic { ErrorCode::LeaderUnavailable } else { error.code };
-                Err(ApiError::new(
-                    code,
-                    format!("the subscribed queue {} has not confirmed its copy: {error}", queue.name),
-                ))
+    /// Stores copies in the subscribed queue or, if that does not exist, in the dead-letter queue.
+    async fn deliver<M>(
+        &self,
+        subscription: Subscription,
+        messages: Vec<Arc<M>>,
+        copy: Copier<'_, M>,
+    ) -> Result<Vec<(Arc<M>, v1::Record)>> {
+        let dead_letter_queue = self.0.router.image().dead_letter_queue_of(&subscription.binding).cloned();
+        let fallback = dead_letter_queue.filter(|_| !subscription.is_of_endpoint());
+        for queue in [subscription.queue.clone(), fallback].into_iter().flatten() {
+            let copies = messages.iter().map(|message| copy(message, &subscription, &queue)).collect();
+            match self.0.sqs_store(&queue, copies, true).await {
+                Ok(reply) => {
+                    let original = |at: &u64| reply.originals.iter().find(|it| it.0.offset.unsigned_abs() == *at);
+                    let pairs = messages.into_iter().zip(reply.offsets.iter().map(original));
+                    return Ok(pairs.filter_map(|(message, original)| Some((message, original?.0.clone()))).collect());
+                }
+                Err(_) if self.0.router.image().sqs_queue_of_topic(queue.topic).is_none() => {}
+                Err(error) => {
+                    let code =
+                        if error.code == ErrorCode::UnknownTopic { ErrorCode::LeaderUnavailable } else { error.code };
+                    let text = format!("the subscribed queue {} has not confirmed its copy: {error}", queue.name);
+                    return Err(ApiError::new(code, text));
+                }
             }
-            _ => Ok(()),
         }
+        Ok(Vec::new())
     }
 
-    fn existing_topic(&self, name: &str) -> Option<SnsTopic> {
+    pub(super) fn existing_topic(&self, name: &str) -> Option<SnsTopic> {
         let image = self.0.router.image();
         Some(SnsTopic { exchange: Arc::clone(image.topology().sns_topic(name)?), image })
     }
 }
 
-fn access(operation: Operation, topic: &str) -> Access<'static> {
+fn seeing(subscription: &Subscription) -> Access<'_> {
+    match subscription.is_of_endpoint() {
+        true => Access::cluster(Operation::Alter),
+        false => Access::topic(Operation::Describe, subscription.binding.destination.name()),
+    }
+}
+
+pub(super) fn access(operation: Operation, topic: &str) -> Access<'static> {
     Access::topic(operation, &queue_names::of_exchange(SNS_VHOST, topic)).into_owned()
 }

@@ -11,7 +11,8 @@ use highwater_routing::misuse::Misuse;
 use highwater_routing::refusal::{Refusal, RefusalKind};
 use highwater_routing::table::Table;
 use highwater_routing::topology::{
-    Binding, DEFAULT_VHOST, Destination, Policy, Queue, QueueKind, RESERVED_PREFIX, Request, routing_keys,
+    Binding, DEAD_LETTER_QUEUE, DEFAULT_VHOST, Destination, Policy, Queue, QueueKind, RESERVED_PREFIX, Request,
+    SNS_VHOST, routing_keys,
 };
 use highwater_types::Operation::{self, Alter, AlterConfigs, Create, Delete, Describe, Read, Write};
 use highwater_types::{ErrorCode, TopicName};
@@ -123,13 +124,33 @@ impl VirtualHost {
                 let queues = ids.iter().filter_map(|id| topology.queue_by_id(*id));
                 queues.map(|queue| self.of_known_queue(Delete, &queue.name, Some(queue))).collect()
             }
-            Request::SetBinding { binding: Binding { source: exchange, destination, .. }, .. }
-            | Request::SetArguments { exchange, destination: Some(destination), .. } => {
-                vec![self.of_destination(Write, destination), self.of_exchange(Read, exchange)]
+            Request::SetBinding { binding: Binding { source, destination, arguments, .. }, is_bound, .. } => {
+                self.of_binding(image, (source, destination), is_bound.then_some(arguments))
+            }
+            Request::SetArguments { exchange, destination: Some(destination), values } => {
+                self.of_binding(image, (exchange, destination), Some(values))
             }
             Request::SetArguments { exchange, destination: None, .. } => vec![self.of_exchange(AlterConfigs, exchange)],
         };
         needs.into_iter().flatten().collect()
+    }
+
+    /// The subscription of an HTTP endpoint is a webhook. `arguments` are those that are set.
+    fn of_binding<'a>(
+        &self,
+        image: &MetadataImage,
+        (exchange, destination): (&'a str, &'a Destination),
+        arguments: Option<&'a Table>,
+    ) -> Vec<Option<Need<'a>>> {
+        let is_subscription = *self.name == *SNS_VHOST && image.topology().sns_topic(exchange).is_some();
+        let end = match destination.name() {
+            name if is_subscription && image.is_for_endpoint(name) => {
+                Some(Need { access: Access::cluster(Alter), kind: "webhook", name })
+            }
+            _ => self.of_destination(Write, destination),
+        };
+        let dead_letters = arguments.filter(|_| is_subscription).and_then(|it| it.get(DEAD_LETTER_QUEUE)?.as_str());
+        vec![end, self.of_exchange(Read, exchange), dead_letters.map(|it| Need::new(Write, "topic", it, it.to_owned()))]
     }
 
     /// A pattern may match any name, also of queues that are declared later.

@@ -89,7 +89,7 @@ impl Service {
         self.webhook_caller()
     }
 
-    pub(super) fn webhook_caller(&self) -> Result<&Arc<dyn WebhookCaller>> {
+    pub(crate) fn webhook_caller(&self) -> Result<&Arc<dyn WebhookCaller>> {
         self.webhook_caller
             .get()
             .ok_or_else(|| ApiError::new(ErrorCode::Unsupported, "this node does not run webhooks"))

@@ -19,6 +19,8 @@ const JITTER_DIVISOR: u64 = 5;
 #[derive(Clone, Debug)]
 pub struct CallPolicy {
     pub webhook: Webhook,
+    /// True if it belongs to a subscription of SNS, whose messages have their own [terms](crate::sqs::calls::CallTerms).
+    pub is_of_subscription: bool,
     pub(super) config: QueueConfig,
 }
 

@@ -16,6 +16,8 @@ impl Service {
     pub(crate) async fn prepare_webhook(&self, name: &str) -> Result<()> {
         let webhook = self.webhook(name)?;
         match self.queue_config(webhook.topic.as_str(), &GroupId::new(&webhook.group)?).await? {
+            // Its group follows from its queue.
+            _ if self.router.image().is_for_endpoint(name) => Ok(()),
             Some(_) => Ok(()),
             None => self.create_webhook_queue(&webhook, true, false).await,
         }
@@ -33,7 +35,8 @@ impl Service {
     pub(crate) fn webhook_policy(&self, name: &str) -> Result<CallPolicy> {
         let webhook = self.webhook(name)?;
         let config = LocalQueue::of_node(self.partition(webhook.topic.as_str(), 0)?, &webhook.group)?.config();
-        Ok(CallPolicy { config: config.ok_or_else(|| no_group(&webhook))?, webhook })
+        let is_of_subscription = self.router.image().is_for_endpoint(name);
+        Ok(CallPolicy { config: config.ok_or_else(|| no_group(&webhook))?, is_of_subscription, webhook })
     }
 
     /// Refuses the deletion of a webhook's queue group.

@@ -7,6 +7,7 @@ pub mod gaps;
 pub mod moves;
 pub mod producers;
 pub mod queues;
+mod receives;
 pub mod transactions;
 
 use std::cell::RefCell;

@@ -37,7 +37,6 @@ pub use fronts::ClientPort;
 use highwater_net::TlsFiles;
 use highwater_service::TrustedProxies;
 use highwater_service::login::{CertificateRule, ProviderOptions};
-use highwater_sqs::Account;
 use highwater_storage::SyncFilesystem;
 use highwater_types::NodeId;
 pub use layer::{Flag, Sources};
@@ -64,7 +63,7 @@ pub struct Config {
     /// The AMQP front.
     pub amqp: AmqpConfig,
     /// The account of the SQS front, and its region for requests that name none.
-    pub sqs: Account,
+    pub sqs: highwater_sqs::Options,
     /// The schemas with which the console decodes records.
     pub schemas: highwater_schemas::Decoder,
     /// The node's place in the cluster.

@@ -219,6 +219,9 @@ options! {
         account: String = "\"123456789012\"";
         /// The region in ARNs if a request has no signature, which names the client's own region.
         region: String = "\"us-east-1\"";
+        /// Signs the envelopes that SNS delivers to queues, as Amazon does. Without this, a publish takes much less CPU
+        /// time. Envelopes for HTTP endpoints are always signed.
+        sign_envelopes: bool = "true";
     }
     schemas: Schemas {
         /// The URL of a Confluent-compatible schema registry, with which the console shows Avro and Protobuf records as

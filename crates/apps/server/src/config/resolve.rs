@@ -13,7 +13,7 @@ use std::time::Duration;
 use figment::Figment;
 use highwater_broker::usage;
 use highwater_schemas::{Decoder, Sources};
-use highwater_sqs::Account;
+use highwater_sqs::{Account, Options as SqsOptions};
 use highwater_storage::SyncFilesystem;
 use highwater_types::{NodeId, limits};
 
@@ -162,14 +162,17 @@ impl Check {
         usable("schemas.dir", Sources { files: given(dir).map(Into::into), ..sources })
     }
 
-    fn sqs(&self, raw::Sqs { account, region }: raw::Sqs) -> Result<Account, ConfigError> {
+    fn sqs(&self, raw::Sqs { account, region, sign_envelopes }: raw::Sqs) -> Result<SqsOptions, ConfigError> {
         if !highwater_sqs::is_account(&account) {
             return Err(self.not_allowed("sqs.account", "twelve digits".to_owned()));
         }
         if !highwater_sqs::is_region(&region) {
             return Err(self.not_allowed("sqs.region", "from 1 to 63 letters, digits and hyphens".to_owned()));
         }
-        Ok(Account { id: account.into(), region: region.into() })
+        Ok(SqsOptions {
+            account: Account { id: account.into(), region: region.into() },
+            signs_for_queues: sign_envelopes,
+        })
     }
 
     fn amqp(&mut self, raw: &raw::Amqp, grpc_ip: IpAddr) -> Result<AmqpConfig, ConfigError> {

@@ -364,7 +364,7 @@ fn settings_for_proxies_and_providers_that_cannot_work_are_refused() {
 #[test]
 fn an_account_of_sqs_has_twelve_digits_and_keeps_its_zeros() {
     let load = |key, value: &str| Config::load(&Sources::default().with_flag("--set", key, value));
-    assert_eq!(&*load("sqs.account", "000000000000").unwrap().sqs.id, "000000000000");
+    assert_eq!(&*load("sqs.account", "000000000000").unwrap().sqs.account.id, "000000000000");
     assert!(message(load("sqs.account", "123")).contains("twelve digits"));
     assert!(message(load("sqs.region", "a:b")).contains("letters, digits and hyphens"));
 }

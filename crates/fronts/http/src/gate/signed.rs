@@ -64,6 +64,9 @@ impl Gate {
         let host = forwarded_host.or_else(|| sent.get(header::HOST)?.to_str().ok());
         let base_url = caller.site.url(host.ok_or_else(|| Problem::invalid("the request has no Host header"))?);
 
+        if let Some(answer) = context.signed.answer_link(&caller.guest, head, &base_url) {
+            return Ok((answer, None, None));
+        }
         let known_key = || context.signed.known_key(&caller.guest, head);
         let (bytes, unverified) = body::signed(context, &caller.guest, body::decoded(&sent, body)?, known_key).await?;
         let session = match context.signed.log_in(&caller.guest, head, &bytes).await {

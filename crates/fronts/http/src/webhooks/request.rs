@@ -5,6 +5,7 @@ use axum::http::{self, HeaderName, HeaderValue, Request, Uri, header};
 use bytes::Bytes;
 use highwater_proto::v1;
 use highwater_service::TRACEPARENT;
+use highwater_service::sqs::calls::CallTerms;
 use highwater_service::webhooks::Webhook;
 use highwater_types::Timestamp;
 use http_body_util::Full;
@@ -39,42 +40,60 @@ pub(super) struct Message<'a> {
     pub(super) partition: u32,
     pub(super) attempt: u32,
     pub(super) record: &'a v1::Record,
+    /// Set for the webhook of an SNS subscription.
+    pub(super) terms: Option<&'a CallTerms>,
 }
 
 impl Call<'_> {
     pub(super) fn request(&self, uri: Uri, now: Timestamp) -> Result<Request<Full<Bytes>>, http::Error> {
-        let Self { webhook, id, .. } = self;
-        let request = Request::post(uri);
-        let (request, body): (Builder, Bytes) = match self.message {
-            Some(message) => (message.describe(request), message.record.value.clone().unwrap_or_default()),
-            None => {
-                let body = serde_json::json!({"type": "highwater.test", "webhook": webhook.name}).to_string();
-                (request.header(CONTENT_TYPE, value::JSON).header("highwater-test", "true"), body.into())
-            }
+        let body = match self.message {
+            Some(message) => message.record.value.clone().unwrap_or_default(),
+            None => serde_json::json!({"type": "highwater.test", "webhook": self.webhook.name}).to_string().into(),
         };
-        let (seconds, signatures) = signature::sign(webhook, id, now, &body);
-        let mut request = request
-            .header(header::USER_AGENT, concat!("Highwater/", env!("CARGO_PKG_VERSION")))
-            // The library omits it for an empty body, which some servers answer with 411.
-            .header(header::CONTENT_LENGTH, body.len())
-            .header("webhook-id", id)
-            .header("webhook-timestamp", seconds)
-            .header("webhook-signature", signatures)
-            .header("highwater-topic", webhook.topic.as_str())
-            .body(Full::new(body))?;
-        for (name, value) in &webhook.headers {
+        let request = match self.message.and_then(|message| message.terms) {
+            Some(terms) => as_from_sns(Request::post(uri), terms),
+            None => self.signed(Request::post(uri), &body, now),
+        };
+        // The library omits the length of an empty body, which some servers answer with 411.
+        let mut request = request.header(header::CONTENT_LENGTH, body.len()).body(Full::new(body))?;
+        for (name, value) in &self.webhook.headers {
             let mut value = HeaderValue::try_from(value)?;
             value.set_sensitive(true);
             request.headers_mut().insert(HeaderName::try_from(name)?, value);
         }
         Ok(request)
     }
+
+    fn signed(&self, request: Builder, body: &[u8], now: Timestamp) -> Builder {
+        let Self { webhook, id, .. } = self;
+        let request = match self.message {
+            Some(message) => message.describe(request),
+            None => request.header(CONTENT_TYPE, value::JSON).header("highwater-test", "true"),
+        };
+        let (seconds, signatures) = signature::sign(webhook, id, now, body);
+        request
+            .header(header::USER_AGENT, concat!("Highwater/", env!("CARGO_PKG_VERSION")))
+            .header("webhook-id", id)
+            .header("webhook-timestamp", seconds)
+            .header("webhook-signature", signatures)
+            .header("highwater-topic", webhook.topic.as_str())
+    }
+}
+
+/// Receivers and their firewalls recognize SNS by these headers. The signature is in the body.
+fn as_from_sns(request: Builder, terms: &CallTerms) -> Builder {
+    let request = request
+        .header(header::USER_AGENT, "Amazon Simple Notification Service Agent")
+        .header(header::CONNECTION, "keep-alive")
+        .header(header::ACCEPT_ENCODING, "gzip,deflate");
+    let valid = terms.headers.iter().filter_map(|(name, value)| Some((name, HeaderValue::from_str(value).ok()?)));
+    valid.fold(request, |request, (name, value)| request.header(name, value))
 }
 
 impl Message<'_> {
     /// Adds the headers that describe the message.
     fn describe(self, request: Builder) -> Builder {
-        let Self { partition, attempt, record } = self;
+        let Self { partition, attempt, record, .. } = self;
         let stored = |name| HeaderValue::from_str(value::header(record, name)?).ok();
         let found = || Value::new(record.value.as_deref().unwrap_or_default(), "").content_type();
         let mut request = request

@@ -21,6 +21,7 @@ pub(super) struct Response {
 
 impl Response {
     pub(super) fn of(head: &Parts, body: &[u8], webhook: &Webhook, now: Timestamp) -> Self {
+        let body = if head.headers.contains_key(header::CONTENT_ENCODING) { &[] } else { body };
         let error = (!head.status.is_success()).then(|| match without_secrets(text::lossy(body), webhook).trim() {
             "" => format!("HTTP {}", head.status),
             text => format!("HTTP {}: {text:.200}", head.status),

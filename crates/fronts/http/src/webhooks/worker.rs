@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::stream::{self, FuturesUnordered, StreamExt};
@@ -13,11 +13,12 @@ use highwater_proto::v1::{self, outcome::Kind, work_response};
 use highwater_runtime::admission::BytePermit;
 use highwater_runtime::shutdown::Shutdown;
 use highwater_service::login::random;
+use highwater_service::sqs::calls::CallTerms;
 use highwater_service::webhooks::{CallPolicy, Webhook};
 use highwater_service::{Answer, Client};
 use highwater_types::{TopicId, TopicName};
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep_until, timeout};
 
 use super::lease;
 use super::request::{Call, Message};
@@ -56,12 +57,18 @@ struct Batch {
 }
 
 pub(super) struct Worker {
-    pub(super) node: Client,
-    pub(super) sender: Arc<Sender>,
-    pub(super) assignment: Assignment,
+    node: Client,
+    sender: Arc<Sender>,
+    assignment: Assignment,
+    /// The earliest start of the next call whose terms have a rate.
+    next_start: Mutex<Instant>,
 }
 
 impl Worker {
+    pub(super) fn new(node: Client, sender: Arc<Sender>, assignment: Assignment) -> Self {
+        Self { next_start: Mutex::new(node.clock().instant()), node, sender, assignment }
+    }
+
     /// Works until the stream ends: after `drain` once all calls are settled, or by an error, which cancels them.
     pub(super) async fn run(self, drain: Shutdown) {
         // Room for an outcome and a credit for each call, and for the first and the last request.
@@ -139,9 +146,11 @@ impl Worker {
             return v1::Outcome { token: message.token, kind: Some(UNSENT) };
         };
         let (worker, attempt) = (self.assignment.worker(), message.attempt);
+        let terms = policy.is_of_subscription.then(|| CallTerms::of(record));
+        let sent = Message { partition: message.partition, attempt, record, terms: terms.as_ref() };
         let kind = tokio::select! {
             biased;
-            kind = self.call(policy, Message { partition: message.partition, attempt, record }) => Some(kind),
+            kind = self.call(policy, sent) => Some(kind),
             _ = replaced => None,
             () = lease::keep(&self.node, policy, &worker, &message) => None,
         };
@@ -149,16 +158,28 @@ impl Worker {
         v1::Outcome { token: message.token, kind: Some(kind) }
     }
 
+    /// Returns the time at which a call may start, and keeps the next one an interval behind it.
+    fn reserve_start(&self, interval: Duration) -> Instant {
+        let mut next = self.next_start.lock().unwrap_or_else(PoisonError::into_inner);
+        let start = self.node.clock().instant().max(*next);
+        *next = start + interval;
+        start
+    }
+
     async fn call(&self, policy: &CallPolicy, message: Message<'_>) -> Kind {
+        if let Some(interval) = message.terms.map(CallTerms::interval).filter(|interval| !interval.is_zero()) {
+            sleep_until(self.reserve_start(interval)).await;
+        }
         let Ok(_turn) = timeout(Duration::from_millis(policy.patience_ms()), self.sender.turns.acquire()).await else {
             return UNSENT;
         };
         let id = format!("msg_{}_{}_{}", self.assignment.topic_id, message.partition, message.record.offset);
         let call = Call { webhook: &policy.webhook, id, message: Some(message), timeout_ms: policy.timeout_ms() };
         let (ended, asked_ms) = self.sender.send(&call).await;
-        match ended.error {
-            None => Kind::Ack(v1::Ack::default()),
-            Some(reason) => failed(policy, message.attempt, reason, asked_ms),
+        match (ended.error, message.terms) {
+            (None, _) => Kind::Ack(v1::Ack::default()),
+            (Some(reason), Some(terms)) => terms.after_failure(message.attempt, ended.status, reason),
+            (Some(reason), None) => failed(policy, message.attempt, reason, asked_ms),
         }
     }
 }

@@ -16,7 +16,7 @@ const SCOPE: &str = "DeduplicationScope";
 const THROUGHPUT: &str = "FifoThroughputLimit";
 const KEY: &str = "KmsMasterKeyId";
 const KEY_REUSE: &str = "KmsDataKeyReusePeriodSeconds";
-const MANAGED_KEY: &str = "SqsManagedSseEnabled";
+pub(super) const MANAGED_KEY: &str = "SqsManagedSseEnabled";
 const COUNTS: [&str; 3] =
     ["ApproximateNumberOfMessages", "ApproximateNumberOfMessagesNotVisible", "ApproximateNumberOfMessagesDelayed"];
 const KEY_BYTES_MAX: usize = 2_048;
@@ -59,8 +59,20 @@ impl Sqs {
         queue: &mut SqsQueue,
         attributes: &BTreeMap<String, String>,
     ) -> Result<()> {
+        let is_given = |name, holds: fn(&str) -> bool| attributes.get(name).is_some_and(|value| holds(value));
+        if is_given(KEY, |key| !key.is_empty()) && is_given(MANAGED_KEY, |flag| flag.eq_ignore_ascii_case("true")) {
+            let text = "You can use one type of server-side encryption (SSE) at one time. You can either enable KMS SSE or \
+                        SQS SSE.";
+            return Err(SqsError::new(ErrorKind::InvalidAttributeName, text));
+        }
         let before = queue.clone();
         attributes.iter().try_for_each(|(name, value)| set(&self.account, queue, name, value))?;
+        // Each kind of key replaces the other.
+        if is_given(KEY, |key| !key.is_empty()) {
+            set_other(queue, MANAGED_KEY, None);
+        } else if is_given(MANAGED_KEY, |flag| flag.eq_ignore_ascii_case("true")) {
+            [KEY, KEY_REUSE].into_iter().for_each(|name| set_other(queue, name, None));
+        }
         if queue.is_fifo != before.is_fifo {
             return Err(invalid_because(FIFO, "Modifying queue type is not supported"));
         }
@@ -171,7 +183,7 @@ fn set_document(queue: &mut SqsQueue, name: &str, text: &str) -> Result<()> {
     Ok(())
 }
 
-/// A default is never stored, so that equal attributes make equal definitions.
+/// Each value has one stored form, so that equal attributes make equal definitions.
 fn set_other(queue: &mut SqsQueue, name: &str, value: Option<&str>) {
     match value {
         Some(value) => queue.other_attributes.insert(name.to_owned(), value.to_owned()),

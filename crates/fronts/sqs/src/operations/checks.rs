@@ -16,9 +16,9 @@ const ATTRIBUTES_MAX: usize = 10;
 pub(super) const NAME_BYTES_MAX: usize = 256;
 const WRONG_QUEUE_TYPE: &str = "The request include parameter that is not valid for this queue type";
 
-/// Checks the ids of a batch's entries. `entry` is their type, such as `SendMessageBatchRequestEntry`.
-pub(crate) fn check_batch(entry: &str, ids: &[&str]) -> Result<()> {
-    let (mut seen, is_sns) = (BTreeSet::new(), entry.starts_with("Publish"));
+/// Checks the ids of a batch's entries. `entry` is their type, such as `SendMessageBatchRequestEntry`. SNS has other texts.
+pub(crate) fn check_batch(entry: &str, ids: &[&str], is_sns: bool) -> Result<()> {
+    let mut seen = BTreeSet::new();
     let either = |sqs: String, sns: &str| if is_sns { sns.to_owned() } else { sqs };
     let (kind, text) = if ids.is_empty() {
         (ErrorKind::EmptyBatchRequest, format!("There should be at least one {entry} in the request."))

@@ -79,6 +79,8 @@ pub(crate) enum ErrorKind {
     TagLimitExceeded,
     /// A batch has more than ten entries.
     TooManyEntriesInBatchRequest,
+    /// The URL of a queue was opened without an action.
+    UnknownOperation,
     /// The cluster cannot do this.
     UnsupportedOperation,
     /// A required member of a parameter of SNS is missing.

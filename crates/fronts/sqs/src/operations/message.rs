@@ -71,7 +71,9 @@ pub(crate) struct Sent {
 
 /// A request for messages.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Receive {
+pub(crate) struct Receive<'a> {
+    /// `ReceiveRequestAttemptId`
+    pub(crate) attempt_id: Option<&'a str>,
     /// `MaxNumberOfMessages`
     pub(crate) max: Option<i64>,
     /// `VisibilityTimeout`, in place of the queue's.

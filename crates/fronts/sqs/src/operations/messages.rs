@@ -8,7 +8,7 @@ use highwater_service::sqs::SqsQueue;
 use highwater_types::Operation;
 use highwater_types::queue::settings::LEASE_MS_MAX;
 
-use super::checks::{BATCH_MAX, check_batch_size, check_fifo_ids, check_message, seconds};
+use super::checks::{BATCH_MAX, check_batch_size, check_fifo_ids, check_id, check_message, seconds};
 use super::receipt::{self, token_of};
 use super::{ErrorKind, NewMessage, Receive, ReceivedMessage, Result, Sent, Sqs, SqsError, record};
 
@@ -50,7 +50,7 @@ impl Sqs {
     pub(crate) async fn receive(
         &self,
         queue: &str,
-        request: Receive,
+        request: Receive<'_>,
     ) -> Result<(Vec<ReceivedMessage>, Option<BytePermit>)> {
         let (queue, mut worker) = self.service.worker("receive_message", queue)?;
         let (max, lease_ms, wait) = take_of(&queue, request)?;
@@ -60,6 +60,10 @@ impl Sqs {
             tells_first_attempt: true,
             ..Terms::default()
         };
+        // Some clients send it to standard queues too, where it means nothing.
+        let attempt_id = request.attempt_id.filter(|id| queue.is_fifo && !id.is_empty());
+        check_id("ReceiveRequestAttemptId", attempt_id)?;
+        worker.repeat_id = attempt_id.filter(|_| lease_ms > 0).map(str::to_owned);
         let reply = worker.receive(max, wait).await?;
         if reply.awaits_bucket {
             return Err(SqsError::new(
@@ -105,7 +109,7 @@ impl Sqs {
     }
 }
 
-fn take_of(queue: &SqsQueue, request: Receive) -> Result<(usize, u64, Duration)> {
+fn take_of(queue: &SqsQueue, request: Receive<'_>) -> Result<(usize, u64, Duration)> {
     let asked = request.max.unwrap_or(1);
     let invalid = || SqsError::invalid_value("MaxNumberOfMessages", asked, "Must be between 1 and 10, if provided");
     let max = usize::try_from(asked).ok().filter(|max| (1..=BATCH_MAX).contains(max)).ok_or_else(invalid)?;

@@ -8,6 +8,7 @@ use highwater_service::sqs::SqsQueue;
 use highwater_types::Operation::Describe;
 use highwater_types::TopicName;
 
+use super::attributes::MANAGED_KEY;
 use super::redrive::is_source_of;
 use super::tags::check_tags;
 use super::{ErrorKind, Result, Sqs, SqsError};
@@ -55,6 +56,7 @@ impl Sqs {
     fn new_queue(&self, name: &str, attributes: &BTreeMap<String, String>) -> Result<SqsQueue> {
         let is_fifo = attributes.get("FifoQueue").is_some_and(|value| value.eq_ignore_ascii_case("true"));
         let mut queue = SqsQueue { is_fifo, ..SqsQueue::new(checked_name(name, is_fifo)?, self.clock.now()) };
+        queue.other_attributes.insert(MANAGED_KEY.to_owned(), "true".to_owned());
         self.apply_attributes(CREATE, &mut queue, attributes)?;
         Ok(queue)
     }

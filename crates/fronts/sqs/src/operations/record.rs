@@ -2,8 +2,6 @@
 //!
 //! Invariant: every record is a message, whichever protocol has written it.
 
-use std::fmt::Write;
-
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
@@ -45,6 +43,10 @@ pub(super) fn to_new(
     let scope = scope.or_else(|| queue.is_fifo.then(of_queue));
     let key =
         scope.map(|scope| (scope, message.deduplication_id.get_or_insert_with(|| content_id(&message.body)).clone()));
+    // The ids with which a FIFO topic orders and deduplicates mean nothing to the receivers of a standard queue.
+    if key.is_some() && !queue.is_fifo {
+        (message.group, message.deduplication_id) = (None, None);
+    }
     NewRecord {
         record: to_record(queue, message, delay_s.filter(|_| key.is_none()).unwrap_or(queue.delay_s.into())),
         key,
@@ -53,10 +55,7 @@ pub(super) fn to_new(
 
 /// Returns the id with which a body is deduplicated by its content.
 pub(super) fn content_id(body: &str) -> String {
-    digest(&SHA256, body.as_bytes()).as_ref().iter().fold(String::new(), |mut text, byte| {
-        let _a_string_has_room = write!(text, "{byte:02x}");
-        text
-    })
+    crate::hex::encode(digest(&SHA256, body.as_bytes()).as_ref())
 }
 
 fn to_record(queue: &SqsQueue, message: Message, delay_s: i64) -> v1::Record {

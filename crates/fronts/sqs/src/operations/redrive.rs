@@ -17,7 +17,6 @@ impl Sqs {
         let reason = match self.service.queue(action, Operation::Write, &redrive.target) {
             Err(error) if error.code == ErrorCode::UnknownTopic => NO_TARGET,
             Err(error) => return Err(error.into()),
-            Ok(target) if target.name == queue.name => "A queue cannot be its own dead-letter queue",
             Ok(target) if target.is_fifo != queue.is_fifo => {
                 "Dead-letter queue must be same type of queue as the source"
             }

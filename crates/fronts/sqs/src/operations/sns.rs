@@ -1,10 +1,15 @@
-//! The topics of Amazon SNS. A topic is an exchange, and a subscription is its binding to the topic of an SQS queue.
+//! The topics of Amazon SNS. A topic is an exchange, and a subscription is its binding to the topic of an SQS queue or of
+//! an HTTP endpoint.
 
 mod attributes;
+mod delivery;
+mod endpoints;
+mod envelope;
 pub(crate) mod message_attributes;
 mod notification;
 mod policies;
 mod publish;
+mod signer;
 mod subscriptions;
 mod topics;
 
@@ -16,7 +21,9 @@ use highwater_routing::topology::Request;
 use highwater_service::sqs::SnsTopic;
 use highwater_types::Operation;
 
+pub(crate) use self::endpoints::Confirmations;
 pub(crate) use self::notification::Publication;
+pub(crate) use self::signer::{Issuer, SharedSigner, certificate_name, name_of_certificate};
 use super::{ErrorKind, Result, Sqs, SqsError};
 
 const PAGE_MAX: usize = 100;

@@ -76,5 +76,5 @@ fn encode(bytes: &[u8]) -> String {
 }
 
 fn hash(bytes: &[u8]) -> String {
-    format!("{:x}", bytes::Bytes::copy_from_slice(digest(&SHA256, bytes).as_ref()))
+    crate::hex::encode(digest(&SHA256, bytes).as_ref())
 }

@@ -11,6 +11,7 @@ use jiff::tz::Offset;
 use percent_encoding::percent_decode_str;
 
 use super::{ALGORITHM, TIME_FORMAT, mismatch, query_of};
+use crate::hex;
 use crate::operations::{ErrorKind, Result, SqsError};
 
 /// The longest life of a presigned URL, which is a week.
@@ -51,7 +52,7 @@ impl Claim {
             return Err(incomplete(format!("Unsupported AWS 'algorithm': '{algorithm}'")));
         }
         let (credential, signed_headers) = (source.required("Credential")?, source.required("SignedHeaders")?);
-        let signature = from_hex(&source.required("Signature")?).unwrap_or_default();
+        let signature = hex::decode(&source.required("Signature")?).unwrap_or_default();
         let (signed_at, lifetime) = match source {
             Source::Header { .. } => (time_in_headers(head)?, CLOCK_SKEW_MAX),
             Source::Url(_) => {
@@ -164,11 +165,6 @@ fn check_signed_headers(names: &str, head: &Parts) -> Result<()> {
         Some(name) => Err(mismatch(format!("'{name}' must be a 'SignedHeader' in the AWS Authorization."))),
         None => Ok(()),
     }
-}
-
-fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let digit = |byte: Option<&u8>| char::from(*byte?).to_digit(16);
-    text.as_bytes().chunks(2).map(|pair| u8::try_from(digit(pair.first())? * 16 + digit(pair.get(1))?).ok()).collect()
 }
 
 fn incomplete(text: impl Into<String>) -> SqsError {

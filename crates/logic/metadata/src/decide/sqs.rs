@@ -10,7 +10,7 @@ use std::sync::Arc;
 use highwater_types::{FeatureLevel, TopicId, TopicName, limits};
 
 use super::topology::SEGMENT_BYTES;
-use super::{done, topics, unchanged};
+use super::{done, subscriptions, topics, unchanged};
 use crate::{
     CommandError, Context, CreateTopic, Decision, MetadataImage, MetadataRecord, MoveProgress, Reply, SQS_GROUP,
     Setting, SqsCommand, SqsQueue, is_internal,
@@ -23,10 +23,15 @@ pub(super) fn decide(image: &MetadataImage, command: &SqsCommand, context: &Cont
         SqsCommand::Replace(queue) => replace(image, queue),
         SqsCommand::Delete(topic) => delete(image, *topic),
         SqsCommand::Advance(progress) => advance(image, progress),
+        SqsCommand::Subscribe { binding, webhook } => subscriptions::add_endpoint(image, binding, webhook, context),
+        SqsCommand::EnsureSigningKey(key) => {
+            context.require(image, FeatureLevel::SEVENTEEN, "a signed envelope")?;
+            done(Vec::from_iter(image.signing_key().is_none().then(|| MetadataRecord::SigningKeySet(Arc::clone(key)))))
+        }
     }
 }
 
-fn create(image: &MetadataImage, asked: &SqsQueue, context: &Context) -> Result<Decision, CommandError> {
+pub(super) fn create(image: &MetadataImage, asked: &SqsQueue, context: &Context) -> Result<Decision, CommandError> {
     let (name, existing) = (&asked.name, image.topic(&asked.name));
     if image.sqs_queue(name.as_str()).is_some() || existing.is_some() != asked.is_adopted {
         return outdated();

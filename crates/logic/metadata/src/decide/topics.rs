@@ -68,6 +68,7 @@ pub(super) fn delete(image: &MetadataImage, name: &TopicName) -> Result<Decision
 pub(super) fn deletion(image: &MetadataImage, topic: &Topic) -> Vec<MetadataRecord> {
     super::webhooks::removed_with(image, &topic.name)
         .chain([MetadataRecord::TopicDeleted { topic: topic.id }])
+        .chain(super::subscriptions::kept_without(image, topic))
         .collect()
 }
 

@@ -16,7 +16,7 @@ use highwater_routing::topology::{
 };
 use highwater_types::{NodeId, TopicName, limits};
 
-use super::topics;
+use super::{subscriptions, topics};
 use crate::{
     AlterTopic, CommandError, Context, CreateTopic, Decision, MetadataImage, MetadataRecord, PlacementError, Reply,
     Setting, Topic, queue_names,
@@ -49,7 +49,7 @@ fn carry_out(image: &MetadataImage, request: &Request, context: &Context) -> Res
             Change::QueueDeleted(id) => records.extend(topology.queue_by_id(*id).into_iter().flat_map(without_topic)),
             Change::VhostDeleted(name) => records.extend(topology.queues_in(name).flat_map(without_topic)),
             Change::Bound { vhost, binding } if vhost == SNS_VHOST && topology.sns_topic(&binding.source).is_some() => {
-                check_subscriber(image, binding.destination.name())?
+                subscriptions::check_queue(image, binding)?
             }
             Change::Bound { binding: Binding { destination: Destination::Topic(name), .. }, .. } => {
                 check_topic(image, name)?
@@ -61,6 +61,7 @@ fn carry_out(image: &MetadataImage, request: &Request, context: &Context) -> Res
         }
         records.push(MetadataRecord::Topology(change));
     }
+    records.extend(subscriptions::ended_by(image, request));
     Ok(Decision { records, reply: Reply::Done })
 }
 
@@ -196,11 +197,6 @@ fn not_declared(kind: RefusalKind, queue: &Queue, reason: impl std::fmt::Display
 fn delete_own_topic(image: &MetadataImage, queue: &Queue) -> Vec<MetadataRecord> {
     let topic = queue.topic().filter(|_| !queue.is_adopted()).and_then(|topic| image.topic_by_id(topic));
     topic.map(|topic| topics::deletion(image, topic)).unwrap_or_default()
-}
-
-fn check_subscriber(image: &MetadataImage, name: &str) -> Result<(), Refusal> {
-    let text = || format!("Endpoint Reason: The SQS queue {name} does not exist; create it first");
-    image.sqs_queue(name).map(drop).ok_or_else(|| Refusal::new(RefusalKind::PreconditionFailed, text()))
 }
 
 fn check_topic(image: &MetadataImage, name: &str) -> Result<(), Refusal> {

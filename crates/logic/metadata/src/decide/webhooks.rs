@@ -13,14 +13,22 @@ use crate::webhook::{WEBHOOKS_MAX, Webhook};
 pub(super) fn set(image: &MetadataImage, webhook: &Webhook, context: &Context) -> Result<Decision, CommandError> {
     let (level, what) = webhook.needed_level();
     context.require(image, level, what)?;
-    if let Some(reason) = webhook.invalid() {
+    check(image, webhook)?;
+    existing(image, &webhook.topic)?;
+    done(vec![MetadataRecord::WebhookSet(webhook.clone())])
+}
+
+/// Checks a webhook that is new, or replaces one.
+pub(super) fn check(image: &MetadataImage, webhook: &Webhook) -> Result<(), CommandError> {
+    let is_taken = image.is_for_endpoint(&webhook.name) || image.is_for_endpoint(webhook.topic.as_str());
+    let taken = is_taken.then_some("it belongs to a subscription of SNS; change that with a client of SNS");
+    if let Some(reason) = webhook.invalid().or(taken) {
         return Err(CommandError::InvalidWebhook { name: webhook.name.clone(), reason });
     }
-    existing(image, &webhook.topic)?;
     if image.webhooks().filter(|known| known.name != webhook.name).count() >= WEBHOOKS_MAX {
         return Err(CommandError::TooManyWebhooks);
     }
-    done(vec![MetadataRecord::WebhookSet(webhook.clone())])
+    Ok(())
 }
 
 pub(super) fn rotate(
@@ -36,6 +44,9 @@ pub(super) fn rotate(
 }
 
 pub(super) fn remove(image: &MetadataImage, name: &str) -> Result<Decision, CommandError> {
+    if image.is_for_endpoint(name) {
+        return done(super::subscriptions::endpoint_deletion(image, name));
+    }
     done(image.webhooks().filter(|webhook| webhook.name == name).map(removed).collect())
 }
 

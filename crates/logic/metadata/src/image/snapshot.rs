@@ -15,7 +15,7 @@ use crate::group_config::GroupOverrides;
 use crate::node::{Member, NodeRegistration, NodeState};
 use crate::quota::{Limits, Quota};
 use crate::record::{self, DecodeError, MetadataRecord};
-use crate::sqs::SqsQueue;
+use crate::sqs::{SigningKey, SqsQueue};
 use crate::token::Token;
 use crate::topic::Topic;
 use crate::user::User;
@@ -43,6 +43,7 @@ struct Snapshot {
     webhooks: Vec<Webhook>,
     topology: Vec<Change>,
     sqs_queues: Vec<Arc<SqsQueue>>,
+    signing_key: Option<Arc<SigningKey>>,
     groups: BTreeMap<String, GroupOverrides>,
     group_creators: BTreeMap<String, UserName>,
 }
@@ -52,7 +53,7 @@ message! {
         cluster = 1, revision = 2, producer_id_next = 3, nodes = 4, topics = 5, statuses = 6, removed = 7,
         is_balancing = 8, feature_level = 9, users = 10, node_secret = 11, rules = 12, tokens = 13, quotas = 14,
         webhooks = 15, topology = 16, groups = 17, sqs_queues = 20, access_keys = 21, remains = 24, shared_bucket = 25,
-        group_creators = 26,
+        group_creators = 26, signing_key = 27,
     }
 }
 
@@ -89,6 +90,7 @@ impl MetadataImage {
             webhooks: self.webhooks().cloned().collect(),
             topology: self.topology.to_changes(),
             sqs_queues: self.sqs_queues().cloned().collect(),
+            signing_key: self.signing_key.clone(),
             groups: self.groups.iter().map(|(group, settings)| (group.clone(), settings.clone())).collect(),
             group_creators: self.group_creators.iter().map(|(group, user)| (group.clone(), user.clone())).collect(),
         };
@@ -113,6 +115,7 @@ impl MetadataImage {
             users: Arc::new(snapshot.users.into_iter().map(|user| (user.name.clone(), user)).collect()),
             node_secret: snapshot.node_secret,
             shared_bucket: snapshot.shared_bucket,
+            signing_key: snapshot.signing_key,
             rules: Arc::new(snapshot.rules.into_iter().collect()),
             access_keys: Arc::new(snapshot.access_keys.into_iter().map(|key| (key.id.clone(), key)).collect()),
             tokens: Arc::new(snapshot.tokens.into_iter().map(|token| (token.digest.clone(), token)).collect()),

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use highwater_routing::topology::{Binding, DEAD_LETTER_QUEUE};
 use highwater_types::TopicId;
 
 use super::MetadataImage;
-use crate::{MoveProgress, SqsQueue};
+use crate::{MoveProgress, SigningKey, SqsQueue, Webhook};
 
 impl MetadataImage {
     pub fn sqs_queue(&self, name: &str) -> Option<&Arc<SqsQueue>> {
@@ -20,6 +21,37 @@ impl MetadataImage {
     /// Returns the SQS queues, sorted by name.
     pub fn sqs_queues(&self) -> impl Iterator<Item = &Arc<SqsQueue>> {
         self.sqs_queues.values()
+    }
+
+    /// Returns whether the topic or the webhook with this name belongs to the subscription of an HTTP endpoint.
+    pub fn is_for_endpoint(&self, name: &str) -> bool {
+        self.sqs_queue(name).is_some_and(|queue| queue.is_for_endpoint)
+    }
+
+    /// Returns the subscription to an SNS topic whose webhook makes the same calls as this one.
+    pub fn subscription_like(&self, topic: &str, webhook: &Webhook) -> Option<&Arc<Binding>> {
+        let is_alike = |known: &Webhook| (&known.url, &known.headers) == (&webhook.url, &webhook.headers);
+        self.topology.subscriptions(topic).find(|binding| {
+            let name = binding.destination.name();
+            self.is_for_endpoint(name) && self.webhook(name).is_some_and(is_alike)
+        })
+    }
+
+    /// Returns the queue for what a subscription cannot deliver, if that exists.
+    pub fn dead_letter_queue_of(&self, subscription: &Binding) -> Option<&Arc<SqsQueue>> {
+        self.sqs_queue(subscription.text(DEAD_LETTER_QUEUE)?).filter(|queue| !queue.is_for_endpoint)
+    }
+
+    /// Returns the queue to which the dead letters of a queue move, if that exists.
+    pub fn redrive_target(&self, source: &SqsQueue) -> Option<&Arc<SqsQueue>> {
+        match source.is_for_endpoint {
+            true => self.dead_letter_queue_of(self.topology.subscriptions_of(source.name.as_str()).next()?),
+            false => self.sqs_queue(&source.redrive.as_ref()?.target),
+        }
+    }
+
+    pub const fn signing_key(&self) -> Option<&Arc<SigningKey>> {
+        self.signing_key.as_ref()
     }
 
     pub(super) fn set_sqs_queue(&mut self, queue: &Arc<SqsQueue>) {

@@ -6,7 +6,7 @@ use super::arguments::Arguments;
 use super::equivalence::Comparison;
 use super::{Creator, RESERVED_PREFIX, failed, hashing, limits, named};
 use crate::refusal::{Refusal, RefusalKind};
-use crate::table::{Table, Value};
+use crate::table::{NAME_BYTES_MAX, Table, Value};
 
 pub(super) const ALTERNATE: &str = "alternate-exchange";
 const DELAYED: &str = "x-delayed-message";
@@ -172,7 +172,8 @@ impl DeclareExchange {
     /// When the name, the type or an argument is invalid.
     pub fn into_exchange(self, vhost: &str) -> Result<Exchange, Refusal> {
         let Self { name, kind, is_durable, is_auto_delete, is_internal, arguments, .. } = self;
-        limits::check_name("name of the exchange", &name)?;
+        let bytes_max = if kind == ExchangeKind::Sns.name() { super::SNS_NAME_BYTES_MAX } else { NAME_BYTES_MAX };
+        limits::check_size("name of the exchange", name.len(), bytes_max)?;
         Arguments { table: &arguments, of: &named("exchange", vhost, &name) }.exchange(ALTERNATE)?;
         let is_delayed = kind == DELAYED;
         let kind = if is_delayed {

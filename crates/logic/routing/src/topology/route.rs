@@ -41,8 +41,6 @@ pub struct Envelope<'a> {
     pub exchange: &'a str,
     pub key: &'a str,
     pub headers: Option<&'a Table>,
-    /// What filter policies see in place of the headers.
-    pub content: Option<&'a Content<'a>>,
     /// What an exchange with `hash-property` reads.
     pub properties: Option<&'a Properties>,
 }
@@ -83,7 +81,7 @@ impl Topology {
     /// # Errors
     /// When the exchange does not exist, or as [`routing_keys`].
     pub fn route(&self, vhost: &str, exchange: &str, key: &str, headers: Option<&Table>) -> Result<Routed, Refusal> {
-        self.route_by(&Envelope { vhost, exchange, key, headers, content: None, properties: None })
+        self.route_by(&Envelope { vhost, exchange, key, headers, properties: None })
     }
 
     /// Does the same for a message whose body may count too.
@@ -122,7 +120,7 @@ struct Walk<'a> {
 
 impl<'a> Walk<'a> {
     fn pass(&mut self, source: &'a Source, keys: impl Iterator<Item = &'a str>, envelope: &Envelope<'_>) {
-        let Envelope { headers, content, .. } = *envelope;
+        let Envelope { headers, .. } = *envelope;
         let Source { exchange, trie, .. } = source;
         if exchange.name.is_empty() {
             return keys.for_each(|name| self.reach_queue(name));
@@ -140,8 +138,7 @@ impl<'a> Walk<'a> {
                 return self.follow(source, selected.map(|(binding, _)| binding));
             }
             ExchangeKind::Sns => {
-                let selected =
-                    content.map_or_else(|| source.selected(&Content::of_headers(headers)), |it| source.selected(it));
+                let selected = source.selected(&Content::of_headers(headers));
                 return selected.into_iter().for_each(|binding| self.reach(&binding.destination));
             }
         };

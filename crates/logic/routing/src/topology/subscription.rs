@@ -15,6 +15,19 @@ use crate::table::{Table, Value};
 pub const SNS_VHOST: &str = "sns";
 /// The end of the names of FIFO topics and FIFO queues.
 pub const FIFO_SUFFIX: &str = ".fifo";
+/// One more than AMQP allows, whose clients cannot use these exchanges.
+pub const SNS_NAME_BYTES_MAX: usize = 256;
+/// The argument with the id of a subscription that can exist without its queue. Any other has the id of that queue's topic.
+pub const SUBSCRIPTION_ID: &str = "x-id";
+/// The argument with the name of the SQS queue for what a subscription cannot deliver.
+pub const DEAD_LETTER_QUEUE: &str = "x-dead-letter-queue";
+
+impl Binding {
+    /// Returns an argument that is a text.
+    pub fn text(&self, argument: &str) -> Option<&str> {
+        self.arguments.get(argument)?.as_str()
+    }
+}
 
 /// A binding with its parsed policy.
 #[derive(Debug, PartialEq, Eq)]
@@ -71,6 +84,17 @@ impl Topology {
     /// Returns the subscription of a queue to an SNS topic.
     pub fn subscription(&self, topic: &str, queue: &str) -> Option<&Arc<Binding>> {
         self.sns_source(topic)?.subscription(&Destination::Topic(queue.to_owned()))
+    }
+
+    /// Returns the subscriptions whose policies select a message.
+    pub fn selected(&self, topic: &str, content: &Content<'_>) -> Vec<&Arc<Binding>> {
+        self.sns_source(topic).map(|source| source.selected(content)).unwrap_or_default()
+    }
+
+    /// Returns the subscriptions of a queue to all SNS topics.
+    pub fn subscriptions_of(&self, queue: &str) -> impl Iterator<Item = &Arc<Binding>> + use<'_> {
+        let bindings = self.vhosts.get(SNS_VHOST).and_then(|it| it.bindings_to(&Destination::Topic(queue.to_owned())));
+        bindings.into_iter().flatten().filter(|binding| self.sns_source(&binding.source).is_some())
     }
 
     fn sns_source(&self, name: &str) -> Option<&Source> {

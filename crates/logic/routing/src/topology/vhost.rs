@@ -66,6 +66,10 @@ impl Vhost {
         self.by_destination.contains_key(destination)
     }
 
+    pub(super) fn bindings_to(&self, destination: &Destination) -> Option<&Bindings> {
+        self.by_destination.get(destination)
+    }
+
     pub(super) fn add_exchange(&mut self, exchange: Exchange) {
         if !self.sources.contains_key(&exchange.name) {
             self.accounts.add(&exchange.creator, Usage::of_exchange(&exchange));

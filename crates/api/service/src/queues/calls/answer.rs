@@ -1,5 +1,6 @@
 //! What the leader of a queue does for a call.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -16,7 +17,7 @@ use super::{Ask, Attendance, Call, Counts, Delivery, FORMAT, Proto, Reply, Take,
 use crate::append::{AppendOptions, Room};
 use crate::local_replica::LocalReplica;
 use crate::produce::plain::batch_of;
-use crate::queues::{Declared, LocalQueue, Records, Taken, Taking};
+use crate::queues::{Declared, LocalQueue, Records, Taken, Taking, records};
 use crate::{ApiError, Budget, Result, Service};
 
 pub(super) const ABANDONED: &str = "the worker's connection ended";
@@ -61,7 +62,9 @@ impl Leader<'_> {
     /// Each future is boxed by itself, so that a waiting call is small.
     fn answer<'a>(&'a self, ask: &'a Ask) -> BoxFuture<'a, Result<Reply>> {
         match &ask.call {
-            Call::Store { records, is_move } => Box::pin(self.store_once(records, *is_move)),
+            Call::Store { records, is_move, tells_originals } => {
+                Box::pin(self.store_once(records, *is_move, *tells_originals))
+            }
             Call::Take(take) => Box::pin(self.take(take, ask.poller.is_some())),
             Call::Wait { wait_ms, awaited } => Box::pin(self.wait(Duration::from_millis(*wait_ms), *awaited)),
             Call::Remove { tokens } => Box::pin(self.remove(tokens)),
@@ -84,6 +87,11 @@ impl Leader<'_> {
     async fn take(&self, take: &Take, is_poll: bool) -> Result<Reply> {
         let terms =
             Terms { lease_ms: take.terms.lease_ms.map(|ms| if ms == 0 { LOOK_MS } else { ms }), ..take.terms.clone() };
+        if let Some(id) = &take.repeat_id
+            && let Some(reply) = Box::pin(self.repeat(id, take)).await?
+        {
+            return Ok(reply);
+        }
         let (mut taking, mut records) =
             (Taking::default(), Records::within(take.bytes_max, self.replica.topic.name.as_str()));
         self.queue.take_more(&mut taking, take.max, &terms, &mut records).await?;
@@ -97,7 +105,12 @@ impl Leader<'_> {
             self.queue.inspect(|_, _, _| ()).await?;
             self.queue.take_more(&mut taking, take.max, &terms, &mut records).await?;
         }
-        let reply = self.reply_of(self.queue.confirm(taking).await?, records, &terms);
+        let taken = self.queue.confirm(taking).await?;
+        if let Some(id) = take.repeat_id.as_ref().filter(|_| !taken.leases.is_empty()) {
+            let given = (taken.leases.clone(), records.bytes);
+            self.service.repeats.note(self.replica.topic.id, id, given, self.service.clock.instant());
+        }
+        let reply = self.reply_of(taken, records, &terms);
         if reply.deliveries.is_empty()
             && let Some(declared) = &self.declared
         {
@@ -107,6 +120,19 @@ impl Leader<'_> {
             self.set_leases(&reply.deliveries.iter().map(|delivery| (delivery.token, 0)).collect::<Vec<_>>()).await?;
         }
         Ok(reply)
+    }
+
+    /// Answers a repeated request with those of its messages that it still has, and begins their leases anew.
+    async fn repeat(&self, id: &str, take: &Take) -> Result<Option<Reply>> {
+        let (topic, now) = (&self.replica.topic, self.service.clock.instant());
+        let Some(given) = self.service.repeats.get(topic.id, id, now) else { return Ok(None) };
+        if given.bytes > take.bytes_max {
+            return Ok(Some(Reply { next_bytes: given.bytes, ..Reply::default() }));
+        }
+        let mut records = Records::within(take.bytes_max, topic.name.as_str());
+        let lease_ms = take.terms.lease_ms.unwrap_or(0);
+        let taken = self.queue.take_again(given.leases, lease_ms, &mut records).await?;
+        Ok((!taken.leases.is_empty()).then(|| self.reply_of(taken, records, &take.terms)))
     }
 
     fn reply_of(&self, Taken { leases, stall, awaited }: Taken, mut records: Records, terms: &Terms) -> Reply {
@@ -211,7 +237,12 @@ impl Leader<'_> {
     }
 
     /// Stores each record as a batch of its own, because a key belongs to a batch. They share a sync.
-    async fn store_once(&self, records: &[(Bytes, Proto<v1::Record>)], is_move: bool) -> Result<Reply> {
+    async fn store_once(
+        &self,
+        records: &[(Bytes, Proto<v1::Record>)],
+        is_move: bool,
+        tells_originals: bool,
+    ) -> Result<Reply> {
         let (service, now) = (self.service, self.service.clock.now());
         let (mut batches, mut pending, mut offsets) = (Vec::new(), Vec::new(), Vec::new());
         for (key, record) in records {
@@ -230,9 +261,18 @@ impl Leader<'_> {
             let options = AppendOptions::of_queue(permit, room.clone());
             pending.push(self.replica.append_checked(service, batch, Some(key), options).await?);
         }
+        let mut earlier = BTreeSet::new();
         for append in pending {
-            offsets.push(append.await?.base_offset.unwrap_or_default().get());
+            let stored = append.await?;
+            offsets.push(stored.base_offset.unwrap_or_default().get());
+            earlier.extend(stored.base_offset.filter(|_| stored.duplicate && tells_originals));
         }
-        Ok(Reply { offsets, ..Reply::default() })
+        let mut originals = Vec::new();
+        for offset in earlier {
+            let (found, _) =
+                records::read_in_time(&self.replica.handle, &[offset], Duration::ZERO).await.unwrap_or_default();
+            originals.extend(found.into_values().map(|record| Proto(v1::Record { value: None, ..record })));
+        }
+        Ok(Reply { offsets, originals, ..Reply::default() })
     }
 }

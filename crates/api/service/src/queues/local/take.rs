@@ -134,6 +134,26 @@ impl LocalQueue {
         failure.map_or(Ok(has_passed_over), Err)
     }
 
+    /// Reads the messages of earlier leases again, if these still last, and has them last for `lease_ms` from now.
+    pub(crate) async fn take_again(
+        &self,
+        mut leases: Vec<Lease>,
+        lease_ms: u64,
+        contents: &mut impl Contents,
+    ) -> Result<Taken> {
+        let extensions = leases.iter().map(|lease| (lease.token, Outcome::Extend { lease_ms })).collect();
+        let mut results = self.settle(extensions).await?.await?.into_iter();
+        leases.retain(|_| results.next().is_some_and(|result| result.is_ok()));
+        let mut count = 0;
+        while let Some(left @ [first, ..]) = leases.get(count..)
+            && let Added::Messages(more @ 1..) = contents.add(self, first.offset, left).await?
+        {
+            count += more;
+        }
+        leases.truncate(count);
+        self.confirm(Taking { leases, ..Taking::default() }).await
+    }
+
     pub(crate) async fn confirm(&self, Taking { leases, stall, awaited }: Taking) -> Result<Taken> {
         if !leases.is_empty()
             && let Err(error) = self.confirm_leader().await

@@ -20,7 +20,8 @@ pub(crate) enum Rule {
     Exchange(Arc<Queue>),
     Queue {
         source: Arc<SqsQueue>,
-        target: Arc<SqsQueue>,
+        /// `None` for the queue of an HTTP endpoint without a dead-letter queue.
+        target: Option<Arc<SqsQueue>>,
     },
 }
 
@@ -51,7 +52,7 @@ impl Rule {
                 letter.delay_ms = delay_ms;
                 addresses
             }
-            Self::Queue { target, .. } => vec![Address::Partition { id: partition_of(target) }],
+            Self::Queue { target, .. } => target.iter().map(|it| Address::Partition { id: partition_of(it) }).collect(),
         }
     }
 
@@ -75,7 +76,8 @@ impl Rule {
                 };
                 Box::pin(publish(links, address, (0..).zip(letters).map(copy).collect(), leads))
             }
-            Self::Queue { source, target } => Box::pin(async move {
+            Self::Queue { target: None, .. } => Box::pin(std::future::ready((links, Vec::new()))),
+            Self::Queue { source, target: Some(target) } => Box::pin(async move {
                 let copies = letters.filter_map(|(letter, body)| {
                     Some(record::dead_lettered(&source, body.into_record()?, letter.attempts, letter.stamp.since))
                 });

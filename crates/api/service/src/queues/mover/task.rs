@@ -5,12 +5,12 @@ use std::future::poll_fn;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use highwater_metadata::SQS_GROUP;
+use highwater_metadata::{SQS_GROUP, SqsQueue};
 use highwater_types::TopicId;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-use super::{Mover, Rule};
+use super::{KEPT_MAX, Mover, Rule};
 use crate::queues::{Declared, LocalQueue};
 use crate::sqs::partition_of;
 use crate::{Result, Service, locked};
@@ -24,10 +24,11 @@ pub(crate) struct Movers(Mutex<BTreeMap<TopicId, (Instant, CancellationToken)>>)
 
 impl Service {
     pub(crate) async fn supervise_movers(self) {
+        let has_mover = |queue: &Arc<SqsQueue>| queue.redrive.is_some() || queue.is_for_endpoint;
         loop {
-            self.router.until(|image| image.sqs_queues().any(|queue| queue.redrive.is_some())).await;
+            self.router.until(|image| image.sqs_queues().any(has_mover)).await;
             sleep(CHECK_INTERVAL).await;
-            for source in self.router.image().sqs_queues().filter(|queue| queue.redrive.is_some()) {
+            for source in self.router.image().sqs_queues().filter(|queue| has_mover(queue)) {
                 if let Some(Ok(queue)) =
                     self.router.open_partition(partition_of(source)).map(|it| LocalQueue::of_node(it, SQS_GROUP))
                 {
@@ -51,14 +52,19 @@ impl Service {
         locked(&self.movers.0).get(&topic).is_some_and(|(began, _)| *began + CHECK_INTERVAL <= self.clock.instant())
     }
 
-    /// Returns the rule of a queue that this node leads. While its target does not exist, dead letters stay.
+    /// Returns the rule of a queue that this node leads. While its target does not exist, dead letters stay. Of an
+    /// endpoint, only the newest do.
     fn rule_of(&self, topic: TopicId) -> Option<Rule> {
         let (source, image) = (self.led_sqs_queue(topic)?, self.router.image());
-        Some(Rule::Queue { target: Arc::clone(image.sqs_queue(&source.redrive.as_ref()?.target)?), source })
+        let target = image.redrive_target(&source).cloned();
+        (target.is_some() || source.is_for_endpoint).then_some(Rule::Queue { source, target })
     }
 
     fn start_mover(&self, topic: TopicId, queue: &LocalQueue) -> Option<(Instant, CancellationToken)> {
         let rule = (queue.dead_count() > 0).then(|| self.rule_of(topic))??;
+        if matches!(rule, Rule::Queue { target: None, .. }) && queue.dead_count() <= KEPT_MAX.0 {
+            return None;
+        }
         let start = || {
             let (service, mover) = (self.as_node(), Mover::new(self.as_node(), queue.clone(), rule));
             self.shutdown.spawn_background(async move {

@@ -44,6 +44,14 @@ fn features(flags: &[(&str, bool)], arguments: &str) -> Markup {
     }
 }
 
+/// Shows the policies that govern a queue, and their settings.
+fn policies(queue: &v1::NamedQueue) -> Markup {
+    html! {
+        @for name in queue.policy.iter().chain(&queue.operator_policy) { " " span.badge { "policy " (name) } }
+        " " (features(&[], &queue.policy_definition))
+    }
+}
+
 /// Shows where the messages of a queue are.
 fn home(queue: &v1::NamedQueue) -> Markup {
     html! { @if let Some(topic) = &queue.topic { (Topic::link(topic)) } @else { span.muted { "memory of node " (queue.node()) } } }
@@ -89,7 +97,7 @@ impl Page for NamedQueues {
                 td.number { (or_dash(queue.counts.map(|counts| number(counts.unacked)))) }
                 td.number { (or_dash(queue.counts.map(|counts| counts.consumers))) }
                 td { (home(queue)) }
-                td { (features(&flags, &queue.arguments)) }
+                td { (features(&flags, &queue.arguments)) (policies(queue)) }
             }
         });
         Ok(in_section(Self::PATH, rows))

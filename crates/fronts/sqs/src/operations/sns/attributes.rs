@@ -1,10 +1,11 @@
 //! The attributes of topics and subscriptions, which are stored as the arguments of exchanges and bindings.
 
-use highwater_routing::filter::{DEFAULT_SCOPE, POLICY, SCOPE};
+use highwater_routing::filter::{DEFAULT_SCOPE, POLICY, SCOPE, unparsed};
 use highwater_routing::table::{Table, Value};
 use highwater_routing::topology::FIFO_SUFFIX;
 use serde_json::Value as Json;
 
+use super::delivery::{self, DELIVERY_POLICY};
 use super::{Texts, invalid};
 use crate::operations::checks::{BYTES_MAX, check_text};
 use crate::operations::redrive::REDRIVE_POLICY;
@@ -15,6 +16,7 @@ pub(super) const BY_CONTENT: &str = "ContentBasedDeduplication";
 pub(super) const FIFO_SCOPE: &str = "FifoThroughputScope";
 pub(super) const BY_GROUP: &str = "MessageGroup";
 pub(super) const SIZE_MAX: &str = "MaximumMessageSize";
+pub(super) const SIGNATURE_VERSION: &str = "SignatureVersion";
 pub(super) const RAW: &str = "RawMessageDelivery";
 
 const DOCUMENT_BYTES_MAX: usize = 30 << 10;
@@ -54,7 +56,7 @@ impl Holder {
 
     fn form(self, name: &str) -> Option<Form> {
         Some(match (self, name) {
-            (_, "DeliveryPolicy") | (Self::Subscription, REDRIVE_POLICY) => Form::Document,
+            (_, DELIVERY_POLICY) | (Self::Subscription, REDRIVE_POLICY) => Form::Document,
             (Self::Subscription, RAW) => Form::Flag,
             (Self::Subscription, POLICY) => Form::Filter("{}"),
             (Self::Subscription, SCOPE) => Form::Filter(DEFAULT_SCOPE),
@@ -66,7 +68,7 @@ impl Holder {
             (_, "Policy") => Form::Document,
             (_, "DisplayName") => Form::Text { characters_max: 100 },
             (_, "KmsMasterKeyId") => Form::Text { characters_max: ARN_CHARACTERS_MAX },
-            (_, "SignatureVersion") => Form::Choice(&["1", "2"]),
+            (_, SIGNATURE_VERSION) => Form::Choice(&["1", "2"]),
             (_, "TracingConfig") => Form::Choice(&["PassThrough", "Active"]),
             (_, "ArchivePolicy" | "DataProtectionPolicy") => Form::Unsupported,
             _ => match ["Application", "Firehose", "HTTP", "Lambda", "SQS"]
@@ -98,7 +100,6 @@ impl Holder {
         };
         let form = self.form(name).ok_or_else(unknown)?;
         check_text(text, name, ErrorKind::InvalidParameterValue)?;
-        let is_object = || text.parse().is_ok_and(|json: Json| json.is_object());
         let fault = match form {
             Form::Flag => match text.to_ascii_lowercase().as_str() {
                 flag @ ("true" | "false") => return Ok(flag.into()),
@@ -119,10 +120,19 @@ impl Holder {
             Form::Document if text.len() > DOCUMENT_BYTES_MAX => {
                 format!("Must have at most {DOCUMENT_BYTES_MAX} bytes.")
             }
-            Form::Document if !is_object() => "failed to parse JSON. It must be an object.".to_owned(),
+            Form::Document if let Some(fault) = self.fault_of_document(name, text) => fault,
             _ => return Ok(text.into()),
         };
         Err(invalid(&format!("{place}{name}: {fault}")))
+    }
+
+    fn fault_of_document(self, name: &str, text: &str) -> Option<String> {
+        match text.parse() {
+            Ok(Json::Object(_)) if name == DELIVERY_POLICY => delivery::fault(text, self != Self::Subscription),
+            Ok(Json::Object(_)) => None,
+            Ok(_) => Some("failed to parse JSON. It must be an object.".to_owned()),
+            Err(error) => Some(unparsed(text, &error)),
+        }
     }
 
     /// Returns the arguments of a new topic or subscription.

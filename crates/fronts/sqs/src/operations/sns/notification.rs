@@ -9,10 +9,12 @@ use highwater_routing::topology::Exchange;
 use highwater_types::Timestamp;
 use serde_json::{Value as Json, json};
 
-use super::attributes::{BY_CONTENT, BY_GROUP, FIFO_SCOPE, Holder, SIZE_MAX};
+use super::attributes::{BY_CONTENT, BY_GROUP, FIFO_SCOPE, Holder, SIGNATURE_VERSION, SIZE_MAX};
+use super::envelope::{self, Envelope};
 use super::invalid;
 use super::message_attributes::{self, ARRAY};
-use super::subscriptions::PROTOCOL;
+use super::signer::Signer;
+use super::subscriptions::Protocol;
 use crate::operations::checks::{BYTES_MAX, check_id};
 use crate::operations::record::content_id;
 use crate::operations::{Account, Attribute, Message, Result, Sent};
@@ -30,9 +32,11 @@ pub(crate) struct Publication {
 }
 
 /// The attributes of a topic that concern its messages.
+#[derive(Clone)]
 pub(super) struct Topic {
     pub(super) name: String,
-    arn: String,
+    pub(super) arn: String,
+    pub(super) signature_version: String,
     pub(super) is_fifo: bool,
     deduplicates_content: bool,
     pub(super) deduplicates_by_group: bool,
@@ -46,7 +50,10 @@ pub(super) struct Notification {
     subject: Option<String>,
     pub(super) sent: Sent,
     at: Timestamp,
-    envelope: OnceLock<String>,
+    /// The texts for HTTP and HTTPS, if it has one for each protocol.
+    other_bodies: Option<[String; 2]>,
+    /// For each of its texts.
+    envelopes: [OnceLock<Envelope>; 3],
 }
 
 impl Topic {
@@ -55,6 +62,7 @@ impl Topic {
         Self {
             name: name.clone(),
             arn: account.arn("sns", name),
+            signature_version: holder.get(arguments, SIGNATURE_VERSION).to_owned(),
             is_fifo: holder == Holder::FifoTopic,
             deduplicates_content: holder.get(arguments, BY_CONTENT) == "true",
             deduplicates_by_group: holder.get(arguments, FIFO_SCOPE) == BY_GROUP,
@@ -67,7 +75,7 @@ impl Topic {
         let Publication { mut message, subject, structure } = publication;
         let selected = match structure.as_deref() {
             None | Some("" | "string") => None,
-            Some("json") => Some(text_for_queues(&message.body)?),
+            Some("json") => Some(texts_by_protocol(&message.body)?),
             Some(_) => return Err(invalid("MessageStructure Reason: Must be json, if provided")),
         };
         self.check(&message)?;
@@ -80,8 +88,9 @@ impl Topic {
         if self.is_fifo {
             message.deduplication_id.get_or_insert_with(|| content_id(&message.body));
         }
-        message.body = selected.unwrap_or(message.body);
-        Ok(Notification { message, subject, sent, at, envelope: OnceLock::new() })
+        let (body, other_bodies) = selected.map(|[sqs, http, https]| (sqs, [http, https])).unzip();
+        message.body = body.unwrap_or(message.body);
+        Ok(Notification { message, subject, sent, at, other_bodies, envelopes: Default::default() })
     }
 
     fn check(&self, message: &Message) -> Result<()> {
@@ -110,36 +119,54 @@ impl Notification {
         Content::new(self.attributes_as(compared), &self.message.body)
     }
 
-    /// Returns the copy for a queue.
-    pub(super) fn copy(&self, topic: &Topic, is_raw: bool) -> Message {
-        if is_raw {
-            return self.message.clone();
+    /// Returns the copy for a subscription with raw delivery.
+    pub(super) fn raw(&self, protocol: Protocol) -> Message {
+        let (body, _) = self.variant(protocol);
+        Message { attributes: self.message.attributes.clone(), ..self.with_body(body.to_owned()) }
+    }
+
+    /// Returns the copy for any other. It is signed if [`Self::sign`] was called for its protocol.
+    pub(super) fn wrapped(&self, topic: &Topic, protocol: Protocol, base_url: &str, subscription_arn: &str) -> Message {
+        let (body, envelope) = self.variant(protocol);
+        let envelope = envelope.get_or_init(|| Envelope::unsigned(self.fields(topic, body)));
+        self.with_body(envelope.to_text(base_url, Some(subscription_arn)))
+    }
+
+    pub(super) fn sign(&self, topic: &Topic, protocol: Protocol, signer: &Signer) -> Result<()> {
+        let (body, envelope) = self.variant(protocol);
+        if envelope.get().is_none() {
+            let signed = Envelope::signed(self.fields(topic, body), signer, &topic.signature_version)?;
+            envelope.get_or_init(|| signed);
         }
-        let body = self.envelope.get_or_init(|| self.wrapped(topic)).clone();
-        Message {
-            body,
-            group: self.message.group.clone(),
-            deduplication_id: self.message.deduplication_id.clone(),
-            trace_header: self.message.trace_header.clone(),
-            ..Message::default()
+        Ok(())
+    }
+
+    fn variant(&self, protocol: Protocol) -> (&str, &OnceLock<Envelope>) {
+        let [for_queues, for_http, for_https] = &self.envelopes;
+        match (protocol, &self.other_bodies) {
+            (Protocol::Http, Some([body, _])) => (body, for_http),
+            (Protocol::Https, Some([_, body])) => (body, for_https),
+            _ => (&self.message.body, for_queues),
         }
     }
 
-    fn wrapped(&self, topic: &Topic) -> String {
-        let at = jiff::Timestamp::from_millisecond(self.at.as_ms()).unwrap_or_default();
-        let fields: [(_, Json); 8] = [
+    fn with_body(&self, body: String) -> Message {
+        let Message { group, deduplication_id, trace_header, .. } = &self.message;
+        let [group, deduplication_id, trace_header] = [group, deduplication_id, trace_header].map(Option::clone);
+        Message { body, group, deduplication_id, trace_header, ..Message::default() }
+    }
+
+    fn fields(&self, topic: &Topic, body: &str) -> Vec<(&'static str, Json)> {
+        vec![
             ("Type", "Notification".into()),
             ("MessageId", self.sent.id.to_string().into()),
             ("SequenceNumber", self.sent.sequence.map(|number| number.to_string()).into()),
             ("TopicArn", topic.arn.as_str().into()),
             ("Subject", self.subject.as_deref().into()),
-            ("Message", self.message.body.as_str().into()),
-            ("Timestamp", format!("{at:.3}").into()),
+            ("Message", body.into()),
+            ("Timestamp", envelope::time(self.at)),
             ("MessageAttributes", (!self.message.attributes.is_empty()).then(|| self.attributes_as(typed)).into()),
-        ];
-        let envelope: Json = fields.into_iter().filter(|(_, value)| !value.is_null()).collect();
-        // JSON allows these two characters as they are, and the body of an SQS message does not.
-        envelope.to_string().replace('\u{FFFE}', "\\ufffe").replace('\u{FFFF}', "\\uffff")
+        ]
     }
 
     fn attributes_as(&self, form: fn(&Attribute) -> Json) -> Json {
@@ -167,11 +194,11 @@ fn compared(attribute: &Attribute) -> Json {
     }
 }
 
-/// Selects from a message that has a text for each protocol.
-fn text_for_queues(body: &str) -> Result<String> {
+/// Reads a message that has a text for each protocol.
+fn texts_by_protocol(body: &str) -> Result<[String; 3]> {
     let texts: Json = body.parse().map_err(|_| invalid("Message Structure - JSON message body failed to parse"))?;
     let text = |protocol: &str| texts.get(protocol).and_then(Json::as_str);
     let default =
         text("default").ok_or_else(|| invalid("Message Structure - No default entry in JSON message body"))?;
-    Ok(text(PROTOCOL).unwrap_or(default).to_owned())
+    Ok(Protocol::ALL.map(|protocol| text(protocol.name()).unwrap_or(default).to_owned()))
 }

@@ -1,6 +1,6 @@
-//! The access policy and the delivery policy of a topic, with Amazon's defaults. Programs read and edit both.
+//! The access policy of a topic, with Amazon's default. Programs read and edit it.
 //!
-//! Never: evaluates them.
+//! Never: evaluates it.
 
 use highwater_routing::table::Table;
 use highwater_routing::topology::Exchange;
@@ -82,32 +82,5 @@ impl Sqs {
             "" => json!({"Version": "2008-10-17", "Id": "__default_policy_ID", "Statement": [own]}).to_string(),
             stored => stored.to_owned(),
         }
-    }
-}
-
-/// Returns the delivery policy of a topic with a default for each value that it lacks.
-pub(super) fn effective_delivery_policy(topic: &Exchange) -> String {
-    let mut policy = json!({"http": {
-        "defaultHealthyRetryPolicy": {
-            "minDelayTarget": 20, "maxDelayTarget": 20, "numRetries": 3, "numMaxDelayRetries": 0, "numNoDelayRetries": 0,
-            "numMinDelayRetries": 0, "backoffFunction": "linear",
-        },
-        "disableSubscriptionOverrides": false,
-        "defaultRequestPolicy": {"headerContentType": "text/plain; charset=UTF-8"},
-    }});
-    overlay(
-        &mut policy,
-        Holder::topic(&topic.name).get(&topic.arguments, "DeliveryPolicy").parse().unwrap_or_default(),
-    );
-    policy.to_string()
-}
-
-fn overlay(base: &mut Value, given: Value) {
-    match (base, given) {
-        (_, Value::Null) => {}
-        (Value::Object(base), Value::Object(given)) => {
-            given.into_iter().for_each(|(key, value)| overlay(base.entry(key).or_insert(Value::Null), value));
-        }
-        (base, given) => *base = given,
     }
 }

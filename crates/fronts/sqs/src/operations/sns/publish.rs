@@ -6,18 +6,25 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use highwater_routing::topology::Binding;
-use highwater_service::sqs::record::header;
-use highwater_service::sqs::{NewRecord, SqsQueue};
+use highwater_proto::v1;
+use highwater_routing::table::Table;
+use highwater_service::sqs::record::{header, text_of};
+use highwater_service::sqs::{NewRecord, Routed, SqsQueue, Subscription};
 use highwater_types::protocol_headers::SNS_MESSAGE_ID;
 use highwater_types::{Operation, Timestamp};
+use uuid::Uuid;
 
 use super::attributes::{Holder, RAW};
+use super::endpoints::{self, Call};
 use super::notification::{Notification, Publication, Topic};
+use super::signer::off_thread;
+use super::subscriptions::{Protocol, subscription_arn};
 use crate::operations::receipt::FIRST_SEQUENCE;
 use crate::operations::record::to_new;
 use crate::operations::{ErrorKind, NewMessage, Result, Sent, Sqs, SqsError};
 
+/// The header with the sequence number that a FIFO topic gave to a message.
+const SEQUENCE: &str = "sqs.sns-sequence";
 const SEQUENCES_PER_MS: u64 = 1_000_000;
 
 /// Sequence numbers follow the clock, so they also rise across restarts.
@@ -44,22 +51,73 @@ impl Sqs {
             accepted.push(Arc::new(topic.accept(publication, sent, now)?));
             Ok(sent)
         };
-        let sent = publications.into_iter().map(accept).collect::<Result<_>>()?;
-        self.service
-            .publish(&found, (accepted, bytes), Notification::content, &|it, binding, queue| {
-                copy_for(&topic, it, binding, queue)
-            })
-            .await?;
+        let mut sent: Vec<Sent> = publications.into_iter().map(accept).collect::<Result<_>>()?;
+        let routed = found.route((&accepted, bytes), Notification::content).await?;
+        let routed = if topic.is_fifo { routed } else { self.signed(&topic, routed).await? };
+        let copy = |message: &Notification, subscription: &Subscription, queue: &SqsQueue| {
+            self.copy_for((&topic, &found.exchange.arguments), message, subscription, queue)
+        };
+        for (duplicate, original) in self.service.publish(&found, (routed, bytes), &copy).await? {
+            let answer = sent.iter_mut().find(|sent| sent.id == duplicate.sent.id);
+            answer.zip(sent_as(&original)).into_iter().for_each(|(answer, original)| *answer = original);
+        }
         Ok(sent)
+    }
+
+    /// Signs each message that some subscription gets in an envelope.
+    async fn signed(&self, topic: &Topic, routed: Routed<Notification>) -> Result<Routed<Notification>> {
+        let needs_signature = self.issuer.signs_for_queues;
+        let is_signed = move |it: &Subscription| !is_raw(it) && (needs_signature || it.is_of_endpoint());
+        if !routed.iter().any(|(subscription, _)| is_signed(subscription)) {
+            return Ok(routed);
+        }
+        let Some(signer) = self.issuer.signer(&self.service.endpoints()).await? else { return Ok(routed) };
+        let topic = topic.clone();
+        off_thread(move || {
+            for (subscription, messages) in routed.iter().filter(|(subscription, _)| is_signed(subscription)) {
+                messages.iter().try_for_each(|message| message.sign(&topic, Protocol::of(subscription), &signer))?;
+            }
+            Ok(routed)
+        })
+        .await
+    }
+
+    fn copy_for(
+        &self,
+        (topic, attributes): (&Topic, &Table),
+        notification: &Notification,
+        subscription: &Subscription,
+        queue: &SqsQueue,
+    ) -> NewRecord {
+        let (protocol, is_raw) = (Protocol::of(subscription), is_raw(subscription));
+        let arn = subscription_arn(&self.account, subscription);
+        let message = match is_raw {
+            true => notification.raw(protocol),
+            false => notification.wrapped(topic, protocol, endpoints::base_url(subscription, &self.issuer), &arn),
+        };
+        let group = message.group.as_deref().filter(|_| topic.deduplicates_by_group).unwrap_or_default();
+        let is_covered_by_queue = queue.is_fifo && (topic.deduplicates_by_group || !queue.deduplicates_by_group);
+        let scope = (topic.is_fifo && !is_covered_by_queue).then(|| format!("{} {group}", topic.name));
+        let (mut copy, Sent { id, sequence }) =
+            (to_new(queue, NewMessage { message, delay_s: None }, scope), notification.sent);
+        copy.record.headers.push(header(SNS_MESSAGE_ID, id.to_string()));
+        copy.record.headers.extend(sequence.map(|number| header(SEQUENCE, number.to_string())));
+        if subscription.is_of_endpoint() {
+            let trace = notification.message.trace_header.as_deref();
+            let call =
+                Call { kind: "Notification", id, topic_arn: &topic.arn, subscription_arn: Some(&arn), is_raw, trace };
+            call.terms(attributes, subscription).add_to(&mut copy.record);
+        }
+        copy
     }
 }
 
-fn copy_for(topic: &Topic, notification: &Notification, binding: &Binding, queue: &SqsQueue) -> NewRecord {
-    let message = notification.copy(topic, Holder::Subscription.get(&binding.arguments, RAW) == "true");
-    let group = message.group.as_deref().filter(|_| topic.deduplicates_by_group).unwrap_or_default();
-    let is_covered_by_queue = queue.is_fifo && (topic.deduplicates_by_group || !queue.deduplicates_by_group);
-    let scope = (topic.is_fifo && !is_covered_by_queue).then(|| format!("{} {group}", topic.name));
-    let mut copy = to_new(queue, NewMessage { message, delay_s: None }, scope);
-    copy.record.headers.push(header(SNS_MESSAGE_ID, notification.sent.id.to_string()));
-    copy
+fn is_raw(subscription: &Subscription) -> bool {
+    Holder::Subscription.get(&subscription.binding.arguments, RAW) == "true"
+}
+
+/// Returns what the publisher of a stored copy was told.
+fn sent_as(copy: &v1::Record) -> Option<Sent> {
+    let id = Uuid::try_parse(text_of(copy, SNS_MESSAGE_ID)?).ok()?;
+    Some(Sent { id, sequence: Some(text_of(copy, SEQUENCE)?.parse().ok()?) })
 }

@@ -3,11 +3,14 @@
 use std::sync::Arc;
 
 use highwater_routing::table::{NAME_BYTES_MAX, Table, Value};
-use highwater_routing::topology::{DeclareExchange, Exchange, ExchangeKind, FIFO_SUFFIX, Request, SNS_VHOST};
+use highwater_routing::topology::{
+    DeclareExchange, Exchange, ExchangeKind, FIFO_SUFFIX, Request, SNS_NAME_BYTES_MAX, SNS_VHOST,
+};
+use highwater_service::sqs::Standing;
 use highwater_types::Operation::{self, AlterConfigs, Delete, Describe};
 
 use super::attributes::{BY_CONTENT, FIFO, Holder};
-use super::policies::effective_delivery_policy;
+use super::delivery::{self, DELIVERY_POLICY};
 use super::{Page, Texts, if_found, invalid, no_topic};
 use crate::operations::tags::{TAGS_MAX, check_tags};
 use crate::operations::{ErrorKind, Result, Sqs, SqsError};
@@ -51,18 +54,22 @@ impl Sqs {
 
     pub(crate) fn topic_attributes(&self, arn: &str) -> Result<Texts> {
         let found = self.permitted_topic("get_topic_attributes", Describe, arn)?;
-        let (topic, subscribed) = (&found.exchange, found.subscriptions());
+        let topic = &found.exchange;
+        let count = |standing| found.subscriptions().filter(|it| it.standing() == standing).count().to_string();
         let computed = [
             ("TopicArn", self.account.arn("sns", &topic.name)),
             ("Owner", self.account.id.to_string()),
             ("Policy", self.topic_policy(topic)),
-            ("EffectiveDeliveryPolicy", effective_delivery_policy(topic)),
-            ("SubscriptionsConfirmed", subscribed.count().to_string()),
-            ("SubscriptionsPending", "0".to_owned()),
-            ("SubscriptionsDeleted", "0".to_owned()),
+            ("EffectiveDeliveryPolicy", delivery::effective_of_topic(&topic.arguments).to_string()),
+            ("SubscriptionsConfirmed", count(Standing::Confirmed)),
+            ("SubscriptionsPending", count(Standing::Pending)),
+            ("SubscriptionsDeleted", count(Standing::Left)),
         ];
         let mut stored = Holder::topic(&topic.name).shown(&topic.arguments, &["DisplayName", BY_CONTENT]);
         stored.retain(|name, text| name != FIFO || text == "true");
+        stored
+            .entry(DELIVERY_POLICY.to_owned())
+            .and_modify(|it| *it = delivery::of_topic(&topic.arguments).to_string());
         Ok(computed.into_iter().map(|(name, text)| (name.to_owned(), text)).chain(stored).collect())
     }
 
@@ -110,7 +117,8 @@ impl Sqs {
 
 fn exchange_of(name: &str, attributes: &Texts, tags: &Texts) -> Result<Exchange> {
     let (holder, stem) = (Holder::topic(name), name.strip_suffix(FIFO_SUFFIX).unwrap_or(name));
-    if stem.is_empty() || !stem.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte)) {
+    let is_plain = stem.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
+    if stem.is_empty() || !is_plain || name.len() > SNS_NAME_BYTES_MAX {
         return Err(invalid("Topic Name"));
     }
     let arguments = with_tags(holder.arguments(attributes)?, tags, &Texts::new())?;

@@ -1,0 +1,98 @@
+//! The signatures of envelopes, and the certificate with which a receiver verifies them.
+
+use std::sync::Arc;
+
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use highwater_runtime::blocking;
+use highwater_service::sqs::{Endpoints, SigningKey};
+use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, SHA256, digest};
+use rsa::PrivateKey;
+use rsa::pkcs8::{DecodePrivateKey as _, EncodePrivateKey as _};
+use tokio::sync::OnceCell;
+
+use crate::hex;
+use crate::operations::{ErrorKind, Result, SqsError};
+
+const KEY_BITS: usize = 2_048;
+const CERTIFICATE_PREFIX: &str = "SimpleNotificationService-";
+
+/// Read once for each node, because the key of a cluster never changes.
+pub(crate) type SharedSigner = Arc<OnceCell<Arc<Signer>>>;
+
+/// What the envelopes of one request need.
+#[derive(Clone, Debug)]
+pub(crate) struct Issuer {
+    /// The address of the HTTP port for the client.
+    pub(crate) base_url: String,
+    pub(crate) signer: SharedSigner,
+    /// False if only the envelopes for HTTP endpoints need a signature.
+    pub(crate) signs_for_queues: bool,
+}
+
+pub(crate) struct Signer {
+    key: PrivateKey,
+    pub(super) certificate_name: String,
+}
+
+impl std::fmt::Debug for Signer {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.debug_struct("Signer").field("certificate_name", &self.certificate_name).finish_non_exhaustive()
+    }
+}
+
+/// Returns the last part of a path, if that is the name of a certificate.
+pub(crate) fn certificate_name(path: &str) -> Option<&str> {
+    path.rsplit('/').next().filter(|name| name.starts_with(CERTIFICATE_PREFIX) && path.ends_with(".pem"))
+}
+
+pub(crate) fn name_of_certificate(key: &SigningKey) -> String {
+    format!("{CERTIFICATE_PREFIX}{:.32}.pem", hex::encode(digest(&SHA256, key.certificate.as_bytes()).as_ref()))
+}
+
+impl Issuer {
+    /// Returns the signer, for which the first call in a cluster generates the key; `None` during an upgrade.
+    pub(super) async fn signer(&self, endpoints: &Endpoints) -> Result<Option<Arc<Signer>>> {
+        if !endpoints.may_sign() {
+            return Ok(None);
+        }
+        let read = || async {
+            if endpoints.signing_key().is_none() {
+                endpoints.ensure_signing_key(off_thread(new_key).await?).await?;
+            }
+            let stored = endpoints.signing_key().ok_or_else(|| failed("this node does not have the key yet"))?;
+            let certificate_name = name_of_certificate(&stored);
+            let key = off_thread(move || PrivateKey::from_pkcs8_der(&stored.secret).map_err(failed)).await?;
+            Ok::<_, SqsError>(Arc::new(Signer { key, certificate_name }))
+        };
+        self.signer.get_or_try_init(read).await.cloned().map(Some)
+    }
+}
+
+impl Signer {
+    /// Takes about a millisecond, which is too long for an async thread.
+    pub(super) fn sign(&self, version: &str, text: &str) -> Result<String> {
+        let hash = |algorithm| digest(algorithm, text.as_bytes());
+        let signature = match version {
+            "2" => self.key.pkcs1v15_sign_prehash::<rsa::sha2::Sha256>(hash(&SHA256).as_ref()),
+            _ => self.key.pkcs1v15_sign_prehash::<sha1::Sha1>(hash(&SHA1_FOR_LEGACY_USE_ONLY).as_ref()),
+        };
+        Ok(BASE64_STANDARD.encode(signature.map_err(failed)?))
+    }
+}
+
+pub(super) async fn off_thread<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
+    blocking(work).await.map_err(|_| failed("the node is shutting down"))?
+}
+
+fn new_key() -> Result<SigningKey> {
+    let secret = PrivateKey::new(&mut getrandom::SysRng, KEY_BITS).map_err(failed)?.to_pkcs8_der().map_err(failed)?;
+    let pair = rcgen::KeyPair::try_from(secret.as_bytes()).map_err(failed)?;
+    let mut subject = rcgen::CertificateParams::default();
+    subject.distinguished_name.push(rcgen::DnType::CommonName, "Highwater SNS");
+    let certificate = subject.self_signed(&pair).map_err(failed)?.pem();
+    Ok(SigningKey { secret: secret.as_bytes().to_vec().into(), certificate })
+}
+
+fn failed(reason: impl std::fmt::Display) -> SqsError {
+    SqsError::new(ErrorKind::ServiceUnavailable, format!("The message cannot be signed: {reason}. Try again."))
+}
