@@ -110,12 +110,13 @@ def test_the_commands_of_the_manual_set_and_delete_a_policy():
     script = "".join(re.findall("```sh\n(.*?)```", page, re.DOTALL))
     script = script.replace("highwater ", f"'{os.environ['HIGHWATER_BINARY']}' ")
     assert b"dead-letter-exchange" in subprocess.check_output(["bash", "-ec", script], timeout=SECONDS_MAX)
-    assert all(it["name"] != "orders" for it in rows("policy list"))
+    assert all(it["name"] != "orders" for it in rows("policy list")[0])
 
 
 def test_tools_find_the_version_of_the_handshake_and_the_feature_flags(here):
-    overview, server = manage("GET", "overview")[1], here.connection._impl.server_properties  # noqa: SLF001
-    assert overview["rabbitmq_version"] == overview["product_version"] == server["version"]
+    overview, server = manage("GET", "overview")[1], here.connection._impl.server_properties
+    assert overview["rabbitmq_version"] == server["version"]
+    assert overview["product_version"] == server["highwater_version"]
     assert server["version"].startswith("4.3.")
     assert server["product"] == overview["product_name"] == "Highwater"
     flags = {it["name"]: it["state"] for it in manage("GET", "feature-flags")[1]}
@@ -127,7 +128,9 @@ def test_a_message_is_published_looked_at_and_taken_over_http(here, declare):
     queue = declare()
     message = {"properties": {"headers": {"n": 1}}, "payload": "/w==", "payload_encoding": "base64"}
     for key, routed in [(queue, True), (unique(), False)]:
-        assert manage("POST", "exchanges/%2F/amq.default/publish", message | {"routing_key": key})[1]["routed"] is routed
+        assert (
+            manage("POST", "exchanges/%2F/amq.default/publish", message | {"routing_key": key})[1]["routed"] is routed
+        )
     for mode, redelivered in [("ack_requeue_true", False), ("ack_requeue_false", True)]:
         [got] = manage("POST", f"queues/%2F/{queue}/get", {"count": 5, "ackmode": mode, "encoding": "auto"})[1]
         assert (got["payload"], got["payload_encoding"], got["redelivered"]) == ("/w==", "base64", redelivered)

@@ -5,7 +5,7 @@ import time
 import pytest
 
 from cluster import until
-from peer import texts
+from peer import texts, unique
 
 
 @pytest.fixture
@@ -39,7 +39,7 @@ def test_any_delivery_limit_is_kept(here, quorum, limit):
     inbox = here.consume(queue)
     for count in range(1, 26):
         here.channel.basic_reject(here.fill(inbox, count)[-1].method.delivery_tag)
-    assert here.fill(inbox, 26)[-1].properties.headers["x-delivery-count"] == 25
+    assert here.fill(inbox, 26)[-1].properties.headers["x-acquired-count"] == 25
 
 
 def test_a_retry_waits_longer_after_each_failure_and_lets_others_pass(here, there, quorum):
@@ -102,5 +102,7 @@ def test_a_dead_letter_is_routed_with_its_hidden_keys_which_no_consumer_sees(her
 
 
 def test_line_ends_are_removed_from_a_declared_name(here):
-    name = here.queue()
-    assert here.channel.queue_declare(f"{name}\r\n", durable=True).method.queue == name
+    name = unique()
+    # Pika would wait for an answer with the name that it has sent.
+    here.channel._impl.queue_declare(f"{name}\r\n", durable=True)
+    assert here.ready(name) == 0

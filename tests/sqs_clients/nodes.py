@@ -85,6 +85,12 @@ class Nodes:
             with self._running.pop(node) as process:
                 process.kill()
 
+    def stop(self) -> None:
+        """Stop all nodes in order, one after the other."""
+        for node in list(self._running):
+            with self._running.pop(node) as process:
+                process.terminate()
+
     def restart(self) -> None:
         """Kill all nodes, and start them again."""
         self.kill(*self._running)

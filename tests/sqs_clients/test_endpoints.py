@@ -9,7 +9,7 @@ import pytest
 
 from endpoint import Endpoint, is_authentic, visit
 from nodes import until
-from sdk import Queue, bodies, refused, unique
+from sdk import Queue, bodies, client, refused, unique
 from users import AUDITED, Key, audited, require_logins
 
 RAW = {"RawMessageDelivery": "true"}
@@ -105,7 +105,9 @@ def test_failures_are_retried_by_the_policy_and_end_in_the_dead_letter_queue(adm
     assert letters[0]["Attributes"]["ApproximateReceiveCount"] == "1"
     assert sorted(it.body for it in endpoint.got(5)) == ["200", "404", "503", "503", "503"]
     assert {it.headers["content-type"] for it in endpoint.got(5)} == {"text/csv"}
-    assert all(later - at >= 0.9 for at, later in itertools.pairwise(it.at for it in endpoint.calls if it.body == "503"))
+    assert all(
+        later - at >= 0.9 for at, later in itertools.pairwise(it.at for it in endpoint.calls if it.body == "503")
+    )
 
 
 def test_calls_keep_to_their_rate_and_their_filter(service, topic, endpoint):
@@ -120,12 +122,16 @@ def test_calls_keep_to_their_rate_and_their_filter(service, topic, endpoint):
 
 def test_a_password_is_sent_and_never_shown(cluster, service, topic, endpoint):
     url = endpoint.url.replace("//", "//shop:s%40cret@")
-    arn = service.subscribe(TopicArn=topic, Protocol="http", Endpoint=url, ReturnSubscriptionArn=True)["SubscriptionArn"]
+    arn = service.subscribe(TopicArn=topic, Protocol="http", Endpoint=url, ReturnSubscriptionArn=True)[
+        "SubscriptionArn"
+    ]
     [call] = endpoint.got(1, "SubscriptionConfirmation")
     assert call.headers["authorization"] == "Basic " + base64.b64encode(b"shop:s@cret").decode()
     shown = service.get_subscription_attributes(SubscriptionArn=arn)["Attributes"]
     assert (shown["Endpoint"], shown["PendingConfirmation"]) == (url.replace("s%40cret", "****"), "true")
-    assert "cret" not in cluster.command("webhook list").lower().replace("secret", "") + cluster.command("exchange bindings")
+    assert "cret" not in cluster.command("webhook list").lower().replace("secret", "") + cluster.command(
+        "exchange bindings"
+    )
 
 
 def test_the_limits_and_the_permission_of_webhooks_apply(cluster, admin, service, topic, endpoint):
@@ -162,7 +168,7 @@ def test_a_dead_letter_queue_needs_the_permission_to_write_there(cluster, admin,
 @pytest.mark.parametrize("end", ["unsubscribe", "delete_topic", "webhook"])
 def test_nothing_remains_of_a_subscription(cluster, service, topic, endpoint, end):
     arn = endpoint.subscribe(service, topic)
-    [name] = [it["name"] for it in cluster.rows("webhook list") if it["url"] == endpoint.url]
+    [name] = [it["webhook"] for it in cluster.rows("webhook list")[0] if it["url"] == endpoint.url]
     if end == "webhook":
         cluster.command(f"webhook delete {name} --yes")
     else:
@@ -182,3 +188,39 @@ def test_waiting_messages_and_the_key_survive_a_kill_of_all_nodes(cluster, servi
     endpoint.status = lambda call: delivered.add(call.envelope["MessageId"]) or 200
     until("all messages arrive", lambda: delivered == sent)
     assert is_authentic(endpoint.got(1)[0].envelope)
+
+
+def test_many_refused_messages_hold_up_no_other_and_wait_for_their_dead_letter_queue(admin, service, topic, endpoint):
+    sqs, count = admin.client(), 1_100
+    dead = Queue.create(sqs)
+    endpoint.subscribe(service, topic, RedrivePolicy=json.dumps({"deadLetterTargetArn": dead.arn}), **RAW)
+    endpoint.status = lambda _: 400
+    dead.delete_queue()
+    for _ in range(count // 10):
+        service.publish_batch(
+            TopicArn=topic, PublishBatchRequestEntries=[{"Id": it, "Message": it} for it in "0123456789"]
+        )
+    endpoint.got(count)
+    sqs.create_queue(QueueName=dead.name)
+    until("all dead letters have moved", lambda: dead.counts()[0] == count)
+
+
+def test_the_tools_of_operators_know_a_subscription_from_other_webhooks(cluster, service, topic, endpoint):
+    endpoint.subscribe(service, topic)
+    [found] = [it for it in cluster.rows("webhook list")[0] if it["url"] == endpoint.url]
+    name = found["webhook"]
+    assert topic.endswith(f":{found['sns_topic']}")
+    assert name not in cluster.command("amqp export")
+    replace = f"webhook create {name} --replace --topic {name} --url {endpoint.url}"
+    assert "belongs to a subscription" in cluster.command(replace, fails=True)
+    cluster.command(f"queue purge {name} --yes")
+
+
+def test_a_link_does_not_end_a_protected_subscription_on_a_cluster_without_users(start, endpoint):
+    sns = client("sns", start(1, {"http.webhook_networks": ["127.0.0.1/32"]}).url())
+    topic = sns.create_topic(Name=unique())["TopicArn"]
+    arn, token = endpoint.subscribe(sns, topic), endpoint.calls[0].envelope["Token"]
+    sns.confirm_subscription(TopicArn=topic, Token=token, AuthenticateOnUnsubscribe="true")
+    with pytest.raises(urllib.error.HTTPError, match="403"):
+        visit(f"{sns.meta.endpoint_url}/?Action=Unsubscribe&SubscriptionArn={arn}")
+    assert listed(sns, topic) == [arn]

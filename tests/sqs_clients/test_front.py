@@ -160,7 +160,9 @@ def test_the_url_of_a_queue_has_only_its_own_actions_and_answers_in_json_on_requ
     path = f"/123456789012/{queue.name}"
     response, body = ask(nodes, path)
     assert (response.status, body.strip()) == (404, b"<UnknownOperationException/>")
-    assert json.loads(ask(nodes, f"{path}?Action=ListQueues", headers=wants_json)[1])["Error"]["Code"] == "InvalidAction"
+    assert (
+        json.loads(ask(nodes, f"{path}?Action=ListQueues", headers=wants_json)[1])["Error"]["Code"] == "InvalidAction"
+    )
     _, body = ask(nodes, f"{path}?Action=GetQueueAttributes&AttributeName.1=QueueArn", headers=wants_json)
     result = json.loads(body)["GetQueueAttributesResponse"]["GetQueueAttributesResult"]
     assert result == {"Attributes": [{"Name": "QueueArn", "Value": queue.arn}]}

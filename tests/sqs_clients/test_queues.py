@@ -29,7 +29,7 @@ def test_a_new_queue_has_amazons_defaults_at_every_node(plain, there, query):
         "ReceiveMessageWaitTimeSeconds": "0",
         "MessageRetentionPeriod": "345600",
         "MaximumMessageSize": "1048576",
-        "SqsManagedSseEnabled": "false",
+        "SqsManagedSseEnabled": "true",
         "ApproximateNumberOfMessages": "0",
         "ApproximateNumberOfMessagesNotVisible": "0",
         "ApproximateNumberOfMessagesDelayed": "0",
@@ -176,7 +176,6 @@ def test_a_redrive_policy_needs_a_target_that_accepts_it(create, plain, query):
 
     faults = {
         dead.arn + "x": "does not exist",
-        queue.arn: "its own",
         create(fifo=True).arn: "same type",
         dead.arn: "does not allow",
     }

@@ -135,7 +135,8 @@ def test_a_fifo_topic_deduplicates_for_each_kind_of_queue(sns, create, scope, ex
     for text, group, key in ("ag1", "bg1", "ch1", "di2"):
         sent = sns.publish(TopicArn=topic, Message=text, MessageGroupId=group, MessageDeduplicationId=key)
         numbers.append(sent["SequenceNumber"])
-    assert numbers == sorted(set(numbers))
+    # A duplicate has the number of its original, even though one queue takes a new message for a duplicate too.
+    assert [sorted(set(numbers)).index(it) for it in numbers] == {"ad": [0, 0, 0, 1], "acd": [0, 0, 1, 2]}[expected]
     for queue, texts in queues.items():
         assert sorted(bodies(queue.take(len(texts), VisibilityTimeout=600))) == list(texts)
         assert sum(queue.counts()) == len(texts)
@@ -218,7 +219,7 @@ def test_a_subscription_ends_on_request_or_with_its_queue_or_topic(sns, topic, c
 
 
 def test_invalid_definitions_are_refused(sns, topic, create):
-    for name in ("a.b", "a:b", "a.fifo", "a" * 256):
+    for name in ("a.b", "a:b", "a.fifo", "a" * 257):
         with refused(INVALID):
             sns.create_topic(Name=name)
     for name in ("FifoTopic", "ContentBasedDeduplication", "Policy", "MaximumMessageSize", "ArchivePolicy", "tag:a"):
@@ -233,7 +234,7 @@ def test_invalid_definitions_are_refused(sns, topic, create):
         ({"TopicArn": "a:b"}, "at least 6 elements, not 2"),
         ({"Attributes": {"RedrivePolicy": '{"deadLetterTargetArn": "a"}'}}, "is an invalid arn"),
         ({"Endpoint": topic}, "SQS endpoint ARN"),
-        ({"Endpoint": valid["Endpoint"] + "x"}, "create it first"),
+        ({"Endpoint": valid["Endpoint"] + ".x"}, "does not exist"),
         ({"Endpoint": create(fifo=True).arn}, "standard SNS topics"),
         ({"Attributes": {"FilterPolicy": '{"a": 1}'}}, "must be an object or an array"),
         ({"Attributes": {"RawMessageDelivery": "yes"}}, "true or false"),
@@ -285,7 +286,8 @@ def test_a_topic_has_amazons_policies_and_takes_permissions(sns, create):
     )
     subscription = subscribe(sns, topic, create(), FilterPolicyScope="MessageBody")
     found = sns.get_subscription_attributes(SubscriptionArn=subscription)["Attributes"]
-    assert (found["SubscriptionPrincipal"], found.get("FilterPolicyScope")) == ("arn:aws:iam::123456789012:root", None)
+    assert found["SubscriptionPrincipal"] == "arn:aws:iam::123456789012:user/anonymous"
+    assert "FilterPolicyScope" not in found
 
 
 def test_definitions_and_copies_survive_a_kill_and_are_listed_in_pages(start):

@@ -12,8 +12,17 @@ use highwater_tests::examples::{Kit, installed};
 use highwater_tests::kafka_clients::supervise;
 
 /// The files whose tests leave the nodes running.
-const FEATURES: [&str; 9] =
-    ["test_routing.py", "test_consumers.py", "test_limits.py", "test_streams.py", "test_one_engine.py", "test_page.py", "test_policies.py", "test_quorum.py", "test_exchange_types.py"];
+const FEATURES: [&str; 9] = [
+    "test_routing.py",
+    "test_consumers.py",
+    "test_limits.py",
+    "test_streams.py",
+    "test_one_engine.py",
+    "test_page.py",
+    "test_policies.py",
+    "test_quorum.py",
+    "test_exchange_types.py",
+];
 
 /// Returns Python, or the folder with the packages for Node.js, if it can be installed.
 pub(crate) fn clients(kit: Kit) -> Option<PathBuf> {

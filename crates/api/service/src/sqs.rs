@@ -111,7 +111,7 @@ impl Service {
     }
 
     /// Like every call to the leader, this first brings the queue group up to date.
-    async fn sqs_counts(&self, queue: &SqsQueue) -> Result<Counts> {
+    pub(crate) async fn sqs_counts(&self, queue: &SqsQueue) -> Result<Counts> {
         Ok(self.sqs_worker(queue)?.call(0, Call::Count).await?.counts.unwrap_or_default())
     }
 }

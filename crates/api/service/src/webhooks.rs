@@ -63,6 +63,7 @@ impl Service {
             timeout_ms: webhook.timeout_ms,
             header_names: webhook.headers.keys().cloned().collect(),
             overlap_until_ms: webhook.overlapping(self.clock.now()).map(|(_, until)| until.as_ms()).max(),
+            sns_topic: self.router.image().sns_topic_of(&webhook.name).map(str::to_owned),
         }
     }
 }

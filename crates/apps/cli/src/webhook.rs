@@ -82,10 +82,13 @@ pub(crate) async fn run(OnCluster { connect, verb }: OnCluster<WebhookVerb>) -> 
             rotate(&admin, webhook, secret.as_deref(), overlap).await
         }
         WebhookVerb::Delete { webhook: Named { name, output }, .. } => {
-            let Webhook { topic, group, .. } = existing(&admin, &name).await?;
+            let Webhook { topic, group, sns_topic, .. } = existing(&admin, &name).await?;
             admin.delete_webhook(&name).await?;
-            let text = format_args!("deleted {name}; its queue group {group} of topic {topic} stays");
-            output.done(text, &json!({"webhook": name, "deleted": true}))
+            let text = match sns_topic {
+                Some(topic) => format!("deleted {name}, a subscription of the SNS topic {topic}, with its messages"),
+                None => format!("deleted {name}; its queue group {group} of topic {topic} stays"),
+            };
+            output.done(format_args!("{text}"), &json!({"webhook": name, "deleted": true}))
         }
     }
 }

@@ -16,6 +16,7 @@ mod health;
 mod machine;
 mod operating;
 mod planted_bugs;
+mod policies;
 mod promises;
 mod queue_groups;
 mod random;

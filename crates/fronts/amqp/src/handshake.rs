@@ -95,7 +95,7 @@ pub(crate) async fn agree_on_protocol(stream: &mut Stream) -> Result<(), End> {
 
 impl Handshake<'_> {
     pub(crate) async fn run(mut self) -> Result<Opened, End> {
-        self.outbox.send(0, &start(login::mechanisms(self.guest, self.has_certificate)));
+        self.outbox.send(0, &start(login::mechanisms(self.has_certificate).to_owned()));
         let Method::ConnectionStartOk { properties, mechanism, response, .. } = self.next().await? else {
             return Err(expected("connection.start_ok"));
         };

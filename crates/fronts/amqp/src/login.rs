@@ -6,15 +6,14 @@ use highwater_routing::table::encoding::Field;
 use highwater_routing::table::{Table, Value};
 use highwater_service::{ApiError, Guest, Session};
 
-/// The user for whom `ANONYMOUS` stands, as in RabbitMQ.
+/// The name and the password for which `ANONYMOUS` stands, as in RabbitMQ.
 const ANONYMOUS_USER: &str = "guest";
 /// The longest name that is kept although nobody has checked it. A message has no room for a longer `user_id`.
 const CLAIMED_BYTES_MAX: usize = 255;
 
 /// Returns the mechanisms that a client can choose, separated by spaces. Some clients take the first one that they know.
-pub(crate) fn mechanisms(guest: &Guest, has_certificate: bool) -> String {
-    let all = [("PLAIN AMQPLAIN", true), ("EXTERNAL", has_certificate), ("ANONYMOUS", !guest.needs_login())];
-    all.into_iter().filter_map(|(name, is_offered)| is_offered.then_some(name)).collect::<Vec<_>>().join(" ")
+pub(crate) fn mechanisms(has_certificate: bool) -> &'static str {
+    if has_certificate { "PLAIN AMQPLAIN EXTERNAL ANONYMOUS" } else { "PLAIN AMQPLAIN ANONYMOUS" }
 }
 
 /// Logs in with the client's only message. Also returns the name that the client has given, if no user stands behind it.
@@ -46,16 +45,15 @@ fn refused(code: Code, text: &str, error: &ApiError) -> Exception {
 }
 
 async fn by_mechanism(guest: &Guest, mechanism: &str, response: &Bytes) -> Result<(Session, String), ApiError> {
-    let without_password = |why: &str| guest.login_without_password().ok_or_else(|| ApiError::invalid(why));
     let (name, password) = match mechanism {
         "PLAIN" => Guest::plain_credentials(response).map(|(name, password)| (name.to_owned(), password.to_owned()))?,
         "AMQPLAIN" => credentials_in_table(response)
             .ok_or_else(|| ApiError::invalid("the response must be a table with the strings LOGIN and PASSWORD"))?,
         "EXTERNAL" => {
             let why = "the connection has no certificate that stands for a user; see auth.certificate_users";
-            return Ok((without_password(why)?, String::new()));
+            return Ok((guest.login_without_password().ok_or_else(|| ApiError::invalid(why))?, String::new()));
         }
-        "ANONYMOUS" => return Ok((without_password("this cluster has users; use PLAIN")?, ANONYMOUS_USER.to_owned())),
+        "ANONYMOUS" => (ANONYMOUS_USER.to_owned(), ANONYMOUS_USER.to_owned()),
         _ => return Err(ApiError::invalid("the mechanism is unknown; use PLAIN")),
     };
     Ok((by_password(guest, &name, &password).await?, name))

@@ -39,7 +39,7 @@ pub(crate) fn answer(front: &Front, guest: &Guest, head: &Parts, base_url: &str)
             (CONFIRM, Box::pin(async move { confirmations.confirm(&topic, &token, None).await.map(Some) }))
         }
         UNSUBSCRIBE => {
-            let subscription = confirmations.unprotected(&text("SubscriptionArn")?)?;
+            let subscription = confirmations.subscription(&text("SubscriptionArn")?)?;
             (UNSUBSCRIBE, Box::pin(async move { confirmations.leave(&subscription).await.map(|()| None) }))
         }
         _ => return None,

@@ -65,8 +65,10 @@ fn carry_out(image: &MetadataImage, command: &Command, context: &Context) -> Res
         Command::CreateTopic(command) => topics::create(image, command, None, context),
         Command::CreateTopicOn(on) => topics::create(image, &on.command, Some(&on.nodes), context),
         Command::DeleteTopic { name } => topics::delete(image, name),
-        Command::AlterTopic(command) => topics::alter(image, command, None, context),
-        Command::AlterTopicOn(on) => topics::alter(image, &on.command, Some(&on.nodes), context),
+        Command::AlterTopic(command) => topology::within_policies(image, topics::alter(image, command, None, context)?),
+        Command::AlterTopicOn(on) => {
+            topology::within_policies(image, topics::alter(image, &on.command, Some(&on.nodes), context)?)
+        }
         Command::SetReplicas { name, replicas } => topics::set_replicas(image, name, *replicas),
         Command::MoveReplicas { partition, target } => moves::begin(image, *partition, target, &context.policy),
         Command::ResizePartition { partition, target } => moves::resize(image, *partition, target, context),

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use highwater_types::{FeatureLevel, Timestamp, TopicName, message};
 
+use crate::MetadataImage;
+
 /// The most webhooks of a cluster.
 pub const WEBHOOKS_MAX: usize = 1_000;
 
@@ -81,6 +83,12 @@ impl Webhook {
             ),
         ];
         rules.into_iter().find(|(holds, _)| !holds).map(|(_, rule)| rule)
+    }
+
+    /// Does the same for a cluster.
+    pub fn invalid_in(&self, image: &MetadataImage) -> Option<&'static str> {
+        let is_taken = image.is_for_endpoint(&self.name) || image.is_for_endpoint(self.topic.as_str());
+        self.invalid().or(is_taken.then_some("it belongs to a subscription of SNS; change that with a client of SNS"))
     }
 
     /// Returns the feature level that nodes need to run this webhook, and the name of what needs it.

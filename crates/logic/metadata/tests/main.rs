@@ -9,6 +9,7 @@
 
 mod access_keys;
 mod formats;
+mod level17;
 mod restore;
 mod shares;
 mod sqs;

@@ -90,7 +90,7 @@ pub(super) fn queue(name: &str) -> Command {
     declare("/", durable(name), true)
 }
 
-fn of_type(kind: &str, name: &str, mut arguments: Table) -> Command {
+pub(super) fn of_type(kind: &str, name: &str, mut arguments: Table) -> Command {
     arguments.insert("x-queue-type", kind.into());
     declare("/", DeclareQueue { arguments, ..durable(name) }, true)
 }

@@ -849,7 +849,7 @@ class TransactionPartition(_message.Message):
     def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ...) -> None: ...
 
 class Webhook(_message.Message):
-    __slots__ = ("name", "topic", "group", "url", "parallel", "timeout_ms", "header_names", "overlap_until_ms")
+    __slots__ = ("name", "topic", "group", "url", "parallel", "timeout_ms", "header_names", "overlap_until_ms", "sns_topic")
     NAME_FIELD_NUMBER: _ClassVar[int]
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
@@ -858,6 +858,7 @@ class Webhook(_message.Message):
     TIMEOUT_MS_FIELD_NUMBER: _ClassVar[int]
     HEADER_NAMES_FIELD_NUMBER: _ClassVar[int]
     OVERLAP_UNTIL_MS_FIELD_NUMBER: _ClassVar[int]
+    SNS_TOPIC_FIELD_NUMBER: _ClassVar[int]
     name: str
     topic: str
     group: str
@@ -866,7 +867,8 @@ class Webhook(_message.Message):
     timeout_ms: int
     header_names: _containers.RepeatedScalarFieldContainer[str]
     overlap_until_ms: int
-    def __init__(self, name: _Optional[str] = ..., topic: _Optional[str] = ..., group: _Optional[str] = ..., url: _Optional[str] = ..., parallel: _Optional[int] = ..., timeout_ms: _Optional[int] = ..., header_names: _Optional[_Iterable[str]] = ..., overlap_until_ms: _Optional[int] = ...) -> None: ...
+    sns_topic: str
+    def __init__(self, name: _Optional[str] = ..., topic: _Optional[str] = ..., group: _Optional[str] = ..., url: _Optional[str] = ..., parallel: _Optional[int] = ..., timeout_ms: _Optional[int] = ..., header_names: _Optional[_Iterable[str]] = ..., overlap_until_ms: _Optional[int] = ..., sns_topic: _Optional[str] = ...) -> None: ...
 
 class WebhookQueue(_message.Message):
     __slots__ = ("backlog", "dead", "acked", "attempts_max", "retry_period_ms", "paused")

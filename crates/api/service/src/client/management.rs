@@ -47,6 +47,11 @@ impl Client {
         self.0.is_at(FeatureLevel::SEVENTEEN)
     }
 
+    /// Returns the tags of the client's own user.
+    pub fn own_tags(&self) -> Vec<String> {
+        self.0.own_tags()
+    }
+
     pub fn tagged_users(&self) -> Result<Vec<TaggedUser>> {
         self.0.check("list_users", &Access::cluster(Describe)).map(|()| self.0.tagged_users())
     }

@@ -58,6 +58,9 @@ pub struct Rehearsal {
 impl Service {
     pub(crate) async fn definitions(&self, vhost: Option<String>) -> Result<Definitions> {
         let (hosts, vhost) = (if vhost.is_none() { self.managed_hosts(None)? } else { Vec::new() }, || vhost.clone());
+        let mut bindings = self.list_bindings(v1::ListBindingsRequest { vhost: vhost() }).await?.bindings;
+        // An endpoint has to agree to each subscription, and the file has no webhooks.
+        bindings.retain(|it| it.destination_kind != "topic" || !self.router.image().is_for_endpoint(&it.destination));
         Ok(Definitions {
             vhosts: hosts.iter().map(|host| (host.name().to_owned(), host.settings())).collect(),
             policies: self.list_policies(v1::ListPoliciesRequest { vhost: vhost() }).await?.policies,
@@ -66,7 +69,7 @@ impl Service {
                 .list_named_queues(v1::ListNamedQueuesRequest { vhost: vhost(), ..Default::default() })
                 .await?
                 .queues,
-            bindings: self.list_bindings(v1::ListBindingsRequest { vhost: vhost() }).await?.bindings,
+            bindings,
         })
     }
 

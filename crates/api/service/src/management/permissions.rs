@@ -12,7 +12,7 @@ use highwater_types::Operation::{self, AlterConfigs, Create, Delete, Describe, R
 use highwater_types::access::ANY;
 use highwater_types::{AccessRule, FeatureLevel, ResourceKind};
 
-use super::users::no_user;
+use super::users::{check_not_any, no_user};
 use super::{printable, unknown};
 use crate::permissions::RuleFilter;
 use crate::{ApiError, Result, Service};
@@ -137,6 +137,7 @@ impl Service {
     pub(crate) async fn set_permissions(&self, permissions: Permissions) -> Result<bool> {
         self.require(FeatureLevel::SEVENTEEN, "a permission of RabbitMQ")?;
         let (Permissions { user, vhost, .. }, image) = (&permissions, self.router.image());
+        check_not_any(user)?;
         if image.user(user).is_none() || !image.topology().has_vhost(vhost) {
             let text = format!("vhost_or_user_not_found: create the user '{user}' and the vhost '{vhost}' first");
             return Err(ApiError::invalid(printable(&text)));
@@ -150,6 +151,7 @@ impl Service {
     }
 
     pub(crate) async fn clear_permissions(&self, user: &str, vhost: &str) -> Result<()> {
+        check_not_any(user)?;
         self.router.image().user(user).ok_or_else(|| no_user(user))?;
         let old = self.rules_of_permissions(user, vhost);
         if !old.contains(&entry(user, vhost)) {

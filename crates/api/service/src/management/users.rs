@@ -1,7 +1,7 @@
 //! Users as RabbitMQ's tools manage them. The tag `administrator` makes an administrator, and every other tag is a role.
 
 use highwater_metadata::{Command, ROLES_MAX, SetUserMode, User};
-use highwater_types::access::{CLUSTER_NAME, ROLE_PREFIX};
+use highwater_types::access::{ANY, CLUSTER_NAME, ROLE_PREFIX};
 use highwater_types::{AccessRule, FeatureLevel, Operation, ResourceKind};
 
 use super::{printable, unknown};
@@ -54,6 +54,14 @@ fn roles_with(user: Option<&User>, tags: &[String]) -> Result<Vec<String>> {
     }
 }
 
+/// In a rule, this name stands for all users, so the rules of such a user would be everybody's.
+pub(super) fn check_not_any(name: &str) -> Result<()> {
+    match name {
+        ANY => Err(ApiError::invalid("the name '*' stands for all users; choose another one")),
+        _ => Ok(()),
+    }
+}
+
 pub(super) fn no_user(name: &str) -> ApiError {
     unknown(format!("no user '{name}'"))
 }
@@ -65,6 +73,12 @@ impl Service {
         self.login().name().and_then(|name| image.user(name)).is_some_and(|user| tags_of(user).any(|it| it == tag))
     }
 
+    pub(crate) fn own_tags(&self) -> Vec<String> {
+        let image = self.router.image();
+        let user = self.login().name().and_then(|name| image.user(name));
+        user.into_iter().flat_map(|user| tags_of(user)).map(str::to_owned).collect()
+    }
+
     pub(crate) fn tagged_users(&self) -> Vec<TaggedUser> {
         let tagged =
             |user: &User| TaggedUser { name: user.name.clone(), tags: tags_of(user).map(str::to_owned).collect() };
@@ -74,6 +88,7 @@ impl Service {
     /// Creates or changes a user, and returns whether it is new.
     pub(crate) async fn put_user(&self, UserChange { name, password, tags }: UserChange) -> Result<bool> {
         self.require(FeatureLevel::SEVENTEEN, "a user with RabbitMQ's tags")?;
+        check_not_any(&name)?;
         let known = self.router.image().user(&name).cloned();
         let (roles, is_admin) = (roles_with(known.as_deref(), &tags)?, tags.iter().any(|tag| tag == ADMINISTRATOR));
         match (&known, password) {
@@ -85,7 +100,8 @@ impl Service {
         }
         if tags.iter().any(|tag| tag == MONITORING) {
             let role = format!("{ROLE_PREFIX}{TAG_PREFIX}{MONITORING}");
-            self.add_rules(vec![AccessRule::allow(&role, Operation::Describe, ResourceKind::Cluster, CLUSTER_NAME)])
+            let seen = [(ResourceKind::Cluster, CLUSTER_NAME), (ResourceKind::Topic, ANY)];
+            self.add_rules(seen.map(|(kind, name)| AccessRule::allow(&role, Operation::Describe, kind, name)).into())
                 .await?;
         }
         if roles != known.as_ref().map_or(&[][..], |user| &user.roles) {
@@ -112,6 +128,7 @@ impl Service {
 
     /// Deletes a user with the rules that name it, so that a later user of this name begins without permissions.
     pub(crate) async fn remove_user_with_rules(&self, name: &str) -> Result<()> {
+        check_not_any(name)?;
         self.router.image().user(name).ok_or_else(|| no_user(name))?;
         self.controller.submit(Command::RemoveUser { name: name.to_owned() }).await?;
         self.remove_access_rules(self.rules(&RuleFilter { user: Some(name.to_owned()), ..RuleFilter::default() }))

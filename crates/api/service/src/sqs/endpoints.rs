@@ -15,7 +15,7 @@ use highwater_routing::topology::{
     Binding, Creator, DEAD_LETTER_QUEUE, Destination, Request, SUBSCRIPTION_ID, no_subscription,
 };
 use highwater_types::Operation::{Alter, Read, Write};
-use highwater_types::{FeatureLevel, Timestamp, TopicId, TopicName};
+use highwater_types::{ErrorCode, FeatureLevel, Timestamp, TopicId, TopicName};
 use ring::hmac;
 
 use super::topics::access;
@@ -174,9 +174,9 @@ impl Endpoints {
         Subscription::of(&image, image.topology().subscriptions_of(name).next().filter(|_| is_in_time)?)
     }
 
-    /// Returns a subscription that its endpoint may end.
+    /// Returns the subscription of an endpoint.
     pub fn by_id(&self, topic: &str, id: TopicId) -> Option<Subscription> {
-        self.0.existing_topic(topic)?.subscription(id).filter(|subscription| !subscription.is_protected())
+        self.0.existing_topic(topic)?.subscription(id).filter(Subscription::is_of_endpoint)
     }
 
     pub async fn confirm<E: From<Refusal> + From<ApiError>>(
@@ -191,8 +191,12 @@ impl Endpoints {
         self.set(subscription, values).await
     }
 
-    /// Stops the delivery of new messages.
+    /// Stops the delivery of new messages, unless that takes a login.
     pub async fn leave<E: From<Refusal> + From<ApiError>>(&self, subscription: &Subscription) -> Result<(), E> {
+        if subscription.is_protected() {
+            let text = "this subscription was confirmed with AuthenticateOnUnsubscribe; end it with a signed request";
+            return Err(ApiError::new(ErrorCode::PermissionDenied, text).into());
+        }
         self.set(subscription, Table::from([(STANDING, "left".into())])).await
     }
 

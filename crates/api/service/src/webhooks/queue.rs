@@ -12,12 +12,13 @@ use crate::queues::LocalQueue;
 
 impl Service {
     /// Creates the queue group of a webhook again if it was deleted. A worker's stream would create it with the few
-    /// retries of an ordinary group.
+    /// retries of an ordinary group. That of a subscription follows from its queue.
     pub(crate) async fn prepare_webhook(&self, name: &str) -> Result<()> {
         let webhook = self.webhook(name)?;
+        if let Some(queue) = self.router.image().sqs_queue(name).filter(|queue| queue.is_for_endpoint) {
+            return self.sqs_counts(queue).await.map(drop);
+        }
         match self.queue_config(webhook.topic.as_str(), &GroupId::new(&webhook.group)?).await? {
-            // Its group follows from its queue.
-            _ if self.router.image().is_for_endpoint(name) => Ok(()),
             Some(_) => Ok(()),
             None => self.create_webhook_queue(&webhook, true, false).await,
         }

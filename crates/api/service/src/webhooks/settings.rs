@@ -6,7 +6,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use highwater_groups::queue::{GroupId, QueueConfig};
-use highwater_metadata::{Command, CommandError, Webhook};
+use highwater_metadata::{Command, CommandError, MetadataImage, Webhook};
 use highwater_proto::v1;
 use highwater_types::{FeatureLevel, TopicName};
 
@@ -36,7 +36,7 @@ impl Service {
             Err(_) => None,
         };
         // The controller checks it again. Here it is checked so that a refused webhook leaves no queue group behind.
-        let webhook = webhook_of(&request, known.as_ref(), &config.unwrap_or_default())?;
+        let webhook = webhook_of(&request, &self.router.image(), &config.unwrap_or_default())?;
         let ((level, what), group) = (webhook.needed_level(), group?);
         self.require(level, what)?;
         self.create_webhook_queue(&webhook, config.is_none(), request.from_end).await?;
@@ -76,8 +76,9 @@ impl Service {
     }
 }
 
-/// Returns the valid webhook that a request asks for, in place of the `known` one, in a group with these settings.
-fn webhook_of(request: &v1::SetWebhookRequest, known: Option<&Webhook>, config: &QueueConfig) -> Result<Webhook> {
+/// Returns the valid webhook that a request asks for, in a group with these settings.
+fn webhook_of(request: &v1::SetWebhookRequest, image: &MetadataImage, config: &QueueConfig) -> Result<Webhook> {
+    let known = image.webhook(&request.name);
     let given = request.secret.as_deref().map(parse_secret).transpose()?;
     let secret = given.or_else(|| Some(known?.secret.clone())).unwrap_or_else(new_secret);
     let with_same_secret = known.filter(|known| known.secret == secret);
@@ -92,7 +93,7 @@ fn webhook_of(request: &v1::SetWebhookRequest, known: Option<&Webhook>, config: 
         earlier_secrets: with_same_secret.map(|known| known.earlier_secrets.clone()).unwrap_or_default(),
         secret,
     };
-    if let Some(reason) = webhook.invalid() {
+    if let Some(reason) = webhook.invalid_in(image) {
         return Err(ApiError::invalid(CommandError::InvalidWebhook { name: webhook.name, reason }.to_string()));
     }
     check_timeout(&webhook, config)?;

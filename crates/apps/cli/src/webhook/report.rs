@@ -18,6 +18,8 @@ row! {
         timeout_ms: u64 = ms(it.timeout),
         header_names: Vec<String> = it.header_names,
         overlap_until_ms: Option<i64> = it.overlap_until.map(Timestamp::as_ms),
+        #[serde(skip_serializing_if = "Option::is_none")]
+        sns_topic: Option<String> = it.sns_topic,
     }
 }
 
@@ -88,7 +90,12 @@ impl Report for Description {
         if let Some(until) = settings.overlap_until_ms {
             table.row(("old secret", format!("signs until {}", time(Timestamp::from_ms(until)))));
         }
-        table.row(("dead after", queue.map(QueueRow::retries)));
+        if let Some(topic) = &settings.sns_topic {
+            table.row(("SNS topic", topic));
+            table.row(("dead after", "the retries of its subscription's DeliveryPolicy"));
+        } else {
+            table.row(("dead after", queue.map(QueueRow::retries)));
+        }
         table.row(("backlog", queue.map(|queue| queue.backlog)));
         table.row(("delivered", queue.map(|queue| queue.acked)));
         table.row(("dead", queue.map(|queue| queue.dead)));

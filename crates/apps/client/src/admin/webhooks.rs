@@ -33,6 +33,8 @@ pub struct Webhook {
     pub header_names: Vec<String>,
     /// After a rotation: the time until which calls are also signed with an earlier secret.
     pub overlap_until: Option<Timestamp>,
+    /// The SNS topic, if the webhook is one of its subscriptions. That decides about retries, and ends with the webhook.
+    pub sns_topic: Option<String>,
 }
 
 /// The queue group of a webhook, over all partitions.
@@ -113,7 +115,7 @@ pub struct RotatedSecret {
 
 wire_structs! {
     Webhook => Webhook {
-        name, topic, group, url, parallel, timeout = timeout_ms, header_names, overlap_until = overlap_until_ms,
+        name, topic, group, url, parallel, timeout = timeout_ms, header_names, overlap_until = overlap_until_ms, sns_topic,
     }
     WebhookQueue => WebhookQueue { backlog, dead, acked, attempts_max, retry_period = retry_period_ms, paused }
     WebhookCall => WebhookCall { id, at = at_ms, duration = duration_ms, partition, offset, attempt, status, error }

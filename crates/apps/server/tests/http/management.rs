@@ -79,7 +79,7 @@ async fn things_with_any_name_are_declared_found_and_deleted() {
         delete(&http, path).await.is(404);
     }
     assert_eq!(http.post("/api/overview", "").await.headers["allow"], "GET");
-    refused(&http.put("/api/policies/%2F/ha", "").await, 501, "x-message-ttl");
+    refused(&http.put("/api/parameters/shovel/%2F/old", "").await, 501, "run a shovel in RabbitMQ");
     for check in
         ["health/checks/alarms", "health/checks/ready-to-serve-clients", "aliveness-test/%2F", "healthchecks/node"]
     {
@@ -147,10 +147,8 @@ async fn an_import_is_checked_whole_and_names_what_it_leaves_out() {
         "user 'ann'",
         "permissions of user 'ann'",
         "shovel parameter 'old'",
-        "policy 'ttl'",
         "type of queue 'mail'",
         "field 'autoDelete' of queues[0]",
-        "default_queue_type",
         "queue 'amq.gen-1'",
         "binding",
     ];

@@ -50,6 +50,9 @@ pub(super) struct Webhook {
     /// After a rotation: the time until which calls also have an earlier signature.
     #[serde(skip_serializing_if = "Option::is_none")]
     overlap_until: Option<String>,
+    /// The SNS topic, if the webhook is one of its subscriptions.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    sns_topic: Option<String>,
     /// Only in the response to `PUT`: the messages that are already in the topic and will be sent.
     #[serde(skip_serializing_if = "Option::is_none")]
     backlog: Option<u64>,
@@ -60,9 +63,23 @@ pub(super) struct Webhook {
 
 impl From<v1::Webhook> for Webhook {
     fn from(webhook: v1::Webhook) -> Self {
-        let v1::Webhook { name, topic, group, url, parallel, timeout_ms, header_names, overlap_until_ms } = webhook;
+        let v1::Webhook { name, topic, group, url, parallel, timeout_ms, header_names, overlap_until_ms, sns_topic } =
+            webhook;
         let (overlap_until, secret, backlog, notice) = (overlap_until_ms.map(message::time), None, None, None);
-        Self { name, topic, group, url, parallel, timeout_ms, secret, header_names, overlap_until, backlog, notice }
+        Self {
+            name,
+            topic,
+            group,
+            url,
+            parallel,
+            timeout_ms,
+            secret,
+            header_names,
+            overlap_until,
+            sns_topic,
+            backlog,
+            notice,
+        }
     }
 }
 

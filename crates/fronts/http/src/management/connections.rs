@@ -6,6 +6,7 @@ use axum::response::Response;
 use highwater_definitions::parsed;
 use highwater_proto::v1;
 use highwater_routing::extensions::CONSUMER_TIMEOUT;
+use highwater_service::ApiError;
 use highwater_service::management::unknown;
 use highwater_types::ErrorCode;
 use serde_json::{Value, json};
@@ -81,8 +82,18 @@ pub(super) async fn all(
 }
 
 async fn find(request: &Request, name: &str) -> Result<v1::AmqpConnection> {
-    let found = all(request, None, true).await?.into_iter().find(|connection| name_of(connection) == name);
-    Ok(found.ok_or_else(|| unknown(format!("no connection {name:?}")))?)
+    let all = request.client.list_connections(v1::ListConnectionsRequest { vhost: None, with_channels: true }).await?;
+    match all.connections.into_iter().find(|connection| name_of(connection) == name) {
+        Some(found) => Ok(found),
+        None => check_complete(&all.silent_nodes).and(Err(unknown(format!("no connection {name:?}")).into())),
+    }
+}
+
+/// Fails if the connections of some node are not known.
+fn check_complete(silent_nodes: &[u64]) -> Result<()> {
+    let Some(node) = silent_nodes.first() else { return Ok(()) };
+    let text = format!("node {node} does not answer, so its connections are neither known nor closed; try again");
+    Err(ApiError::new(ErrorCode::LeaderUnavailable, text).into())
 }
 
 pub(super) async fn list(request: &Request, vhost: Option<String>, user: Option<&str>) -> Result<Response> {
@@ -99,13 +110,15 @@ pub(super) async fn close(request: &Request, name: &str) -> Result<Response> {
 }
 
 pub(super) async fn close_of(request: &Request, user: &str) -> Result<Response> {
-    let mut connections = all(request, None, false).await?;
-    connections.retain(|connection| user_of(connection) == user);
-    close_all(request, &connections).await
+    let mut all = request.client.list_connections(v1::ListConnectionsRequest::default()).await?;
+    all.connections.retain(|connection| user_of(connection) == user);
+    let closed = close_all(request, &all.connections).await?;
+    check_complete(&all.silent_nodes).map(|()| closed)
 }
 
 async fn close_all(request: &Request, connections: &[v1::AmqpConnection]) -> Result<Response> {
-    for client in request.client.list_clients(v1::ListClientsRequest::default()).await?.connections {
+    let mut clients = request.client.list_clients(v1::ListClientsRequest::default()).await?;
+    for client in clients.connections {
         if client.protocol == "amqp"
             && connections.iter().any(|it| (it.node, &it.address) == (client.node, &client.address))
         {
@@ -116,7 +129,8 @@ async fn close_all(request: &Request, connections: &[v1::AmqpConnection]) -> Res
             }
         }
     }
-    Ok(done(false))
+    clients.silent_nodes.retain(|node| connections.iter().any(|it| it.node == *node));
+    check_complete(&clients.silent_nodes).map(|()| done(false))
 }
 
 pub(super) async fn channels(request: &Request, vhost: Option<String>) -> Result<Response> {

@@ -29,7 +29,9 @@ fn find(request: &Request, name: &str) -> Result<TaggedUser> {
 pub(super) async fn whoami(request: &Request) -> Result<Response> {
     let allowed = request.client.allowed_operations(ResourceKind::Cluster, CLUSTER_NAME);
     let tag = if allowed.contains(&Operation::Alter) { "administrator" } else { "management" };
-    request.one(json!({"name": request.client.user().unwrap_or("guest"), "tags": [tag]}))
+    let tags: Vec<_> =
+        [tag.to_owned()].into_iter().chain(request.client.own_tags().into_iter().filter(|it| it != tag)).collect();
+    request.one(json!({"name": request.client.user().unwrap_or("guest"), "tags": tags}))
 }
 
 pub(super) async fn list(request: &Request, is_without_permissions: bool) -> Result<Response> {

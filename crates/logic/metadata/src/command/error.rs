@@ -217,6 +217,10 @@ pub enum CommandError {
     /// The topic of an SQS queue cannot get a second partition.
     #[error("topic '{name}' holds an SQS queue, which needs exactly one partition; use another topic")]
     TopicOfSqsQueue { name: TopicName },
+    #[error(
+        "the setting '{setting}' of topic '{name}' follows from a policy for its stream; change that policy instead"
+    )]
+    SettingOfPolicy { name: TopicName, setting: crate::Setting },
     #[error("cannot create the SQS queue '{name}': the topic of that name {reason}; choose another name")]
     TopicUnfitForSqs { name: TopicName, reason: &'static str },
     #[error("the webhook {name:?} is invalid: {reason}")]

@@ -133,6 +133,31 @@ fn retention_of_streams(
     Ok(records)
 }
 
+/// Refuses the change of a topic if it would undo what a policy says about its stream.
+pub(super) fn within_policies(image: &MetadataImage, decision: Decision) -> Result<Decision, CommandError> {
+    const KEYS: [(Setting, &str); 3] = [
+        (Setting::RetentionBytes, "max-length-bytes"),
+        (Setting::RetentionMs, "max-age"),
+        (Setting::SegmentBytes, "stream-max-segment-size-bytes"),
+    ];
+    for record in &decision.records {
+        if let MetadataRecord::TopicConfigured { topic, settings } = record
+            && let Some((topic, queue)) = image.topic_by_id(*topic).zip(image.topology().queue_of_topic(*topic))
+            && queue.options.kind == QueueKind::Stream
+            && !queue.is_adopted()
+        {
+            let governed = image.topology().applied(&queue.vhost, &queue.name, Some(QueueKind::Stream)).definition();
+            let is_undone = |(setting, key): &(Setting, &str)| {
+                governed.get(key).is_some() && settings.get(*setting) != topic.settings.get(*setting)
+            };
+            if let Some((setting, _)) = KEYS.into_iter().find(is_undone) {
+                return Err(CommandError::SettingOfPolicy { name: topic.name.clone(), setting });
+            }
+        }
+    }
+    Ok(decision)
+}
+
 fn check_adoption(image: &MetadataImage, queue: &Queue, topic: &Topic, may_adopt: bool) -> Result<(), Refusal> {
     let (name, partitions) = (&topic.name, topic.partition_count());
     if !may_adopt {

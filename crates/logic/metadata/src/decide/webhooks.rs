@@ -20,9 +20,7 @@ pub(super) fn set(image: &MetadataImage, webhook: &Webhook, context: &Context) -
 
 /// Checks a webhook that is new, or replaces one.
 pub(super) fn check(image: &MetadataImage, webhook: &Webhook) -> Result<(), CommandError> {
-    let is_taken = image.is_for_endpoint(&webhook.name) || image.is_for_endpoint(webhook.topic.as_str());
-    let taken = is_taken.then_some("it belongs to a subscription of SNS; change that with a client of SNS");
-    if let Some(reason) = webhook.invalid().or(taken) {
+    if let Some(reason) = webhook.invalid_in(image) {
         return Err(CommandError::InvalidWebhook { name: webhook.name.clone(), reason });
     }
     if image.webhooks().filter(|known| known.name != webhook.name).count() >= WEBHOOKS_MAX {

@@ -42,6 +42,17 @@ impl MetadataImage {
         self.sqs_queue(subscription.text(DEAD_LETTER_QUEUE)?).filter(|queue| !queue.is_for_endpoint)
     }
 
+    /// Returns whether the dead letters of a queue have nowhere to go, now or later.
+    pub fn discards_dead_letters(&self, queue: &SqsQueue) -> bool {
+        let mut subscriptions = self.topology.subscriptions_of(queue.name.as_str());
+        queue.is_for_endpoint && subscriptions.all(|it| it.text(DEAD_LETTER_QUEUE).is_none())
+    }
+
+    /// Returns the SNS topic to which the webhook with this name is subscribed.
+    pub fn sns_topic_of(&self, webhook: &str) -> Option<&str> {
+        Some(&self.topology.subscriptions_of(webhook).next().filter(|_| self.is_for_endpoint(webhook))?.source)
+    }
+
     /// Returns the queue to which the dead letters of a queue move, if that exists.
     pub fn redrive_target(&self, source: &SqsQueue) -> Option<&Arc<SqsQueue>> {
         match source.is_for_endpoint {

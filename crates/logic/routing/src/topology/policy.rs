@@ -99,7 +99,9 @@ impl Policy {
     pub fn forwardings(&self) -> impl Iterator<Item = (&str, Option<&str>)> {
         let text = |name| self.definition.get(name).and_then(Value::as_str);
         let dead = text("dead-letter-exchange").map(|exchange| (exchange, text("dead-letter-routing-key")));
-        dead.into_iter().chain(text(ALTERNATE).map(|exchange| (exchange, None)))
+        // The key also applies with the exchange that a queue has declared, which may be the default one.
+        let by_key = text("dead-letter-routing-key").map(|key| ("", Some(key)));
+        dead.into_iter().chain(by_key).chain(text(ALTERNATE).map(|exchange| (exchange, None)))
     }
 
     fn compile(&self) -> Result<Regex, fancy_regex::Error> {

@@ -87,18 +87,31 @@ fn invalid_declarations_of_queues_are_refused() {
         ("x-expires=0", "{value_zero,0}"),
         ("x-overflow=1", "{unacceptable_type,signedint}"),
         ("x-overflow=wait", "invalid_overflow"),
-        ("x-max-priority=32", "use at most 31"),
+        ("x-max-priority=256", "use at most 255"),
         ("x-dead-letter-routing-key=k", "routing_key_but_no_dlx_defined"),
         ("x-delivery-limit=1", "of queue type rabbit_classic_queue"),
-        ("x-queue-type=quorum x-delivery-limit=1000", "use at most 999"),
         ("x-queue-type=stream x-max-age=99999999999Y", "invalid_max_age"),
-        ("x-consumer-timeout=1", "remove the argument"),
+        ("x-queue-type=stream x-consumer-timeout=1", "of queue type rabbit_stream_queue"),
         (&format!("note={}", "a".repeat(limits::ARGUMENTS_BYTES_MAX)), "the limit is 16384"),
     ] {
         assert_refused(queue("q", arguments), end);
     }
     assert_refused(queue(&"q".repeat(256), ""), "the limit is 255");
     assert_refused(queue("amq.q", ""), "reserved prefix 'amq.*'");
+}
+
+#[test]
+fn a_key_reaches_the_same_queue_in_every_release() {
+    let mut topology = Topology::default();
+    for (kind, expected) in [("x-consistent-hash", "HASH1"), ("x-modulus-hash", "HASH2")] {
+        topology.put_exchange(exchange(kind, kind, "")).unwrap();
+        for (queue, weight) in [("a", "1"), ("b", "1"), ("c", "2")] {
+            topology.put_queue(queue, "").unwrap();
+            topology.set(binding(kind, queue, weight), true).unwrap();
+        }
+        let reached = (0..24).flat_map(|key| topology.reached(kind, &key.to_string(), &Table::default()));
+        assert_eq!(reached.collect::<String>(), expected, "{kind}");
+    }
 }
 
 #[test]

@@ -53,11 +53,11 @@ impl Service {
     }
 
     /// Returns the rule of a queue that this node leads. While its target does not exist, dead letters stay. Of an
-    /// endpoint, only the newest do.
+    /// endpoint that names none, only the newest do.
     fn rule_of(&self, topic: TopicId) -> Option<Rule> {
         let (source, image) = (self.led_sqs_queue(topic)?, self.router.image());
         let target = image.redrive_target(&source).cloned();
-        (target.is_some() || source.is_for_endpoint).then_some(Rule::Queue { source, target })
+        (target.is_some() || image.discards_dead_letters(&source)).then_some(Rule::Queue { source, target })
     }
 
     fn start_mover(&self, topic: TopicId, queue: &LocalQueue) -> Option<(Instant, CancellationToken)> {

@@ -20,7 +20,11 @@ const MONTH_MS: i64 = 30 * 24 * 3_600_000;
 const ERROR_MS_MAX: u64 = 1_500;
 
 /// Repeats a call at the leader of the queue until it returns a value. Forwarding is not simulated.
-pub(super) fn at_leader<T: Send + 'static, F>(world: &mut World, what: &'static str, call: impl Fn(Entrance) -> F) -> Option<T>
+pub(super) fn at_leader<T: Send + 'static, F>(
+    world: &mut World,
+    what: &'static str,
+    call: impl Fn(Entrance) -> F,
+) -> Option<T>
 where
     F: Future<Output = Option<T>> + Send + 'static,
 {

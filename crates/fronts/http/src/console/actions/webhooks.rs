@@ -60,7 +60,11 @@ impl Action for DeleteWebhook {
         let webhook = existing_webhook(client, &self.name).await?;
         let body = html! {
             p.notice.bad { b { (self.name) } " is deleted permanently, with its secret and its headers." }
-            p { "Its queue " b { (webhook.group) } " stays, with the messages that wait and the dead letters." }
+            @if let Some(topic) = &webhook.sns_topic {
+                p { "That ends its subscription to the SNS topic " b { (topic) } ", and deletes the messages that wait." }
+            } @else {
+                p { "Its queue " b { (webhook.group) } " stays, with the messages that wait and the dead letters." }
+            }
         };
         Ok(Some(Preview { order: "Delete the webhook".to_owned(), body }))
     }

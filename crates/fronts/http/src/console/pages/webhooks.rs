@@ -126,7 +126,9 @@ fn settings(webhook: &v1::Webhook, queue: Option<&v1::WebhookQueue>) -> Markup {
             "It makes up to " (counted(webhook.parallel.into(), "call")) " at a time, with a timeout of "
             (rounded_duration(webhook.timeout_ms)) ". Its queue is "
             a href=(Queue::address(&webhook.topic, &webhook.group)) { (webhook.group) }
-            @if let Some(queue) = queue {
+            @if let Some(topic) = &webhook.sns_topic {
+                ". It is a subscription of the SNS topic " b { (topic) } ", whose delivery policy decides about retries"
+            } @else if let Some(queue) = queue {
                 ", where a message is dead after " (counted(queue.attempts_max.into(), "failed call"))
                 @if queue.retry_period_ms > 0 { " in about " (rounded_duration(queue.retry_period_ms)) }
             }

@@ -65,7 +65,19 @@ pub(super) fn terms(topic: &Table, subscription: &Table) -> CallTerms {
 /// Returns why the text of a policy is invalid.
 pub(super) fn fault(text: &str, is_of_topic: bool) -> Option<String> {
     let (given, none) = (Table::from([(DELIVERY_POLICY, text.into())]), Table::default());
-    parse(&if is_of_topic { effective(&given, &none) } else { effective(&none, &given) }).err()
+    let unknown = unknown_field(&stored(&given)).map(|name| format!("Unrecognized field \"{name}\""));
+    unknown.or_else(|| parse(&if is_of_topic { effective(&given, &none) } else { effective(&none, &given) }).err())
+}
+
+fn unknown_field(policy: &Value) -> Option<String> {
+    const OTHERS: &str = "http guaranteed sicklyRetryPolicy minDelayTarget maxDelayTarget numRetries numNoDelayRetries \
+                          numMinDelayRetries numMaxDelayRetries backoffFunction maxReceivesPerSecond headerContentType";
+    let parts = || PARTS.into_iter().flat_map(<[&str; 2]>::from);
+    let is_known = |name: &str| OTHERS.split(' ').chain([OVERRIDES]).chain(parts()).any(|known| known == name);
+    policy
+        .as_object()?
+        .iter()
+        .find_map(|(name, value)| if is_known(name) { unknown_field(value) } else { Some(name.clone()) })
 }
 
 fn parse(policy: &Value) -> Result<CallTerms, String> {
@@ -168,6 +180,7 @@ mod tests {
     #[test]
     fn a_fault_names_its_field() {
         let fault = |retries: Value| fault(&json!({"healthyRetryPolicy": retries}).to_string(), false).unwrap();
+        assert_eq!(fault(json!({"retries": 1})), "Unrecognized field \"retries\"");
         assert_eq!(fault(json!({"numRetries": 101})), "numRetries must be between 0 and 100");
         assert_eq!(fault(json!({"minDelayTarget": 30})), "maxDelayTarget must be between 30 and 3600");
         assert_eq!(

@@ -138,8 +138,8 @@ impl Confirmations {
         Ok(subscription_arn(&account, &subscription))
     }
 
-    /// Returns the subscription with an ARN, if its endpoint may end it.
-    pub(crate) fn unprotected(&self, arn: &str) -> Option<Subscription> {
+    /// Returns the subscription with an ARN, if it is that of an endpoint.
+    pub(crate) fn subscription(&self, arn: &str) -> Option<Subscription> {
         parse_arn(&self.account, arn).and_then(|(topic, id)| self.endpoints.by_id(topic, id))
     }
 

@@ -71,6 +71,12 @@ impl Topic {
         }
     }
 
+    /// Returns the scope within which a FIFO topic takes a deduplication id once.
+    pub(super) fn scope_of(&self, message: &Message) -> String {
+        let group = message.group.as_deref().filter(|_| self.deduplicates_by_group).unwrap_or_default();
+        format!("{} {group}", self.name)
+    }
+
     pub(super) fn accept(&self, publication: Publication, sent: Sent, at: Timestamp) -> Result<Notification> {
         let Publication { mut message, subject, structure } = publication;
         let selected = match structure.as_deref() {

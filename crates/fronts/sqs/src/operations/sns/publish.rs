@@ -23,7 +23,7 @@ use crate::operations::receipt::FIRST_SEQUENCE;
 use crate::operations::record::to_new;
 use crate::operations::{ErrorKind, NewMessage, Result, Sent, Sqs, SqsError};
 
-/// The header with the sequence number that a FIFO topic gave to a message.
+/// The header with the sequence number that a FIFO topic gave to a message, a space, and its scope of deduplication.
 const SEQUENCE: &str = "sqs.sns-sequence";
 const SEQUENCES_PER_MS: u64 = 1_000_000;
 
@@ -59,7 +59,10 @@ impl Sqs {
         };
         for (duplicate, original) in self.service.publish(&found, (routed, bytes), &copy).await? {
             let answer = sent.iter_mut().find(|sent| sent.id == duplicate.sent.id);
-            answer.zip(sent_as(&original)).into_iter().for_each(|(answer, original)| *answer = original);
+            answer
+                .zip(sent_as(&original, &topic.scope_of(&duplicate.message)))
+                .into_iter()
+                .for_each(|(answer, original)| *answer = original);
         }
         Ok(sent)
     }
@@ -95,13 +98,13 @@ impl Sqs {
             true => notification.raw(protocol),
             false => notification.wrapped(topic, protocol, endpoints::base_url(subscription, &self.issuer), &arn),
         };
-        let group = message.group.as_deref().filter(|_| topic.deduplicates_by_group).unwrap_or_default();
         let is_covered_by_queue = queue.is_fifo && (topic.deduplicates_by_group || !queue.deduplicates_by_group);
-        let scope = (topic.is_fifo && !is_covered_by_queue).then(|| format!("{} {group}", topic.name));
+        let scope = (topic.is_fifo && !is_covered_by_queue).then(|| topic.scope_of(&message));
         let (mut copy, Sent { id, sequence }) =
             (to_new(queue, NewMessage { message, delay_s: None }, scope), notification.sent);
         copy.record.headers.push(header(SNS_MESSAGE_ID, id.to_string()));
-        copy.record.headers.extend(sequence.map(|number| header(SEQUENCE, number.to_string())));
+        let numbered = sequence.map(|number| format!("{number} {}", topic.scope_of(&notification.message)));
+        copy.record.headers.extend(numbered.map(|text| header(SEQUENCE, text)));
         if subscription.is_of_endpoint() {
             let trace = notification.message.trace_header.as_deref();
             let call =
@@ -116,8 +119,9 @@ fn is_raw(subscription: &Subscription) -> bool {
     Holder::Subscription.get(&subscription.binding.arguments, RAW) == "true"
 }
 
-/// Returns what the publisher of a stored copy was told.
-fn sent_as(copy: &v1::Record) -> Option<Sent> {
+/// Returns what the publisher of a stored copy was told. A queue may deduplicate in a wider scope than the topic.
+fn sent_as(copy: &v1::Record, scope: &str) -> Option<Sent> {
     let id = Uuid::try_parse(text_of(copy, SNS_MESSAGE_ID)?).ok()?;
-    Some(Sent { id, sequence: Some(text_of(copy, SEQUENCE)?.parse().ok()?) })
+    let (sequence, _) = text_of(copy, SEQUENCE)?.split_once(' ').filter(|(_, its_scope)| *its_scope == scope)?;
+    Some(Sent { id, sequence: Some(sequence.parse().ok()?) })
 }

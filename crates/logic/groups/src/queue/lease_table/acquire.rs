@@ -54,6 +54,9 @@ impl LeaseTable {
         let view = step.view;
         let deadline = Moment::new(view.now().get().saturating_add(terms.lease_ms.unwrap_or(view.config().lease_ms)));
         let mut leases = self.lease(view, worker, &offsets, deadline);
+        if !leases.is_empty() {
+            self.withdraw_deliveries(step);
+        }
         self.workers.locking.extend(self.workers.indexes.get(worker).filter(|_| terms.settles_by_offset));
         for lease in leases.iter_mut().filter(|_| terms.tells_first_attempt) {
             let recorded = view.queue.entry(lease.offset).and_then(|entry| entry.journal.first());

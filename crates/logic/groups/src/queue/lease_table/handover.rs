@@ -2,7 +2,8 @@
 //!
 //! Invariant: a lease that has ended never comes back. The recorded leases are valid only while nothing has happened to
 //! them, so the first command after a handover, on whichever node, withdraws the record, and no answer is sent until
-//! that is committed.
+//! that is committed. A record without leases only says which messages were delivered, and lasts until the next delivery.
+//! So it survives the changes of leader that come and go while a whole cluster stops.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,12 +33,20 @@ pub(super) struct Handed {
     pub(super) unconfirmed: BTreeSet<Offset>,
     /// True if the image has leases, or will have when the records in flight are committed.
     is_recorded: bool,
+    /// The same for a record without leases.
+    are_deliveries_recorded: bool,
     /// The number of withdrawals in flight.
     pub(super) withdrawals: usize,
     /// The messages that earlier leaders may have delivered.
     pub(super) delivered: RangeSet,
     /// True if the queue's clients are told whether a message was delivered before, so that the next leader has to know.
     pub(super) passes_deliveries: bool,
+}
+
+impl Handed {
+    fn note(&mut self, handover: &Handover) {
+        (self.is_recorded, self.are_deliveries_recorded) = (!handover.workers.is_empty(), handover.workers.is_empty());
+    }
 }
 
 impl LeaseTable {
@@ -58,8 +67,8 @@ impl LeaseTable {
             let delivered = if knows_deliveries { self.delivered(step.view) } else { RangeSet::default() };
             let (at, workers) = (step.view.wall(), workers.into_iter().collect());
             let handover = Handover { at, workers, knows_deliveries, delivered };
+            self.handed.note(&handover);
             step.record(Change::HandedOver { handover: Some(handover) });
-            self.handed.is_recorded = true;
         }
         step.answer(ticket, Answer::Done);
     }
@@ -110,7 +119,7 @@ impl LeaseTable {
         self.handed.delivered = known.map_or_else(everything, |handover| handover.delivered.clone());
         self.handed.passes_deliveries = known.is_some();
         let Some(handover) = view.queue.handover() else { return };
-        self.handed.is_recorded = true;
+        self.handed.note(handover);
         let passed_ms = view.wall().ms_since(handover.at);
         // A clock that is behind by more than the rest of a lease cannot tell whether that has expired.
         let distance_ms = passed_ms.max(handover.at.ms_since(view.wall()));
@@ -141,6 +150,12 @@ impl LeaseTable {
         if let Some(key) = self.key_of(&slot).filter(|key| !self.keys.hold(*key, offset)) {
             self.keys.wait(key, offset);
         }
+    }
+
+    /// Withdraws the record of deliveries before the answer to a step that has made another one.
+    pub(super) fn withdraw_deliveries(&mut self, step: &mut Step<'_>) {
+        self.handed.is_recorded |= std::mem::take(&mut self.handed.are_deliveries_recorded);
+        self.withdraw_handover(step);
     }
 
     /// Withdraws the recorded leases before a step that may end one of them.

@@ -102,7 +102,8 @@ pub(super) fn check(definition: &Table, is_operator: bool) -> Result<(), String>
             let advice = if is_policy_key(name) { "set it in an ordinary policy" } else { "remove it" };
             return Err(format!("[{name}] are not recognised policy settings; {advice}"));
         };
-        key.values.check(value).map_err(|rule| format!("{value} is not a valid {name}: it must be {rule}"))?;
+        let shown = || value.as_str().map_or_else(|| value.to_string(), |text| format!("{text:?}"));
+        key.values.check(value).map_err(|rule| format!("{} is not a valid {name}: it must be {rule}", shown()))?;
     }
     let retries = definition.get("delayed-retry-type").filter(|kind| kind.as_str() != Some("disabled"));
     match retries.filter(|_| definition.get("delayed-retry-min").is_none()) {

@@ -1,4 +1,4 @@
-"""RabbitMQ's users and permissions are the users and rules of the cluster, for every protocol and on every node."""
+"""RabbitMQ clients on clusters of their own: with users and permissions, and with restarts."""
 
 import base64
 import hashlib
@@ -55,7 +55,9 @@ def test_a_user_with_a_hash_logs_in_and_may_do_what_its_patterns_say(cluster):
 
 
 def test_an_expression_that_is_no_list_of_names_and_prefixes_is_refused_by_name(cluster):
-    status, error = manage(cluster, "PUT", "permissions/%2F/admin", {"configure": r".*\.dead$", "write": "", "read": ""})
+    status, error = manage(
+        cluster, "PUT", "permissions/%2F/admin", {"configure": r".*\.dead$", "write": "", "read": ""}
+    )
     assert status == 400
     assert r".*\.dead$" in error["reason"]
 
@@ -71,3 +73,51 @@ def test_an_ordinary_user_cannot_raise_its_own_rights(cluster):
         ("operator-policies/%2F/none", {"pattern": "", "definition": {"max-length": 0}}),
     ]:
         assert manage(cluster, "PUT", path, fields, f"{user}:secret")[0] == 401, path
+
+
+def test_a_routing_key_in_a_policy_needs_the_permission_to_read_what_it_diverts(cluster):
+    user, policy = unique(), {"pattern": "^payroll$", "definition": {"dead-letter-routing-key": "mine"}}
+    manage(cluster, "PUT", f"users/{user}", {"password": "secret", "tags": ""})
+    for read, status in [("^mine$", 401), (".*", 201)]:
+        manage(cluster, "PUT", f"permissions/%2F/{user}", {"configure": ".*", "write": "^mine$", "read": read})
+        assert manage(cluster, "PUT", "policies/%2F/divert", policy, f"{user}:secret")[0] == status
+
+
+def test_no_user_has_the_name_that_stands_for_all(cluster):
+    cluster.command("user create *")
+    cluster.command("acl deny * all topic:secret")
+    everything = {"password": "secret", "configure": ".*", "write": ".*", "read": ".*"}
+    for method, path in [("PUT", "users/*"), ("PUT", "permissions/%2F/*"), ("DELETE", "users/*")]:
+        assert manage(cluster, method, path, everything)[0] == 400
+    assert "secret" in cluster.command("acl list")
+
+
+def test_a_monitoring_user_sees_all_queues(cluster):
+    user = unique()
+    manage(cluster, "PUT", f"users/{user}", {"password": "secret", "tags": "monitoring"})
+    manage(cluster, "PUT", f"queues/%2F/{user}", {"durable": True})
+    assert "monitoring" in manage(cluster, "GET", "whoami", login=f"{user}:secret")[1]["tags"]
+    assert user in [it["name"] for it in manage(cluster, "GET", "definitions", login=f"{user}:secret")[1]["queues"]]
+
+
+def test_closing_connections_fails_while_a_node_does_not_answer(cluster):
+    assert manage(cluster, "DELETE", "connections/username/admin")[0] == 204
+    cluster.kill(3)
+    assert manage(cluster, "DELETE", "connections/username/admin")[0] == 503
+    cluster.start()
+
+
+def test_after_an_orderly_restart_only_a_delivered_message_is_marked_as_redelivered(start):
+    nodes = start(3)
+    with connect(nodes, "guest:guest") as connection:
+        channel = connection.channel()
+        channel.confirm_delivery()
+        channel.queue_declare("jobs", durable=True)
+        for body in "ab":
+            channel.basic_publish("", "jobs", body)
+        channel.basic_get("jobs")
+    nodes.stop()
+    nodes.start()
+    with connect(nodes, "guest:guest") as connection:
+        channel = connection.channel()
+        assert [channel.basic_get("jobs")[0].redelivered for _ in "ab"] == [True, False]
