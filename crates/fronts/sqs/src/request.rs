@@ -24,7 +24,7 @@ pub(crate) struct Request {
 
 /// Returns whether an HTTP request is in one of Amazon's protocols.
 pub(crate) fn is_one(head: &Parts, path: &str) -> bool {
-    if head.method == Method::GET && certificate_name(path).is_some() {
+    if head.method == Method::GET && certificate_name(path).is_some_and(|name| name.len() + 1 == path.len()) {
         return true;
     }
     if path != "/" && !path.split('/').nth(1).is_some_and(is_account) {

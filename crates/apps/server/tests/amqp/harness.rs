@@ -70,7 +70,8 @@ impl Client {
     pub(crate) async fn log_in(&mut self, mechanism: &str, response: &str) -> Bytes {
         self.write(PROTOCOL_HEADER).await;
         let Method::ConnectionStart { mechanisms, .. } = self.next().await else { panic!("no connection.start") };
-        let capabilities = ["connection.blocked", "consumer_cancel_notify"].map(|name| (name, Value::Bool(true)));
+        let capabilities = ["authentication_failure_close", "connection.blocked", "consumer_cancel_notify"];
+        let capabilities = capabilities.map(|name| (name, Value::Bool(true)));
         let properties =
             Table::from([("capabilities", Value::Table(capabilities.into())), ("connection_name", "test".into())]);
         let (mechanism, response) = (mechanism.to_owned(), response.to_owned().into());

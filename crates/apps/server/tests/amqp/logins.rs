@@ -47,6 +47,21 @@ async fn any_password_works_until_the_cluster_has_users() {
 }
 
 #[tokio::test]
+async fn anonymous_stands_for_guest_and_a_refusal_is_told_only_to_clients_that_expect_it() {
+    let fixture = Fixture::new().await;
+    Client::logging_in(&fixture, "ANONYMOUS", "").await.opened(0, 0, 0).await;
+    users::create(fixture.server.address()).await;
+    let mut client = Client::connect(&fixture, &Tls::default()).await;
+    client.write(PROTOCOL_HEADER).await;
+    client.next().await;
+    let (properties, response) = Default::default();
+    client
+        .send(Method::ConnectionStartOk { properties, mechanism: "ANONYMOUS".into(), response, locale: "en_US".into() })
+        .await;
+    assert!(client.is_closed().await);
+}
+
+#[tokio::test]
 async fn a_connection_lasts_as_long_as_its_newest_token() {
     let fixture = Fixture::new().await;
     let admin = users::create(fixture.server.address()).await;
@@ -109,7 +124,7 @@ async fn a_certificate_stands_for_a_user_on_an_encrypted_port() {
         has_peers: true,
     };
     let mut client = Client::connect(&fixture, &Tls::load(files, Vec::new()).unwrap()).await;
-    assert_eq!(client.log_in("EXTERNAL", "").await, "PLAIN AMQPLAIN EXTERNAL");
+    assert_eq!(client.log_in("EXTERNAL", "").await, "PLAIN AMQPLAIN EXTERNAL ANONYMOUS");
     let mut client = client.opened(0, 0, 0).await;
     client.publish(TOPIC, &vec![7; 300_000]).await;
     client.expect_channel_error(403, "billing").await;

@@ -103,7 +103,9 @@ fn invalid_declarations_of_queues_are_refused() {
 #[test]
 fn a_key_reaches_the_same_queue_in_every_release() {
     let mut topology = Topology::default();
-    for (kind, expected) in [("x-consistent-hash", "HASH1"), ("x-modulus-hash", "HASH2")] {
+    for (kind, expected) in
+        [("x-consistent-hash", "bbaacabccccccaccacccbbca"), ("x-modulus-hash", "bcbacbbbacabbbcbabcbaccb")]
+    {
         topology.put_exchange(exchange(kind, kind, "")).unwrap();
         for (queue, weight) in [("a", "1"), ("b", "1"), ("c", "2")] {
             topology.put_queue(queue, "").unwrap();

@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use super::attributes::{Holder, SIGNATURE_VERSION};
 use super::envelope::{self, Envelope};
-use super::signer::{Issuer, off_thread};
+use super::signer::Issuer;
 use super::subscriptions::{Protocol, parse_arn, subscription_arn};
 use super::{delivery, invalid, no_topic};
 use crate::hex;
@@ -176,7 +176,7 @@ impl Confirmations {
         ];
         let version = Holder::StandardTopic.get(&topic.arguments, SIGNATURE_VERSION).to_owned();
         let envelope = match self.issuer.signer(&self.endpoints).await? {
-            Some(signer) => off_thread(move || Envelope::signed(fields, &signer, &version)).await?,
+            Some(signer) => signer.run(move |signer| Envelope::signed(fields, signer, &version)).await?,
             None => Envelope::unsigned(fields),
         };
         let arn = (kind != "SubscriptionConfirmation").then(|| subscription_arn(&account, subscription));

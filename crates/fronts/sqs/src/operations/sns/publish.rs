@@ -17,7 +17,6 @@ use uuid::Uuid;
 use super::attributes::{Holder, RAW};
 use super::endpoints::{self, Call};
 use super::notification::{Notification, Publication, Topic};
-use super::signer::off_thread;
 use super::subscriptions::{Protocol, subscription_arn};
 use crate::operations::receipt::FIRST_SEQUENCE;
 use crate::operations::record::to_new;
@@ -76,13 +75,14 @@ impl Sqs {
         }
         let Some(signer) = self.issuer.signer(&self.service.endpoints()).await? else { return Ok(routed) };
         let topic = topic.clone();
-        off_thread(move || {
-            for (subscription, messages) in routed.iter().filter(|(subscription, _)| is_signed(subscription)) {
-                messages.iter().try_for_each(|message| message.sign(&topic, Protocol::of(subscription), &signer))?;
-            }
-            Ok(routed)
-        })
-        .await
+        signer
+            .run(move |signer| {
+                for (subscription, messages) in routed.iter().filter(|(subscription, _)| is_signed(subscription)) {
+                    messages.iter().try_for_each(|message| message.sign(&topic, Protocol::of(subscription), signer))?;
+                }
+                Ok(routed)
+            })
+            .await
     }
 
     fn copy_for(

@@ -8,7 +8,7 @@ use highwater_service::sqs::{Endpoints, SigningKey};
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, SHA256, digest};
 use rsa::PrivateKey;
 use rsa::pkcs8::{DecodePrivateKey as _, EncodePrivateKey as _};
-use tokio::sync::OnceCell;
+use tokio::sync::{OnceCell, Semaphore};
 
 use crate::hex;
 use crate::operations::{ErrorKind, Result, SqsError};
@@ -32,6 +32,8 @@ pub(crate) struct Issuer {
 pub(crate) struct Signer {
     key: PrivateKey,
     pub(super) certificate_name: String,
+    /// One for each core, because the threads that sign also serve the disk.
+    turns: Semaphore,
 }
 
 impl std::fmt::Debug for Signer {
@@ -61,15 +63,24 @@ impl Issuer {
             }
             let stored = endpoints.signing_key().ok_or_else(|| failed("this node does not have the key yet"))?;
             let certificate_name = name_of_certificate(&stored);
+            let turns = Semaphore::new(std::thread::available_parallelism().map_or(1, usize::from));
             let key = off_thread(move || PrivateKey::from_pkcs8_der(&stored.secret).map_err(failed)).await?;
-            Ok::<_, SqsError>(Arc::new(Signer { key, certificate_name }))
+            Ok::<_, SqsError>(Arc::new(Signer { key, certificate_name, turns }))
         };
         self.signer.get_or_try_init(read).await.cloned().map(Some)
     }
 }
 
 impl Signer {
-    /// Takes about a millisecond, which is too long for an async thread.
+    /// Runs work that signs. Each signature takes about a millisecond, which is too long for an async thread.
+    pub(super) async fn run<T: Send + 'static>(
+        self: Arc<Self>,
+        work: impl FnOnce(&Self) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let (_turn, signer) = (self.turns.acquire().await.map_err(failed)?, Arc::clone(&self));
+        off_thread(move || work(&signer)).await
+    }
+
     pub(super) fn sign(&self, version: &str, text: &str) -> Result<String> {
         let hash = |algorithm| digest(algorithm, text.as_bytes());
         let signature = match version {
@@ -80,7 +91,7 @@ impl Signer {
     }
 }
 
-pub(super) async fn off_thread<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
+async fn off_thread<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
     blocking(work).await.map_err(|_| failed("the node is shutting down"))?
 }
 
