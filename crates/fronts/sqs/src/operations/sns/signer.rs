@@ -6,6 +6,8 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use highwater_runtime::blocking;
 use highwater_service::sqs::{Endpoints, SigningKey};
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, SHA256, digest};
+use ring::rand::SystemRandom;
+use ring::signature::{RSA_PKCS1_SHA256, RsaKeyPair};
 use rsa::PrivateKey;
 use rsa::pkcs8::{DecodePrivateKey as _, EncodePrivateKey as _};
 use tokio::sync::{OnceCell, Semaphore};
@@ -30,7 +32,9 @@ pub(crate) struct Issuer {
 }
 
 pub(crate) struct Signer {
-    key: PrivateKey,
+    /// The same key twice. Ring is several times as fast, but refuses to sign with SHA-1.
+    for_sha1: PrivateKey,
+    for_sha256: RsaKeyPair,
     pub(super) certificate_name: String,
     /// One for each core, because the threads that sign also serve the disk.
     turns: Semaphore,
@@ -62,17 +66,23 @@ impl Issuer {
                 endpoints.ensure_signing_key(off_thread(new_key).await?).await?;
             }
             let stored = endpoints.signing_key().ok_or_else(|| failed("this node does not have the key yet"))?;
-            let certificate_name = name_of_certificate(&stored);
-            let turns = Semaphore::new(std::thread::available_parallelism().map_or(1, usize::from));
-            let key = off_thread(move || PrivateKey::from_pkcs8_der(&stored.secret).map_err(failed)).await?;
-            Ok::<_, SqsError>(Arc::new(Signer { key, certificate_name, turns }))
+            off_thread(move || Signer::of(&stored).map(Arc::new)).await
         };
         self.signer.get_or_try_init(read).await.cloned().map(Some)
     }
 }
 
 impl Signer {
-    /// Runs work that signs. Each signature takes about a millisecond, which is too long for an async thread.
+    fn of(key: &SigningKey) -> Result<Self> {
+        Ok(Self {
+            for_sha1: PrivateKey::from_pkcs8_der(&key.secret).map_err(failed)?,
+            for_sha256: RsaKeyPair::from_pkcs8(&key.secret).map_err(failed)?,
+            certificate_name: name_of_certificate(key),
+            turns: Semaphore::new(std::thread::available_parallelism().map_or(1, usize::from)),
+        })
+    }
+
+    /// Runs work that signs. A signature takes up to a few milliseconds, which is too long for an async thread.
     pub(super) async fn run<T: Send + 'static>(
         self: Arc<Self>,
         work: impl FnOnce(&Self) -> Result<T> + Send + 'static,
@@ -82,12 +92,16 @@ impl Signer {
     }
 
     pub(super) fn sign(&self, version: &str, text: &str) -> Result<String> {
-        let hash = |algorithm| digest(algorithm, text.as_bytes());
-        let signature = match version {
-            "2" => self.key.pkcs1v15_sign_prehash::<rsa::sha2::Sha256>(hash(&SHA256).as_ref()),
-            _ => self.key.pkcs1v15_sign_prehash::<sha1::Sha1>(hash(&SHA1_FOR_LEGACY_USE_ONLY).as_ref()),
-        };
-        Ok(BASE64_STANDARD.encode(signature.map_err(failed)?))
+        let mut signature = vec![0; self.for_sha256.public().modulus_len()];
+        if version == "2" {
+            self.for_sha256
+                .sign(&RSA_PKCS1_SHA256, &SystemRandom::new(), text.as_bytes(), &mut signature)
+                .map_err(failed)?;
+        } else {
+            let hash = digest(&SHA1_FOR_LEGACY_USE_ONLY, text.as_bytes());
+            signature = self.for_sha1.pkcs1v15_sign_prehash::<sha1::Sha1>(hash.as_ref()).map_err(failed)?;
+        }
+        Ok(BASE64_STANDARD.encode(signature))
     }
 }
 
