@@ -40,10 +40,10 @@ pub struct Verifier {
     pub server_key: Bytes,
     /// Set if the password was given as RabbitMQ's salted hash. The keys then check that hash, so SCRAM cannot use them.
     /// Needs feature level 17.
-    pub rabbitmq_salt: Bytes,
+    pub imported_salt: Bytes,
 }
 
-message! { Verifier { iterations = 1, salt = 2, stored_key = 3, server_key = 4, rabbitmq_salt = 5 } }
+message! { Verifier { iterations = 1, salt = 2, stored_key = 3, server_key = 4, imported_salt = 5 } }
 
 impl std::fmt::Debug for Verifier {
     /// Leaves out the keys, so that they never get into a log.

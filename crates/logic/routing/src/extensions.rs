@@ -28,6 +28,8 @@ pub const RABBITMQ_VERSION: &str = "4.3.5";
 pub const HIDDEN_KEYS: &str = "BCC";
 /// The beginning of a generated consumer tag.
 pub const TAG_PREFIX: &str = "amq.ctag-";
+/// The beginning of the role that stands for a tag of a user.
+pub const USER_TAG_PREFIX: &str = "rabbitmq.";
 /// The longest time to live of a message, as in RabbitMQ: ten years.
 const EXPIRATION_MS_MAX: u64 = 315_360_000_000;
 

@@ -101,11 +101,11 @@ pub(super) fn nobody() -> Verifier {
 
 /// Checks a password against the values of a mechanism.
 pub(super) fn is_password(mechanism: Mechanism, verifier: &Verifier, password: &str) -> bool {
-    if verifier.rabbitmq_salt.is_empty() {
+    if verifier.imported_salt.is_empty() {
         return is_derived_from(mechanism, verifier, password);
     }
-    let hash = mechanism.hash(&[&verifier.rabbitmq_salt, password.as_bytes()].concat());
-    is_derived_from(mechanism, verifier, &to_base64(&[&verifier.rabbitmq_salt, &hash[..]].concat()))
+    let hash = mechanism.hash(&[&verifier.imported_salt, password.as_bytes()].concat());
+    is_derived_from(mechanism, verifier, &to_base64(&[&verifier.imported_salt, &hash[..]].concat()))
 }
 
 /// Checks the text from which a verifier was made: the password, or RabbitMQ's hash of it.
@@ -129,7 +129,7 @@ pub(super) fn from_salted(mechanism: Mechanism, salted: &[u8], salt: &[u8], iter
         salt: Bytes::copy_from_slice(salt),
         stored_key: mechanism.hash(&client_key).into(),
         server_key: mechanism.sign(salted, b"Server Key").into(),
-        rabbitmq_salt: Bytes::new(),
+        imported_salt: Bytes::new(),
     }
 }
 

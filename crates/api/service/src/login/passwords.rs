@@ -9,7 +9,7 @@ use super::hash::{self, Mechanism};
 use crate::{ApiError, Result};
 
 /// The bytes of the salt with which RabbitMQ's hash begins.
-const RABBITMQ_SALT_BYTES: usize = 4;
+const IMPORTED_SALT_BYTES: usize = 4;
 
 /// A new password.
 #[derive(Clone)]
@@ -33,7 +33,7 @@ impl Password {
             Self::Plain(text) if text.is_empty() || text.len() > PASSWORD_BYTES_MAX => {
                 Err(ApiError::invalid(format!("password must be between 1 and {PASSWORD_BYTES_MAX} bytes long")))
             }
-            Self::Hashed(mechanism, bytes) if bytes.len() != RABBITMQ_SALT_BYTES + mechanism.hash(b"").len() => {
+            Self::Hashed(mechanism, bytes) if bytes.len() != IMPORTED_SALT_BYTES + mechanism.hash(b"").len() => {
                 Err(ApiError::invalid("password_hash does not have the length that its hashing_algorithm gives"))
             }
             _ => Ok(()),
@@ -45,7 +45,7 @@ impl Password {
         match self {
             Self::Plain(text) => Some((text.clone(), Bytes::new())),
             Self::Hashed(mechanism, bytes) if *mechanism == wanted => {
-                Some((hash::to_base64(bytes), Bytes::copy_from_slice(bytes.get(..RABBITMQ_SALT_BYTES)?)))
+                Some((hash::to_base64(bytes), Bytes::copy_from_slice(bytes.get(..IMPORTED_SALT_BYTES)?)))
             }
             Self::Hashed(..) | Self::None => None,
         }
@@ -54,7 +54,7 @@ impl Password {
     /// Takes some milliseconds of CPU time.
     pub(super) fn verifier(&self, mechanism: Mechanism) -> Verifier {
         let derive =
-            |(text, rabbitmq_salt): (String, _)| Verifier { rabbitmq_salt, ..hash::verifier(mechanism, &text) };
+            |(text, imported_salt): (String, _)| Verifier { imported_salt, ..hash::verifier(mechanism, &text) };
         self.source(mechanism).map(derive).unwrap_or_default()
     }
 
@@ -62,7 +62,7 @@ impl Password {
     pub(super) fn is_of(&self, user: &User) -> bool {
         Mechanism::ALL.into_iter().all(|mechanism| match (verifier_of(user, mechanism), self.source(mechanism)) {
             (stored, Some((text, salt))) => {
-                stored.rabbitmq_salt == salt && hash::is_derived_from(mechanism, stored, &text)
+                stored.imported_salt == salt && hash::is_derived_from(mechanism, stored, &text)
             }
             (stored, None) => stored.iterations == 0,
         })

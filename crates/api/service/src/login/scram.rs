@@ -88,7 +88,7 @@ impl ScramExchange {
         if !acts_for.is_empty() && acts_for.strip_prefix("a=") != Some(&name) {
             return Err(ApiError::invalid("the authorization id must match the user name"));
         }
-        let is_usable = |verifier: &Verifier| verifier.iterations > 0 && verifier.rabbitmq_salt.is_empty();
+        let is_usable = |verifier: &Verifier| verifier.iterations > 0 && verifier.imported_salt.is_empty();
         let user = self.image.user(&name).filter(|user| is_usable(verifier_of(user, self.mechanism)));
         let verifier = user.map(|user| verifier_of(user, self.mechanism).clone());
         let verifier = verifier.unwrap_or_else(|| self.nobody(&name));

@@ -1,6 +1,7 @@
 //! Users as RabbitMQ's tools manage them. The tag `administrator` makes an administrator, and every other tag is a role.
 
 use highwater_metadata::{Command, ROLES_MAX, SetUserMode, User};
+use highwater_routing::extensions::USER_TAG_PREFIX;
 use highwater_types::access::{ANY, CLUSTER_NAME, ROLE_PREFIX};
 use highwater_types::{AccessRule, FeatureLevel, Operation, ResourceKind};
 
@@ -13,8 +14,6 @@ const ADMINISTRATOR: &str = "administrator";
 const MONITORING: &str = "monitoring";
 /// The tag of a user who may put any name into `user_id`.
 pub(crate) const IMPERSONATOR: &str = "impersonator";
-/// The beginning of the role for a tag.
-const TAG_PREFIX: &str = "rabbitmq.";
 
 #[derive(Clone, Debug)]
 pub struct TaggedUser {
@@ -32,14 +31,14 @@ pub struct UserChange {
 }
 
 fn tags_of(user: &User) -> impl Iterator<Item = &str> {
-    let of_roles = user.roles.iter().filter_map(|role| role.strip_prefix(TAG_PREFIX));
+    let of_roles = user.roles.iter().filter_map(|role| role.strip_prefix(USER_TAG_PREFIX));
     user.is_admin.then_some(ADMINISTRATOR).into_iter().chain(of_roles)
 }
 
 /// Returns the roles of a user with these tags. Those that stand for no tag stay.
 fn roles_with(user: Option<&User>, tags: &[String]) -> Result<Vec<String>> {
-    let kept = user.into_iter().flat_map(|user| &user.roles).filter(|role| !role.starts_with(TAG_PREFIX)).cloned();
-    let tagged = tags.iter().filter(|tag| *tag != ADMINISTRATOR).map(|tag| format!("{TAG_PREFIX}{tag}"));
+    let kept = user.into_iter().flat_map(|user| &user.roles).filter(|role| !role.starts_with(USER_TAG_PREFIX)).cloned();
+    let tagged = tags.iter().filter(|tag| *tag != ADMINISTRATOR).map(|tag| format!("{USER_TAG_PREFIX}{tag}"));
     let mut roles: Vec<String> = kept.chain(tagged).collect();
     roles.sort();
     roles.dedup();
@@ -99,7 +98,7 @@ impl Service {
             (Some(user), password) => self.update_user(user, password, is_admin).await?,
         }
         if tags.iter().any(|tag| tag == MONITORING) {
-            let role = format!("{ROLE_PREFIX}{TAG_PREFIX}{MONITORING}");
+            let role = format!("{ROLE_PREFIX}{USER_TAG_PREFIX}{MONITORING}");
             let seen = [(ResourceKind::Cluster, CLUSTER_NAME), (ResourceKind::Topic, ANY)];
             self.add_rules(seen.map(|(kind, name)| AccessRule::allow(&role, Operation::Describe, kind, name)).into())
                 .await?;
