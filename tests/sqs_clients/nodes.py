@@ -85,9 +85,9 @@ class Nodes:
             with self._running.pop(node) as process:
                 process.kill()
 
-    def stop(self) -> None:
-        """Stop all nodes in order, one after the other."""
-        for node in list(self._running):
+    def stop(self, *nodes: int) -> None:
+        """Stop nodes in order, one after the other."""
+        for node in nodes:
             with self._running.pop(node) as process:
                 process.terminate()
 

@@ -107,7 +107,9 @@ def test_closing_connections_fails_while_a_node_does_not_answer(cluster):
     cluster.start()
 
 
-def test_after_an_orderly_restart_only_a_delivered_message_is_marked_as_redelivered(start):
+# A leader that stops last has no majority to record its deliveries, so the next one has to mark every message.
+@pytest.mark.parametrize("stopped_before_the_leader", [0, 1])
+def test_after_an_orderly_restart_only_a_delivered_message_is_marked_as_redelivered(start, stopped_before_the_leader):
     nodes = start(3)
     with connect(nodes, "guest:guest") as connection:
         channel = connection.channel()
@@ -116,7 +118,10 @@ def test_after_an_orderly_restart_only_a_delivered_message_is_marked_as_redelive
         for body in "ab":
             channel.basic_publish("", "jobs", body)
         channel.basic_get("jobs")
-    nodes.stop()
+    leader = nodes.leader("jobs")
+    order = [it for it in nodes.ids if it != leader]
+    order.insert(stopped_before_the_leader, leader)
+    nodes.stop(*order)
     nodes.start()
     with connect(nodes, "guest:guest") as connection:
         channel = connection.channel()

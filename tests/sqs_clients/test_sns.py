@@ -265,7 +265,8 @@ def test_invalid_messages_are_refused(sns, topic):
 
 def test_a_topic_has_amazons_policies_and_takes_permissions(sns, create):
     tags = [{"Key": key, "Value": "1"} for key in "ab"]
-    given = {"Name": unique(), "Attributes": {"FifoTopic": "false", "DeliveryPolicy": '{"http": {"x": 1}}'}}
+    policy = json.dumps({"http": {"disableSubscriptionOverrides": True}})
+    given = {"Name": unique(), "Attributes": {"FifoTopic": "false", "DeliveryPolicy": policy}}
     topic = sns.create_topic(**given, Tags=tags)["TopicArn"]
     assert sns.create_topic(**given, Tags=tags[:1])["TopicArn"] == topic
     with refused(INVALID, "Duplicated keys"):
@@ -279,11 +280,11 @@ def test_a_topic_has_amazons_policies_and_takes_permissions(sns, create):
     found = sns.get_topic_attributes(TopicArn=topic)["Attributes"]
     assert [it["Sid"] for it in json.loads(found["Policy"])["Statement"]] == ["__default_statement_ID", "b"]
     effective = json.loads(found["EffectiveDeliveryPolicy"])["http"]
-    assert (effective["x"], effective["defaultHealthyRetryPolicy"]["numRetries"], found.get("FifoTopic")) == (
-        1,
+    assert (effective["disableSubscriptionOverrides"], effective["defaultHealthyRetryPolicy"]["numRetries"]) == (
+        True,
         3,
-        None,
     )
+    assert "FifoTopic" not in found
     subscription = subscribe(sns, topic, create(), FilterPolicyScope="MessageBody")
     found = sns.get_subscription_attributes(SubscriptionArn=subscription)["Attributes"]
     assert found["SubscriptionPrincipal"] == "arn:aws:iam::123456789012:user/anonymous"

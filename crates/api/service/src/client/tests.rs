@@ -64,8 +64,18 @@ const FOR_EVERYBODY: [&str; 28] = [
     "virtual_hosts",
 ];
 /// The methods of [`Client`] that are about the request itself.
-const NO_OPERATIONS: [&str; 9] =
-    ["address", "budget", "clock", "has_lost_login", "holder", "is_turned_away", "sqs", "throttle_time", "user"];
+const NO_OPERATIONS: [&str; 10] = [
+    "own_tags",
+    "address",
+    "budget",
+    "clock",
+    "has_lost_login",
+    "holder",
+    "is_turned_away",
+    "sqs",
+    "throttle_time",
+    "user",
+];
 
 /// The name of an operation, and a call of it that returns its whole result as text.
 pub(super) type Row = (&'static str, fn(Client, TopicId) -> BoxFuture<'static, String>);

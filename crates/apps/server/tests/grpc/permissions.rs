@@ -108,7 +108,11 @@ async fn code(fixture: &Fixture, call: &str, request: &[u8], user: Option<&str>,
 async fn every_call_needs_a_permission_unless_it_is_for_everybody() {
     let fixture = Fixture::new().await;
     let of_exchange = AccessRule::allow("allowed", Operation::All, ResourceKind::Topic, &format!("{TOPIC}:exchange"));
-    users::create(fixture.server.address()).await.add_rules(vec![of_exchange]).await.unwrap();
+    // A policy can concern every name of its virtual host.
+    let of_policies =
+        ["allowed", "prefix"].map(|user| AccessRule::allow(user, Operation::AlterConfigs, ResourceKind::Topic, "/*"));
+    let rules = [of_exchange].into_iter().chain(of_policies).collect();
+    users::create(fixture.server.address()).await.add_rules(rules).await.unwrap();
     let calls = calls();
     assert!(calls.len() > 40 && FOR_EVERYBODY.iter().all(|name| calls.iter().any(|(call, _)| call == name)));
     for (call, request) in &calls {
