@@ -37,13 +37,17 @@ where
     result
 }
 
-fn run(schedule: impl Fn(&mut World) -> Option<()>) {
+pub(super) fn run_prepared(prepare: fn(&mut World) -> Option<()>, schedule: impl Fn(&mut World) -> Option<()>) {
     for seed in 1..=2 {
         let mut is_complete = false;
         let life = |world: &mut World| is_complete = prepare(world).and_then(|()| schedule(world)).is_some();
         let report = run_life(seed, Plan { shows: shows(), ..THREE }, life);
         assert!(report.violations.is_empty() && is_complete, "seed {seed}: {:#?}", report.violations);
     }
+}
+
+fn run(schedule: impl Fn(&mut World) -> Option<()>) {
+    run_prepared(prepare, schedule);
 }
 
 fn prepare(world: &mut World) -> Option<()> {

@@ -9,19 +9,13 @@ use highwater_service::sqs::{NewRecord, SqsQueue};
 use highwater_storage::disk::sim::CrashMode;
 use highwater_types::TopicName;
 
-use super::clocks::at_leader;
-use crate::world::{Plan, World, run_life};
-use crate::{THREE, shows};
+use super::clocks::{at_leader, run_prepared};
+use crate::world::World;
 
 const QUEUE: &str = "jobs.fifo";
 
 fn run(schedule: impl Fn(&mut World) -> Option<()>) {
-    for seed in 1..=2 {
-        let mut is_complete = false;
-        let life = |world: &mut World| is_complete = prepare(world).and_then(|()| schedule(world)).is_some();
-        let report = run_life(seed, Plan { shows: shows(), ..THREE }, life);
-        assert!(report.violations.is_empty() && is_complete, "seed {seed}: {:#?}", report.violations);
-    }
+    run_prepared(prepare, schedule);
 }
 
 fn prepare(world: &mut World) -> Option<()> {
