@@ -48,6 +48,19 @@ def test_reject_publish_dlx_also_dead_letters(here, there, declare):
     assert texts(here.drain(queue)) == ["fits"]
 
 
+@pytest.mark.parametrize("way", ["get", "count"])
+def test_a_channel_finds_the_dead_letters_that_its_requeue_has_pushed_out(here, there, declare, way):
+    dead = here.queue()
+    queue = declare(max_length=3, **into(dead))
+    there.send(dead, "earlier")
+    there.send(queue, "a", "b", "c")
+    tags = [there.channel.basic_get(queue)[0].delivery_tag for _ in range(3)]
+    there.send(queue, "d", "e", "f")
+    there.channel.basic_nack(tags[-1], multiple=True, requeue=True)
+    found = there.channel.basic_get(dead)[0].message_count + 1 if way == "get" else there.ready(dead)
+    assert found == 4
+
+
 def test_a_retry_loop_counts_each_death(there, declare):
     work = unique()
     pause = declare(message_ttl=20, **into(work))

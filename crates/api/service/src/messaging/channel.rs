@@ -126,7 +126,10 @@ impl Channel {
         if replies::is_reply_queue(&request.name) {
             return Box::pin(self.declare_replies(request.name));
         }
-        Box::pin(self.connection.virtual_host().declare(&mut self.links, &mut self.series, request))
+        Box::pin(async move {
+            self.await_dead_letters(None).await;
+            self.connection.virtual_host().declare(&mut self.links, &mut self.series, request).await
+        })
     }
 
     /// Removes the messages that wait in a queue, and returns their number.

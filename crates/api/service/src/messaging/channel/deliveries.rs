@@ -23,8 +23,8 @@ use crate::messaging::operate::{call, check_not_stream};
 use crate::messaging::protocol::{Address, Call, ConsumerId, Item, NO_CONSUMER, Verdict};
 use crate::traces::{Delivered, TRACEPARENT};
 
-/// The most queues for whose dead letters a `get` waits.
-const REJECTED_QUEUES_MAX: usize = 8;
+/// The most queues for whose dead letters a `get` or a count waits.
+const REFUSED_QUEUES_MAX: usize = 8;
 
 /// A message for the client.
 #[derive(Debug)]
@@ -68,8 +68,9 @@ pub(super) struct Deliveries {
     pub(super) unacked: BTreeMap<u64, Origin>,
     /// The number of messages that consumers have, including those whose acks wait for a commit.
     with_consumers: usize,
-    /// The queues in which the channel has rejected messages since it last waited for their dead letters.
-    rejected_in: BTreeSet<Address>,
+    /// The queues whose messages the channel has refused since it last waited for their dead letters. A requeue can cause
+    /// some too, by the queue's length or delivery limit.
+    refused_in: BTreeSet<Address>,
     /// Messages that have arrived for consumers.
     counted: VecDeque<(Address, Item)>,
     /// Direct replies, to which no prefetch applies.
@@ -102,9 +103,11 @@ impl Channel {
             while let Some(pause) = self.service.consumer_pause().filter(|_| !self.service.shutdown.is_requested()) {
                 sleep(pause).await;
             }
-            let (mut answer, address) =
-                (call(&mut self.links, &queue, Call::Get {}).await?, Address::Queue { id: queue.id });
-            if answer.item.is_none() && !answer.is_refused && self.await_dead_letters().await? {
+            // A loop that refuses the messages of one queue must not wait for each dead letter.
+            let address = Address::Queue { id: queue.id };
+            self.await_dead_letters(Some(address)).await;
+            let mut answer = call(&mut self.links, &queue, Call::Get {}).await?;
+            if answer.item.is_none() && !answer.is_refused && self.await_dead_letters(None).await {
                 answer = call(&mut self.links, &queue, Call::Get {}).await?;
             }
             if answer.is_refused {
@@ -119,17 +122,17 @@ impl Channel {
         })
     }
 
-    /// Lets the messages that the channel has rejected arrive, because programs look for them at once. Returns whether
-    /// there were any.
-    async fn await_dead_letters(&mut self) -> Result<bool> {
-        let queues = std::mem::take(&mut self.deliveries.rejected_in);
+    /// Lets the dead letters that the channel has caused arrive, apart from those of one queue, because programs look for
+    /// them at once. Returns whether there may have been any.
+    pub(super) async fn await_dead_letters(&mut self, except: Option<Address>) -> bool {
+        let queues: Vec<_> = self.deliveries.refused_in.extract_if(.., |queue| Some(*queue) != except).collect();
         if queues.is_empty() || !self.service.is_at(FeatureLevel::SEVENTEEN) {
-            return Ok(false);
+            return false;
         }
         for address in queues {
-            self.links.call(address, Call::Drain {}).await?;
+            let _concerns_another_queue = self.links.call(address, Call::Drain {}).await;
         }
-        Ok(true)
+        true
     }
 
     /// Settles a message, or with `is_multiple` all up to it; the tag 0 then stands for all.
@@ -178,8 +181,8 @@ impl Channel {
                 }
             }
         }
-        if settlement == Settlement::Reject && self.deliveries.rejected_in.len() < REJECTED_QUEUES_MAX {
-            self.deliveries.rejected_in.extend(by_host.keys());
+        if settlement != Settlement::Ack && self.deliveries.refused_in.len() < REFUSED_QUEUES_MAX {
+            self.deliveries.refused_in.extend(by_host.keys());
         }
         by_host.into_iter().for_each(|(address, offsets)| self.links.settle(address, verdict, offsets));
     }

@@ -54,6 +54,8 @@ pub(super) struct QueueHost<'a> {
     download: Option<Download>,
     /// True if the last download did not end in time, and no message was read since.
     is_bucket_late: bool,
+    /// True if a call has waited for the dead letters in vain, and they have not all arrived since.
+    is_target_late: bool,
     published: Rate,
     delivered: Rate,
     /// The start of the round.
@@ -78,6 +80,7 @@ impl<'a> QueueHost<'a> {
             claims_until,
             download: None,
             is_bucket_late: false,
+            is_target_late: false,
             published: Rate::new(now),
             delivered: Rate::new(now),
             now,
@@ -218,7 +221,7 @@ impl<'a> QueueHost<'a> {
                 Call::Purge {} => {
                     answer.status.ready = self.store.queue.purge().await? + self.dead_letters.purge().await?
                 }
-                Call::Drain {} if self.now < since + CHECK_INTERVAL && self.is_dead_lettering().await? => {
+                Call::Drain {} if self.drain_waits(since).await? => {
                     self.calls.push((link, call, since));
                     continue;
                 }
@@ -227,6 +230,13 @@ impl<'a> QueueHost<'a> {
             self.links.send(link, Notice::Answer(answer));
         }
         Ok(())
+    }
+
+    /// Returns whether a call for the dead letters has to wait for them. A target that holds them up delays one call only.
+    async fn drain_waits(&mut self, since: Instant) -> Result<bool> {
+        let are_owed = self.is_dead_lettering().await?;
+        self.is_target_late = are_owed && (self.is_target_late || since + CHECK_INTERVAL <= self.now);
+        Ok(are_owed && !self.is_target_late)
     }
 
     async fn is_dead_lettering(&mut self) -> Result<bool> {
