@@ -135,6 +135,10 @@ bench-groups *OPTIONS:
 bench-sqs *OPTIONS:
     bench/sqs {{ OPTIONS }}
 
+# measure streams beside Redis for 5 minutes, with 11 GB on the disk, and write the table of docs/redis.md
+bench-redis *OPTIONS:
+    bench/redis {{ OPTIONS }}
+
 # measure busy neighbours, compression and a network volume beside Kafka for four hours, and write docs/mixed-performance.md
 bench-mixed *OPTIONS:
     bench/mixed {{ OPTIONS }}

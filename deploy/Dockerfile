@@ -16,8 +16,8 @@ COPY --chown=10001:10001 deploy/volume /var/lib/highwater
 VOLUME /var/lib/highwater
 # A numeric user, so that Kubernetes can verify that it is not root.
 USER 10001:10001
-# gRPC, other nodes, HTTP, Kafka, AMQP, and HTTP again on the port of RabbitMQ's management.
-EXPOSE 7400 7401 7480 9092 5672 15672
+# gRPC, other nodes, HTTP, Kafka, AMQP, Redis, and HTTP again on the port of RabbitMQ's management.
+EXPOSE 7400 7401 7480 9092 5672 6379 15672
 # Checks only this node. A node of a cluster serves once a majority of the nodes runs.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=30s CMD ["highwater", "health"]
 ENTRYPOINT ["highwater"]

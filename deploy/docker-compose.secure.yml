@@ -20,6 +20,7 @@ x-environment: &environment
   HIGHWATER_HTTP__ALLOW_INSECURE_API: "false"
   HIGHWATER_KAFKA__ALLOW_INSECURE_NETWORK: "false"
   HIGHWATER_AMQP__ALLOW_INSECURE_NETWORK: "false"
+  HIGHWATER_REDIS__ALLOW_INSECURE_NETWORK: "false"
 
 services:
   # Runs before the nodes at each `up`, and renews their certificates.

@@ -37,13 +37,15 @@ x-environment: &environment
   HIGHWATER_HTTP__ALLOW_INSECURE_API: "true"
   HIGHWATER_KAFKA__ALLOW_INSECURE_NETWORK: "true"
   HIGHWATER_AMQP__ALLOW_INSECURE_NETWORK: "true"
+  HIGHWATER_REDIS__ALLOW_INSECURE_NETWORK: "true"
   # gRPC: port 7400 for containers in this network, port 7402 for programs on this machine.
   HIGHWATER_GRPC__LISTENERS: "outside://0.0.0.0:7402"
   # The Kafka protocol: port 9092 for containers in this network, port 9094 for programs on this machine.
   HIGHWATER_KAFKA__LISTEN: "0.0.0.0:9092"
   HIGHWATER_KAFKA__LISTENERS: "outside://0.0.0.0:9094"
-  # AMQP: one port for both, because its clients are never sent to another node.
+  # AMQP and Redis: one port for both, because their clients are never sent to another node.
   HIGHWATER_AMQP__LISTEN: "0.0.0.0:5672"
+  HIGHWATER_REDIS__LISTEN: "0.0.0.0:6379"
   # Tiered storage is on if your shell or the file .env sets these: see docs/tiered-storage.md.
   HIGHWATER_BUCKET__URL:
   HIGHWATER_BUCKET__ENDPOINT:
@@ -69,6 +71,7 @@ services:
       - "127.0.0.1:${HIGHWATER_HTTP_PORT_1:-7480}:7480"
       - "127.0.0.1:${HIGHWATER_KAFKA_PORT_1:-9092}:9094"
       - "127.0.0.1:${HIGHWATER_AMQP_PORT_1:-5672}:5672"
+      - "127.0.0.1:${HIGHWATER_REDIS_PORT_1:-6379}:6379"
     volumes: ["node-1:/var/lib/highwater"]
 
   node-2:
@@ -85,6 +88,7 @@ services:
       - "127.0.0.1:${HIGHWATER_HTTP_PORT_2:-7490}:7480"
       - "127.0.0.1:${HIGHWATER_KAFKA_PORT_2:-9093}:9094"
       - "127.0.0.1:${HIGHWATER_AMQP_PORT_2:-5682}:5672"
+      - "127.0.0.1:${HIGHWATER_REDIS_PORT_2:-6389}:6379"
     volumes: ["node-2:/var/lib/highwater"]
 
   node-3:
@@ -101,6 +105,7 @@ services:
       - "127.0.0.1:${HIGHWATER_HTTP_PORT_3:-7500}:7480"
       - "127.0.0.1:${HIGHWATER_KAFKA_PORT_3:-9094}:9094"
       - "127.0.0.1:${HIGHWATER_AMQP_PORT_3:-5692}:5672"
+      - "127.0.0.1:${HIGHWATER_REDIS_PORT_3:-6399}:6379"
     volumes: ["node-3:/var/lib/highwater"]
 
   # The command line in the network of the nodes. `up` does not start it.

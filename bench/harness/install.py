@@ -13,6 +13,7 @@ from .commands import BENCH, REPOSITORY, RunError, log, run
 NATS_VERSION = "2.15.3"
 MINIO_VERSION = "2025.01.20.14.49.07"
 RABBITMQ_VERSION = "4.2.5"
+REDIS_VERSION = "8.8.0"
 TIMEOUT_SECONDS = 900
 
 
@@ -118,6 +119,11 @@ def _nats(cache: Path) -> Installed:
 def rabbitmq(cache: Path) -> Installed:
     """Install RabbitMQ."""
     return _conda_server("rabbitmq", RABBITMQ_VERSION, cache)
+
+
+def redis(cache: Path) -> Installed:
+    """Install Redis."""
+    return _conda_server("redis", REDIS_VERSION, cache)
 
 
 def minio(cache: Path) -> Installed:

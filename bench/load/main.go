@@ -1,6 +1,6 @@
 // Command load puts one load on one server, and prints its figures as a line of JSON:
 //
-//	load -protocol kafka|nats|amqp|sqs|http -servers ADDRESSES [OPTIONS] first|produce|consume|queue|batches|acks|polls|declare|pass|delay|probe
+//	load -protocol kafka|nats|amqp|sqs|http|redis -servers ADDRESSES [OPTIONS] first|produce|consume|queue|batches|acks|polls|declare|pass|delay|probe|streams|fill
 //
 // Any error ends it with a status other than 0, so that a run with errors never counts as a result.
 package main
@@ -17,7 +17,7 @@ import (
 )
 
 var (
-	protocol   = flag.String("protocol", "kafka", "kafka, nats, amqp, sqs or http")
+	protocol   = flag.String("protocol", "kafka", "kafka, nats, amqp, sqs, http or redis")
 	servers    = flag.String("servers", "", "addresses of the servers, separated by commas")
 	pids       = flag.String("pids", "", "process ids of the servers, separated by commas, to report their CPU time")
 	partitions = flag.Int("partitions", 1, "partitions of the topic")
@@ -58,6 +58,8 @@ var loads = map[string]func(context.Context) figures{
 	"sqs polls":     func(context.Context) figures { return longPolls() },
 	"http acks":     acks,
 	"http batches":  func(context.Context) figures { return batches(newHTTPQueue()) },
+	"redis streams": func(context.Context) figures { return streams() },
+	"redis fill":    func(context.Context) figures { return fillStream() },
 }
 
 func main() {

@@ -93,11 +93,15 @@ service:
   type: ClusterIP
   annotations: {}
 
+# Port 6379, for the clients of Redis's streams and channels. It is off by default, so that an upgrade opens no port.
+redis:
+  enabled: false
+
 # This policy admits the nodes themselves, the pods of the same namespace, and the clients listed here. It needs a network
 # plugin that enforces policies.
 networkPolicy:
   enabled: true
-  # Further clients of gRPC, HTTP, Kafka and AMQP, such as an ingress controller, as in `from` of a NetworkPolicy:
+  # Further clients of gRPC, HTTP, Kafka, AMQP and Redis, such as an ingress controller, as in `from` of a NetworkPolicy:
   # [{namespaceSelector: {matchLabels: {team: shop}}}]
   clients: []
   # Who may reach only the HTTP port, to read metrics, in the same form. That port also serves the API and the console.

@@ -1,24 +1,14 @@
-"""Nodes and clients for the tests. `sqs` and `there` use different nodes, so one of them does not lead a queue."""
+"""Clients for the tests. `sqs` and `there` use different nodes, so one of them does not lead a queue."""
 
-import contextlib
 import functools
 import os
-import tempfile
-from collections.abc import Callable, Generator, Iterator
-from pathlib import Path
+from collections.abc import Callable
 from typing import Any
 
 import pytest
 
 from nodes import Nodes
 from sdk import Queue, client
-
-RUNNING: list[Nodes] = []
-
-
-def pytest_addoption(parser: pytest.Parser) -> None:
-    """Add --nodes."""
-    parser.addoption("--nodes", type=int, choices=[1, 3], default=1, help="the size of the cluster that tests share")
 
 
 def pytest_configure() -> None:
@@ -35,44 +25,6 @@ def pytest_configure() -> None:
         AWS_CONFIG_FILE=os.devnull,
         AWS_SHARED_CREDENTIALS_FILE=os.devnull,
     )
-
-
-def pytest_itemcollected(item: pytest.Function) -> None:
-    """Mark the tests that need not run once for each size of the shared cluster."""
-    if "nodes" not in item.fixturenames:
-        item.add_marker("own_nodes")
-
-
-@pytest.hookimpl(wrapper=True)
-def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    """Add the ends of the nodes' logs to a failure."""
-    report = yield
-    if report.failed:
-        report.sections += [(f"log of node {node}", it.log(node)[-1500:]) for it in RUNNING for node in it.ids]
-    return report
-
-
-@contextlib.contextmanager
-def _running(count: int = 1, settings: dict[str, object] | None = None) -> Iterator[Nodes]:
-    with tempfile.TemporaryDirectory() as folder, contextlib.closing(Nodes(Path(folder), count, settings or {})) as it:
-        it.start()
-        RUNNING.append(it)
-        yield it
-        RUNNING.remove(it)
-
-
-@pytest.fixture(scope="session")
-def nodes(request: pytest.FixtureRequest) -> Iterator[Nodes]:
-    """Start the open cluster that tests share. They leave its nodes running."""
-    with _running(request.config.getoption("--nodes")) as shared:
-        yield shared
-
-
-@pytest.fixture(scope="module")
-def start() -> Iterator[Callable[..., Nodes]]:
-    """Start clusters that end with the file of tests: `start(3, {"sqs.account": "000000000000"})`."""
-    with contextlib.ExitStack() as stack:
-        yield lambda *arguments, **named: stack.enter_context(_running(*arguments, **named))
 
 
 @pytest.fixture(scope="session")

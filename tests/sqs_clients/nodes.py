@@ -14,7 +14,7 @@ from typing import Any
 BINARY = os.environ["HIGHWATER_BINARY"]
 # The timeout of every wait; long, because the machine may be busy.
 SECONDS_MAX = 40
-LISTENERS = ("grpc", "cluster", "http", "kafka", "amqp")
+LISTENERS = ("grpc", "cluster", "http", "kafka", "amqp", "redis")
 # Below the ports of the tests in Rust, and below those of outgoing connections, which could take a killed node's port.
 PORT_BLOCKS = range(14_000, 15_600, 20)
 

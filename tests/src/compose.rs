@@ -12,7 +12,7 @@ use std::process::{Command, Output};
 use std::sync::OnceLock;
 
 /// The variables of `deploy/docker-compose.yml` for the ports that are published on this machine.
-pub const PORT_VARIABLES: [&str; 12] = [
+pub const PORT_VARIABLES: [&str; 15] = [
     "HIGHWATER_PORT_1",
     "HIGHWATER_PORT_2",
     "HIGHWATER_PORT_3",
@@ -25,6 +25,9 @@ pub const PORT_VARIABLES: [&str; 12] = [
     "HIGHWATER_AMQP_PORT_1",
     "HIGHWATER_AMQP_PORT_2",
     "HIGHWATER_AMQP_PORT_3",
+    "HIGHWATER_REDIS_PORT_1",
+    "HIGHWATER_REDIS_PORT_2",
+    "HIGHWATER_REDIS_PORT_3",
 ];
 
 /// See the module's documentation.
@@ -118,7 +121,13 @@ impl Compose {
     /// Returns the addresses of the nodes for AMQP clients on this machine.
     #[must_use]
     pub fn amqp_addresses(&self) -> Vec<String> {
-        self.ports.iter().skip(9).map(|port| format!("127.0.0.1:{port}")).collect()
+        self.ports.iter().skip(9).take(3).map(|port| format!("127.0.0.1:{port}")).collect()
+    }
+
+    /// Returns the addresses of the nodes for Redis's clients on this machine.
+    #[must_use]
+    pub fn redis_addresses(&self) -> Vec<String> {
+        self.ports.iter().skip(12).map(|port| format!("127.0.0.1:{port}")).collect()
     }
 
     /// Returns the address of a node for Kafka clients in the containers' network.

@@ -26,6 +26,7 @@ pub mod issuer;
 pub mod kafka_clients;
 pub mod node;
 pub mod packages;
+pub mod resp;
 pub mod run;
 pub mod text;
 pub mod turn;

@@ -91,7 +91,7 @@ impl Node {
             .arg(data)
             .args(["--listen", &format!("127.0.0.1:{port}")])
             .args(["--http-listen", "127.0.0.1:0", "--kafka-listen", "127.0.0.1:0"])
-            .args(["--amqp-listen", "127.0.0.1:0"])
+            .args(["--amqp-listen", "127.0.0.1:0", "--redis-listen", "127.0.0.1:0"])
             .args(peers)
             .args(arguments)
             .stdin(Stdio::null())

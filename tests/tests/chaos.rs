@@ -49,13 +49,15 @@ async fn one_node_that_is_killed_loses_nothing() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn three_nodes_lose_nothing() {
-    run(&highwater_binary(), Plan { pika: clients(Kit::Python), ..Plan::short(seed()) }).await.assert_good();
+    run(&highwater_binary(), Plan { pika: clients(Kit::Python), has_redis: true, ..Plan::short(seed()) })
+        .await
+        .assert_good();
 }
 
 /// A run of its own, because it mostly waits, and can do so while the other one kills nodes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_make_progress_while_links_fail() {
-    let plan = Plan { librdkafka: librdkafka(), pika: clients(Kit::Python), ..Plan::links(seed()) };
+    let plan = Plan { librdkafka: librdkafka(), pika: clients(Kit::Python), has_redis: true, ..Plan::links(seed()) };
     run(&highwater_binary(), plan).await.assert_good();
 }
 
@@ -67,6 +69,7 @@ async fn three_nodes_at_length() {
     let mut plan = Plan {
         librdkafka: librdkafka(),
         pika: clients(Kit::Python),
+        has_redis: true,
         ..Plan::long(seed(), Duration::from_secs(seconds))
     };
     let only = classes("HIGHWATER_CHAOS_ONLY").unwrap_or_else(|| Class::ALL.to_vec());

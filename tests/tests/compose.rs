@@ -138,6 +138,12 @@ async fn containers_that_are_disconnected_and_killed_lose_nothing() {
     make_topic(&setting).await;
     kafka_inside_and_outside(&compose);
     rabbitmq::publish(compose.amqp_addresses().iter().map(|address| format!("amqp://{address}")));
+    for (count, address) in (1..).zip(compose.redis_addresses()) {
+        let socket = tokio::net::TcpStream::connect(address).await.unwrap();
+        let mut client = highwater_tests::resp::Client::over(socket, Duration::from_secs(30));
+        client.call(&["XADD", "events", "*", "node", "any"]).await.unwrap().text();
+        assert_eq!(client.call(&["XLEN", "events"]).await.unwrap().number(), count);
+    }
     command_line_outside(&compose);
     let crowd = Crowd { producers: 2, readers: 1, thin: 1, topic_makers: 0 };
     let workload = Workload::start(&setting, crowd, &Dice::new(1));

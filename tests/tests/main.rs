@@ -19,6 +19,7 @@ mod packages;
 mod power_loss;
 mod queue_reports;
 mod recover;
+mod redis_clients;
 mod restore;
 mod sqs_clients;
 mod tidy;

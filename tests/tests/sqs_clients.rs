@@ -12,17 +12,22 @@ use highwater_tests::examples::{Kit, installed};
 use highwater_tests::turn;
 
 fn pytest(arguments: &[&str]) {
+    pytest_in("sqs_clients", Kit::Sqs, arguments);
+}
+
+/// Runs the checks in a folder of `tests`, whose `test_javascript.py` needs the packages of a kit.
+pub(crate) fn pytest_in(folder: &str, javascript: Kit, arguments: &[&str]) {
     let install = |kit| {
         let skipped = |why: &String| {
             // Written directly to standard error, because the test runner captures `println`.
-            let _ = writeln!(std::io::stderr(), "SKIPPED: Amazon's SDK of the kit {kit:?} in 1 test: {why}");
+            let _ = writeln!(std::io::stderr(), "SKIPPED: the kit {kit:?} for {folder} in 1 test: {why}");
         };
         installed(kit, Path::new(env!("CARGO_TARGET_TMPDIR"))).inspect_err(skipped).ok()
     };
     let Some(python) = install(Kit::Python) else { return };
     let mut command = Command::new(python);
-    command.args(["-B", "-m", "pytest"]).args(arguments).current_dir(root().join("tests/sqs_clients"));
-    match install(Kit::Sqs) {
+    command.args(["-B", "-m", "pytest"]).args(arguments).current_dir(root().join("tests").join(folder));
+    match install(javascript) {
         Some(packages) => command.env("NODE_PATH", packages.join("node_modules")),
         None => command.arg("--ignore=test_javascript.py"),
     };
@@ -30,7 +35,7 @@ fn pytest(arguments: &[&str]) {
     let ran = command.env("HIGHWATER_BINARY", highwater_binary()).output().expect("python starts");
     let said = String::from_utf8_lossy(&ran.stdout) + String::from_utf8_lossy(&ran.stderr);
     assert!(ran.status.success(), "{}\n{said}", ran.status);
-    let _ = writeln!(std::io::stdout(), "Amazon's SDKs, {arguments:?}:\n{said}");
+    let _ = writeln!(std::io::stdout(), "{folder}, {arguments:?}:\n{said}");
 }
 
 #[test]

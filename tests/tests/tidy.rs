@@ -166,6 +166,16 @@ fn the_service_has_no_names_of_amazon_or_rabbitmq() {
 }
 
 #[test]
+fn no_code_below_the_fronts_names_redis() {
+    let is_below =
+        |name: &str| ["api", "base", "engine", "logic"].iter().any(|it| name.starts_with(&format!("crates/{it}/")));
+    let found = sources().into_iter().filter(|(name, text)| {
+        is_below(name) && text.to_lowercase().split(|it: char| !it.is_alphabetic()).any(|word| word == "redis")
+    });
+    assert_eq!(found.map(|(name, _)| name).collect::<Vec<_>>(), [""; 0]);
+}
+
+#[test]
 fn the_reader_of_manifests_sees_dependencies() {
     let manifest =
         "[lints]\nworkspace = true\n\n[dependencies]\nbytes.workspace = true\na-b = { path = \"x\" }\n\n[dev]\nx = 1\n";

@@ -46,6 +46,9 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
     "rack" "$(ZONE)")
   "logging" (dict "format" "json")
 }}
+{{- if (.Values.redis).enabled }}
+{{- $_ := set $all "redis" (dict "listen" "0.0.0.0:6379" "allow_insecure_network" true) }}
+{{- end }}
 {{- with .Values.security.certificateSecret }}
 {{- $_ := set $all "tls" (dict "certificate" "/etc/highwater/tls/tls.crt" "key" "/etc/highwater/tls/tls.key"
   "authority" "/etc/highwater/tls/ca.crt" "node_names" (list (replace "$(POD_NAME)" "*" $own))) }}

@@ -19,6 +19,9 @@ spec:
         - port: http
         - port: kafka
         - port: amqp
+        {{- if (.Values.redis).enabled }}
+        - port: redis
+        {{- end }}
       from:
         - podSelector: {}
         {{- with .Values.networkPolicy.clients }}{{ toYaml . | nindent 8 }}{{ end }}

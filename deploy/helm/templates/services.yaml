@@ -23,6 +23,11 @@ spec:
     - name: amqp
       port: 5672
       targetPort: amqp
+    {{- if (.Values.redis).enabled }}
+    - name: redis
+      port: 6379
+      targetPort: redis
+    {{- end }}
     - name: http
       port: 7480
       targetPort: http
@@ -58,3 +63,8 @@ spec:
     - name: amqp
       port: 5672
       targetPort: amqp
+    {{- if (.Values.redis).enabled }}
+    - name: redis
+      port: 6379
+      targetPort: redis
+    {{- end }}

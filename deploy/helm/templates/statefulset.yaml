@@ -97,6 +97,10 @@ spec:
               containerPort: 9092
             - name: amqp
               containerPort: 5672
+            {{- if (.Values.redis).enabled }}
+            - name: redis
+              containerPort: 6379
+            {{- end }}
           # Succeeds from the start, even while the node recovers its logs and waits for other nodes.
           livenessProbe:
             httpGet:

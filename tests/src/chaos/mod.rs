@@ -23,6 +23,7 @@ mod nodes;
 mod pika;
 pub mod plan;
 mod progress;
+mod redis;
 pub mod run;
 pub mod scene;
 pub mod silence;

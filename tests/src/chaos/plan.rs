@@ -35,6 +35,8 @@ pub struct Plan {
     pub librdkafka: Option<PathBuf>,
     /// The Python that has pika, with which an AMQP queue is published to and consumed.
     pub pika: Option<PathBuf>,
+    /// Whether a Redis stream is written to and consumed.
+    pub has_redis: bool,
     /// The time between two sends of a producer.
     pub pause: Duration,
     /// The minimum number of faults of each class.
@@ -81,6 +83,7 @@ impl Plan {
             has_fronts: false,
             librdkafka: None,
             pika: None,
+            has_redis: false,
             pause: Duration::from_millis(4),
             faults,
             at_least: Duration::ZERO,
@@ -201,6 +204,7 @@ impl Plan {
             ("final states of AMQP queues", 1),
         ];
         let counts = counts.into_iter().chain(of_amqp.into_iter().filter(|_| self.pika.is_some()));
+        let counts = counts.chain(self.has_redis.then_some(("jobs acked", 5 * times)));
         let counts = counts.chain(self.required_of_fronts(times)).map(|(what, least)| (what.to_owned(), least));
         let faults = faults.iter().map(|(class, times)| (format!("faults: {}", class.name()), **times));
         counts.chain(faults).chain(during).collect()

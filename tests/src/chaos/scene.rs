@@ -21,6 +21,7 @@ use super::fronts::Fronts;
 use super::pika::Pika;
 use super::plan::{Plan, RECORDS_DURING_FAULT};
 use super::progress::Progress;
+use super::redis::Redis;
 use super::run::{Outcome, say};
 use super::silence::{self, LeaderFault};
 use super::thin;
@@ -50,6 +51,7 @@ pub struct Scene {
     pub(super) progress: Progress,
     pub(super) fronts: Option<Fronts>,
     pika: Option<Pika>,
+    redis: Option<Redis>,
     /// The directory with the files of the run.
     pub(super) files: PathBuf,
     started: Instant,
@@ -104,6 +106,7 @@ impl Scene {
             setting,
             fronts: None,
             pika: None,
+            redis: None,
             files,
             started,
             topic_id: String::new(),
@@ -125,6 +128,9 @@ impl Scene {
         if let Some(python) = &scene.plan.pika {
             scene.pika = Some(Pika::start(python, &scene.setting, &scene.files).await);
             scene.announce_nodes();
+        }
+        if scene.plan.has_redis {
+            scene.redis = Some(Redis::start(&scene.setting, &scene.cluster).await);
         }
         if scene.plan.has_fronts {
             scene.start_fronts().await;
@@ -183,6 +189,7 @@ impl Scene {
     fn announce_nodes(&self) {
         self.fronts.iter().for_each(|fronts| fronts.set_nodes(&self.cluster));
         self.pika.iter().for_each(|pika| pika.set_nodes(&self.cluster));
+        self.redis.iter().for_each(|redis| redis.set_nodes(&self.cluster));
     }
 
     fn addresses(&self) -> MutexGuard<'_, BTreeMap<u64, String>> {
@@ -284,13 +291,16 @@ impl Scene {
         self.revive().await;
         let setting = self.setting.clone();
         let has_damage = self.plan.faults.contains_key(&Class::FlipBit);
-        let (fronts, pika) = (self.fronts.take(), self.pika.take());
+        let (fronts, pika, redis) = (self.fronts.take(), self.pika.take(), self.redis.take());
         finish::finish(&setting, workload, async || {
             if has_damage {
                 self.scrub().await;
             }
             if let Some(pika) = pika {
                 pika.finish().await;
+            }
+            if let Some(redis) = redis {
+                redis.finish().await;
             }
             if let Some(fronts) = fronts {
                 fronts.finish().await;

@@ -36,6 +36,8 @@ struct Member {
     kafka_address: String,
     amqp_address: String,
     amqp_port: u16,
+    redis_address: String,
+    redis_port: u16,
     http_address: String,
     process: Option<Process>,
 }
@@ -103,6 +105,8 @@ impl Cluster {
         let kafka_address = self.network.add(End::Node(id), kafka_port).await;
         let amqp_port = ports::free();
         let amqp_address = self.network.add(End::Node(id), amqp_port).await;
+        let redis_port = ports::free();
+        let redis_address = self.network.add(End::Node(id), redis_port).await;
         let http_address = format!("127.0.0.1:{}", ports::free());
         let file = |kind: &str| self.folder.path().join(format!("node-{id}{kind}"));
         let (data, config, log) = (file(""), file(".toml"), file(".log"));
@@ -124,6 +128,8 @@ impl Cluster {
                 kafka_address,
                 amqp_address,
                 amqp_port,
+                redis_address,
+                redis_port,
                 http_address,
                 process: None,
             },
@@ -170,6 +176,7 @@ impl Cluster {
         // Earlier releases refuse a setting that they do not know.
         if std::env::var_os("HIGHWATER_OLD_BINARY").is_none_or(|old| old != self.binary) {
             settings.insert(0, ("amqp.listen".to_owned(), format!("127.0.0.1:{}", member.amqp_port)));
+            settings.insert(0, ("redis.listen".to_owned(), format!("127.0.0.1:{}", member.redis_port)));
         }
         let process = Process::spawn(&self.binary, &member.config, &member.log, &settings);
         self.network.set_process(id, Some(process.pid()));
@@ -315,6 +322,12 @@ impl Cluster {
     #[must_use]
     pub fn amqp_address(&self, id: u64) -> &str {
         &self.member(id).amqp_address
+    }
+
+    /// Returns the address of a node for Redis's clients, which is that of its proxy.
+    #[must_use]
+    pub fn redis_address(&self, id: u64) -> &str {
+        &self.member(id).redis_address
     }
 
     /// Returns the data directory of a node.

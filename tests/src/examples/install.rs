@@ -17,6 +17,8 @@ pub enum Kit {
     Browser,
     /// Amazon's SDK for JavaScript.
     Sqs,
+    /// node-redis.
+    Redis,
 }
 
 /// Returns Python, or the folder with the packages for Node.js, and installs them below `folder` first if needed.
@@ -33,6 +35,7 @@ pub fn installed(kit: Kit, folder: &Path) -> Result<PathBuf, String> {
         Kit::Confluent => "confluent",
         Kit::Browser => "browser",
         Kit::Sqs => "sqs",
+        Kit::Redis => "redis",
     };
     std::fs::create_dir_all(folder).expect("the build folder can be written");
     // Several tests and test processes may get here at the same time.

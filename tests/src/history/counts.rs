@@ -125,6 +125,7 @@ fn name(step: &Step<'_>) -> &'static str {
         Step::Seen(Kind::Amqp(Amqp::Delivered { is_redelivered: true, .. })) => "AMQP messages redelivered",
         Step::Seen(Kind::Amqp(Amqp::Delivered { .. })) => "AMQP messages delivered as new",
         Step::Seen(Kind::Amqp(Amqp::Ended { .. })) => "final states of AMQP queues",
+        Step::Seen(Kind::Job(super::Job::Acked { told: super::Told::Done, .. })) => "jobs acked",
         Step::Seen(Kind::Member(Member::Took { .. })) => "partitions taken by heartbeat",
         Step::Seen(Kind::Member(Member::Read { .. })) => "records read between rebalances",
         _ => "other events",

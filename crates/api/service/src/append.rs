@@ -1,7 +1,7 @@
 //! Appends batches, for every protocol: checks a batch against the settings of its topic, sets its timestamps, and
 //! queues it at the partition.
 //!
-//! Never: copies a batch, except for topics that use the node's time (`LogAppendTime`).
+//! Never: copies a batch, except for topics that use the node's time (`LogAppendTime`), as those of streams do.
 //!
 //! Invariant: the batches of one caller enter the log of a partition in the order of its calls.
 
@@ -23,6 +23,7 @@ use super::error::{ApiError, BadRecords};
 use super::local_replica::LocalReplica;
 use super::timestamps::{Timed, timed};
 use super::transactions::Admission;
+use crate::streams::Foreign;
 use crate::traces::Publishing;
 
 /// The conditions of an append.
@@ -119,16 +120,19 @@ impl LocalReplica {
             (Some(_), Some(Err(refusal))) => (None, Some(Box::new(refusal)), Acks::Quorum),
             (Some(_), _) => return Err(BatchError::Transactional.into()),
         };
+        let conditions = Conditions { first_sequence, key, transaction, room, term: None };
+        if self.topic.settings.stream_name().is_some() {
+            let (ticket, at) =
+                Box::pin(service.append_to_stream(self, Foreign { batch, conditions, acks, permit })).await?;
+            return Ok(PendingAppend { ticket, stamped_at: Some(at), span: Publishing::default(), refusal });
+        }
         let keyed = if self.topic.settings.is_compacted() { self.check_keys(service, &batch).await } else { Ok(()) };
         let rules = self.topic.settings.timestamps();
         let Timed { batch, stamped_at } = match (timed(batch, rules, service.clock.candidates()).await, keyed) {
             (Err(untimely), Err(keyless)) => return Err(untimely.and(&keyless)),
             (timed, keyed) => keyed.and(timed)?,
         };
-        let ticket = self
-            .handle
-            .append_from(Conditions { first_sequence, key, transaction, room }, batch, acks, Some(permit))
-            .await?;
+        let ticket = self.handle.append_from(conditions, batch, acks, Some(permit)).await?;
         Ok(PendingAppend { ticket, stamped_at, span: Publishing::default(), refusal })
     }
 

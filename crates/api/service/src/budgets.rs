@@ -112,14 +112,16 @@ budgets! {
     WaitingCommands "waiting_commands" = |sizes| a_quarter_beyond((sizes.produce_bytes / 4).max(32 * MIB));
     /// The first part of incomplete messages of AMQP, which has no time limit.
     PartialMessages "partial_messages" = |sizes| a_quarter_beyond(sizes.produce_bytes / 8);
-    /// Large messages of AMQP while they arrive.
+    /// Large messages of AMQP and large commands while they arrive.
     LargeMessages "large_messages" = |sizes| four_fifths_of(sizes.produce_bytes / 2);
     /// The connections that complete their messages although [`Budget::LargeMessages`] is used up. Without them,
     /// incomplete messages could wait for each other for ever.
     Overdrafts "overdrafts" = |_| ByteBudget::with_share(2, 1);
     /// Messages that are only in memory: in queues, and in open transactions of AMQP.
     MessagesInMemory "messages_in_memory" = |_| a_quarter_beyond(256 * MIB);
-    /// Channels and consumers of AMQP.
+    /// Messages of channels, until their last subscriber on this node has taken them.
+    BroadcastMessages "broadcast_messages" = |_| a_quarter_beyond(128 * MIB);
+    /// Channels and consumers of AMQP, and subscriptions of channels.
     Channels "channels" = |sizes| {
         a_quarter_beyond(CHANNELS_MIN.max(sizes.memory_bytes() / CHANNEL_BYTES))
     };

@@ -77,6 +77,7 @@ impl Host {
         shared.shutdown.spawn_background(service.clone().supervise_hosts());
         shared.shutdown.spawn_background(service.clone().supervise_movers());
         shared.shutdown.spawn_background(service.clone().run_sqs_move_tasks());
+        shared.shutdown.spawn_background(service.clone().sweep_streams());
         let (router, metadata) = (node.router().clone(), node.controller_leadership());
         let [produce, readers] = [Budget::ProduceRequests, Budget::Answers].map(|budget| service.budget(budget));
         self.add_metrics(Arc::new(shared.budgets.clone()));

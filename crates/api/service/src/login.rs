@@ -45,7 +45,7 @@ pub(crate) use self::pending::PendingLogin;
 pub(crate) use self::scram::ScramExchange;
 pub use self::sessions::SESSION_LIFETIME;
 pub use self::signatures::{CLOCK_SKEW_MAX, Signature, SignatureError};
-pub(crate) use self::tokens::looks_like_token;
+pub use self::tokens::looks_like_token;
 use super::error::{ApiError, Result};
 use super::service::Shared;
 use super::{Budget, Service};

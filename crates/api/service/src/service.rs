@@ -115,6 +115,8 @@ pub(crate) struct Shared {
     pub(crate) forwarded_streams: produce::ForwardedStreams,
     pub(crate) queue_owners: crate::topology::Owners,
     pub(crate) messaging: crate::messaging::Messaging,
+    pub(crate) appenders: crate::streams::Appenders,
+    pub(crate) subscriptions: crate::broadcast::Subscriptions,
 }
 
 impl Shared {
@@ -129,6 +131,8 @@ impl Shared {
             traces: Traces::of_process(options.clock.clone()),
             queue_owners: crate::topology::Owners::new(&options.clock),
             messaging: crate::messaging::Messaging::default(),
+            appenders: Default::default(),
+            subscriptions: Default::default(),
             clock: options.clock,
             intake: intake::Intake::of(budgets.whole(Budget::Decompressions).clone()),
             shutdown,

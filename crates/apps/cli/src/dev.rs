@@ -26,6 +26,8 @@ const HTTP_ABOVE: u16 = 80;
 const KAFKA_ABOVE: u16 = 1692;
 /// The default distance from the gRPC port to the AMQP port: 7400 and 5672.
 const AMQP_BELOW: u16 = 1728;
+/// The same for the port of Redis's clients: 7400 and 6379.
+const REDIS_BELOW: u16 = 1021;
 
 /// Arguments of `highwater dev`.
 #[derive(Debug, Args)]
@@ -82,9 +84,15 @@ fn load(args: &NodeArgs, nodes: u16) -> Result<Config, CliError> {
         port => format!("127.0.0.1:{}", port.checked_add(ports).unwrap_or(0)),
     };
     let sources = with_bucket(sources(), &given).with_preset("dev", "http.listen", above(HTTP_ABOVE));
-    // RabbitMQ may run on this machine.
-    let amqp = port.checked_sub(AMQP_BELOW).filter(|first| is_free_for(nodes, *first)).unwrap_or(0);
-    let sources = sources.with_preset("dev", "amqp.listen", format!("127.0.0.1:{amqp}"));
+    // RabbitMQ or Redis may run on this machine.
+    let below = |ports| {
+        format!("127.0.0.1:{}", port.checked_sub(ports).filter(|first| is_free_for(nodes, *first)).unwrap_or(0))
+    };
+    let sources = sources.with_preset("dev", "amqp.listen", below(AMQP_BELOW)).with_preset(
+        "dev",
+        "redis.listen",
+        below(REDIS_BELOW),
+    );
     args.load(sources.with_preset("dev", "kafka.listen", above(KAFKA_ABOVE)))
 }
 
@@ -139,6 +147,7 @@ fn banner(nodes: &[NodeAddresses], data: &Path, name: &str) -> String {
     let pages = if http == "off" { "" } else { " (console in a browser, /v1, /metrics, /readyz)" };
     let kafka = kafka_line(nodes);
     let amqp = addresses(nodes.iter().filter_map(|node| node.amqp));
+    let redis = addresses(nodes.iter().filter_map(|node| node.redis));
     let (size, folders, options, durability) = match count {
         1 => {
             let durability = "fsynced: an acknowledged record is on this machine's disk and survives a crash";
@@ -158,6 +167,7 @@ Highwater {version}, {size} on this machine
   gRPC         {clients}
   Kafka        {kafka}
   AMQP         {amqp}
+  Redis        {redis}
   HTTP         {http}{pages}
   data         {data}{folders}
   durability   acknowledged = {durability}
@@ -207,6 +217,7 @@ mod tests {
             kafka,
             kafka_listeners: BTreeMap::new(),
             amqp: http.map(|port| address(port + 2)),
+            redis: http.map(|port| address(port + 3)),
         }
     }
 
@@ -221,6 +232,7 @@ mod tests {
         );
         assert!(other.contains("Kafka        127.0.0.1:9999"), "{other}");
         assert!(other.contains("AMQP         127.0.0.1:10000"), "{other}");
+        assert!(other.contains("Redis        127.0.0.1:10001"), "{other}");
         let usual = banner(&[node(7400, None)], Path::new("d"), "highwater");
         assert!(usual.contains("HTTP         off") && usual.contains("Kafka        off"), "{usual}");
         assert!(!usual.contains("--server"), "{usual}");

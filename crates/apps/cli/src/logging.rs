@@ -21,12 +21,13 @@ const LIBRARIES: [&str; 11] =
 
 /// The crates of a node. A filter that names `highwater_broker`, the node itself, covers the others as well.
 const NODE: &str = "highwater_broker";
-const OTHERS: [&str; 8] = [
+const OTHERS: [&str; 9] = [
     "highwater_runtime",
     "highwater_replication",
     "highwater_service",
     "highwater_kafka",
     "highwater_amqp",
+    "highwater_redis",
     "highwater_grpc",
     "highwater_http",
     "highwater_server",
@@ -159,7 +160,7 @@ mod tests {
         assert_eq!(
             filter("highwater_broker=debug,highwater_kafka=warn"),
             "highwater_runtime=debug,highwater_replication=debug,highwater_service=debug,highwater_kafka=debug,\
-             highwater_amqp=debug,highwater_grpc=debug,highwater_http=debug,highwater_server=debug,\
+             highwater_amqp=debug,highwater_redis=debug,highwater_grpc=debug,highwater_http=debug,highwater_server=debug,\
              highwater_broker=debug,highwater_kafka=warn"
         );
     }

@@ -29,6 +29,9 @@ pub(crate) struct NodeArgs {
     /// The address for RabbitMQ's clients (AMQP 0-9-1); empty disables it [setting amqp.listen]
     #[arg(long, value_name = "IP:PORT")]
     amqp_listen: Option<String>,
+    /// The address for the clients of Redis's streams and channels; empty disables it [setting redis.listen]
+    #[arg(long, value_name = "IP:PORT")]
+    redis_listen: Option<String>,
     /// The address for other nodes [setting cluster.listen]
     #[arg(long, value_name = "IP:PORT")]
     peer_listen: Option<String>,
@@ -59,6 +62,7 @@ impl NodeArgs {
             ("--http-listen", "http.listen", &self.http_listen),
             ("--kafka-listen", "kafka.listen", &self.kafka_listen),
             ("--amqp-listen", "amqp.listen", &self.amqp_listen),
+            ("--redis-listen", "redis.listen", &self.redis_listen),
             ("--peer-listen", "cluster.listen", &self.peer_listen),
             ("--log", "logging.filter", &self.log),
             ("--log-format", "logging.format", &self.log_format),

@@ -32,6 +32,8 @@ pub(crate) struct NodeAddresses {
     pub(crate) kafka_listeners: BTreeMap<String, SocketAddr>,
     /// The address for AMQP, unless disabled.
     pub(crate) amqp: Option<SocketAddr>,
+    /// The address for Redis's clients, unless disabled.
+    pub(crate) redis: Option<SocketAddr>,
 }
 
 impl NodeAddresses {
@@ -42,6 +44,7 @@ impl NodeAddresses {
             kafka: server.address_of("kafka"),
             kafka_listeners: server.listeners_of("kafka").clone(),
             amqp: server.address_of("amqp"),
+            redis: server.address_of("redis"),
         }
     }
 }

@@ -13,5 +13,6 @@ pub fn all(config: &Config, resources: &Resources) -> Vec<Arc<dyn Front>> {
         highwater_http::front(config.http_options(), highwater_sqs::front(config.sqs.clone()), resources),
         highwater_kafka::front(config.kafka_options(), resources),
         highwater_amqp::front(resources),
+        highwater_redis::front(resources),
     ]
 }

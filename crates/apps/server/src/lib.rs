@@ -152,8 +152,9 @@ impl Server {
         ports.serve(&config.data.dir, node.peers()).await;
         let main = |protocol: &str| ports.addresses.get(protocol).and_then(|bound| bound.main);
         let address = main("grpc").unwrap_or(config.grpc.listen);
-        let [http, kafka, amqp] = ["http", "kafka", "amqp"].map(|protocol| main(protocol).map(tracing::field::display));
-        tracing::info!(grpc = %address, http, kafka, amqp, "ready");
+        let [http, kafka, amqp, redis] =
+            ["http", "kafka", "amqp", "redis"].map(|protocol| main(protocol).map(tracing::field::display));
+        tracing::info!(grpc = %address, http, kafka, amqp, redis, "ready");
         Ok(Self { node, host, ports, address, resources, grace: config.node.shutdown_grace })
     }
 

@@ -13,6 +13,7 @@ pub(crate) fn config(data: impl AsRef<Path>, settings: &[(&str, &str)]) -> Confi
         ("http.listen", "127.0.0.1:0"),
         ("kafka.listen", "127.0.0.1:0"),
         ("amqp.listen", "127.0.0.1:0"),
+        ("redis.listen", "127.0.0.1:0"),
         ("cluster.listen", "127.0.0.1:0"),
         ("node.shutdown_grace", "5s"),
     ];

@@ -49,6 +49,7 @@ table! {
         grpc: drivers::grpc::new,
         http: drivers::http::new,
         lines: drivers::lines::new,
+        redis: drivers::redis::new,
         share: drivers::share::new,
         sqs: drivers::sqs::new,
     }

@@ -19,6 +19,8 @@
 //! | 14 | the calls to queues on the stream between two nodes, and the copies of dead letters |
 //! | 15 | the index of delayed messages, logs without their finished messages, and dead letters that move on a full disk |
 //! | 16 | replayed messages, and the calls about dead-letter queues, stuck consumers and connections |
+//! | 17 | policies, further exchange types and queue arguments, SNS subscriptions over HTTP |
+//! | 18 | streams with ids, erased records, assigned messages, notes of partitions, channels |
 //!
 //! The level of a cluster is the highest one that all of its nodes support. It never decreases, because data of that
 //! level may already be stored. Code that writes or sends something new must check the level first, and use the old
@@ -69,7 +71,9 @@ impl FeatureLevel {
     pub const SIXTEEN: Self = Self::new(16);
     /// Policies, further exchange types and queue arguments of RabbitMQ, and SNS subscriptions over HTTP.
     pub const SEVENTEEN: Self = Self::new(17);
+    /// Streams with ids, erased records, assigned messages, notes of partitions, and channels.
+    pub const EIGHTEEN: Self = Self::new(18);
 
     /// Highest level that this version supports.
-    pub const NEWEST: Self = Self::SEVENTEEN;
+    pub const NEWEST: Self = Self::EIGHTEEN;
 }

@@ -29,6 +29,7 @@ pub mod position;
 pub mod protocol_headers;
 pub mod queue;
 pub mod quota;
+pub mod record_id;
 pub mod shares;
 mod text;
 pub mod text_file;
@@ -48,6 +49,7 @@ pub use ids::{
 pub use offset::{Offset, OffsetRange};
 pub use position::{EntryId, LeaderEpoch, LogIndex, Term};
 pub use quota::{QuotaEntity, QuotaKind};
+pub use record_id::RecordId;
 pub use shares::UserName;
 pub use timestamp::Timestamp;
 pub use watermark::{Watermark, Watermarks};

@@ -16,6 +16,7 @@
 
 mod active;
 mod activity;
+mod amend;
 mod decider;
 mod error;
 mod handle;
@@ -24,6 +25,7 @@ mod headers;
 mod priorities;
 mod retained;
 mod scan;
+mod weight;
 
 pub use activity::{Activity, Lent, Loans, OpenStream, WorkerCount};
 pub(crate) use decider::{QueueTask, REQUESTS_WAITING_MAX, SharedQueues};

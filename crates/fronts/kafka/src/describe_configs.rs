@@ -169,7 +169,9 @@ pub(super) fn kind_of(setting: Setting) -> Kind {
         (Setting::UncleanLeaderElectionEnable, _) | (_, Unit::OneOf(["false", "true"])) => Kind::Boolean,
         (_, Unit::Replicas) => Kind::Int,
         (_, Unit::Records | Unit::Milliseconds | Unit::Bytes) => Kind::Long,
-        (_, Unit::Fixed | Unit::OneOf(_) | Unit::Unused | Unit::Queues | Unit::TimestampType) => Kind::Text,
+        (_, Unit::Fixed | Unit::OneOf(_) | Unit::Unused | Unit::Text | Unit::Queues | Unit::TimestampType) => {
+            Kind::Text
+        }
     }
 }
 

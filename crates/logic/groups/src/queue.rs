@@ -26,15 +26,19 @@
 //! - An acked message is never delivered again. Only a redrive resets the count of failed attempts.
 //! - Settings bound the memory: at the bound the queue stops scanning and reports it as a [`command::Stall`].
 
+pub mod amendment;
+pub mod assignment;
 pub mod command;
 pub mod config;
 pub mod entry;
+pub mod erased;
 pub mod handover;
 pub mod ids;
 pub mod image;
 pub mod lease_table;
 pub mod limits;
 pub mod message;
+pub mod notes;
 pub mod outbox;
 pub mod priorities;
 pub mod ranges;
@@ -43,11 +47,12 @@ mod results;
 mod terms;
 
 pub use crate::consumer::ids::{GroupId, Moment, Ticket};
+pub use assignment::{Assigned, Assignee, Assignment, Reassigned};
 pub use command::{Acquired, Answer, Command, Context, Decision, Lease, Outcome, Reply, Settled, Stall};
 pub use config::{Backoff, BreakerConfig, OnExpiry, Order, QueueConfig, ShareConfig};
 pub use entry::{Attempt, DeathCause, DropCause, Ending, Entry, EntryState};
 pub use ids::{AckToken, KeyHash, Nonce, Priority, Reason, Serial, Tenant, WorkerId};
-pub use image::{DelayedSpan, Queue, QueuesImage};
+pub use image::{DelayedSpan, Mark, Queue, QueuesImage};
 pub use lease_table::{LeaseTable, MessageState, Stats};
 pub use message::{Message, Scan, Unreadable};
 pub use outbox::Outbox;

@@ -7,6 +7,7 @@ mod formats;
 mod incremental_model;
 mod large_group;
 mod model;
+mod queue_assignments;
 mod queue_backlog;
 mod queue_delays;
 mod queue_formats;

@@ -80,6 +80,10 @@ pub enum Command {
     DeleteTopic {
         name: TopicName,
     },
+    /// Does the same unless it is deleted already, so that a later topic with its name stays. Needs feature level 18.
+    DeleteTopicWithId {
+        topic: TopicId,
+    },
     /// Changes a topic.
     AlterTopic(AlterTopic),
     /// Changes a topic, and puts its new partitions on nodes that the client has chosen.
@@ -259,6 +263,7 @@ oneof! {
         RemoveAccessKey { name = 1 } = 56,
         Remains { topic = 1, command = 2 } = 60,
         NoteBucket(found) = 65,
+        DeleteTopicWithId { topic = 1 } = 70,
     }
 }
 

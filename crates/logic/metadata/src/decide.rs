@@ -15,6 +15,7 @@ mod quotas;
 mod restore;
 mod shares;
 mod sqs;
+mod streams;
 mod subscriptions;
 mod tiering;
 mod tokens;
@@ -65,6 +66,9 @@ fn carry_out(image: &MetadataImage, command: &Command, context: &Context) -> Res
         Command::CreateTopic(command) => topics::create(image, command, None, context),
         Command::CreateTopicOn(on) => topics::create(image, &on.command, Some(&on.nodes), context),
         Command::DeleteTopic { name } => topics::delete(image, name),
+        Command::DeleteTopicWithId { topic } => {
+            done(image.topic_by_id(*topic).map(|topic| topics::deletion(image, topic)).unwrap_or_default())
+        }
         Command::AlterTopic(command) => topology::within_policies(image, topics::alter(image, command, None, context)?),
         Command::AlterTopicOn(on) => {
             topology::within_policies(image, topics::alter(image, &on.command, Some(&on.nodes), context)?)

@@ -50,6 +50,11 @@ pub fn of_queue(vhost: &str, queue: &str) -> String {
     }
 }
 
+/// Returns how the topics of the virtual host `/` begin whose queues begin with a prefix.
+pub fn of_prefix(prefix: &str) -> String {
+    prefix.chars().map(|it| if it.is_ascii_alphanumeric() || "._-".contains(it) { it } else { '_' }).collect()
+}
+
 /// Returns the name of an exchange in rules. No topic has such a name.
 pub fn of_exchange(vhost: &str, exchange: &str) -> String {
     of_queue(vhost, exchange) + ":exchange"

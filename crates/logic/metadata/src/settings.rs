@@ -91,7 +91,7 @@ impl Setting {
                 one_of(&["delete", "compact", "compact,delete", "delete,compact"], &text.replace(' ', ""))
             }
             (text, Unit::Ratio) => text.parse().is_ok_and(|ratio| (0.0..=1.0).contains(&ratio)).then(|| plain(text))?,
-            (text, Unit::Unused) => plain(text),
+            (text, Unit::Unused | Unit::Text) => plain(text),
             ("majority", Unit::Replicas) => Some(SettingValue::Majority),
             (text, Unit::Replicas | Unit::Records) => text.parse().ok().map(SettingValue::Number),
             (text, Unit::Queues) => QueueRetention::read(text).map(SettingValue::Queues),
@@ -190,6 +190,11 @@ impl TopicSettings {
             ahead_ms_max: self.get(Setting::MessageTimestampAfterMaxMs).limit(),
             behind_ms_max: self.get(Setting::MessageTimestampBeforeMaxMs).limit(),
         }
+    }
+
+    /// Returns the value of `stream.name`; `None` if the topic is no stream.
+    pub fn stream_name(&self) -> Option<&str> {
+        if let Some(SettingValue::Text(name)) = self.0.get(&Setting::StreamName) { Some(name) } else { None }
     }
 
     /// Returns the maximum size of a segment, in bytes.
@@ -294,7 +299,7 @@ fn expected(setting: Setting) -> String {
         Unit::OneOf(words) => return format!("it must be one of {}", words.join(", ")),
         Unit::Policy => return "it must be delete, compact, or compact,delete".to_owned(),
         Unit::Ratio => return "it must be between 0 and 1".to_owned(),
-        Unit::Unused => return format!("it must be one line of up to {TEXT_BYTES_MAX} bytes"),
+        Unit::Unused | Unit::Text => return format!("it must be one line of up to {TEXT_BYTES_MAX} bytes"),
         Unit::Queues => return "it must be none, interest, or ack:GROUP,GROUP".to_owned(),
         Unit::TimestampType => return "it must be CreateTime or LogAppendTime".to_owned(),
     };

@@ -26,6 +26,7 @@ fn the_page_has_a_line_for_every_setting() {
             Unit::TimestampType => "`CreateTime`, `LogAppendTime`".to_owned(),
             Unit::OneOf(words) => format!("`{}`", words.join("`, `")),
             Unit::Policy => "`delete`, `compact`, `compact,delete`".to_owned(),
+            Unit::Text => "one line".to_owned(),
             Unit::Ratio | Unit::Records | Unit::Unused | Unit::Bytes | Unit::Milliseconds => range,
         };
         let expected = format!("| `{}` | {default} | {range} | {} |", definition.name, definition.description);

@@ -33,7 +33,7 @@ const GROUP: &str = "secret-group";
 const USER: &str = "stranger";
 
 /// The operations that need no permission. They return only what the client may see, or nothing about the cluster's data.
-const FOR_EVERYBODY: [&str; 28] = [
+const FOR_EVERYBODY: [&str; 29] = [
     "allowed_operations",
     "cluster_view",
     "count_named_queues",
@@ -57,6 +57,7 @@ const FOR_EVERYBODY: [&str; 28] = [
     "lookup_queue",
     "nodes_with_full_disk",
     "partition_leaders",
+    "stream_names",
     "summary",
     "summary_of_counts",
     "summary_with_delays",
@@ -64,7 +65,10 @@ const FOR_EVERYBODY: [&str; 28] = [
     "virtual_hosts",
 ];
 /// The methods of [`Client`] that are about the request itself.
-const NO_OPERATIONS: [&str; 10] = [
+const NO_OPERATIONS: [&str; 13] = [
+    "broadcast",
+    "charge_requests",
+    "stream_named",
     "own_tags",
     "address",
     "budget",
@@ -160,7 +164,7 @@ const GROUPS: [Row; 28] = rows! { id;
     list_coordinated_transactions() sync;
 };
 
-const TOPICS: [Row; 20] = rows! { id;
+const TOPICS: [Row; 21] = rows! { id;
     managed_host("secret-vhost") sync;
     count_named_queues(&mut []);
     nodes_with_full_disk();
@@ -171,6 +175,7 @@ const TOPICS: [Row; 20] = rows! { id;
     topic_view(TOPIC) sync;
     topic_view_by_id(id) sync;
     topic_views() sync;
+    stream_names() sync;
     topic_settings(TOPIC) sync;
     configurable_topics() sync;
     partition_leaders(vec![TopicPartition { topic: id, partition: PartitionId::new(0) }]);

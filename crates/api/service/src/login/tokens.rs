@@ -27,7 +27,7 @@ fn digest(secret: &str) -> Digest {
 }
 
 /// Returns whether a text may contain a token of the cluster, or one of an identity provider.
-pub(crate) fn looks_like_token(text: &str) -> bool {
+pub fn looks_like_token(text: &str) -> bool {
     [PREFIX, JWT_PREFIX]
         .iter()
         .any(|prefix| text.split_once(prefix).is_some_and(|(_, rest)| rest.len() >= SECRET_BYTES))

@@ -15,6 +15,7 @@ use highwater_types::{Offset, PartitionId, Timestamp, TopicId, codes, message, o
 
 pub(crate) use self::answer::answer_to_wire;
 pub(crate) use self::repeats::Repeats;
+use crate::streams::{StreamCall, StreamReply};
 use crate::{ApiError, Result};
 
 const FORMAT: u8 = 1;
@@ -68,6 +69,8 @@ pub(crate) enum Call {
     },
     /// Has workers counted. With streams among them, the call lasts for as long as the node leads.
     Attend(Attendance),
+    /// Needs feature level 18.
+    Stream(StreamCall),
 }
 
 oneof! {
@@ -75,7 +78,7 @@ oneof! {
         Store { records = 1, is_move = 2, tells_originals = 3 } = 1, Take(take) = 2,
         Wait { wait_ms = 1, awaited = 2 } = 3, Remove { tokens = 1 } = 4,
         SetLeases { leases = 1 } = 5, Count {} = 6, Purge {} = 7, Settle { outcomes = 1 } = 8, Abandon { tokens = 1 } = 9,
-        Attend(attendance) = 10,
+        Attend(attendance) = 10, Stream(call) = 11,
     }
 }
 
@@ -129,12 +132,13 @@ pub(crate) struct Reply {
     pub(super) awaited: Option<Offset>,
     /// The originals of duplicates without their values, as far as the log still has them.
     pub(crate) originals: Vec<Proto<v1::Record>>,
+    pub(crate) stream: Option<Box<StreamReply>>,
 }
 
 message! {
     Reply {
         offsets = 1, deliveries = 2, is_over_limit = 3, verdicts = 4, counts = 5, settled = 6, ready = 7, is_drained = 8,
-        is_held_back = 9, bytes = 10, next_bytes = 11, awaited = 12, originals = 13,
+        is_held_back = 9, bytes = 10, next_bytes = 11, awaited = 12, originals = 13, stream = 14,
     }
 }
 

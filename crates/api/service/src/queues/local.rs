@@ -1,5 +1,6 @@
 //! A queue whose engine runs on this node: the operations that every protocol's requests come down to.
 
+mod assigned;
 mod batches;
 mod inspect;
 mod memory;
@@ -18,6 +19,7 @@ use highwater_groups::queue::{Answer, Command, GroupId, QueueConfig, WorkerId};
 use highwater_types::{Offset, OffsetRange};
 use tokio::sync::oneshot::Receiver;
 
+pub(super) use self::assigned::NO_NAME;
 pub(crate) use self::batches::Batches;
 pub(crate) use self::memory::MemoryQueue;
 pub(crate) use self::records::{Body, Records};
@@ -37,7 +39,7 @@ pub(crate) type Download = BoxFuture<'static, bool>;
 pub(crate) struct LocalQueue {
     medium: Medium,
     pub(crate) group: GroupId,
-    pub(super) worker: WorkerId,
+    pub(crate) worker: WorkerId,
 }
 
 #[derive(Clone)]

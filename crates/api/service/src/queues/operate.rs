@@ -222,7 +222,9 @@ async fn set_in(service: &Service, led: &LedPartition, request: &v1::SetQueueReq
     let (group, queues) = (GroupId::new(&request.group)?, led.handle.queues());
     let now = queues.config(&group);
     let config = settings::changed(now.unwrap_or_default(), &request.settings.unwrap_or_default())?;
-    let config = service.within_declaration(request, &now.unwrap_or_default(), config)?;
+    let mut config = service.within_declaration(request, &now.unwrap_or_default(), config)?;
+    // The groups of a stream begin without a limit.
+    config.retries_without_limit &= now.is_none_or(|now| now.attempts_max == config.attempts_max);
     let is_new = now.is_none() && queues.create(&group, service.with_creator(config), request.from_end).await?;
     if !is_new && !request.if_missing {
         match queues.ask(&group, Command::Configure { config: Box::new(config) }).await? {

@@ -19,6 +19,7 @@ use highwater_types::{FeatureLevel, QuotaKind, TopicName};
 
 use super::calls::{Call, Delivery, Proto, Reply, Take, Verdict};
 use super::limits::ANSWER_BYTES;
+use super::local::NO_NAME;
 use super::outcomes::{partition_of, refused};
 use super::token;
 use crate::forward::is_elsewhere;
@@ -87,6 +88,32 @@ impl Worker {
             is_pinned: partition.is_some(),
             is_polling: false,
             is_anonymous: name.is_empty(),
+        })
+    }
+
+    /// Returns the caller of the leader of a stream, with the names of a queue group and a worker if the call concerns those.
+    pub(crate) fn of_stream(
+        service: &Service,
+        topic: Arc<Topic>,
+        names: Option<(GroupId, WorkerId)>,
+        is_polling: bool,
+    ) -> Result<Self> {
+        let (group, name) = match names {
+            Some(names) => names,
+            None => (GroupId::new(NO_NAME)?, WorkerId::new(NO_NAME)?),
+        };
+        let (service, terms) = (service.clone(), Terms::default());
+        Ok(Self {
+            service,
+            topic,
+            group,
+            name,
+            terms,
+            repeat_id: None,
+            partition: None,
+            is_pinned: false,
+            is_polling,
+            is_anonymous: false,
         })
     }
 

@@ -71,7 +71,7 @@ impl Service {
                     was_heard = true;
                     for (link, request) in reader.read(&piece)? {
                         if let Request::Ask { call, is_wait } = request {
-                            let (reply, handle) = abortable(answer_to_wire(&self, call));
+                            let (reply, handle) = abortable(self.answer_node(call));
                             waits.extend(is_wait.then_some((link, handle)));
                             calls.push(reply.map(move |reply| (link, reply)));
                         } else if let Some(wait) = waits.get(&link) {
@@ -87,6 +87,10 @@ impl Service {
                 () = &mut stop, if !writer.has_more() && calls.len() == waits.len() => return Err(ApiError::shutting_down()),
             }
         }
+    }
+
+    async fn answer_node(&self, call: Bytes) -> Result<Bytes> {
+        if crate::broadcast::is_call(&call) { self.answer_broadcast(&call) } else { answer_to_wire(self, call).await }
     }
 
     fn pass_to_host(&self, served: &mut Served, link: LinkId, request: Request, notices: &Mailbox<(LinkId, Notice)>) {

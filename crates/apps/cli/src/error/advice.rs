@@ -105,6 +105,7 @@ fn about_port(error: &StartError) -> Option<String> {
         "http" => ("--http-listen", "metrics and health over HTTP"),
         "kafka" => ("--kafka-listen", "the Kafka protocol"),
         "amqp" => ("--amqp-listen", "AMQP"),
+        "redis" => ("--redis-listen", "Redis's protocol"),
         _ => return None,
     };
     Some(format!(

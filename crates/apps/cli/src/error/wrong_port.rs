@@ -72,6 +72,9 @@ async fn by_asking(server: &str, uses_tls: bool) -> Option<(&'static str, &'stat
     if to_http.starts_with(b"AMQP") {
         return Some(("is a port for RabbitMQ's clients (AMQP)", USE_GRPC));
     }
+    if to_http.starts_with(b"-ERR") {
+        return Some(("is a port for Redis's clients", USE_GRPC));
+    }
     if to_http.starts_with(b"HTTP/") {
         return Some(("is an HTTP port, such as that of the API and the console", USE_GRPC));
     }

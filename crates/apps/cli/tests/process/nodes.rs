@@ -121,7 +121,7 @@ fn join(fixture: &Fixture, data: &std::path::Path) -> Joined {
     let mut child = Command::new(BINARY)
         .args(["cluster", "join", "--server", fixture.node.address()])
         .args(
-            ["--listen", "--http-listen", "--kafka-listen", "--amqp-listen", "--peer-listen"]
+            ["--listen", "--http-listen", "--kafka-listen", "--amqp-listen", "--redis-listen", "--peer-listen"]
                 .map(|flag| format!("{flag}=127.0.0.1:0")),
         )
         .arg("--data")

@@ -45,6 +45,7 @@ impl Config {
                 ..port("kafka", self.kafka.listen)
             },
             ClientPort { is_optional: self.amqp.is_optional, ..port("amqp", self.amqp.listen) },
+            ClientPort { is_optional: self.redis.is_optional, ..port("redis", self.redis.listen) },
         ]
     }
 

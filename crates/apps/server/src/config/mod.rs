@@ -62,6 +62,8 @@ pub struct Config {
     pub kafka: KafkaConfig,
     /// The AMQP front.
     pub amqp: AmqpConfig,
+    /// The front for Redis's clients.
+    pub redis: RedisConfig,
     /// The account of the SQS front, and its region for requests that name none.
     pub sqs: highwater_sqs::Options,
     /// The schemas with which the console decodes records.
@@ -155,6 +157,15 @@ pub struct AmqpConfig {
     pub create_vhost: Option<String>,
     /// True if the variables of RabbitMQ's image are read.
     pub reads_rabbitmq_variables: bool,
+}
+
+/// The front for Redis's clients.
+#[derive(Clone, Debug)]
+pub struct RedisConfig {
+    /// The address to listen on; `None` switches the front off.
+    pub listen: Option<SocketAddr>,
+    /// True if nobody has chosen the address, so that the node also starts without it.
+    pub is_optional: bool,
 }
 
 /// An additional, named listener for the gRPC API or for Kafka's protocol.

@@ -213,6 +213,15 @@ options! {
         /// `RABBITMQ_DEFAULT_PASS` and `RABBITMQ_DEFAULT_VHOST`, unless settings name them. The image turns this on.
         read_rabbitmq_variables: bool = "false";
     }
+    redis: Redis {
+        /// The address for the clients of Redis's streams and channels, as IP:PORT; port 0 chooses a free port. Empty: off.
+        /// "auto": port 6379 on 127.0.0.1, or with `redis.allow_insecure_network` on the IP address of `grpc.listen`; if
+        /// another program has that port, the node logs a warning and runs without it.
+        listen: Auto<String> = "\"auto\"";
+        /// Allows listening on an address that other machines can reach without certificates or users. Anyone who can
+        /// reach the port can read, write and delete every stream.
+        allow_insecure_network: bool = "false";
+    }
     sqs: Sqs {
         /// The account in the queue URLs and ARNs of SQS and SNS, which are served on the HTTP port: twelve digits, the
         /// same on all nodes.
@@ -280,7 +289,7 @@ options! {
         /// everything but health checks. Empty: no client certificate is required.
         client_authority: String = "\"\"";
         /// The listeners that also accept plaintext connections while a running cluster is migrated to TLS: "cluster",
-        /// "grpc", "http", "kafka" or "amqp". In an environment variable or a flag, use a comma-separated list.
+        /// "grpc", "http", "kafka", "amqp" or "redis". In an environment variable or a flag, use a comma-separated list.
         also_plain: List = "[]";
     }
     auth: Auth {
@@ -341,7 +350,7 @@ options! {
         /// limit, nothing more is read from clients until some requests are answered. "auto": half of
         /// `limits.memory_bytes`. From 32MiB to three quarters of `limits.memory_bytes`, and below 4GiB.
         produce_in_flight_bytes: Auto<ByteSize> = "\"auto\"";
-        /// The maximum number of client connections for each of gRPC, HTTP, AMQP and Kafka's protocol, from 1 to 65536.
+        /// The maximum number of client connections for each of gRPC, HTTP, AMQP, Redis and Kafka, from 1 to 65536.
         /// Further ones are closed at once. A low open file limit reduces this number, so that the log has enough
         /// files; `highwater config` shows the result.
         connections: u32 = "10000";

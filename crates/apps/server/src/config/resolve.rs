@@ -24,7 +24,7 @@ use super::units::{Auto, ByteSize, List, Period};
 use super::values::{settings_of, wrong_type};
 use super::{
     AmqpConfig, AuthConfig, ClusterConfig, Config, DataConfig, GrpcConfig, HttpConfig, KafkaConfig, LimitsConfig,
-    LoggingConfig, NamedListener, NodeConfig, Setting, TlsConfig, TopicConfig,
+    LoggingConfig, NamedListener, NodeConfig, RedisConfig, Setting, TlsConfig, TopicConfig,
 };
 use super::{files, listeners};
 
@@ -67,6 +67,7 @@ pub(super) fn resolve(layers: Vec<Layer>) -> Result<Config, ConfigError> {
         http: check.http(&raw.http)?,
         kafka: check.kafka(&raw.kafka)?,
         amqp: check.amqp(&raw.amqp, grpc_ip)?,
+        redis: check.redis(&raw.redis, grpc_ip)?,
         sqs: check.sqs(raw.sqs)?,
         schemas: check.schemas(raw.schemas)?,
         cluster,
@@ -176,19 +177,36 @@ impl Check {
     }
 
     fn amqp(&mut self, raw: &raw::Amqp, grpc_ip: IpAddr) -> Result<AmqpConfig, ConfigError> {
-        let key = "amqp.listen";
-        let listen = match &raw.listen {
-            // An upgrade of the image must not open a node to a network that its settings have kept out.
-            Auto::Auto if raw.allow_insecure_network => Some(self.chose(key, SocketAddr::new(grpc_ip, 5672))),
-            Auto::Auto => Some(self.chose(key, SocketAddr::from(([127, 0, 0, 1], 5672)))),
-            Auto::Value(listen) if listen.is_empty() => None,
-            Auto::Value(listen) => Some(self.listen("amqp", key, listen, raw.allow_insecure_network)?),
-        };
+        let listen =
+            self.optional_port(("amqp", "amqp.listen"), &raw.listen, raw.allow_insecure_network, (grpc_ip, 5672))?;
         Ok(AmqpConfig {
             listen,
             create_vhost: Some(raw.create_vhost.clone()).filter(|name| !name.is_empty()),
             reads_rabbitmq_variables: raw.read_rabbitmq_variables,
             is_optional: matches!(raw.listen, Auto::Auto),
+        })
+    }
+
+    fn redis(&mut self, raw: &raw::Redis, grpc_ip: IpAddr) -> Result<RedisConfig, ConfigError> {
+        let listen =
+            self.optional_port(("redis", "redis.listen"), &raw.listen, raw.allow_insecure_network, (grpc_ip, 6379))?;
+        Ok(RedisConfig { listen, is_optional: matches!(raw.listen, Auto::Auto) })
+    }
+
+    /// Returns the address of a front that takes the usual port of its protocol, unless it is told otherwise.
+    fn optional_port(
+        &mut self,
+        (section, key): (&'static str, &'static str),
+        listen: &Auto<String>,
+        is_open: bool,
+        (grpc_ip, port): (IpAddr, u16),
+    ) -> Result<Option<SocketAddr>, ConfigError> {
+        Ok(match listen {
+            // An upgrade of the image must not open a node to a network that its settings have kept out.
+            Auto::Auto if is_open => Some(self.chose(key, SocketAddr::new(grpc_ip, port))),
+            Auto::Auto => Some(self.chose(key, SocketAddr::from(([127, 0, 0, 1], port)))),
+            Auto::Value(listen) if listen.is_empty() => None,
+            Auto::Value(listen) => Some(self.listen(section, key, listen, is_open)?),
         })
     }
 

@@ -70,6 +70,10 @@ impl Cluster {
         Self { user: Some(user), ..self.clone() }
     }
 
+    pub(super) const fn user(&self) -> Option<&'static str> {
+        self.user
+    }
+
     pub(super) fn authorization(&self) -> Option<String> {
         self.user.map(|user| format!("Basic {}", BASE64_STANDARD.encode(format!("{user}:{user}"))))
     }

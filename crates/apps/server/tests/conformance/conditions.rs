@@ -41,7 +41,7 @@ pub(super) async fn added_partitions_hide_nothing(scene: &Scene) {
     client.publish_all(&["a"]).await;
     let request = v1::AlterTopicRequest { name: QUEUE.into(), partitions: Some(3), ..Default::default() };
     let added = cluster.admin(0, async move |admin| admin.alter_topic(request).await).await;
-    assert_eq!(added.is_err(), ["amqp", "sqs"].contains(&client.group()), "{added:?}");
+    assert_eq!(added.is_err(), ["amqp", "redis", "sqs"].contains(&client.group()), "{added:?}");
     assert_eq!(client.ack_next().await, "a");
     cluster.ask(&format!("POST /v1/topics/{QUEUE}/messages?partition={}", added.map_or(0, |_| 2)), json!("new")).await;
     assert_eq!(cluster.ask(&format!("GET /v1/queues/{QUEUE}/{}", client.group()), Value::Null).await["waiting"], 1);
@@ -57,7 +57,10 @@ pub(super) async fn compacted_records_are_passed_over(scene: &Scene) {
         .into();
     let request = v1::AlterTopicRequest { name: QUEUE.into(), set, ..Default::default() };
     if let Err(error) = cluster.admin(0, async move |admin| admin.alter_topic(request).await).await {
-        return assert!(["amqp", "sqs"].contains(&client.group()) && error.message.contains("compact"), "{error}");
+        return assert!(
+            ["amqp", "redis", "sqs"].contains(&client.group()) && error.message.contains("compact"),
+            "{error}"
+        );
     }
     until("the log is compacted", async || cluster.replica(0, QUEUE).unwrap().record_count() == 2).await;
     for value in ["new", "other"] {

@@ -4,6 +4,7 @@ pub(super) mod amqp;
 pub(super) mod grpc;
 pub(super) mod http;
 pub(super) mod lines;
+pub(super) mod redis;
 pub(super) mod share;
 pub(super) mod sqs;
 
@@ -32,6 +33,11 @@ pub(super) trait Driver {
 
     fn hands_leases_over(&self) -> bool {
         true
+    }
+
+    /// True if the protocol's ack names only the message, so that it counts whoever holds the message by then.
+    fn acks_by_id(&self) -> bool {
+        false
     }
 
     /// False if it gets slices of the log, which hold no memory.

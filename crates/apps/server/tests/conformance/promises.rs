@@ -71,7 +71,11 @@ pub(super) async fn the_ack_of_a_lost_lease_is_not_confirmed(scene: &Scene) {
     pass_seconds(2).await;
     let held = second.next().await;
     scene.cluster.set(0, Power::On);
-    assert_ne!(first.settle(&lost, true).await, Outcome::Done);
+    if first.settle(&lost, true).await == Outcome::Done {
+        // Then it is the ack of the message, which nobody can ack again.
+        assert!(first.acks_by_id());
+        assert_eq!(second.settle(&held, true).await, Outcome::Refused);
+    }
     assert_eq!(held.body, lost.body);
 }
 

@@ -76,6 +76,8 @@ fn case_of(budget: Budget, keys: &[String]) -> Case {
         Budget::PartialMessages => (&[PartialMessage], ALL, user),
         Budget::LargeMessages | Budget::Overdrafts => (&[LargeMessage], ALL, user),
         Budget::MessagesInMemory => (&[QueuedMessage(4 * MIB), UncommittedMessage(4 * MIB)], 20 * MIB, user),
+        // It has no shares, because its slowest subscribers give way. `tests/redis_clients/test_limits.py` fills it.
+        Budget::BroadcastMessages => (&[], 0, user),
         Budget::Channels => (&[Channel], 2_000, user),
         Budget::FrontConnections => (&[HttpConnection], ALL, user.part("http")),
         Budget::NodeConnections => (&[AmqpConnection, HttpConnection], 5, user),
@@ -158,6 +160,11 @@ async fn work_on_all_fronts(node: &Node, key: &AccessKeyCredentials) {
     assert_eq!(amqp.call(Method::TxCommit).await, Method::TxCommitOk);
     amqp.send(get(&queue)).await;
     assert_eq!(amqp.message().await.len(), 2 * MIB);
+
+    let mut redis = node.redis(OTHER).await;
+    redis.call(&["XADD", "team.events", "*", "value", &large]).await.unwrap().text();
+    assert_eq!(redis.call(&["XREVRANGE", "team.events", "+", "-", "COUNT", "1"]).await.unwrap().items().len(), 1);
+    redis.call(&["PUBLISH", "team.news", &large]).await.unwrap().number();
 
     let topic = node.topic_id;
     let over_kafka = move |mut client: crate::kafka::harness::Client| {
@@ -308,6 +315,7 @@ fn strangers_take_neither_the_connections_nor_the_memory_of_users() {
         for _ in 0..300 {
             sockets.push(node.socket("kafka", &[0, 1, 0, 0, 0, 18]).await);
             sockets.push(node.socket("http", b"GET").await);
+            sockets.push(node.socket("redis", b"*1\r\n").await);
         }
         timeout(TIMEOUT, work_on_all_fronts(node, &key)).await.unwrap();
         assert_eq!(node.fixture.server.budgets().whole(Budget::KafkaRequests).held(), 0);

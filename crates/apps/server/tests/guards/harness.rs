@@ -9,6 +9,7 @@ use highwater_client::{AccessKeyCredentials, AccessRule, Admin, NewTopic, Operat
 use highwater_routing::message::Message;
 use highwater_routing::table::Table;
 use highwater_tests::http::{Answer, Http};
+use highwater_tests::resp;
 use highwater_tests::wait::until;
 use highwater_types::{PartitionId, TopicName};
 use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
@@ -106,6 +107,13 @@ impl Node {
 
     pub(super) async fn amqp(&self, user: &str) -> Amqp {
         Amqp::logging_in(&self.fixture, "PLAIN", &format!("\0{user}\0{user}")).await.opened(0, 0, 0).await
+    }
+
+    pub(super) async fn redis(&self, user: &str) -> resp::Client {
+        let socket = TcpStream::connect(self.fixture.server.address_of("redis").unwrap()).await.unwrap();
+        let mut client = resp::Client::over(socket, crate::amqp::harness::TIMEOUT);
+        assert_eq!(client.call(&["AUTH", user, user]).await.unwrap().text(), "OK");
+        client
     }
 
     /// Runs a blocking client of Kafka's protocol after its login.

@@ -105,6 +105,18 @@ impl<T: Value> Value for Arc<T> {
     }
 }
 
+impl<T: Value> Value for Box<T> {
+    const IS_NUMBER: bool = T::IS_NUMBER;
+
+    fn encode(&self, out: &mut Vec<u8>) {
+        T::encode(self, out);
+    }
+
+    fn decode(raw: Raw<'_>) -> Result<Self, DecodeError> {
+        T::decode(raw).map(Self::new)
+    }
+}
+
 /// A pair is a message with the fields 1 and 2.
 impl<A: Field, B: Field> Value for (A, B) {
     fn encode(&self, out: &mut Vec<u8>) {

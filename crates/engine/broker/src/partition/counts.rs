@@ -25,6 +25,15 @@ pub(crate) struct Recount {
 impl PartitionHandle {
     /// Returns the offsets below the high watermark that hold no committed record.
     pub fn holes(&self) -> Holes {
+        let mut holes = self.unerased_holes();
+        // Compaction may have counted an erased record as a hole already.
+        let counted = OffsetRange::new(self.recount.lock().below, Offset::MAX);
+        holes.add_all(&self.reader.deleted_below.scattered().within(counted));
+        holes
+    }
+
+    /// Returns those of them that are not erased records.
+    pub fn unerased_holes(&self) -> Holes {
         let end = *self.reader.committed.borrow();
         let (logged, empty_from) = self.logged_holes();
         let empty = OffsetRange::new(empty_from.unwrap_or(end).min(end), end);

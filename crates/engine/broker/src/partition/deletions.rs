@@ -13,12 +13,14 @@
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use highwater_groups::queue::erased::Erased;
 use highwater_storage::EntryKind;
-use highwater_types::{Offset, OffsetRange, Watermark};
+use highwater_types::{Holes, Offset, OffsetRange, Watermark};
 
 use super::error::{DeleteError, ReadError};
 use super::own_entries::OwnEntries;
 use super::read::Reader;
+use crate::decisions::SharedImage;
 use crate::raft::ProposeError;
 
 const FORMAT: u8 = 1;
@@ -26,16 +28,44 @@ const PAYLOAD_BYTES: usize = 1 + size_of::<u64>();
 
 /// The first offset that clients have not deleted. Cheap to clone; clones share state.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct DeletedBelow(Arc<Watermark>);
+pub(crate) struct DeletedBelow(Arc<Deleted>);
+
+#[derive(Debug, Default)]
+struct Deleted {
+    below: Watermark,
+    /// No single record from here on is erased.
+    scattered_end: Watermark,
+    scattered: SharedImage<Holes>,
+}
 
 impl DeletedBelow {
     pub(crate) fn get(&self) -> Offset {
-        self.0.get()
+        self.0.below.get()
     }
 
     pub(super) fn advance(&self, offset: Offset) {
         // Requests may overtake each other; the furthest offset wins.
-        let _moved = self.0.advance(offset);
+        let _moved = self.0.below.advance(offset);
+    }
+
+    /// Takes what the image of the queues says about erased records.
+    pub(super) fn follow(&self, erased: &Erased) {
+        if let Some(last) = erased.ranges().last() {
+            let _moved = self.0.scattered_end.advance(last.end);
+        }
+        if self.scattered_end() > self.get() {
+            *self.0.scattered.lock() = super::erased::holes_of(erased);
+        }
+        self.advance(erased.below());
+    }
+
+    pub(super) fn scattered_end(&self) -> Offset {
+        self.0.scattered_end.get()
+    }
+
+    /// Returns the erased records above the first offset.
+    pub(super) fn scattered(&self) -> Holes {
+        if self.scattered_end() > self.get() { self.0.scattered.lock().clone() } else { Holes::default() }
     }
 }
 

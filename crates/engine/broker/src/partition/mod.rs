@@ -14,6 +14,7 @@ mod compaction;
 mod counts;
 mod decode_batches;
 mod deletions;
+mod erased;
 mod error;
 mod future_timestamps;
 mod gaps;
@@ -162,6 +163,7 @@ impl Partition {
             log,
             committed: replica.committed(),
             deleted_below,
+            queues: queues.clone(),
             transactions,
             catalog,
             leadership: replica.leadership(),

@@ -23,6 +23,7 @@ use super::remote::SharedCatalog;
 use super::transactions::{Aborted, SharedTransactions};
 use super::view::{Selection, View};
 use crate::planted::{Bug, is_planted};
+use crate::queues::SharedQueues;
 use crate::raft::{Leadership, ReadBarrierError, Replica};
 use crate::runtime::blocking;
 
@@ -142,6 +143,7 @@ pub(crate) struct Reader {
     pub(crate) log: Log,
     pub(crate) committed: watch::Receiver<Offset>,
     pub(crate) deleted_below: DeletedBelow,
+    pub(super) queues: SharedQueues,
     pub(super) transactions: SharedTransactions,
     pub(super) catalog: SharedCatalog,
     pub(super) leadership: watch::Receiver<Leadership>,
@@ -241,7 +243,9 @@ impl Reader {
             if batches.is_empty() {
                 break;
             }
-            selection.add(batches);
+            let has_erased =
+                batches.first().is_some_and(|it| it.header.base_offset < self.deleted_below.scattered_end());
+            selection.add(if has_erased { Box::pin(self.without_erased(batches)).await? } else { batches });
             bytes_max = SKIPPED_BYTES;
             tokio::task::consume_budget().await;
         }

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use highwater_groups::queue::erased::Erasure;
 use highwater_groups::queue::{Change, DropCause, QueueRecord, QueuesImage};
 use highwater_tier::{Catalog, Manifest};
 use highwater_types::wire::{self, DecodeError};
-use highwater_types::{LogIndex, Offset, OffsetRange};
+use highwater_types::{LogIndex, Offset, OffsetRange, RecordId};
 
 use super::deletions::DeletedBelow;
 use super::state::{PartitionState, SharedProducers};
@@ -19,6 +20,12 @@ impl PartitionHandle {
     /// Returns the manifest by which the partition comes back without records: its end, and empty queues.
     pub(crate) fn outline(&self) -> Manifest {
         let (committed, mut queues) = (*self.reader.committed.borrow(), QueuesImage::default());
+        let (notes, last_id) = (self.notes().to_changes(), self.erased().last_id());
+        if !notes.is_empty() || last_id != RecordId::MIN {
+            let changes =
+                [Change::Noted { notes }, Change::Erased { erasure: Erasure { last_id, ..Erasure::default() } }];
+            queues.replay_entry(LogIndex::new(0), &changes.map(QueueRecord::of_partition));
+        }
         for (index, (group, queue)) in (1..).map(LogIndex::new).zip(self.queues.image().queues()) {
             let changes = [
                 Change::Configured { config: *queue.config(), start: committed },

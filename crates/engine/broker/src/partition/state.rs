@@ -26,7 +26,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::{BufMut, Bytes, BytesMut};
-use highwater_groups::queue::{QueuesImage, record};
+use highwater_groups::queue::{Change, QueuesImage, record};
 use highwater_groups::transaction::Transaction;
 use highwater_storage::{Entry, EntryKind};
 use highwater_tier::Catalog;
@@ -246,7 +246,11 @@ impl GroupState for PartitionState {
             }
             EntryKind::GroupDelta => {
                 let records = record::decode(&entry.payload).map_err(|error| fails(error.to_string()))?;
-                self.queues.lock().replay_entry(entry.id.index, &records);
+                let mut queues = self.queues.lock();
+                queues.replay_entry(entry.id.index, &records);
+                if records.iter().any(|record| matches!(record.change, Change::Erased { .. })) {
+                    self.deleted_below.follow(queues.erased());
+                }
             }
             EntryKind::RecordsDeleted => {
                 let unknown = || fails("unknown format of a deletion entry; upgrade highwater".to_owned());
@@ -308,6 +312,7 @@ impl GroupState for PartitionState {
             bytes => QueuesImage::from_bytes(bytes).map_err(|error| fails(error.to_string()))?,
         };
         *self.producers.lock() = table;
+        self.deleted_below.follow(queues.erased());
         *self.queues.lock() = queues;
         *self.keys.lock() = keys;
         *self.gaps.lock() = gaps;
@@ -322,7 +327,7 @@ impl GroupState for PartitionState {
 
 #[cfg(test)]
 mod tests {
-    use highwater_groups::queue::{Change, GroupId, QueueConfig, QueueRecord};
+    use highwater_groups::queue::{GroupId, QueueConfig, QueueRecord};
     use highwater_types::{EntryId, LogIndex, Term};
 
     use super::*;

@@ -98,6 +98,8 @@ pub struct Conditions {
     pub transaction: Option<Transaction>,
     /// The rules for a full disk.
     pub room: Room,
+    /// The only term in which it may be stored, because its sender has judged it by the log of that term.
+    pub term: Option<Term>,
 }
 
 /// The first sequence that the partition accepts from an idempotent producer that it does not know.
@@ -257,7 +259,8 @@ impl Writer {
             let producers = self.producers.clone();
             let producers = producers.lock();
             for append in taken {
-                let refusal = refusals.apply_to(&append);
+                let is_late = append.conditions.term.is_some_and(|term| term != led.term);
+                let refusal = refusals.apply_to(&append).or(is_late.then_some(AppendError::NotLeader { leader: None }));
                 if let Some(append) = self.judge(&producers, *append, refusal.as_ref()) {
                     self.accept(&producers, append, &mut accepted);
                 }

@@ -7,16 +7,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use highwater_groups::queue::handover::Handover;
+use highwater_groups::queue::amendment::{Amended, Amendment, Amendments};
 use highwater_groups::queue::outbox::Position;
 use highwater_groups::queue::{
     Answer, Change, Command, Context, GroupId, LeaseTable, Nonce, Queue, QueueConfig, QueueRecord, QueuesImage,
-    WorkerId, record,
+    WorkerId,
 };
-use highwater_storage::EntryKind;
 use highwater_types::Offset;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
@@ -29,9 +27,7 @@ use super::headers::ScannedGroup;
 use super::retained::scan_retained;
 use super::scan::{Purpose, Scanned, scan};
 use crate::clock::Clock;
-use crate::decisions::{
-    Batch, Decider, DecisionTask, Limits, Record, Refusable, Refusal, ReplySender, SharedImage, TaskClock,
-};
+use crate::decisions::{Batch, Decider, DecisionTask, Limits, Refusable, Refusal, ReplySender, SharedImage, TaskClock};
 use crate::partition::{Reader, Space, Writes};
 
 /// The capacity of the request queue; at this limit, senders wait.
@@ -66,6 +62,7 @@ pub(crate) enum Request {
         start: QueueStart,
         reply: ReplySender<bool, QueueError>,
     },
+    Amend(Box<Amendment>, ReplySender<Amended, QueueError>),
     /// Reports that the log's start has moved.
     Trimmed,
     /// Announces a planned change of leader. No further request is taken until it is over.
@@ -101,7 +98,11 @@ impl Refusable for Request {
     fn may_write(&self) -> bool {
         matches!(
             self,
-            Self::Group(_, GroupRequest::Command(..)) | Self::Create { .. } | Self::Trimmed | Self::HandOver(_)
+            Self::Group(_, GroupRequest::Command(..))
+                | Self::Create { .. }
+                | Self::Amend(..)
+                | Self::Trimmed
+                | Self::HandOver(_)
         )
     }
 
@@ -109,6 +110,7 @@ impl Refusable for Request {
         match self {
             Self::Group(_, request) => request.refuse(refusal.into()),
             Self::Create { reply, .. } => drop(reply.send(Err(refusal.into()))),
+            Self::Amend(_, reply) => drop(reply.send(Err(refusal.into()))),
             Self::Trimmed | Self::PrepareHandover(_) | Self::HandOver(_) => {}
         }
     }
@@ -130,7 +132,7 @@ pub(crate) struct QueueGroups {
     topic: Arc<str>,
     reader: Reader,
     space: Space,
-    image: SharedQueues,
+    pub(super) image: SharedQueues,
     time: TaskClock,
     committed: watch::Receiver<Offset>,
     activity: Activity,
@@ -143,6 +145,7 @@ pub(crate) struct State {
     scans: FuturesUnordered<BoxFuture<'static, (GroupId, Purpose, Scanned)>>,
     /// The creators of the queue groups that are decided and not committed.
     creating: BTreeMap<GroupId, Option<u64>>,
+    pub(super) amendments: Option<Box<Amendments>>,
     /// The end of the log when the term began.
     first_log_end: Offset,
     /// The recipient of the news that the leases are recorded, until they are proposed.
@@ -157,6 +160,7 @@ pub(crate) struct OnCommit {
     /// The last decision of each queue group.
     pub(super) positions: BTreeMap<GroupId, Position>,
     created: Vec<ReplySender<bool, QueueError>>,
+    pub(super) amended: Vec<(ReplySender<Amended, QueueError>, Amended)>,
     handed_over: Option<oneshot::Sender<()>>,
 }
 
@@ -198,6 +202,7 @@ impl Decider for QueueGroups {
                     Err(error) => drop(reply.send(Err(error))),
                 }
             }
+            Request::Amend(amendment, reply) => self.amend(state, batch, *amendment, reply),
             // Every queue group drops the messages that retention or a deletion removed from the log, but not the
             // dead ones that it retains.
             Request::Trimmed => {
@@ -248,6 +253,10 @@ impl Decider for QueueGroups {
             let Some(group) = state.groups.get_mut(&name) else { continue };
             if let Some(queue) = image.queue(&name) {
                 group.leases.committed(queue, &batch.records, &self.seen_by(queue, context));
+                // A client that trims a stream expects its slow readers to lose messages.
+                if !batch.on_commit.amended.is_empty() {
+                    group.trimmed_reported = queue.counts().2;
+                }
                 self.report_trimmed(&name, queue, group);
             }
             group.release(position);
@@ -262,6 +271,9 @@ impl Decider for QueueGroups {
         state.creating.retain(|name, _| image.queue(name).is_none());
         for reply in batch.on_commit.created {
             let _gone = reply.send(Ok(true));
+        }
+        for (reply, answer) in batch.on_commit.amended {
+            let _gone = reply.send(Ok(answer));
         }
         if let Some(recorded) = batch.on_commit.handed_over {
             let _gone = recorded.send(());
@@ -349,7 +361,7 @@ impl QueueTask {
 
 impl QueueGroups {
     /// Decides a request about one queue group.
-    fn decide_for(&self, state: &mut State, batch: &mut Batch<Self>, name: GroupId, request: GroupRequest) {
+    pub(super) fn decide_for(&self, state: &mut State, batch: &mut Batch<Self>, name: GroupId, request: GroupRequest) {
         let (context, now, image) = (self.context(), self.time.clock.instant(), self.image.lock());
         let Some(queue) = image.queue(&name) else {
             return request.refuse(QueueError::UnknownGroup { group: name });
@@ -450,38 +462,5 @@ impl QueueGroups {
         // Combines both halves, because each has fixed bits that mark the kind of id.
         let (high, low) = self.time.clock.unique_id().as_u64_pair();
         Nonce::new(high ^ low)
-    }
-}
-
-impl Record for QueueRecord {
-    const KIND: EntryKind = EntryKind::GroupDelta;
-
-    fn weight_bytes(&self) -> usize {
-        const HEAD: usize = 48;
-        HEAD + match &self.change {
-            Change::Acked { ranges }
-            | Change::Dropped { ranges, .. }
-            | Change::Copied { ranges, .. }
-            | Change::Replayed { ranges, .. }
-            | Change::Redriven { ranges, .. } => ranges.len() * 8,
-            Change::ResultKept { result, .. } => HEAD + result.value.len() + result.content_type.len(),
-            Change::Retained { record, .. } => record.len(),
-            Change::HandedOver { handover } => handover.as_ref().map_or(0, Handover::weight_bytes),
-            Change::Delayed { spans } => HEAD + spans.len() * 24,
-            Change::Indexed { index } => HEAD + index.range_count() * 8,
-            Change::Failed { attempt, .. } => HEAD + attempt.reason.as_str().len(),
-            Change::Died { attempt, .. } => HEAD + attempt.as_ref().map_or(0, |attempt| attempt.reason.as_str().len()),
-            Change::Configured { .. }
-            | Change::Rescheduled { .. }
-            | Change::AckedIn { .. }
-            | Change::Paused { .. }
-            | Change::Trimmed { .. }
-            | Change::Deleted => HEAD,
-        }
-    }
-
-    fn encode(records: &mut Vec<Self>) -> Bytes {
-        *records = record::merge(std::mem::take(records));
-        record::encode(records)
     }
 }

@@ -211,6 +211,11 @@ impl QueueHandle {
         self.image.lock().result(group, offset, now).cloned()
     }
 
+    /// Looks at the queue groups, as committed and applied on this node. The task of the queues waits meanwhile.
+    pub fn with_image<T>(&self, look: impl FnOnce(&QueuesImage) -> T) -> T {
+        look(&self.image.lock())
+    }
+
     /// Returns all queue groups, as committed and applied on this node.
     pub fn image(&self) -> QueuesImage {
         self.image.lock().clone()

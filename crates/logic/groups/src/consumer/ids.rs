@@ -86,6 +86,13 @@ checked_text! {
     GroupId, "group id", 1..=limits::GROUP_ID_BYTES_MAX
 }
 
+impl GroupId {
+    /// Returns the id in a record that concerns no group.
+    pub(crate) fn placeholder() -> Self {
+        Self(Arc::from("-"))
+    }
+}
+
 checked_text! {
     /// The id of a member, valid as long as it is in the consumer group. A member of the consumer protocol chooses it.
     MemberId, "member id", 1..=limits::MEMBER_ID_BYTES_MAX

@@ -5,9 +5,11 @@ mod error;
 use bytes::Bytes;
 use highwater_types::{Holes, Offset, OffsetRange, Timestamp};
 
+use super::assignment::{Assignment, Reassigned};
 use super::config::{Backoff, ConfigError, QueueConfig};
 use super::entry::DeathCause;
 use super::ids::{AckToken, Reason, WorkerId};
+use super::image::Mark;
 use super::record::{PausedBy, QueueRecord};
 use super::results::MessageResult;
 use super::terms::Terms;
@@ -39,10 +41,23 @@ pub enum Command {
         max: usize,
         terms: Terms,
     },
+    Assignment(Box<Assignment>),
+    /// Drops messages whose records are erased, also if workers have them.
+    DropErased {
+        ranges: Vec<OffsetRange>,
+    },
+    /// Notes where a client has placed the queue. With `rewinds`, no message from there on is finished or delivered any more.
+    /// Needs feature level 18.
+    Mark {
+        mark: Mark,
+        rewinds: bool,
+    },
     /// Requeues all messages whose leases do not expire.
     EndHolds,
     /// Brings the end of the time to live forward for leased messages that have one. Only this leader knows of it.
-    ExpireSooner { deadlines: Vec<(Offset, Timestamp)> },
+    ExpireSooner {
+        deadlines: Vec<(Offset, Timestamp)>,
+    },
     /// Reports outcomes by offset. None is taken unless the worker has every message among them that is not done.
     SettleRanges {
         /// The worker that reports.
@@ -101,14 +116,19 @@ pub enum Command {
         ranges: Vec<OffsetRange>,
     },
     /// Drops messages that wait, as the dead letters of other queues. Those that a worker has stay.
-    Discard { offsets: Vec<Offset> },
+    Discard {
+        offsets: Vec<Offset>,
+    },
     /// Makes finished messages deliverable again, as far as there is room. Needs feature level 16.
     Replay {
         /// Messages whose records the log has, in ascending order. Those that are not finished are unaffected.
         offsets: Vec<Offset>,
     },
     /// Notes that dead messages, each given with the time of its death, have reached one of their targets.
-    NoteCopies { target: u64, deaths: Vec<(Offset, Timestamp)> },
+    NoteCopies {
+        target: u64,
+        deaths: Vec<(Offset, Timestamp)>,
+    },
     /// Stops delivery. Workers may still settle the messages that they have.
     Pause {
         /// The reason, for people.
@@ -272,6 +292,7 @@ pub struct Moved {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
     Acquire(Acquired),
+    Assignment(Box<Reassigned>),
     /// To [`Command::Settle`], in the order of the outcomes.
     Settle(Result<Vec<Result<Settled, SettleError>>, TooLarge>),
     /// To [`Command::SettleRanges`]; an error names the first message that was refused.

@@ -2,6 +2,7 @@
 
 use highwater_types::{Timestamp, message};
 
+use super::assignment::HandedAssignments;
 use super::ids::{AckToken, WorkerId};
 use super::ranges::RangeSet;
 
@@ -16,9 +17,11 @@ pub struct Handover {
     /// skips this field takes every message for delivered.
     pub knows_deliveries: bool,
     pub delivered: RangeSet,
+    /// Needs feature level 18.
+    pub assignments: Option<Box<HandedAssignments>>,
 }
 
-message! { Handover { at = 1, workers = 2, knows_deliveries = 3, delivered = 4 } }
+message! { Handover { at = 1, workers = 2, knows_deliveries = 3, delivered = 4, assignments = 5 } }
 
 /// A lease, with the properties of its message, which the next leader may not have scanned when the lease ends.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,6 +47,7 @@ impl Handover {
         let of_worker = |(worker, leases): &(WorkerId, Vec<HandedLease>)| {
             worker.as_str().len() + (leases.len() + 1) * Self::LEASE_BYTES_MAX
         };
-        self.workers.iter().map(of_worker).sum::<usize>() + self.delivered.len() * Self::RANGE_BYTES_MAX
+        let assigned = self.assignments.as_ref().map_or(0, |handed| handed.weight_bytes());
+        self.workers.iter().map(of_worker).sum::<usize>() + assigned + self.delivered.len() * Self::RANGE_BYTES_MAX
     }
 }

@@ -18,10 +18,12 @@ mod counts;
 mod delays;
 mod endings;
 mod entries;
+mod mark;
 mod reopen;
 mod snapshot;
 
 pub use delays::DelayedSpan;
+pub use mark::Mark;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,7 +33,9 @@ use highwater_types::{LogIndex, Offset, OffsetRange, Timestamp};
 
 use super::config::{ConfigError, QueueConfig};
 use super::entry::{Attempt, DropCause, Ending, Entry, EntryState};
+use super::erased::Erased;
 use super::handover::Handover;
+use super::notes::Notes;
 use super::priorities::PriorityIndex;
 use super::ranges::RangeSet;
 use super::record::{Change, Pause, QueueRecord};
@@ -61,6 +65,7 @@ pub struct Queue {
     copies: BTreeMap<u64, RangeSet>,
     /// By their first offsets.
     delays: BTreeMap<Offset, DelayedSpan>,
+    mark: Mark,
 }
 
 impl Queue {
@@ -131,7 +136,7 @@ impl Queue {
     }
 
     /// Returns the parts of a range that are not done.
-    pub(super) fn unfinished(&self, range: OffsetRange) -> impl Iterator<Item = OffsetRange> {
+    pub fn unfinished(&self, range: OffsetRange) -> impl Iterator<Item = OffsetRange> {
         self.done.missing(OffsetRange::new(range.start.max(self.start), range.end))
     }
 
@@ -247,7 +252,12 @@ impl Queue {
             Change::Indexed { index } => self.priorities = Arc::new(index.clone()),
             Change::Delayed { spans } => spans.iter().for_each(|(start, span)| self.note_delay(*start, *span)),
             Change::Copied { target, ranges } => self.note_copies(*target, ranges),
-            Change::ResultKept { .. } | Change::AckedIn { .. } | Change::Deleted => {}
+            Change::Marked { mark, rewinds } => self.move_to(*mark, *rewinds),
+            Change::ResultKept { .. }
+            | Change::AckedIn { .. }
+            | Change::Erased { .. }
+            | Change::Noted { .. }
+            | Change::Deleted => {}
         }
     }
 
@@ -324,12 +334,22 @@ pub struct QueuesImage {
     results: Arc<Results>,
     /// The last transaction of each id that an ack here has decided. Only nodes have such ids, a few each.
     acked_in: BTreeMap<TransactionalId, Transaction>,
+    erased: Arc<Erased>,
+    notes: Notes,
 }
 
 impl QueuesImage {
     /// Returns the index of the last log entry that the image includes.
     pub fn revision(&self) -> Option<LogIndex> {
         self.revision
+    }
+
+    pub const fn erased(&self) -> &Arc<Erased> {
+        &self.erased
+    }
+
+    pub const fn notes(&self) -> &Notes {
+        &self.notes
     }
 
     pub fn queue(&self, group: &GroupId) -> Option<&Queue> {
@@ -380,6 +400,8 @@ impl QueuesImage {
                 self.queues.remove(&record.group);
                 Arc::make_mut(&mut self.results).remove_group(&record.group);
             }
+            Change::Erased { erasure } => Arc::make_mut(&mut self.erased).apply(erasure),
+            Change::Noted { notes } => self.notes.apply(notes),
             Change::AckedIn { transaction } => drop(self.acked_in.insert(transaction.id.clone(), transaction.clone())),
             Change::ResultKept { offset, result, at } if self.queues.contains_key(&record.group) => {
                 Arc::make_mut(&mut self.results).keep((record.group.clone(), *offset), result.clone(), *at);

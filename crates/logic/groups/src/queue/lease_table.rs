@@ -15,6 +15,8 @@
 //!   those of a [`Command::HandOver`].
 
 mod acquire;
+mod assign;
+mod assignments;
 mod attempts;
 mod backlog;
 mod breaker;
@@ -41,6 +43,7 @@ mod scan;
 mod settle;
 mod slots;
 mod step;
+mod transfer;
 mod workers;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,6 +52,7 @@ use highwater_types::{Offset, Timestamp};
 
 use super::command::{Answer, Command, Context, Decision};
 use super::config::Order;
+use super::entry::DropCause;
 use super::ids::{Nonce, Serial};
 use super::image::Queue;
 use super::ranges::RangeSet;
@@ -95,6 +99,7 @@ pub struct LeaseTable {
     /// The ends of the times to live of messages that no worker has.
     expiries: BTreeSet<(Timestamp, Offset)>,
     workers: Workers,
+    assignments: assignments::Assignments,
     attempts: FailedAttempts,
     breaker: Breaker,
     /// Everything below it is scanned, except for the offsets in `rescans`.
@@ -137,6 +142,7 @@ impl LeaseTable {
             round: None,
             expiries: BTreeSet::new(),
             workers: Workers::default(),
+            assignments: assignments::Assignments::default(),
             attempts: FailedAttempts::new(queue),
             breaker: Breaker::new(queue, context.now),
             cursor: queue.start(),
@@ -163,6 +169,11 @@ impl LeaseTable {
         self.is_deleted |= matches!(command, Command::Restart { .. } | Command::Delete);
         match command {
             Command::Acquire { worker, max, terms } => self.acquire(&mut step, ticket, &worker, max, &terms),
+            Command::Assignment(command) => self.decide_assignment(&mut step, ticket, *command),
+            Command::DropErased { ranges } => {
+                operate::change(&mut step, ticket, Change::Dropped { cause: DropCause::Cancelled, ranges });
+            }
+            Command::Mark { mark, rewinds } => operate::change(&mut step, ticket, Change::Marked { mark, rewinds }),
             Command::EndHolds => self.end_holds(&mut step, ticket),
             Command::ExpireSooner { deadlines } => {
                 deadlines.into_iter().for_each(|(offset, at)| self.slots.expire_sooner(offset, at));

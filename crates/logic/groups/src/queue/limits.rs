@@ -85,6 +85,17 @@ pub const RESULTS_BYTES_MAX: usize = 32 << 20;
 /// The most bytes of records in one request to keep them.
 pub const REQUEST_RETAINED_BYTES_MAX: usize = 1 << 20;
 
+/// The most assignees of a queue before those without messages are forgotten.
+pub const ASSIGNEES_MAX: usize = 10_000;
+/// The most assignments whose messages were erased, or have no lease for another reason. The oldest end first.
+pub const ASSIGNED_WITHOUT_LEASE_MAX: usize = 100_000;
+/// The most separate ranges of erased records in a partition. Every snapshot has them.
+pub const ERASED_RANGES_MAX: usize = 1_000_000;
+/// The most ranges in one erasure. Each queue group may need a record of them all.
+pub const REQUEST_ERASED_MAX: usize = 1_000;
+/// The most memory for the notes of a partition.
+pub const NOTES_BYTES_MAX: usize = 32 << 20;
+
 /// The number of lanes between which a priority's messages are delivered fairly. The hash of a tenant selects its lane.
 pub const TENANT_LANES: u16 = 1_024;
 

@@ -6,7 +6,7 @@
 //! - A record carries absolute values: replaying it again, alone or with all that follow it, gives the same image.
 //!   Only the counts of messages that finish again after a [`Change::Replayed`] would be too high.
 //! - Acquisitions and the arrival or loss of workers are never recorded, and leases only for a planned change of leader.
-//! - A record concerns one queue group only, even though all groups of a partition share its log.
+//! - A record concerns one queue group only, even though all groups of a partition share its log, or else none.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,9 +16,11 @@ use highwater_types::{Offset, OffsetRange, Timestamp, codes, message, oneof, wir
 
 use super::config::QueueConfig;
 use super::entry::{Attempt, DeathCause, DropCause};
+use super::erased::Erasure;
 use super::handover::Handover;
 use super::ids::Reason;
-use super::image::DelayedSpan;
+use super::image::{DelayedSpan, Mark};
+use super::notes::Note;
 use super::priorities::PriorityIndex;
 use super::ranges::columns;
 use super::results::MessageResult;
@@ -36,6 +38,13 @@ pub struct QueueRecord {
 }
 
 message! { QueueRecord { group = 1, change } }
+
+impl QueueRecord {
+    /// Returns the record of a change that concerns the whole partition, whatever group it names.
+    pub fn of_partition(change: Change) -> Self {
+        Self { group: GroupId::placeholder(), change }
+    }
+}
 
 /// The kind of a change, with its values.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -133,6 +142,12 @@ pub enum Change {
     Delayed { spans: BTreeMap<Offset, DelayedSpan> },
     /// Finished messages are deliverable again, with a new budget of attempts. Needs feature level 16.
     Replayed { ranges: Vec<OffsetRange>, at: Timestamp },
+    /// A client has placed the queue. With `rewinds`, no message from there on is finished. Needs feature level 18.
+    Marked { mark: Mark, rewinds: bool },
+    /// Records of the partition are erased. Needs feature level 18.
+    Erased { erasure: Erasure },
+    /// Notes of the partition are written or removed. Needs feature level 18.
+    Noted { notes: Vec<Note> },
     /// The queue group is deleted.
     Deleted,
 }
@@ -157,6 +172,9 @@ oneof! {
         Copied { target = 1, ranges = 2 with columns } = 18,
         Delayed { spans = 1 } = 19,
         Replayed { ranges = 1 with columns, at = 2 } = 20,
+        Marked { mark = 1, rewinds = 2 } = 21,
+        Erased { erasure = 1 } = 22,
+        Noted { notes = 1 } = 23,
     }
 }
 
@@ -216,14 +234,14 @@ pub fn merge(records: Vec<QueueRecord>) -> Vec<QueueRecord> {
     }
     for record in &mut merged {
         if let Change::Acked { ranges } = &mut record.change {
-            join(ranges);
+            *ranges = joined(std::mem::take(ranges));
         }
     }
     merged
 }
 
 /// Sorts ranges and merges those that touch or overlap.
-fn join(ranges: &mut Vec<OffsetRange>) {
+pub(super) fn joined(mut ranges: Vec<OffsetRange>) -> Vec<OffsetRange> {
     ranges.sort_unstable_by_key(|range| range.start);
     ranges.dedup_by(|next, last| {
         let touches = next.start <= last.end;
@@ -232,6 +250,7 @@ fn join(ranges: &mut Vec<OffsetRange>) {
         }
         touches
     });
+    ranges
 }
 
 impl fmt::Display for QueueRecord {
@@ -274,6 +293,9 @@ impl fmt::Display for QueueRecord {
             Change::Copied { target, ranges } => write!(f, "copied group={group} target={target}{}", Words(ranges)),
             Change::Delayed { spans } => write!(f, "delayed group={group} spans={}", spans.len()),
             Change::Trimmed { start } => write!(f, "trimmed group={group} start={start}"),
+            Change::Marked { mark, rewinds } => write!(f, "marked group={group} id={} rewinds={rewinds}", mark.id),
+            Change::Erased { erasure } => write!(f, "erased below={}{}", erasure.below, Words(&erasure.ranges)),
+            Change::Noted { notes } => write!(f, "noted notes={}", notes.len()),
             Change::Deleted => write!(f, "deleted group={group}"),
         }
     }

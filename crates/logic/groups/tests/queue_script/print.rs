@@ -17,6 +17,7 @@ fn answer(answer: &Answer) -> String {
     let done = |_: &()| "done".to_owned();
     match answer {
         Answer::Acquire(acquired) => leases(acquired),
+        Answer::Assignment(answer) => format!("{answer:?}"),
         Answer::Settle(answer) => result(answer, |results| {
             let mut texts: Vec<_> = results.iter().map(|one| result(one, settled)).collect();
             texts.dedup();

@@ -223,6 +223,8 @@ pub enum CommandError {
     SettingOfPolicy { name: TopicName, setting: crate::Setting },
     #[error("cannot create the SQS queue '{name}': the topic of that name {reason}; choose another name")]
     TopicUnfitForSqs { name: TopicName, reason: &'static str },
+    #[error("topic '{name}' cannot be like this: {reason}; use another topic")]
+    UnfitForStream { name: TopicName, reason: &'static str },
     #[error("the webhook {name:?} is invalid: {reason}")]
     InvalidWebhook { name: String, reason: &'static str },
     #[error("there is no webhook '{name}'")]

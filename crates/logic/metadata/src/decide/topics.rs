@@ -54,6 +54,7 @@ pub(super) fn create(
         origin: None,
         creator: shares::creator(image, context),
     };
+    super::streams::check(None, &topic)?;
     let mut records = vec![MetadataRecord::TopicCreated(topic.clone())];
     if command.is_validate_only {
         shares::check(image, &std::mem::take(&mut records), context)?;
@@ -97,6 +98,7 @@ pub(super) fn alter(
             records.push(MetadataRecord::PartitionsAdded { topic: after.id, first, assignments });
         }
     }
+    super::streams::check(Some(before), &after)?;
     Ok(Decision { records, reply: Reply::Topic(Arc::new(after)) })
 }
 

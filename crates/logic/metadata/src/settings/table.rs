@@ -26,6 +26,8 @@ pub enum Unit {
     Ratio,
     /// Any short text: the setting is one of Kafka's that has nothing to control here.
     Unused,
+    /// Any short text.
+    Text,
     /// No number: a [`QueueRetention`] as text.
     Queues,
     /// No number: the name of a [`TimestampType`].
@@ -237,6 +239,10 @@ settings! {
     SegmentMs: "segment.ms", Milliseconds, Number(7 * 86_400_000), 1 => NUMBER_MAX, false, ZERO,
         "A partition starts a new segment file when the active one is older than this. The age is checked every five \
          seconds.";
+    /// `stream.name`
+    StreamName: "stream.name", Text, Fixed(""), 0 => 0, false, EIGHTEEN,
+        "Makes a new topic the stream with this name. It has one partition, and its records get the node's time, which \
+         never falls, so that they have ids in ascending order.";
     /// `unclean.leader.election.enable`
     UncleanLeaderElectionEnable: "unclean.leader.election.enable", Fixed, Fixed("false"), 0 => 0, false, ONE,
         "An out-of-sync replica never becomes the leader.";

@@ -81,6 +81,10 @@ impl Leader<'_> {
                 Ok(Reply::default())
             }),
             Call::Attend(attendance) => Box::pin(self.attend(attendance)),
+            Call::Stream(call) => Box::pin(async {
+                let reply = crate::streams::answer(self.service, &self.replica, &self.queue, call).await?;
+                Ok(Reply { stream: Some(Box::new(reply)), ..Reply::default() })
+            }),
         }
     }
 
@@ -102,7 +106,7 @@ impl Leader<'_> {
         {
             self.queue.abandon(std::mem::take(&mut taking)).await;
             records.take();
-            self.queue.inspect(|_, _, _| ()).await?;
+            self.queue.until_scanned().await?;
             self.queue.take_more(&mut taking, take.max, &terms, &mut records).await?;
         }
         let taken = self.queue.confirm(taking).await?;

@@ -36,6 +36,8 @@ impl Worker {
             decode(&nodes.call(leader, traffic, method, wire::encode(FORMAT, ask), CALL_TIMEOUT).await?)
         };
         match &ask.call {
+            // A stream exists only where every node knows it, so this one has not introduced itself yet.
+            Call::Stream(_) => Err(leader.unavailable("cannot be reached from this node")),
             Call::Wait { wait_ms, .. } => {
                 tokio::time::sleep(Duration::from_millis(POLL_MS.min(*wait_ms))).await;
                 Ok(Reply { ready: 1, ..Reply::default() })

@@ -17,8 +17,10 @@ impl Worker {
     /// Has the leader answer a call, on this node or on another one. A `Take` holds memory, so it does not wait for an election.
     pub(crate) fn call(&self, partition: u32, call: Call) -> BoxFuture<'_, Result<Reply>> {
         let (topic, partition) = (self.topic.id, PartitionId::new(partition));
-        let poller =
-            self.is_polling.then_some(self.is_pinned).filter(|_| matches!(call, Call::Take(_) | Call::Wait { .. }));
+        let poller = self
+            .is_polling
+            .then_some(self.is_pinned)
+            .filter(|_| matches!(call, Call::Take(_) | Call::Wait { .. } | Call::Stream(_)));
         let ask = Ask { topic, call, partition, names: Some((self.group.clone(), self.name.clone())), poller };
         Box::pin(async move {
             let mut search = self.service.search(TopicPartition { topic, partition }, true);
@@ -62,7 +64,9 @@ impl Worker {
         if !self.service.peers.understands(leader.node, FeatureLevel::FOURTEEN) {
             return Box::pin(self.call_older(leader, ask)).await;
         }
-        let (effect, limit) = match ask.call {
+        let (effect, limit) = match &ask.call {
+            Call::Stream(call) if call.only_waits() => (Effect::None, None),
+            Call::Stream(call) if !call.only_reads() => (Effect::Change, Some(CALL_TIMEOUT)),
             Call::Wait { wait_ms: 1.., .. } | Call::Attend(_) => (Effect::None, None),
             Call::Store { .. } | Call::Settle { .. } => (Effect::Change, Some(CALL_TIMEOUT)),
             _ => (Effect::None, Some(CALL_TIMEOUT)),

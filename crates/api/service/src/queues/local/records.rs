@@ -44,7 +44,7 @@ impl Body {
     }
 
     /// A message in memory has no record.
-    pub(in crate::queues) fn into_record(self) -> Option<v1::Record> {
+    pub(crate) fn into_record(self) -> Option<v1::Record> {
         if let Self::Record(record) = self { Some(message_of(record)) } else { None }
     }
 
@@ -68,7 +68,7 @@ pub(crate) struct Records {
     bodies: Vec<Body>,
     pub(in crate::queues) bytes: usize,
     /// The size of the message that did not fit.
-    pub(in crate::queues) next_bytes: usize,
+    pub(crate) next_bytes: usize,
     /// Set for a reader of one answer. Any other reads ahead, and takes a first message of any size.
     limit: Option<Limit>,
     /// Sorted by offset.
@@ -83,7 +83,7 @@ struct Limit {
 
 impl Records {
     /// Returns a reader for one answer, in which each message has the name of its topic.
-    pub(in crate::queues) fn within(bytes: usize, topic: &str) -> Self {
+    pub(crate) fn within(bytes: usize, topic: &str) -> Self {
         Self { limit: Some(Limit { bytes, name_bytes: topic.len() }), ..Self::default() }
     }
 

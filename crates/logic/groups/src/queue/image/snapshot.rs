@@ -9,13 +9,13 @@ use super::{Endings, Queue, QueuesImage};
 use crate::queue::record::{DecodeError, FORMAT};
 use crate::queue::results;
 
-message! { QueuesImage { revision = 1, queues = 2 with queues, results = 3 with results, acked_in = 4 } }
+message! { QueuesImage { revision = 1, queues = 2 with queues, results = 3 with results, acked_in = 4, erased = 5, notes = 6 } }
 
 // Field 1 is the queue group: see `queues`.
 message! {
     Queue {
         config = 2, start = 3, done = 4, entries = 5, pause = 6, acked = 7, dropped = 8, trimmed = 9, retained = 10,
-        endings = 11, priorities = 12, handover = 13, copies = 14, delays = 15,
+        endings = 11, priorities = 12, handover = 13, copies = 14, delays = 15, mark = 16,
     }.check()
 }
 

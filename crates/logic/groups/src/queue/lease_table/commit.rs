@@ -46,8 +46,12 @@ impl LeaseTable {
             | Change::AckedIn { .. }
             | Change::HandedOver { .. }
             | Change::Copied { .. }
+            | Change::Erased { .. }
+            | Change::Noted { .. }
+            | Change::Marked { rewinds: false, .. }
             | Change::Delayed { .. }
             | Change::Indexed { .. } => {}
+            Change::Marked { mark, rewinds: true } => self.rewind(view, mark.offset),
             Change::Died { offset, .. } => {
                 self.locked.remove(offset);
                 self.delays.remove(OffsetRange::new(*offset, offset.saturating_add(1)));

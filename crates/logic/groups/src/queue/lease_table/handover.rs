@@ -45,7 +45,8 @@ pub(super) struct Handed {
 
 impl Handed {
     fn note(&mut self, handover: &Handover) {
-        (self.is_recorded, self.are_deliveries_recorded) = (!handover.workers.is_empty(), handover.workers.is_empty());
+        self.is_recorded = !handover.workers.is_empty() || handover.assignments.is_some();
+        self.are_deliveries_recorded = !self.is_recorded;
     }
 }
 
@@ -63,10 +64,12 @@ impl LeaseTable {
             workers.entry(worker.clone()).or_default().push(lease);
         }
         let knows_deliveries = self.handed.passes_deliveries && step.view.queue.start() < step.view.context.log_end;
-        if !workers.is_empty() || knows_deliveries {
+        let assignments = self.hand_over_assignments(step.view.now(), limits::HANDOVER_BYTES_MAX.saturating_sub(bytes));
+        if !workers.is_empty() || knows_deliveries || assignments.is_some() {
             let delivered = if knows_deliveries { self.delivered(step.view) } else { RangeSet::default() };
             let (at, workers) = (step.view.wall(), workers.into_iter().collect());
-            let handover = Handover { at, workers, knows_deliveries, delivered };
+            let handover =
+                Handover { at, workers, knows_deliveries, delivered, assignments: assignments.map(Box::new) };
             self.handed.note(&handover);
             step.record(Change::HandedOver { handover: Some(handover) });
         }
@@ -92,7 +95,8 @@ impl LeaseTable {
 
     fn lease_of(&self, slot: &Slot, now: Moment) -> Option<(&WorkerId, HandedLease)> {
         let State::Leased { serial, worker, since, deadline } = slot.state else { return None };
-        if deadline == super::holds::NEVER || self.workers.locking.contains(&worker) || self.follows_unleased(slot) {
+        if deadline >= super::assign::ASSIGNED || self.workers.locking.contains(&worker) || self.follows_unleased(slot)
+        {
             return None;
         }
         let lease = HandedLease {
@@ -121,6 +125,7 @@ impl LeaseTable {
         let Some(handover) = view.queue.handover() else { return };
         self.handed.note(handover);
         let passed_ms = view.wall().ms_since(handover.at);
+        handover.assignments.iter().for_each(|handed| self.take_over_assignments(view, handed, passed_ms));
         // A clock that is behind by more than the rest of a lease cannot tell whether that has expired.
         let distance_ms = passed_ms.max(handover.at.ms_since(view.wall()));
         for (worker, leases) in &handover.workers {

@@ -197,7 +197,7 @@ impl LeaseTable {
     }
 
     /// Ends a lease and locks its message until the record about it is committed.
-    fn lock(&mut self, lease: &ActiveLease, is_ack: bool, backoff_until: Moment) {
+    pub(super) fn lock(&mut self, lease: &ActiveLease, is_ack: bool, backoff_until: Moment) {
         self.slots.forget_releases(lease.slot.offset);
         self.unindex(lease.slot.offset, State::Settling { serial: lease.serial, is_ack, backoff_until });
     }
@@ -243,7 +243,7 @@ impl LeaseTable {
         settled
     }
 
-    fn attempt(&self, step: &Step<'_>, lease: &ActiveLease, number: u32, reason: Reason) -> Attempt {
+    pub(super) fn attempt(&self, step: &Step<'_>, lease: &ActiveLease, number: u32, reason: Reason) -> Attempt {
         let duration_ms = step.view.now().get().saturating_sub(lease.since.get());
         let worker = match lease.slot.state {
             State::Leased { worker, .. } => self.workers.name(worker).cloned(),

@@ -1,0 +1,265 @@
+//! The subscriptions of this node, and the messages that wait for each subscriber.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+
+use bytes::Bytes;
+use highwater_metadata::Access;
+use highwater_runtime::admission::{ByteBudget, BytePermit};
+use highwater_types::{ErrorCode, Operation, QuotaKind};
+use tokio::sync::Notify;
+
+use super::{Kind, Publication, access, check_name};
+use crate::{ApiError, Budget, Result, Service, locked};
+
+/// The most bytes that wait for one subscriber.
+pub const BACKLOG_BYTES_MAX: usize = 32 << 20;
+/// What a message takes beside its name and its body.
+const NOTICE_BYTES: usize = 96;
+/// Every publication is compared with every pattern, so these are short and few.
+const PATTERN_BYTES_MAX: usize = 256;
+const PATTERNS_MAX: usize = 1_000;
+
+/// Returns whether a pattern matches the name of a channel.
+pub type Matcher = fn(&[u8], &[u8]) -> bool;
+
+type Subject = (Kind, Bytes);
+
+#[derive(Debug, Default)]
+pub(crate) struct Subscriptions {
+    by_subject: Mutex<BTreeMap<Subject, BTreeMap<u64, Arc<Inbox>>>>,
+    next_id: AtomicU64,
+}
+
+/// A message for one subscription.
+#[derive(Debug)]
+pub struct Notice {
+    /// The pattern that has matched, unless the subscription names the channel.
+    pub pattern: Option<Bytes>,
+    message: Arc<(Publication, BytePermit)>,
+}
+
+impl Notice {
+    pub fn publication(&self) -> &Publication {
+        &self.message.0
+    }
+}
+
+#[derive(Debug)]
+struct Inbox {
+    matcher: Matcher,
+    backlog: Mutex<Backlog>,
+    filled: Notify,
+}
+
+#[derive(Debug, Default)]
+struct Backlog {
+    notices: VecDeque<Notice>,
+    bytes: usize,
+    /// True once messages were dropped.
+    is_broken: bool,
+}
+
+fn size_of(publication: &Publication) -> usize {
+    publication.channel.len() + publication.body.len() + NOTICE_BYTES
+}
+
+impl Inbox {
+    /// Returns whether the subscriber gets the message.
+    fn push(&self, notice: Notice) -> bool {
+        let (mut backlog, bytes) = (locked(&self.backlog), size_of(notice.publication()));
+        if backlog.is_broken || backlog.bytes + bytes > BACKLOG_BYTES_MAX {
+            drop(backlog);
+            self.abandon();
+            return false;
+        }
+        backlog.bytes += bytes;
+        backlog.notices.push_back(notice);
+        self.filled.notify_one();
+        true
+    }
+
+    fn abandon(&self) {
+        *locked(&self.backlog) = Backlog { is_broken: true, ..Backlog::default() };
+        self.filled.notify_one();
+    }
+}
+
+impl Subscriptions {
+    /// Returns the number of subscriptions that have got a message. Without memory for it, the slowest subscribers give way.
+    pub(super) fn deliver(&self, publication: &Publication, memory: &ByteBudget) -> u64 {
+        let (Publication { kind, channel, body }, by_subject) = (publication, locked(&self.by_subject));
+        let named =
+            by_subject.get(&(*kind, channel.clone())).into_iter().flat_map(BTreeMap::values).map(|inbox| (None, inbox));
+        let patterns = by_subject.range((Kind::Pattern, Bytes::new())..(Kind::Separate, Bytes::new()));
+        let matching = patterns.filter(|((_, pattern), inboxes)| {
+            *kind == Kind::Channel && inboxes.values().next().is_some_and(|inbox| (inbox.matcher)(pattern, channel))
+        });
+        let matching =
+            matching.flat_map(|((_, pattern), inboxes)| inboxes.values().map(move |inbox| (Some(pattern), inbox)));
+        let receivers: Vec<_> = named.chain(matching).collect();
+        if receivers.is_empty() {
+            return 0;
+        }
+        let permit = loop {
+            if let Some(permit) = memory.try_acquire(size_of(publication)) {
+                break permit;
+            }
+            let all = by_subject.values().flat_map(BTreeMap::values).map(|inbox| (locked(&inbox.backlog).bytes, inbox));
+            match all.filter(|(bytes, _)| *bytes > 0).max_by_key(|(bytes, _)| *bytes) {
+                Some((_, slowest)) => slowest.abandon(),
+                None => return 0,
+            }
+        };
+        // Copies, because slices would keep the whole buffers that they were read into.
+        let copy =
+            Publication { kind: *kind, channel: Bytes::copy_from_slice(channel), body: Bytes::copy_from_slice(body) };
+        let message = Arc::new((copy, permit));
+        let notice = |pattern: Option<&Bytes>| Notice { pattern: pattern.cloned(), message: Arc::clone(&message) };
+        receivers.into_iter().filter(|(pattern, inbox)| inbox.push(notice(*pattern))).count() as u64
+    }
+
+    pub(super) fn count(&self, kind: Kind, names: Option<&[Bytes]>) -> Vec<(Bytes, u64)> {
+        let by_subject = locked(&self.by_subject);
+        let subjects: Vec<_> = match names {
+            Some(names) => names.iter().filter_map(|name| by_subject.get_key_value(&(kind, name.clone()))).collect(),
+            None => by_subject.iter().filter(|((its, _), _)| *its == kind).collect(),
+        };
+        let counts: BTreeMap<_, _> =
+            subjects.into_iter().map(|((_, name), inboxes)| (name.clone(), inboxes.len() as u64)).collect();
+        counts.into_iter().collect()
+    }
+}
+
+/// The subscriptions of one connection. They end when it is dropped.
+#[derive(Debug)]
+pub struct Subscriber {
+    service: Service,
+    id: u64,
+    inbox: Arc<Inbox>,
+    /// Each with the permission that it needs.
+    subjects: BTreeMap<Subject, (Access<'static>, BytePermit)>,
+    counts: BTreeMap<Kind, usize>,
+}
+
+impl Subscriber {
+    pub(super) fn new(service: Service, matcher: Matcher) -> Self {
+        let id = service.subscriptions.next_id.fetch_add(1, Ordering::Relaxed);
+        let inbox = Arc::new(Inbox { matcher, backlog: Mutex::default(), filled: Notify::new() });
+        Self { service, id, inbox, subjects: BTreeMap::new(), counts: BTreeMap::new() }
+    }
+
+    /// Subscribes, unless it has already. `fixed` is the part of a pattern with which every matching name begins.
+    ///
+    /// # Errors
+    /// When the client may not read all these channels, or has too many subscriptions.
+    pub fn subscribe(&mut self, kind: Kind, name: &[u8], fixed: &[u8]) -> Result<()> {
+        let needed = match kind {
+            Kind::Pattern => {
+                let prefix = highwater_metadata::queue_names::of_prefix(&String::from_utf8_lossy(fixed));
+                Access { is_prefix: true, ..Access::topic(Operation::Read, &prefix) }.into_owned()
+            }
+            Kind::Channel | Kind::Separate => access(Operation::Read, name),
+        };
+        self.service.check("subscribe", &needed).and_then(|()| check_name(name))?;
+        let subject = (kind, Bytes::copy_from_slice(name));
+        if self.subjects.contains_key(&subject) {
+            return Ok(());
+        }
+        if kind == Kind::Pattern && (name.len() > PATTERN_BYTES_MAX || self.count(kind) >= PATTERNS_MAX) {
+            return Err(ApiError::invalid(format!(
+                "a connection has at most {PATTERNS_MAX} patterns of {PATTERN_BYTES_MAX} bytes"
+            )));
+        }
+        let full = || ApiError::new(ErrorCode::Overloaded, "this user or node has too many subscriptions; end some");
+        let place = self.service.budget(Budget::Channels).try_acquire(1).ok_or_else(full)?;
+        locked(&self.service.subscriptions.by_subject)
+            .entry(subject.clone())
+            .or_default()
+            .insert(self.id, Arc::clone(&self.inbox));
+        self.subjects.insert(subject, (needed, place));
+        *self.counts.entry(kind).or_default() += 1;
+        Ok(())
+    }
+
+    pub fn unsubscribe(&mut self, kind: Kind, name: &[u8]) {
+        let subject = (kind, Bytes::copy_from_slice(name));
+        if self.subjects.remove(&subject).is_some() {
+            self.counts.entry(kind).and_modify(|count| *count -= 1);
+            self.leave(&subject);
+        }
+    }
+
+    fn leave(&self, subject: &Subject) {
+        let mut by_subject = locked(&self.service.subscriptions.by_subject);
+        if by_subject.get_mut(subject).is_some_and(|inboxes| inboxes.remove(&self.id).is_some() && inboxes.is_empty()) {
+            by_subject.remove(subject);
+        }
+    }
+
+    pub fn count(&self, kind: Kind) -> usize {
+        self.counts.get(&kind).copied().unwrap_or(0)
+    }
+
+    pub fn names(&self, kind: Kind) -> Vec<Bytes> {
+        self.subjects.keys().filter(|(its, _)| *its == kind).map(|(_, name)| name.clone()).collect()
+    }
+
+    /// Resolves when [`Subscriber::try_next`] may have something. Cancel-safe.
+    pub async fn filled(&self) {
+        while let Some(pause) = self.service.consumer_pause() {
+            tokio::time::sleep(pause).await;
+        }
+        let is_quiet = |backlog: &Backlog| backlog.notices.is_empty() && !backlog.is_broken;
+        if is_quiet(&locked(&self.inbox.backlog)) {
+            self.inbox.filled.notified().await;
+        }
+    }
+
+    /// Resolves when the subscriber has lost messages. Cancel-safe.
+    pub async fn broken(&self) {
+        while !locked(&self.inbox.backlog).is_broken {
+            self.inbox.filled.notified().await;
+        }
+    }
+
+    /// Returns the next message that the client may read.
+    ///
+    /// # Errors
+    /// When the subscriber has lost messages, or the permission for a subscription.
+    pub fn try_next(&self) -> Result<Option<Notice>> {
+        while let Some(notice) = self.pop()? {
+            let Publication { kind, channel, body } = notice.publication();
+            let subject =
+                notice.pattern.clone().map_or_else(|| (*kind, channel.clone()), |pattern| (Kind::Pattern, pattern));
+            let Some((needed, _)) = self.subjects.get(&subject) else { continue };
+            if self.service.login().name().is_some() {
+                self.service.check("subscribe", needed)?;
+                if notice.pattern.is_some() && !self.service.may(&access(Operation::Read, channel)) {
+                    continue;
+                }
+            }
+            self.service.charge(QuotaKind::ConsumerByteRate, &|| body.len());
+            return Ok(Some(notice));
+        }
+        Ok(None)
+    }
+
+    fn pop(&self) -> Result<Option<Notice>> {
+        let mut backlog = locked(&self.inbox.backlog);
+        if backlog.is_broken {
+            let text = "this subscriber was too far behind and has lost messages; read faster, or use a stream";
+            return Err(ApiError::new(ErrorCode::Overloaded, text));
+        }
+        let notice = backlog.notices.pop_front();
+        backlog.bytes -= notice.as_ref().map_or(0, |notice| size_of(notice.publication()));
+        Ok(notice)
+    }
+}
+
+impl Drop for Subscriber {
+    fn drop(&mut self) {
+        self.subjects.keys().for_each(|subject| self.leave(subject));
+    }
+}

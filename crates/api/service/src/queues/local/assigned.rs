@@ -1,0 +1,122 @@
+//! The assignments of a queue, its place in the log, and the other queues of its partition.
+
+use std::ops::RangeInclusive;
+
+use highwater_broker::partition::PartitionHandle;
+use highwater_groups::queue::{
+    Answer, Assigned, Assignee, Assignment, Command, Mark, Queue, QueueConfig, QueuesImage, RangeSet, Reassigned,
+    Stats, WorkerId,
+};
+use highwater_types::{ErrorCode, Offset, OffsetRange, RecordId};
+
+use super::{LocalQueue, mismatched};
+use crate::Result;
+
+/// The name of the group and the worker in a call that concerns neither.
+pub(in crate::queues) const NO_NAME: &str = "-";
+
+/// What a queue says about its assignments at one moment.
+pub(crate) struct Assignments {
+    pub(crate) stats: Stats,
+    /// The number of assigned messages, and their lowest and highest id.
+    pub(crate) count: usize,
+    pub(crate) span: Option<(RecordId, RecordId)>,
+    /// Those that were asked for.
+    pub(crate) messages: Vec<Assigned>,
+    pub(crate) assignees: Vec<Assignee>,
+    /// The highest id that was delivered, if this leader knows it.
+    pub(crate) last: Option<RecordId>,
+    /// The first message that was not delivered.
+    pub(crate) next: Offset,
+}
+
+impl LocalQueue {
+    /// Returns a handle for the operations that concern all queues of a partition.
+    pub(crate) fn without_group(partition: PartitionHandle) -> Result<Self> {
+        Self::of_node(partition, NO_NAME)
+    }
+
+    fn with_image<T: Default>(&self, look: impl FnOnce(&QueuesImage) -> T) -> T {
+        self.partition().map(|partition| partition.queues().with_image(look)).unwrap_or_default()
+    }
+
+    /// Returns all queues of the partition.
+    pub(crate) fn siblings(&self) -> Vec<Self> {
+        self.with_image(|image| {
+            image.queues().map(|(group, _)| Self { group: group.clone(), ..self.clone() }).collect()
+        })
+    }
+
+    /// Returns the parts of a range that every queue of the partition has finished.
+    pub(crate) fn finished_by_all(&self, range: OffsetRange) -> Vec<OffsetRange> {
+        let mut finished: RangeSet = [range].into_iter().collect();
+        self.with_image(|image| {
+            image.queues().flat_map(|(_, queue)| queue.unfinished(range)).for_each(|open| finished.remove(open));
+        });
+        finished.iter().collect()
+    }
+
+    pub(crate) async fn assign(&self, command: Assignment) -> Result<Reassigned> {
+        match self.ask(Command::Assignment(Box::new(command))).await? {
+            Answer::Assignment(answer) => Ok(*answer),
+            other => Err(mismatched(&other)),
+        }
+    }
+
+    /// Does the same in every queue of the partition.
+    pub(crate) async fn assign_in_all(&self, command: Assignment) -> Result<()> {
+        for queue in self.siblings() {
+            match queue.assign(command.clone()).await {
+                Err(error) if error.code != ErrorCode::UnknownGroup => return Err(error),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Lists up to `max` assigned messages that have been idle for long enough, of one assignee or of all.
+    pub(crate) async fn assignments(
+        &self,
+        ids: RangeInclusive<RecordId>,
+        max: usize,
+        of: Option<WorkerId>,
+        idle_ms_min: u64,
+    ) -> Result<Assignments> {
+        let holes = self.holes();
+        self.inspect(move |leases, queue, context| {
+            let idle = leases.assigned_in(ids, of.as_ref(), context.now).filter(|it| it.idle_ms >= idle_ms_min);
+            let ((count, span), (last, next)) = (leases.assigned_span(), leases.position(queue));
+            let (stats, assignees) = (leases.stats(queue, context, &holes), leases.assignees(context));
+            Assignments { stats, count, span, messages: idle.take(max).collect(), assignees, last, next }
+        })
+        .await
+    }
+
+    /// Waits until the queue has read what was stored before the call, as far as it looks ahead.
+    pub(crate) async fn until_scanned(&self) -> Result<()> {
+        self.inspect(|_, _, _| ()).await
+    }
+
+    pub(crate) fn mark(&self) -> Mark {
+        self.with_image(|image| image.queue(&self.group).map(Queue::mark).unwrap_or_default())
+    }
+
+    /// Creates the queue at a mark. Returns false if it exists, and so stays as it is.
+    pub(crate) async fn create_with_mark(&self, config: QueueConfig, mark: Mark) -> Result<bool> {
+        let is_new = self.engine()?.create_at(&self.group, config, mark.offset).await?;
+        if is_new && (mark.id, mark.messages_before) != (RecordId::MIN, None) {
+            self.ask(Command::Mark { mark, rewinds: false }).await?;
+        }
+        Ok(is_new)
+    }
+
+    /// Cancels the messages that wait before a mark, and makes all behind it deliverable.
+    pub(crate) async fn seek(&self, mark: Mark) -> Result<()> {
+        self.purge_with(|| Command::Purge { end: mark.offset, holes: self.holes() }).await?;
+        self.ask(Command::Mark { mark, rewinds: true }).await.map(drop)
+    }
+
+    pub(crate) async fn delete(&self) -> Result<()> {
+        self.ask(Command::Delete).await.map(drop)
+    }
+}

@@ -1,0 +1,164 @@
+//! Streams: topics with one partition whose clients name records by ids, delete single ones, and keep the messages of a queue
+//! group under names of their own. A name may also stand for a lock or a small sorted set.
+//!
+//! ```text
+//!   Stream ──call, here or over the relay──► Leader ─┬─► appender ──► the partition's writer
+//!                                                    ├─► the log, for reads and searches by id
+//!                                                    └─► the queue engine: assignments, erasures and notes
+//! ```
+//!
+//! Owns: the topics of names, and their permissions; the order of ids; expiry.
+//!
+//! Never: keeps state beside the partition's. The reasons are in `docs/adr/144`.
+
+mod appender;
+mod calls;
+mod entries;
+mod groups;
+mod keys;
+mod leader;
+
+use std::sync::Arc;
+
+use highwater_groups::queue::{GroupId, WorkerId};
+use highwater_metadata::{Access, Topic, queue_names};
+use highwater_routing::topology::DEFAULT_VHOST;
+use highwater_types::{ErrorCode, Operation, TopicName};
+
+pub use highwater_groups::queue::assignment::{Assigned, Assignee, Count, Selection, Transfer};
+
+pub(crate) use self::appender::{Appenders, Foreign};
+pub use self::calls::{
+    Added, Condition, Entry, GroupState, IdChoice, Keep, LastId, NewEntry, References, Refused, Removal, Span, Summary,
+    Trim, ValueKind,
+};
+pub(crate) use self::calls::{StreamCall, StreamReply};
+pub use self::entries::{Entries, Limits};
+pub use self::groups::{Group, PENDING_MAX, Pending, Placement};
+pub(crate) use self::leader::answer;
+use crate::queues::{Call, Worker};
+use crate::{ApiError, Result, Service};
+
+/// The longest name, in bytes.
+pub const NAME_BYTES_MAX: usize = 4_000;
+/// Ends the names of the topics for locks and sorted sets. No name of a stream has a space.
+const OF_VALUES: &str = " values";
+
+/// A name as one client uses it. Each operation checks its permissions, and returns `None` if there is no such stream.
+#[derive(Clone, Debug)]
+pub struct Stream {
+    service: Service,
+    name: String,
+    /// The name of its topic, which rules refer to.
+    topic: TopicName,
+}
+
+/// What a name stands for. Each kind has a topic of its own, so neither has to be asked about the other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Kind {
+    Entries,
+    Values,
+}
+
+fn topic_of(name: &str) -> String {
+    queue_names::of_queue(DEFAULT_VHOST, name)
+}
+
+/// Returns the name under which clients find the stream of a topic. One that was restored under another name has that.
+fn name_of(topic: &Topic) -> Option<&str> {
+    let name = topic.settings.stream_name()?;
+    Some(if topic_of(name) == topic.name.as_str() { name } else { topic.name.as_str() })
+}
+
+impl Service {
+    pub(crate) fn stream_named(&self, name: String) -> Result<Stream> {
+        if name.is_empty()
+            || name.len() > NAME_BYTES_MAX
+            || name.contains(|it: char| it.is_control() || it.is_whitespace())
+        {
+            return Err(ApiError::invalid(format!("a name must have 1 to {NAME_BYTES_MAX} bytes, and no spaces")));
+        }
+        Ok(Stream { service: self.clone(), topic: TopicName::new(&topic_of(&name))?, name })
+    }
+
+    /// Returns the names of the streams that the client may see.
+    pub(crate) fn stream_names(&self) -> Result<Vec<String>> {
+        self.check_contact("list_streams")?;
+        let topics = self.visible_topics();
+        let names = topics.iter().filter_map(|topic| name_of(topic)).filter(|name| !name.ends_with(OF_VALUES));
+        Ok(names.map(str::to_owned).collect())
+    }
+}
+
+impl Stream {
+    /// Returns the time of this node.
+    pub fn now(&self) -> highwater_types::Timestamp {
+        self.service.clock.now()
+    }
+
+    fn access(&self, operation: Operation) -> Access<'_> {
+        Access::topic(operation, self.topic.as_str())
+    }
+
+    /// Returns the topic for a kind. Fails if another topic has its name, which no client of streams may change or delete.
+    fn find(&self, kind: Kind) -> Result<Option<Arc<Topic>>> {
+        let image = self.service.router.image();
+        let (name, found) = match kind {
+            Kind::Entries => (None, image.topic(&self.topic)),
+            Kind::Values => {
+                let name = self.name_for(kind);
+                let found = image.topic(&TopicName::new(&topic_of(&name))?);
+                (Some(name), found)
+            }
+        };
+        let name = name.as_deref().unwrap_or(&self.name);
+        match found {
+            Some(topic) if topic.settings.stream_name() != Some(name) && name_of(topic) != Some(name) => {
+                let advice = "use another name, or create the topic with the setting 'stream.name'";
+                Err(ApiError::new(
+                    ErrorCode::TopicExists,
+                    format!("topic '{}' is not this stream; {advice}", topic.name),
+                ))
+            }
+            found => Ok(found.cloned()),
+        }
+    }
+
+    fn name_for(&self, kind: Kind) -> String {
+        [self.name.as_str(), if kind == Kind::Values { OF_VALUES } else { "" }].concat()
+    }
+
+    /// Checks a permission, and has the leader answer a call.
+    async fn ask(
+        &self,
+        action: &'static str,
+        operation: Operation,
+        kind: Kind,
+        call: StreamCall,
+    ) -> Result<Option<StreamReply>> {
+        self.service.hold_access(action, &self.access(operation))?;
+        self.call(kind, None, call).await
+    }
+
+    /// Has the leader answer a call, for a queue group and a worker if there are names.
+    async fn call(
+        &self,
+        kind: Kind,
+        names: Option<(GroupId, WorkerId)>,
+        call: StreamCall,
+    ) -> Result<Option<StreamReply>> {
+        let Some(topic) = self.find(kind)? else { return Ok(None) };
+        let (id, router) = (topic.id, &self.service.router);
+        let worker = Worker::of_stream(&self.service, topic, names, matches!(call, StreamCall::Take(_)))?;
+        let is_deleted = |image: &highwater_metadata::MetadataImage| image.topic_by_id(id).is_none();
+        match worker.call(0, Call::Stream(call)).await {
+            Ok(reply) => Ok(Some(reply.stream.map(|reply| *reply).unwrap_or_default())),
+            Err(error) if error.code == ErrorCode::UnknownTopic || is_deleted(&router.image()) => {
+                // The leader has deleted an expired stream, and the client may create the next one at once.
+                let _behind = tokio::time::timeout(keys::METADATA_TIMEOUT, router.until(is_deleted)).await;
+                Ok(None)
+            }
+            Err(error) => Err(error),
+        }
+    }
+}

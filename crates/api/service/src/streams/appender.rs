@@ -1,0 +1,132 @@
+//! The one way into the log of a stream: a task at its leader that gives every record its time or its id, and joins the entries
+//! of all clients into batches. It runs while there are additions.
+//!
+//! Invariants:
+//! - Ids ascend with the offsets, also for the batches of other protocols. A batch is stored only in the term in which the log was
+//!   read for it.
+//! - After a failure, nothing is judged until all that is in the log is committed, and the last id was read again.
+
+mod batches;
+mod order;
+mod task;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use highwater_broker::partition::{Acks, AppendTicket, Conditions};
+use highwater_runtime::admission::BytePermit;
+use highwater_types::batch::ValidBatch;
+use highwater_types::{Timestamp, TopicId};
+use tokio::sync::{mpsc, oneshot};
+
+use self::batches::Slot;
+use super::calls::{Added, Additions, LastId, Refused, Trim};
+use super::leader::Log;
+use crate::local_replica::LocalReplica;
+use crate::{ApiError, Result, Service, locked};
+
+/// The capacity of a task's queue, and the most jobs of one round.
+const JOBS_MAX: usize = 256;
+
+/// The tasks of this node, and the streams that it trims in the background.
+#[derive(Debug, Default)]
+pub(crate) struct Appenders {
+    queues: Mutex<BTreeMap<TopicId, mpsc::Sender<Job>>>,
+    /// Each with the trim that an addition has asked for since.
+    trimming: Mutex<BTreeMap<TopicId, Option<Trim>>>,
+}
+
+struct Job {
+    replica: LocalReplica,
+    work: Work,
+}
+
+enum Work {
+    Entries(Arc<Additions>, oneshot::Sender<Result<Vec<Slot>>>),
+    Foreign(Box<Foreign>, oneshot::Sender<Result<(AppendTicket, Timestamp)>>),
+    SetLast(LastId, oneshot::Sender<Result<Option<Refused>>>),
+}
+
+/// A batch of another protocol.
+pub(crate) struct Foreign {
+    pub(crate) batch: ValidBatch,
+    pub(crate) conditions: Conditions,
+    pub(crate) acks: Acks,
+    pub(crate) permit: BytePermit,
+}
+
+impl Appenders {
+    /// Returns whether the caller has to trim the stream, because nobody else does.
+    pub(super) fn begin_trim(&self, topic: TopicId, trim: Trim) -> bool {
+        locked(&self.trimming).entry(topic).and_modify(|asked| *asked = Some(trim)).or_default().is_none()
+    }
+
+    /// Returns the caller's next trim: one that was asked for in the meantime, or else the `unfinished` one.
+    pub(super) fn next_trim(&self, topic: TopicId, unfinished: Option<Trim>) -> Option<Trim> {
+        let mut trimming = locked(&self.trimming);
+        let next = trimming.remove(&topic).flatten().or(unfinished)?;
+        trimming.insert(topic, None);
+        Some(next)
+    }
+}
+
+impl Service {
+    /// Returns the outcomes of the first entries, and the reason why there are none for the others.
+    pub(super) async fn add_entries(
+        &self,
+        replica: &LocalReplica,
+        additions: Arc<Additions>,
+    ) -> Result<(Vec<Added>, Option<ApiError>)> {
+        let slots = self.ask_appender(replica, |reply| Work::Entries(additions, reply)).await?;
+        let mut added = Vec::with_capacity(slots.len());
+        for (index, slot) in slots.iter().enumerate() {
+            match slot.outcome() {
+                Ok(Ok(outcome)) => added.push(outcome),
+                Ok(Err(original)) => added.push(Box::pin(Log(&replica.handle).original(original)).await),
+                Err(error) if slots.iter().skip(index).any(Slot::is_stored) => {
+                    return Ok((added, Some(crate::forward::done_in_part("some of the entries are stored", &error))));
+                }
+                Err(error) => return Ok((added, Some(error))),
+            }
+        }
+        Ok((added, None))
+    }
+
+    /// Queues a batch for the topic of a stream, and returns the time that its records have got.
+    pub(crate) async fn append_to_stream(
+        &self,
+        replica: &LocalReplica,
+        foreign: Foreign,
+    ) -> Result<(AppendTicket, Timestamp)> {
+        self.ask_appender(replica, |reply| Work::Foreign(Box::new(foreign), reply)).await
+    }
+
+    pub(super) async fn set_last_id(&self, replica: &LocalReplica, last: LastId) -> Result<Option<Refused>> {
+        self.ask_appender(replica, |reply| Work::SetLast(last, reply)).await
+    }
+
+    async fn ask_appender<T>(
+        &self,
+        replica: &LocalReplica,
+        work: impl FnOnce(oneshot::Sender<Result<T>>) -> Work,
+    ) -> Result<T> {
+        let ((reply, answer), topic) = (oneshot::channel(), replica.topic.id);
+        let mut job = Job { replica: replica.clone(), work: work(reply) };
+        // The task closes its queue when it has been idle.
+        while let Err(mpsc::error::SendError(returned)) = self.appender_of(topic).send(job).await {
+            job = returned;
+        }
+        answer.await.map_err(|_| highwater_broker::partition::AppendError::OutcomeUnknown)?
+    }
+
+    fn appender_of(&self, topic: TopicId) -> mpsc::Sender<Job> {
+        let mut queues = locked(&self.appenders.queues);
+        if let Some(queue) = queues.get(&topic).filter(|queue| !queue.is_closed()) {
+            return queue.clone();
+        }
+        let (queue, jobs) = mpsc::channel(JOBS_MAX);
+        self.shutdown.spawn(task::run(self.as_node(), topic, jobs));
+        queues.insert(topic, queue.clone());
+        queue
+    }
+}

@@ -1,0 +1,203 @@
+//! Adds, reads and deletes the entries of a stream, from any node.
+
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use highwater_proto::v1;
+use highwater_runtime::admission::BytePermit;
+use highwater_types::Operation::{AlterConfigs, Delete, Describe, Read, Write};
+use highwater_types::{ErrorCode, PartitionId, QuotaKind, RecordId};
+
+use super::calls::{Added, Additions, Entry, LastId, NewEntry, References, Refused, Removal, Span, Summary, Trim};
+use super::{Kind, Stream, StreamCall};
+use crate::produce::plain::bytes_at_most;
+use crate::queues::Proto;
+use crate::traces::{Delivered, Publishing};
+use crate::{ApiError, Budget, Result};
+
+/// What an entry takes in memory beside its value.
+const ENTRY_BYTES: usize = 128;
+
+/// The entries of an answer.
+#[derive(Debug, Default)]
+pub struct Entries {
+    pub entries: Vec<Entry>,
+    /// Covers their memory, and has to be held until they are sent.
+    pub permit: Option<BytePermit>,
+}
+
+/// Where an answer ends, although there may be more.
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    pub count: usize,
+    /// A larger entry comes alone.
+    pub bytes: usize,
+}
+
+impl Stream {
+    /// Adds entries in order, and returns an outcome for each when a majority has synced them. Without `creates`, a stream
+    /// that does not exist gets none.
+    pub fn add(
+        &self,
+        entries: Vec<NewEntry>,
+        trim: Option<Trim>,
+        creates: bool,
+    ) -> BoxFuture<'_, Result<Option<Vec<Result<Added>>>>> {
+        Box::pin(async move {
+            let (service, count) = (&self.service, entries.len());
+            service.check("add_entries", &self.access(Write))?;
+            if trim.is_some() {
+                service.check("trim_stream", &self.access(Delete))?;
+            }
+            let bytes = entries.iter().map(|entry| entry.value.len()).sum::<usize>();
+            service.pay(QuotaKind::ProducerByteRate, || bytes).await;
+            let budget = service.budget(Budget::ProduceRequests);
+            let _permit = budget.acquire((bytes + count * ENTRY_BYTES).min(budget.total())).await?;
+            let mut span = self.span_of(&entries);
+            let additions = Arc::new(Additions { entries, trim });
+            let add = || self.call(Kind::Entries, None, StreamCall::Add(Arc::clone(&additions)));
+            let reply = if creates { self.creating(Kind::Entries, add).await.map(Some) } else { add().await };
+            let Some(reply) = reply.inspect_err(|error| span.refused(error))? else { return Ok(None) };
+            let mut results: Vec<_> = reply.added.into_iter().map(Ok).collect();
+            if let Some(Proto(failure)) = reply.failure {
+                results.resize(count, Err(ApiError::from_message(failure)));
+            }
+            Ok(Some(results))
+        })
+    }
+
+    fn span_of(&self, entries: &[NewEntry]) -> Publishing {
+        let tracer = self.service.tracer();
+        let record = |entry: &NewEntry| v1::Record { value: Some(entry.value.clone()), ..v1::Record::default() };
+        let batch =
+            || crate::produce::plain::batch_of(&Vec::from_iter(entries.iter().map(record)), self.service.clock.now());
+        tracer.publish(
+            self.topic.as_str(),
+            PartitionId::new(0),
+            tracer.is_on().then(batch).and_then(Result::ok).as_ref(),
+        )
+    }
+
+    /// Returns all entries of a span, or fails if there is no memory for them.
+    pub fn range(&self, mut span: Span) -> BoxFuture<'_, Result<Option<Entries>>> {
+        Box::pin(async move {
+            let mut found = Entries::default();
+            loop {
+                self.service.check_consumer_quota()?;
+                let Some(page) = self.ask("read_stream", Read, Kind::Entries, StreamCall::Read(span)).await? else {
+                    return Ok(None);
+                };
+                span.max = span.max.saturating_sub(page.records.len());
+                self.deliver(None, page.records, &mut found).await?;
+                let last = found.entries.last().map(|entry| entry.id).filter(|_| page.has_more && span.max > 0);
+                match last.and_then(|id| if span.is_reversed { id.previous() } else { id.next() }) {
+                    Some(next) if span.is_reversed => span.last = next,
+                    Some(next) => span.first = next,
+                    None => return Ok(Some(found)),
+                }
+            }
+        })
+    }
+
+    /// Returns the next entries from an id on, as many as fit into the limits and into one answer of the leader.
+    pub fn read(&self, first: RecordId, limits: Limits) -> BoxFuture<'_, Result<Entries>> {
+        Box::pin(async move {
+            self.service.check_consumer_quota()?;
+            let call = StreamCall::Read(Span::from(first, limits.count));
+            let mut records = self.ask("read_stream", Read, Kind::Entries, call).await?.unwrap_or_default().records;
+            let (mut found, mut bytes) = (Entries::default(), 0);
+            let fitting = records.iter().take_while(|record| {
+                bytes += bytes_at_most(&record.0);
+                bytes <= limits.bytes
+            });
+            records.truncate(fitting.count().max(1));
+            self.deliver(None, records, &mut found).await.map(|()| found)
+        })
+    }
+
+    /// Charges records to the client, and adds them to an answer. One that holds memory must not wait for more.
+    pub(super) async fn deliver(
+        &self,
+        group: Option<&str>,
+        records: Vec<Proto<v1::Record>>,
+        to: &mut Entries,
+    ) -> Result<()> {
+        if records.is_empty() {
+            return Ok(());
+        }
+        let (service, memory) = (&self.service, self.service.reader_memory());
+        let bytes: usize = records.iter().map(|record| bytes_at_most(&record.0)).sum();
+        let needed = bytes + records.len() * ENTRY_BYTES;
+        match to.permit.as_mut().map(|permit| memory.budget().try_grow(permit, needed)) {
+            None => to.permit = Some(memory.acquire(needed).await?),
+            Some(true) => {}
+            Some(false) => {
+                let (count, topic) = (to.entries.len(), &self.topic);
+                let text = format!(
+                    "there is no memory for more than {count} entries of '{topic}' in one answer; ask for fewer"
+                );
+                return Err(ApiError::invalid(text));
+            }
+        }
+        service.pay(QuotaKind::ConsumerByteRate, || bytes).await;
+        let tracer = service.tracer();
+        for Proto(record) in records.iter().take_while(|_| tracer.is_on()) {
+            tracer.deliver((self.topic.as_str(), 0), group, Delivered::Record(record));
+        }
+        to.entries.extend(records.into_iter().map(|record| Entry::of(record.0)));
+        Ok(())
+    }
+
+    /// Returns when there may be an entry from an id on, also if the stream does not exist yet. Cancel-safe.
+    pub fn wait(&self, first: RecordId) -> BoxFuture<'_, Result<()>> {
+        Box::pin(self.service.while_allowed(async move {
+            if self.ask("read_stream", Read, Kind::Entries, StreamCall::Wait { first }).await?.is_none() {
+                tokio::select! {
+                    () = self.service.router.until(|image| image.topic(&self.topic).is_some()) => {}
+                    () = self.service.shutdown.requested() => return Err(ApiError::new(ErrorCode::ShuttingDown, "the node is stopping")),
+                }
+            }
+            Ok(())
+        }))
+    }
+
+    pub fn length(&self) -> BoxFuture<'_, Result<u64>> {
+        let call = self.ask("describe_stream", Describe, Kind::Entries, StreamCall::Length {});
+        Box::pin(async move { Ok(call.await?.map_or(0, |reply| reply.count)) })
+    }
+
+    /// Returns the counts, and with `has_ends` the first entry and the last.
+    pub fn describe(&self, has_ends: bool) -> BoxFuture<'_, Result<Option<(Summary, Entries)>>> {
+        Box::pin(async move {
+            let (operation, mut ends) = (if has_ends { Read } else { Describe }, Entries::default());
+            let call = self.ask("describe_stream", operation, Kind::Entries, StreamCall::Describe { has_ends });
+            let Some(reply) = call.await? else { return Ok(None) };
+            self.deliver(None, reply.records, &mut ends).await?;
+            Ok(Some((reply.summary.unwrap_or_default(), ends)))
+        })
+    }
+
+    /// Deletes entries for every reader, and returns an outcome for each.
+    pub fn delete_entries(&self, ids: Vec<RecordId>, references: References) -> BoxFuture<'_, Result<Vec<Removal>>> {
+        let (count, call) = (ids.len(), StreamCall::Delete { ids, references, acks: false });
+        let call = self.ask("delete_entries", Delete, Kind::Entries, call);
+        Box::pin(async move { Ok(call.await?.map_or_else(|| vec![Removal::Missing; count], |reply| reply.removals)) })
+    }
+
+    /// Deletes the oldest entries, and returns their number.
+    pub fn trim(&self, trim: Trim) -> BoxFuture<'_, Result<u64>> {
+        Box::pin(async move {
+            let grant = self.service.authorize("trim_stream", &[self.access(Delete)], &String::new)?;
+            Ok(grant.end(self.call(Kind::Entries, None, StreamCall::Trim(trim)).await)?.map_or(0, |reply| reply.count))
+        })
+    }
+
+    /// Raises the id that later entries have to exceed.
+    pub fn set_last(&self, last: LastId) -> BoxFuture<'_, Result<Option<Result<(), Refused>>>> {
+        Box::pin(async move {
+            let grant = self.service.authorize("set_last_id", &[self.access(AlterConfigs)], &|| last.id.to_string())?;
+            let reply = grant.end(self.call(Kind::Entries, None, StreamCall::SetLast(last)).await)?;
+            Ok(reply.map(|reply| reply.refused.map_or(Ok(()), Err)))
+        })
+    }
+}

@@ -1,0 +1,225 @@
+//! The queue groups of a stream, from any node. Their messages are assigned to names, which outlive connections.
+
+use futures_util::future::BoxFuture;
+use highwater_groups::queue::{GroupId, QueueConfig, WorkerId, limits};
+use highwater_metadata::Access;
+use highwater_types::Operation::{AlterConfigs, Delete, Describe, Read};
+use highwater_types::{ErrorCode, Operation, RecordId};
+
+use super::calls::{GroupState, References, Removal, Span, Take};
+use super::{Assigned, Assignee, Entries, Kind, Limits, Stream, StreamCall, StreamReply, Transfer};
+use crate::{ApiError, Result};
+
+/// The most assigned messages in one list.
+pub const PENDING_MAX: usize = 100_000;
+
+/// A queue group of a stream, and the name under which a client works in it. Its operations fail with
+/// [`ErrorCode::UnknownTopic`] if there is no such stream, and with [`ErrorCode::UnknownGroup`] if that lacks the group.
+#[derive(Clone, Debug)]
+pub struct Group {
+    pub stream: Stream,
+    name: GroupId,
+    worker: WorkerId,
+}
+
+/// Where a group is to continue.
+#[derive(Clone, Copy, Debug)]
+pub struct Placement {
+    /// The id after which it delivers; `None` for the last one of the stream.
+    pub after: Option<RecordId>,
+    /// The number of entries up to there, which is shown until the group reads.
+    pub entries_read: Option<u64>,
+}
+
+/// A group with some of its assigned messages.
+#[derive(Debug)]
+pub struct Pending {
+    pub state: GroupState,
+    pub assignees: Vec<Assignee>,
+    pub messages: Vec<Assigned>,
+}
+
+impl Stream {
+    /// Returns a group. Without a `worker`, the client neither takes messages nor stands for an assignee.
+    pub fn group(self, name: &str, worker: Option<&str>) -> Result<Group> {
+        Ok(Group { stream: self, name: GroupId::new(name)?, worker: WorkerId::new(worker.unwrap_or(name))? })
+    }
+
+    /// Returns the queue groups that the client may see.
+    pub fn groups(&self) -> BoxFuture<'_, Result<Option<Vec<GroupState>>>> {
+        Box::pin(async move {
+            let reply = self.ask("describe_stream", Describe, Kind::Entries, StreamCall::Groups {}).await?;
+            Ok(reply.map(|it| it.groups.into_iter().filter(|it| self.service.sees_group(it.name.as_str())).collect()))
+        })
+    }
+}
+
+impl Group {
+    fn needs(&self, of_group: Operation, of_topic: Operation) -> [Access<'_>; 2] {
+        [Access::group(of_group, self.name.as_str()), self.stream.access(of_topic)]
+    }
+
+    async fn try_call(&self, call: StreamCall) -> Result<Option<StreamReply>> {
+        self.stream.call(Kind::Entries, Some((self.name.clone(), self.worker.clone())), call).await
+    }
+
+    async fn call(&self, call: StreamCall) -> Result<StreamReply> {
+        let missing = || ApiError::new(ErrorCode::UnknownTopic, format!("there is no stream '{}'", self.stream.name));
+        self.try_call(call).await?.ok_or_else(missing)
+    }
+
+    /// Makes a call that needs the same permission for the group and for its topic.
+    async fn ask(&self, action: &'static str, operation: Operation, call: StreamCall) -> Result<StreamReply> {
+        self.needs(operation, operation)
+            .iter()
+            .try_for_each(|access| self.stream.service.hold_access(action, access))?;
+        self.call(call).await
+    }
+
+    /// Makes a call that the audit records.
+    async fn change(&self, action: &'static str, needs: [Access<'_>; 2], call: StreamCall) -> Result<StreamReply> {
+        let about = || format!("topic:{}", self.stream.topic);
+        self.stream.service.authorize(action, &needs, &about)?.end(self.call(call).await)
+    }
+
+    /// Creates the group, and with `creates_stream` its stream. Returns false if it exists, and so stays as it is.
+    pub fn create(&self, at: Placement, creates_stream: bool) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move {
+            let service = &self.stream.service;
+            self.needs(Read, Read).iter().try_for_each(|access| service.check("set_queue", access))?;
+            let creator = service.with_creator(QueueConfig::default()).creator;
+            let call =
+                || StreamCall::Place { after: at.after, messages_before: at.entries_read, creates: true, creator };
+            let reply = match creates_stream {
+                true => self.stream.creating(Kind::Entries, || self.try_call(call())).await?,
+                false => self.call(call()).await?,
+            };
+            Ok(reply.count > 0)
+        })
+    }
+
+    /// Moves the group. Messages behind that place are delivered again, and those before it not at all.
+    pub fn seek(&self, at: Placement) -> BoxFuture<'_, Result<()>> {
+        let call =
+            StreamCall::Place { after: at.after, messages_before: at.entries_read, creates: false, creator: None };
+        Box::pin(async move { self.change("seek_queue", self.needs(AlterConfigs, Read), call).await.map(drop) })
+    }
+
+    pub fn delete(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let needs = self.needs(Delete, Describe);
+            needs.iter().try_for_each(|access| self.stream.service.check("delete_queue", access))?;
+            self.stream.service.check_no_webhook(self.stream.topic.as_str(), self.name.as_str())?;
+            self.change("delete_queue", needs, StreamCall::DeleteGroup {}).await.map(drop)
+        })
+    }
+
+    /// Returns the messages that are deliverable now. They are assigned to the worker, or without `assigns` acked.
+    pub fn take(&self, limits: Limits, assigns: bool) -> BoxFuture<'_, Result<Entries>> {
+        Box::pin(async move {
+            let (service, mut taken) = (&self.stream.service, Entries::default());
+            service.check_consumer_quota()?;
+            let take = Take { max: limits.count.min(limits::ACQUIRE_MAX), bytes_max: limits.bytes, assigns };
+            let records = self.ask("receive", Read, StreamCall::Take(take)).await?.records;
+            if let Ok(Some(topic)) = self.stream.find(Kind::Entries) {
+                service.note_poll(topic.id, self.name.as_str(), self.worker.as_str());
+            }
+            self.stream.deliver(Some(self.name.as_str()), records, &mut taken).await.map(|()| taken)
+        })
+    }
+
+    /// Returns when there may be a message. Cancel-safe.
+    pub fn wait(&self) -> BoxFuture<'_, Result<()>> {
+        let wait = async { self.ask("receive", Read, StreamCall::WaitForMessage {}).await.map(drop) };
+        Box::pin(self.stream.service.while_allowed(wait))
+    }
+
+    /// Acks messages, whoever has them. Returns for each whether it was delivered and not acked before.
+    pub fn ack(&self, ids: Vec<RecordId>) -> BoxFuture<'_, Result<Vec<bool>>> {
+        Box::pin(async move { Ok(self.ask("settle", Read, StreamCall::Ack { ids }).await?.results) })
+    }
+
+    /// Does the same, and then deletes the entries of those.
+    pub fn ack_and_delete(&self, ids: Vec<RecordId>, references: References) -> BoxFuture<'_, Result<Vec<Removal>>> {
+        Box::pin(async move {
+            self.stream.service.check("delete_entries", &self.stream.access(Delete))?;
+            Ok(self.ask("settle", Read, StreamCall::Delete { ids, references, acks: true }).await?.removals)
+        })
+    }
+
+    /// Passes messages to the worker, or with `is_release` to nobody. Returns them as they were, and where a search has
+    /// stopped. With `is_forced`, the entries that are named need not be assigned.
+    pub fn transfer(
+        &self,
+        transfer: Transfer,
+        is_release: bool,
+        is_forced: bool,
+    ) -> BoxFuture<'_, Result<(Vec<Assigned>, Option<RecordId>)>> {
+        Box::pin(async move {
+            if matches!(&transfer.selection, super::Selection::Ids { ids } if ids.len() > limits::ACQUIRE_MAX) {
+                return Err(ApiError::invalid(format!(
+                    "at most {} messages can be named at once",
+                    limits::ACQUIRE_MAX
+                )));
+            }
+            let transfer = Transfer { to: (!is_release).then(|| self.worker.clone()), ..transfer };
+            let reply = self.ask("receive", Read, StreamCall::Transfer { transfer, is_forced }).await?;
+            Ok((reply.assigned, reply.next))
+        })
+    }
+
+    /// Returns the entries of assigned messages in their order, as far as they exist.
+    pub fn fetch<'a>(&'a self, messages: &'a [Assigned]) -> BoxFuture<'a, Result<Entries>> {
+        Box::pin(async move {
+            let mut offsets: Vec<_> = messages.iter().filter(|it| !it.is_gone).map(|it| it.offset).collect();
+            let mut found = Entries::default();
+            while !offsets.is_empty() {
+                let page = self.ask("receive", Read, StreamCall::Fetch { offsets: offsets.clone() }).await?;
+                offsets.drain(..usize::try_from(page.count).unwrap_or(usize::MAX).clamp(1, offsets.len()));
+                self.stream.deliver(Some(self.name.as_str()), page.records, &mut found).await?;
+            }
+            Ok(found)
+        })
+    }
+
+    /// Returns the state of the group with its assignees, and the first `max` assigned messages.
+    pub fn describe(&self, max: usize) -> BoxFuture<'_, Result<Pending>> {
+        Box::pin(self.list(Span::from(RecordId::MIN, max), None, 0, true))
+    }
+
+    /// Returns the assigned messages in a span that have been idle for long enough, with `is_own` only those of the worker.
+    pub fn pending(&self, span: Span, is_own: bool, idle_ms_min: u64) -> BoxFuture<'_, Result<Vec<Assigned>>> {
+        let assignee = is_own.then(|| self.worker.clone());
+        Box::pin(async move { Ok(self.list(span, assignee, idle_ms_min, false).await?.messages) })
+    }
+
+    async fn list(
+        &self,
+        span: Span,
+        assignee: Option<WorkerId>,
+        idle_ms_min: u64,
+        has_assignees: bool,
+    ) -> Result<Pending> {
+        let span = Span { max: span.max.min(PENDING_MAX + 1), ..span };
+        let call = StreamCall::Pending { span, assignee, idle_ms_min, has_assignees };
+        let mut reply = self.ask("describe_queue", Describe, call).await?;
+        if reply.assigned.len() > PENDING_MAX {
+            return Err(ApiError::invalid(format!(
+                "an answer has at most {PENDING_MAX} pending entries; ask for fewer"
+            )));
+        }
+        let state =
+            reply.groups.pop().ok_or_else(|| ApiError::new(ErrorCode::Internal, "the leader has named no group"))?;
+        Ok(Pending { state, assignees: reply.assignees, messages: reply.assigned })
+    }
+
+    /// Makes the worker an assignee without messages. Returns false if it is one already.
+    pub fn add_assignee(&self) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move { Ok(self.ask("receive", Read, StreamCall::AddAssignee {}).await?.count > 0) })
+    }
+
+    /// Forgets the worker, acks its messages, and returns their number.
+    pub fn dismiss(&self) -> BoxFuture<'_, Result<u64>> {
+        Box::pin(async move { Ok(self.ask("settle", Read, StreamCall::Dismiss {}).await?.count) })
+    }
+}

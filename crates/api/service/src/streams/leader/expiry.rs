@@ -1,0 +1,130 @@
+//! Deletes the topic of a stream whose time has come, or that of a lock or a set that has been empty for a while.
+//!
+//! Invariant: a deletion first writes a note that every other writer of notes expects to be absent. So a stream whose expiry was
+//! removed in time stays, whichever node believes that it leads.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use highwater_groups::queue::amendment::Amended;
+use highwater_groups::queue::notes::{Note, Notes};
+use highwater_types::{ErrorCode, PartitionId, Timestamp};
+
+use super::Leader;
+use crate::local_replica::LocalReplica;
+use crate::streams::StreamReply;
+use crate::streams::calls::Condition;
+use crate::{ApiError, Result, Service};
+
+/// The note with the time of the deletion.
+const TIME: Bytes = Bytes::from_static(b"e");
+/// The note that the deletion has begun.
+const DOOMED: Bytes = Bytes::from_static(b"x");
+/// The interval at which a node looks for expired streams that no client asks for.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
+/// The most races that a change of notes may lose.
+const ROUNDS_MAX: usize = 1_000;
+
+pub(super) fn time_in(notes: &Notes) -> Option<Timestamp> {
+    Some(Timestamp::from_ms(i64::from_be_bytes(*notes.get(&TIME)?.first_chunk()?)))
+}
+
+/// Returns the note that sets or removes the time.
+pub(super) fn note_of(at: Option<Timestamp>) -> Note {
+    (TIME, at.map(|at| Bytes::copy_from_slice(&at.as_ms().to_be_bytes())))
+}
+
+pub(super) fn is_due(notes: &Notes, now: Timestamp) -> bool {
+    // A set may have got a member while it seemed to lose its last one.
+    notes.get(&DOOMED).is_some() || time_in(notes).is_some_and(|at| at <= now) && !super::values::is_in_use(notes, now)
+}
+
+/// Deletes a topic that is due, and then fails as for an unknown one. Succeeds if it turns out not to be due.
+pub(super) async fn delete(service: &Service, replica: &LocalReplica) -> Result<()> {
+    let notes = replica.handle.notes();
+    if !is_due(&notes, service.clock.now()) {
+        return Ok(());
+    }
+    let expected = vec![note_of(time_in(&notes))];
+    if replica.handle.write_notes(expected, vec![(DOOMED, Some(Bytes::new()))], false).await? == Amended::Outdated {
+        return Ok(());
+    }
+    service.delete_stream(replica.topic.id).await?;
+    Err(ApiError::new(ErrorCode::UnknownTopic, format!("topic '{}' has expired", replica.topic.name)))
+}
+
+/// A change of notes, and the answer if it succeeds.
+#[derive(Default)]
+pub(super) struct Plan {
+    /// The keys of the notes that must not have changed since they were read.
+    pub(super) rests_on: Vec<Bytes>,
+    pub(super) notes: Vec<Note>,
+    pub(super) needs_room: bool,
+    pub(super) reply: StreamReply,
+}
+
+impl Leader<'_> {
+    pub(super) async fn expire(&self, at: Option<Timestamp>, conditions: &[Condition]) -> Result<StreamReply> {
+        let plan = |notes: &Notes| {
+            let (old, new) = (time_in(notes), at.unwrap_or(Timestamp::MAX));
+            let holds = |condition: &Condition| match condition {
+                Condition::IsUnset => old.is_none(),
+                Condition::IsSet => old.is_some(),
+                Condition::IsLater => new > old.unwrap_or(Timestamp::MAX),
+                Condition::IsEarlier => new < old.unwrap_or(Timestamp::MAX),
+            };
+            let is_set = conditions.iter().all(holds);
+            let (rests_on, notes) = (vec![TIME], Vec::from_iter(is_set.then(|| note_of(at))));
+            Ok(Plan { rests_on, notes, reply: StreamReply::counted(is_set), needs_room: false })
+        };
+        let reply = self.change_notes(&plan).await?;
+        match delete(self.service, self.replica).await {
+            Err(error) if error.code != ErrorCode::UnknownTopic => {
+                tracing::debug!(%error, "an expired stream is deleted later")
+            }
+            _ => {}
+        }
+        Ok(reply)
+    }
+
+    /// Carries out a plan, and makes it again whenever another change has come between.
+    pub(super) async fn change_notes(&self, plan: &(dyn Fn(&Notes) -> Result<Plan> + Sync)) -> Result<StreamReply> {
+        for _ in 0..ROUNDS_MAX {
+            self.queue.confirm_leader().await?;
+            let now = self.replica.handle.notes();
+            let Plan { rests_on, notes, needs_room, reply } = plan(&now)?;
+            if notes.is_empty() {
+                return Ok(reply);
+            }
+            let expected =
+                rests_on.into_iter().map(|key| (key.clone(), now.get(&key).cloned())).chain([(DOOMED, None)]);
+            match self.replica.handle.write_notes(expected.collect(), notes, needs_room).await? {
+                Amended::Outdated => delete(self.service, self.replica).await?,
+                Amended::Full => {
+                    let mib = highwater_groups::queue::limits::NOTES_BYTES_MAX >> 20;
+                    return Err(ApiError::invalid(format!(
+                        "the set has reached its limit of {mib} MiB; remove members"
+                    )));
+                }
+                Amended::Noted | Amended::Erased { .. } => return Ok(reply),
+            }
+        }
+        Err(ApiError::new(ErrorCode::Overloaded, "too many requests change this name at once; try again"))
+    }
+}
+
+impl Service {
+    /// Deletes the expired streams that this node leads.
+    pub(crate) async fn sweep_streams(self) {
+        loop {
+            tokio::time::sleep(SWEEP_INTERVAL).await;
+            let image = self.router.image();
+            for topic in image.topics().filter(|topic| topic.settings.stream_name().is_some()) {
+                let Ok(replica) = LocalReplica::find(&self, &topic.name, PartitionId::new(0)) else { continue };
+                if replica.check_leader().is_ok() {
+                    let _deleted_or_repeated = delete(&self, &replica).await;
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,270 @@
+//! The calls about the queue groups of a stream.
+
+use highwater_broker::partition::View;
+use highwater_groups::queue::assignment::{Selection, Transfer};
+use highwater_groups::queue::{Assignment, Backoff, Lease, Mark, Outcome, QueueConfig, Stall, Terms, WorkerId};
+use highwater_proto::v1;
+use highwater_types::queue::settings::ATTEMPTS_MAX;
+use highwater_types::{ErrorCode, Offset, RecordId};
+
+use super::Leader;
+use super::log::PAGE_BYTES;
+use crate::produce::plain::bytes_at_most;
+use crate::queues::{Body, LocalQueue, Proto, Records, Taken, Taking};
+use crate::streams::StreamReply;
+use crate::streams::calls::{GroupState, Span, Take, id_of};
+use crate::{ApiError, Result};
+
+/// The length of a lease until it becomes an assignment.
+const READ_MS: u64 = 10_000;
+/// How often a request for messages waits for the queue to read more of the log.
+const SCANS_MAX: usize = 3;
+/// The limit of assigned messages with which a group begins.
+const ASSIGNED_MAX: usize = 1_000_000;
+/// The largest answer to a request for messages, unless it has only one.
+const TAKEN_BYTES_MAX: usize = 4 * PAGE_BYTES;
+
+/// Returns the settings of a new group. It delivers strictly in order, and gives no message up until an operator sets a limit.
+fn first_config(creator: Option<u64>) -> QueueConfig {
+    QueueConfig {
+        attempts_max: u32::try_from(ATTEMPTS_MAX.max).unwrap_or(u32::MAX),
+        retries_without_limit: true,
+        backoff: Backoff::None,
+        breaker: None,
+        oldest_every: 0,
+        in_flight_max: ASSIGNED_MAX,
+        worker_in_flight_max: ASSIGNED_MAX,
+        entries_max: 2 * ASSIGNED_MAX,
+        creator,
+        ..QueueConfig::default()
+    }
+}
+
+impl Leader<'_> {
+    /// Moves the group, or creates it if there is a `new` one, which names its creator.
+    pub(super) async fn place(
+        &self,
+        after: Option<RecordId>,
+        messages_before: Option<u64>,
+        new: Option<Option<u64>>,
+    ) -> Result<StreamReply> {
+        self.queue.confirm_leader().await?;
+        let id = match after {
+            Some(id) => id,
+            None => self.log().last_id(false).await?,
+        };
+        let offset = match id.next() {
+            Some(next) => self.log().seek(next).await?,
+            None => self.log().offsets().end,
+        };
+        let mark = Mark { id, offset, messages_before };
+        let Some(creator) = new else { return self.queue.seek(mark).await.map(|()| StreamReply::default()) };
+        self.queue.create_with_mark(first_config(creator), mark).await.map(StreamReply::counted)
+    }
+
+    pub(super) async fn take(&self, take: Take) -> Result<StreamReply> {
+        let (mark, mut messages) = (self.queue.mark(), Vec::new());
+        // A group may have been placed ahead of entries that were added afterwards.
+        let is_passed =
+            |(lease, record): &mut (Lease, v1::Record)| lease.offset >= mark.offset && id_of(record) <= mark.id;
+        let mut has_more = true;
+        while messages.is_empty() && has_more {
+            messages = self.lease(take).await?;
+            let passed: Vec<_> =
+                messages.extract_if(.., is_passed).map(|(lease, _)| (lease.token, Outcome::Cancel)).collect();
+            has_more = !passed.is_empty();
+            self.queue.settle(passed).await?.await?;
+        }
+        let mut assigned: Vec<_> = messages.iter().map(|(lease, record)| (lease.token, id_of(record))).collect();
+        let last = assigned.iter().map(|(_, id)| *id).max();
+        let acks = if take.assigns {
+            Vec::new()
+        } else {
+            assigned.drain(..).map(|(token, _)| (token, Outcome::Ack)).collect()
+        };
+        self.queue.assign(Assignment::Assign { to: self.queue.worker.clone(), messages: assigned, last }).await?;
+        self.queue.settle(acks).await?.await?;
+        Ok(StreamReply {
+            records: messages.into_iter().map(|(_, record)| Proto(record)).collect(),
+            ..StreamReply::default()
+        })
+    }
+
+    /// Leases and reads what was stored before the request, as far as the limits allow.
+    async fn lease(&self, Take { max, bytes_max, .. }: Take) -> Result<Vec<(Lease, v1::Record)>> {
+        let (terms, mut taking) = (Terms { lease_ms: Some(READ_MS), ..Terms::default() }, Taking::default());
+        let mut records = Records::within(bytes_max.min(TAKEN_BYTES_MAX), "");
+        for _ in 0..SCANS_MAX {
+            let wanted = max - taking.len();
+            self.queue.take_more(&mut taking, wanted, &terms, &mut records).await?;
+            match (taking.len(), taking.awaited.take(), taking.stall) {
+                (0, Some(offset), _) => self.await_bucket(offset).await?,
+                (0, ..) if records.next_bytes > 0 => records = Records::within(records.next_bytes, ""),
+                (_, None, Some(Stall::Unscanned)) if taking.len() < max => self.queue.until_scanned().await?,
+                _ => break,
+            }
+        }
+        let Taken { leases, stall, .. } = self.queue.confirm(taking).await?;
+        if leases.is_empty() {
+            self.check_stall(stall)?;
+            self.queue.confirm_leader().await?;
+        }
+        Ok(leases.into_iter().zip(records.take().into_iter().filter_map(Body::into_record)).collect())
+    }
+
+    async fn await_bucket(&self, offset: Offset) -> Result<()> {
+        match self.queue.download(offset).await {
+            true => Ok(()),
+            false => {
+                Err(ApiError::new(ErrorCode::Overloaded, "the next message has not arrived from the bucket; try again"))
+            }
+        }
+    }
+
+    /// Fails if a limit of the group keeps messages back, which would otherwise look like an empty stream.
+    fn check_stall(&self, stall: Option<Stall>) -> Result<()> {
+        let advice = match stall {
+            Some(Stall::GroupCap | Stall::WorkerCap | Stall::WindowFull) => {
+                "pending messages; ack some, or see 'highwater queue set'"
+            }
+            Some(Stall::DeadFull) => "dead letters; see 'highwater dlq'",
+            _ => return Ok(()),
+        };
+        Err(ApiError::new(
+            ErrorCode::Overloaded,
+            format!("group '{}' has reached its limit of {advice}", self.queue.group),
+        ))
+    }
+
+    pub(super) async fn ack(&self, ids: &[RecordId]) -> Result<Vec<bool>> {
+        let mut results = Vec::with_capacity(ids.len());
+        for ids in ids.chunks(highwater_groups::queue::limits::REQUEST_OUTCOMES_MAX) {
+            let mut acked = self.queue.assign(Assignment::Ack { ids: ids.to_vec(), inherited: Vec::new() }).await?;
+            if acked.results.contains(&false) {
+                self.queue.confirm_leader().await?;
+            }
+            // An earlier leader may have assigned the others.
+            let (mut inherited, mut places) = (Vec::new(), Vec::new());
+            let others = ids.iter().zip(&mut acked.results).filter(|(_, is_acked)| acked.has_inherited && !**is_acked);
+            for (id, result) in others.collect::<Vec<_>>() {
+                if let Some(offset) = self.log().find(*id).await? {
+                    inherited.push(offset);
+                    places.push(result);
+                }
+            }
+            if !inherited.is_empty() {
+                let late = self.queue.assign(Assignment::Ack { ids: Vec::new(), inherited }).await?;
+                places.into_iter().zip(late.results).for_each(|(result, is_acked)| *result = is_acked);
+            }
+            results.extend(acked.results);
+        }
+        Ok(results)
+    }
+
+    pub(super) async fn transfer(&self, transfer: &Transfer, is_forced: bool) -> Result<StreamReply> {
+        self.queue.confirm_leader().await?;
+        let mut forced = Vec::new();
+        if let (Selection::Ids { ids }, true) = (&transfer.selection, is_forced) {
+            for id in ids {
+                forced.extend(self.log().find(*id).await?.map(|offset| (*id, offset)));
+            }
+        }
+        let (erased, log_start) = (self.replica.handle.erased(), self.replica.log_start());
+        let moved =
+            self.queue.assign(Assignment::Transfer { transfer: transfer.clone(), forced, erased, log_start }).await?;
+        Ok(StreamReply { assigned: moved.messages, next: moved.next, ..StreamReply::default() })
+    }
+
+    /// The count in the answer is that of the offsets which it covers.
+    pub(super) async fn fetch(&self, offsets: &[Offset]) -> Result<StreamReply> {
+        let (mut reader, mut reply, mut bytes) = (Records::within(usize::MAX, ""), StreamReply::default(), 0);
+        for &offset in offsets {
+            let body = match reader.read(self.queue, offset, &[]).await {
+                Err(error) if error.is_of_bucket() => {
+                    self.await_bucket(offset).await?;
+                    reader.read(self.queue, offset, &[]).await?
+                }
+                body => body?,
+            };
+            let record = body.and_then(Body::into_record);
+            bytes += record.as_ref().map_or(0, bytes_at_most);
+            reply.records.extend(record.map(Proto));
+            reply.count += 1;
+            if bytes >= PAGE_BYTES {
+                break;
+            }
+        }
+        Ok(reply)
+    }
+
+    pub(super) async fn groups(&self) -> Result<StreamReply> {
+        let mut groups = Vec::new();
+        for queue in self.queue.siblings() {
+            match self.list(&queue, Span::from(RecordId::MIN, 0), None, 0).await {
+                Err(error) if error.code == ErrorCode::UnknownGroup => {}
+                reply => groups.extend(reply?.groups),
+            }
+        }
+        Ok(StreamReply { groups, ..StreamReply::default() })
+    }
+
+    pub(super) async fn pending(
+        &self,
+        span: Span,
+        of: Option<WorkerId>,
+        idle_ms_min: u64,
+        has_assignees: bool,
+    ) -> Result<StreamReply> {
+        let mut reply = self.list(self.queue, span, of, idle_ms_min).await?;
+        reply.assignees.retain(|_| has_assignees);
+        Ok(reply)
+    }
+
+    async fn list(
+        &self,
+        queue: &LocalQueue,
+        span: Span,
+        of: Option<WorkerId>,
+        idle_ms_min: u64,
+    ) -> Result<StreamReply> {
+        let seen = queue.assignments(span.first..=span.last, span.max, of, idle_ms_min).await?;
+        let (stats, mark) = (seen.stats, queue.mark());
+        let lag = stats.unseen + (stats.ready + stats.blocked + stats.delayed + stats.resting) as u64;
+        let has_read = seen.last.is_some() || seen.next > mark.offset && stats.acked > 0;
+        let last = match seen.last {
+            None if has_read => self.log().before(View::Committed, seen.next, 1).await?.first().map(id_of),
+            last => last,
+        };
+        let state = GroupState {
+            name: queue.group.clone(),
+            assignees: seen.assignees.len(),
+            assigned: seen.count,
+            span: seen.span,
+            last_id: last.unwrap_or_default().max(mark.id),
+            entries_read: if has_read {
+                Some(self.log().entries_added().saturating_sub(lag))
+            } else {
+                mark.messages_before
+            },
+            lag,
+        };
+        Ok(StreamReply {
+            groups: vec![state],
+            assigned: seen.messages,
+            assignees: seen.assignees,
+            ..StreamReply::default()
+        })
+    }
+
+    pub(super) async fn add_assignee(&self) -> Result<StreamReply> {
+        self.queue.confirm_leader().await?;
+        let note = Assignment::Assign { to: self.queue.worker.clone(), messages: Vec::new(), last: None };
+        Ok(StreamReply::counted(self.queue.assign(note).await?.results == [true]))
+    }
+
+    pub(super) async fn dismiss(&self) -> Result<StreamReply> {
+        self.queue.confirm_leader().await?;
+        let acked = self.queue.assign(Assignment::Dismiss { name: self.queue.worker.clone() }).await?;
+        Ok(StreamReply::counted(acked.results.len() as u64))
+    }
+}

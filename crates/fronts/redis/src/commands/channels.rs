@@ -1,0 +1,92 @@
+//! The commands that subscribe to channels, and count subscribers.
+
+use bytes::Bytes;
+use highwater_service::broadcast::{Kind, NAME_BYTES_MAX, Subscriber};
+
+use super::Call;
+use crate::args::Keyword;
+use crate::error::{Error, Result};
+use crate::glob;
+
+const FORMS: [&str; 5] = [
+    "PUBSUB CHANNELS [pattern]",
+    "PUBSUB NUMSUB [channel ...]",
+    "PUBSUB NUMPAT",
+    "PUBSUB SHARDCHANNELS [pattern]",
+    "PUBSUB SHARDNUMSUB [channel ...]",
+];
+
+fn kind_of(command: &str) -> Kind {
+    match command {
+        "psubscribe" | "punsubscribe" => Kind::Pattern,
+        "ssubscribe" | "sunsubscribe" => Kind::Separate,
+        _ => Kind::Channel,
+    }
+}
+
+/// Returns the number of subscriptions that the answers for a kind report.
+fn reported(subscriber: Option<&Subscriber>, kind: Kind) -> usize {
+    let kinds: &[Kind] = if kind == Kind::Separate { &[Kind::Separate] } else { &[Kind::Channel, Kind::Pattern] };
+    subscriber.map_or(0, |subscriber| kinds.iter().map(|kind| subscriber.count(*kind)).sum())
+}
+
+/// One refusal is the only answer, so the command then subscribes to nothing.
+pub(super) fn subscribe(Call { name: command, args, client, peer }: Call<'_>) -> Result<()> {
+    let (kind, mut added) = (kind_of(command), Vec::new());
+    let subscriber = peer.subscriber.get_or_insert_with(|| client.broadcast().subscriber(glob::matches));
+    for name in args {
+        let before = subscriber.count(kind);
+        if let Err(error) = subscriber.subscribe(kind, name, glob::fixed_start(name)) {
+            added.into_iter().for_each(|name| subscriber.unsubscribe(kind, name));
+            return Err(error.into());
+        }
+        added.extend((subscriber.count(kind) > before).then_some(name));
+        peer.reply.push(3).bulk(command).bulk(name).integer(reported(Some(subscriber), kind));
+    }
+    Ok(())
+}
+
+pub(super) fn unsubscribe(Call { name: command, args, peer, .. }: Call<'_>) -> Result<()> {
+    let (kind, mut names): (_, Vec<Bytes>) = (kind_of(command), args.clone().map(|name| args.shared(name)).collect());
+    if names.is_empty() {
+        names = peer.subscriber.as_ref().map(|subscriber| subscriber.names(kind)).unwrap_or_default();
+    }
+    if names.is_empty() {
+        peer.reply.push(3).bulk(command).null().integer(reported(peer.subscriber.as_ref(), kind));
+    }
+    for name in names {
+        peer.subscriber.iter_mut().for_each(|subscriber| subscriber.unsubscribe(kind, &name));
+        peer.reply.push(3).bulk(command).bulk(&name).integer(reported(peer.subscriber.as_ref(), kind));
+    }
+    Ok(())
+}
+
+pub(super) async fn count(mut call: Call<'_>) -> Result<()> {
+    let (word, broadcast) = (call.args.word()?, call.client.broadcast());
+    let subcommand = Keyword::of(word);
+    let kind = if subcommand.as_str().starts_with("shard") { Kind::Separate } else { Kind::Channel };
+    match subcommand.as_str() {
+        name @ ("channels" | "shardchannels") => {
+            let pattern = call.expect(name, ..=1).map(|()| call.args.next().unwrap_or(b"*"))?;
+            if pattern.len() > NAME_BYTES_MAX {
+                return Err("ERR the pattern is longer than the longest name of a channel".into());
+            }
+            let names: Vec<_> =
+                broadcast.subscribers(kind, None).await?.into_keys().filter(|it| glob::matches(pattern, it)).collect();
+            call.reply().list(&names, |reply, name| reply.bulk(name));
+        }
+        "numsub" | "shardnumsub" => {
+            let names: Vec<Bytes> = call.args.clone().map(|name| call.args.shared(name)).collect();
+            let counts = broadcast.subscribers(kind, Some(names.clone())).await?;
+            let reply = call.reply().array(2 * names.len());
+            names.iter().fold(reply, |reply, name| reply.bulk(name).integer(counts.get(name).copied().unwrap_or(0)));
+        }
+        name @ "numpat" => {
+            call.expect(name, ..=0)?;
+            call.reply().integer(broadcast.subscribers(Kind::Pattern, None).await?.len());
+        }
+        "help" => call.help(&FORMS),
+        _ => return Err(Error::subcommand(call.name, word)),
+    }
+    Ok(())
+}

@@ -1,0 +1,153 @@
+//! The commands about keys: deleting, finding and listing them, and their expiry.
+
+use highwater_service::streams::{Condition, Stream, ValueKind};
+use highwater_types::Timestamp;
+
+use super::Call;
+use crate::args::{self, Keyword};
+use crate::error::{Error, Result, quoted};
+use crate::{glob, names};
+
+async fn type_of(stream: &Stream) -> Result<Option<&'static str>> {
+    if stream.exists().await? {
+        return Ok(Some("stream"));
+    }
+    Ok(stream.value_kind().await?.map(|kind| if kind == ValueKind::Lock { "string" } else { "zset" }))
+}
+
+pub(super) async fn delete(mut call: Call<'_>) -> Result<()> {
+    let mut count = 0_u64;
+    while let Some(key) = call.args.next() {
+        count += u64::from(call.stream(key)?.delete().await?);
+    }
+    call.reply().integer(count);
+    Ok(())
+}
+
+pub(super) async fn exists(mut call: Call<'_>) -> Result<()> {
+    let mut count = 0_u64;
+    while let Some(key) = call.args.next() {
+        count += u64::from(type_of(&call.stream(key)?).await?.is_some());
+    }
+    call.reply().integer(count);
+    Ok(())
+}
+
+pub(super) async fn kind(mut call: Call<'_>) -> Result<()> {
+    let key = call.args.word()?;
+    let kind = type_of(&call.stream(key)?).await?;
+    call.reply().status(kind.unwrap_or("none"));
+    Ok(())
+}
+
+/// Refuses a command about the expiry of a key that is no stream, which would otherwise seem not to exist.
+async fn check_no_value(stream: &Stream) -> Result<()> {
+    match stream.value_kind().await? {
+        Some(_) => {
+            Err("ERR only streams have an expiry that can be read or changed; give a lock its time with SET".into())
+        }
+        None => Ok(()),
+    }
+}
+
+/// Returns the milliseconds of the unit in which a command counts.
+fn unit_of(call: &Call<'_>) -> i64 {
+    if call.name.starts_with('p') { 1 } else { 1_000 }
+}
+
+pub(super) async fn expire(mut call: Call<'_>) -> Result<()> {
+    let (key, time) = (call.args.word()?, call.args.integer()?);
+    let condition = |word| match Keyword::of(word).as_str() {
+        "nx" => Ok(Condition::IsUnset),
+        "xx" => Ok(Condition::IsSet),
+        "gt" => Ok(Condition::IsLater),
+        "lt" => Ok(Condition::IsEarlier),
+        _ => Err(Error::new(format!("ERR Unsupported option {}", quoted(word)))),
+    };
+    let conditions = call.args.clone().map(condition).collect::<Result<Vec<_>>>()?;
+    if conditions.contains(&Condition::IsUnset) && conditions.iter().any(|it| *it != Condition::IsUnset) {
+        return Err("ERR NX and XX, GT or LT options at the same time are not compatible".into());
+    }
+    if conditions.contains(&Condition::IsLater) && conditions.contains(&Condition::IsEarlier) {
+        return Err("ERR GT and LT options at the same time are not compatible".into());
+    }
+    let base = if call.name.ends_with("at") { 0 } else { call.client.clock().now().as_ms() };
+    let at = time.checked_mul(unit_of(&call)).and_then(|ms| ms.checked_add(base));
+    let at = at.ok_or_else(|| Error::new(format!("ERR invalid expire time in '{}' command", call.name)))?;
+    change_expiry(call, key, Some(Timestamp::from_ms(at)), conditions).await
+}
+
+pub(super) async fn persist(mut call: Call<'_>) -> Result<()> {
+    let key = call.args.word()?;
+    change_expiry(call, key, None, vec![Condition::IsSet]).await
+}
+
+async fn change_expiry(
+    mut call: Call<'_>,
+    key: &[u8],
+    at: Option<Timestamp>,
+    conditions: Vec<Condition>,
+) -> Result<()> {
+    let stream = call.stream(key)?;
+    let is_changed = stream.expire(at, conditions).await?;
+    if !is_changed {
+        check_no_value(&stream).await?;
+    }
+    call.reply().integer(is_changed);
+    Ok(())
+}
+
+pub(super) async fn time_to_live(mut call: Call<'_>) -> Result<()> {
+    let key = call.args.word()?;
+    let (stream, unit) = (call.stream(key)?, unit_of(&call));
+    let base = if call.name.ends_with("ttl") { call.client.clock().now().as_ms() } else { 0 };
+    let time = match stream.describe(false).await? {
+        Some((summary, _)) => {
+            summary.expires_at.map_or(-1, |at| at.as_ms().saturating_sub(base).max(0).saturating_add(unit / 2) / unit)
+        }
+        None => check_no_value(&stream).await.map(|()| -2)?,
+    };
+    call.reply().integer(time);
+    Ok(())
+}
+
+fn matching(call: &Call<'_>, pattern: &[u8]) -> Result<Vec<Vec<u8>>> {
+    if pattern.len() > 2 * crate::limits::KEY_BYTES_MAX {
+        return Err("ERR the pattern is more than twice as long as the longest key".into());
+    }
+    let names = call.client.stream_names()?;
+    Ok(names
+        .iter()
+        .filter_map(|name| names::key_of(call.peer.database, name))
+        .filter(|key| glob::matches(pattern, key))
+        .collect())
+}
+
+/// The first answer has all keys. `COUNT` is a hint in Redis too, and the number of streams is limited.
+pub(super) fn scan(mut call: Call<'_>) -> Result<()> {
+    args::id_part(call.args.word()?).map_err(|_| "ERR invalid cursor")?;
+    let (mut pattern, mut wants_streams) = (&b"*"[..], true);
+    while let Some(word) = call.args.next() {
+        match Keyword::of(word).as_str() {
+            "match" => pattern = call.args.word()?,
+            "type" => wants_streams = call.args.word()?.eq_ignore_ascii_case(b"stream"),
+            "count" if call.args.integer()? > 0 => {}
+            _ => return Err(Error::syntax()),
+        }
+    }
+    let keys = if wants_streams { matching(&call, pattern)? } else { Vec::new() };
+    call.reply().array(2).bulk("0").list(&keys, |reply, key| reply.bulk(key));
+    Ok(())
+}
+
+pub(super) fn list(mut call: Call<'_>) -> Result<()> {
+    let keys = call.args.word().and_then(|pattern| matching(&call, pattern))?;
+    call.reply().list(&keys, |reply, key| reply.bulk(key));
+    Ok(())
+}
+
+pub(super) fn count(mut call: Call<'_>) -> Result<()> {
+    let count = matching(&call, b"*")?.len();
+    call.reply().integer(count);
+    Ok(())
+}

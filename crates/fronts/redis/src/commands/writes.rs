@@ -1,0 +1,256 @@
+//! Carries out the writes that follow each other in a pipeline or a transaction as one wave, so that they share a sync.
+//!
+//! Invariants:
+//! - Writes of one kind to one stream keep their order. Others change places only where no answer depends on it.
+//! - The additions of a wave are stored before its acks, deletions and publications begin. If one of them may succeed later, those
+//!   are not carried out. So a worker that acks a job and adds its result loses neither.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use highwater_service::broadcast::{Kind, Publication};
+use highwater_service::streams::{Added, IdChoice, NewEntry, References, Refused, Removal, Trim};
+use highwater_service::{ApiError, Client};
+use highwater_types::{ErrorCode, RecordId};
+
+use super::entries::Options;
+use super::{Run, spec_of, stream};
+use crate::args::{self, Args};
+use crate::codec::Command;
+use crate::error::{Error, Result};
+use crate::peer::Peer;
+use crate::{fields, names};
+
+/// A wave ends at so many bytes of commands, or streams and groups.
+const WAVE_BYTES: usize = 1 << 20;
+const LANES_MAX: usize = 64;
+
+/// Where a write goes. Those with the same target are made by one call.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Target<'a> {
+    Add { key: &'a [u8], trim: Option<Trim>, creates: bool },
+    Ack { key: &'a [u8], group: &'a [u8] },
+    Delete { key: &'a [u8] },
+    Publish,
+}
+
+enum Content {
+    Entry(NewEntry),
+    Ids(Vec<RecordId>),
+    Publication(Publication),
+}
+
+pub(crate) struct Write<'a>(Target<'a>, Content);
+
+#[derive(Clone)]
+enum Answer {
+    Id(RecordId),
+    Null,
+    Count(u64),
+}
+
+pub(super) fn add(mut args: Args<'_>) -> Result<Write<'_>> {
+    let (key, Options { trim, creates, idempotence }) = (args.word()?, Options::read(&mut args, true)?);
+    let id = match args.next().ok_or_else(|| Error::arity("xadd"))? {
+        b"*" => IdChoice::Nothing {},
+        [ms @ .., b'-', b'*'] => IdChoice::Time { ms: args::id_part(ms)? },
+        id => IdChoice::All { id: args::id(id)? },
+    };
+    if idempotence.is_some() && id != (IdChoice::Nothing {}) {
+        return Err("ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs".into());
+    }
+    if args.len() == 0 || args.len() % 2 == 1 {
+        return Err(Error::arity("xadd"));
+    }
+    if id == (IdChoice::All { id: RecordId::MIN }) {
+        return Err("ERR The ID specified in XADD must be greater than 0-0".into());
+    }
+    let (value, header) = fields::encode(args);
+    let key_of = |(producer, id): (&[u8], Option<&[u8]>)| {
+        [&producer.len().to_be_bytes(), producer, id.unwrap_or(&value)].concat()
+    };
+    let entry = NewEntry { id, key: idempotence.map(key_of).map(Bytes::from), value, header };
+    Ok(Write(Target::Add { key, trim, creates }, Content::Entry(entry)))
+}
+
+pub(super) fn ack(mut args: Args<'_>) -> Result<Write<'_>> {
+    Ok(Write(Target::Ack { key: args.word()?, group: args.word()? }, Content::Ids(args.ids()?)))
+}
+
+pub(super) fn delete(mut args: Args<'_>) -> Result<Write<'_>> {
+    Ok(Write(Target::Delete { key: args.word()? }, Content::Ids(args.ids()?)))
+}
+
+pub(super) fn publish(args: Args<'_>) -> Result<Write<'_>> {
+    publication(Kind::Channel, args)
+}
+
+pub(super) fn publish_separately(args: Args<'_>) -> Result<Write<'_>> {
+    publication(Kind::Separate, args)
+}
+
+fn publication(kind: Kind, mut args: Args<'_>) -> Result<Write<'_>> {
+    let (channel, body) = (args.word()?, args.word()?);
+    Ok(Write(
+        Target::Publish,
+        Content::Publication(Publication { kind, channel: args.shared(channel), body: args.shared(body) }),
+    ))
+}
+
+/// The writes of a wave that have one target.
+struct Lane<'a> {
+    target: Target<'a>,
+    /// The place of each in the wave, and the number of its ids.
+    places: Vec<(usize, usize)>,
+    entries: Vec<NewEntry>,
+    ids: Vec<RecordId>,
+    publications: Vec<Publication>,
+}
+
+impl Lane<'_> {
+    /// Returns whether a write would get another answer if it were carried out beside this lane, instead of after it.
+    fn must_precede(&self, Write(target, content): &Write<'_>) -> bool {
+        match (self.target, *target) {
+            (Target::Add { key, .. }, Target::Add { key: other, .. }) => key == other && self.target != *target,
+            (Target::Delete { key }, Target::Add { key: other, trim, .. }) => {
+                key == other
+                    && (trim.is_some()
+                        || matches!(content, Content::Entry(entry) if entry.id != (IdChoice::Nothing {})))
+            }
+            // The trim follows the last addition, and would count the entries that are deleted between them.
+            (Target::Add { key, trim, .. }, Target::Delete { key: other }) => key == other && trim.is_some(),
+            _ => false,
+        }
+    }
+
+    async fn carry_out(self, client: &Client, database: i64) -> Vec<(usize, Result<Answer>)> {
+        let Self { target, places, entries, ids, publications } = self;
+        let all = |answer: Answer| vec![Ok(answer); places.len()];
+        let counted = |results: Vec<bool>| {
+            let mut results = results.into_iter();
+            let count =
+                |(_, ids): &(usize, usize)| results.by_ref().take(*ids).filter(|is_done| *is_done).count() as u64;
+            places.iter().map(count).map(Answer::Count).map(Ok).collect()
+        };
+        let answers = async {
+            Ok(match target {
+                Target::Add { key, trim, creates } => {
+                    match stream(client, database, key)?.add(entries, trim, creates).await? {
+                        Some(results) => results.into_iter().map(answer_of).collect(),
+                        None => all(Answer::Null),
+                    }
+                }
+                Target::Ack { key, group } => {
+                    let group = stream(client, database, key)?.group(&names::escape(group), None)?;
+                    match group.ack(ids).await.map_err(Error::from) {
+                        Err(error) if error.is_missing() => all(Answer::Count(0)),
+                        results => counted(results?),
+                    }
+                }
+                Target::Delete { key } => {
+                    let removals = stream(client, database, key)?.delete_entries(ids, References::Keep).await?;
+                    counted(removals.into_iter().map(|removal| removal == Removal::Deleted).collect())
+                }
+                Target::Publish => client
+                    .broadcast()
+                    .publish(publications)
+                    .await
+                    .into_iter()
+                    .map(|it| Ok(Answer::Count(it?)))
+                    .collect(),
+            })
+        };
+        let answers: Vec<Result<Answer>> = answers.await.unwrap_or_else(|error: Error| vec![Err(error); places.len()]);
+        places.iter().map(|(place, _)| *place).zip(answers).collect()
+    }
+}
+
+fn answer_of(added: Result<Added, ApiError>) -> Result<Answer> {
+    Err(Error::new(match added? {
+        Added::Stored(id) => return Ok(Answer::Id(id)),
+        Added::Refused(Refused::Exhausted) => {
+            "ERR The stream has exhausted the last possible ID, unable to add more items"
+        }
+        Added::Refused(Refused::Forgotten) => {
+            "ERR the entry was added before and has been deleted since, so its ID is unknown"
+        }
+        Added::Refused(_) => "ERR The ID specified in XADD is equal or smaller than the target stream top item",
+    }))
+}
+
+/// Sorts the writes with which the commands begin into lanes. Also returns an answer for each, which is final if it is an error.
+fn plan(commands: &VecDeque<Command>) -> (Vec<Lane<'_>>, Vec<Result<Answer>>) {
+    let (mut lanes, mut answers, mut bytes) = (Vec::<Lane<'_>>::new(), Vec::with_capacity(commands.len()), 0);
+    for command in commands {
+        let Ok(Run::Write(parse)) = spec_of(command).map(|spec| spec.run) else { break };
+        if bytes >= WAVE_BYTES || lanes.len() == LANES_MAX {
+            break;
+        }
+        bytes += command.frame.len();
+        let write = parse(Args::of(command));
+        if write.as_ref().is_ok_and(|write| lanes.iter().any(|lane| lane.must_precede(write))) {
+            break;
+        }
+        let place = answers.len();
+        answers.push(write.map(|Write(target, content)| {
+            if !lanes.iter().any(|lane| lane.target == target) {
+                lanes.push(Lane {
+                    target,
+                    places: Vec::new(),
+                    entries: Vec::new(),
+                    ids: Vec::new(),
+                    publications: Vec::new(),
+                });
+            }
+            if let Some(lane) = lanes.iter_mut().find(|lane| lane.target == target) {
+                lane.places.push((place, if let Content::Ids(ids) = &content { ids.len() } else { 0 }));
+                match content {
+                    Content::Entry(entry) => lane.entries.push(entry),
+                    Content::Ids(ids) => lane.ids.extend(ids),
+                    Content::Publication(publication) => lane.publications.push(publication),
+                }
+            }
+            Answer::Null
+        }));
+    }
+    (lanes, answers)
+}
+
+/// Carries out the writes with which the commands begin, and removes them.
+pub(crate) async fn carry_out(peer: &mut Peer, client: &Client, commands: &mut VecDeque<Command>) {
+    let (lanes, mut answers) = plan(commands);
+    client.charge_requests(answers.len().saturating_sub(1)).await;
+    let (additions, others): (Vec<_>, Vec<_>) =
+        lanes.into_iter().partition(|lane| matches!(lane.target, Target::Add { .. }));
+    let mut has_failed = false;
+    for lanes in [additions, others].into_iter().filter(|lanes| !lanes.is_empty()) {
+        let results = match has_failed {
+            false => {
+                join_all(lanes.into_iter().map(|lane| lane.carry_out(client, peer.database)).collect::<Vec<_>>()).await
+            }
+            true => {
+                let skipped =
+                    Err("TRYAGAIN the command was not carried out, because an XADD that was sent with it has failed"
+                        .into());
+                lanes
+                    .iter()
+                    .map(|lane| lane.places.iter().map(|(place, _)| (*place, skipped.clone())).collect())
+                    .collect()
+            }
+        };
+        for (place, answer) in results.into_iter().flatten() {
+            has_failed |= answer.as_ref().is_err_and(|error| error.code.is_some_and(ErrorCode::is_retryable));
+            answers.get_mut(place).into_iter().zip([answer]).for_each(|(slot, answer)| *slot = answer);
+        }
+    }
+    commands.drain(..answers.len());
+    for answer in answers {
+        match answer {
+            Ok(Answer::Id(id)) => peer.reply.id(id),
+            Ok(Answer::Null) => peer.reply.null(),
+            Ok(Answer::Count(count)) => peer.reply.integer(count),
+            Err(error) => peer.reply.error(&error),
+        };
+    }
+}

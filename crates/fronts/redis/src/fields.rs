@@ -1,0 +1,182 @@
+//! The fields of an entry in a record. They keep their order, may repeat, and may be any bytes.
+//!
+//! | fields | value of the record | header `redis.fields` |
+//! |---|---|---|
+//! | only `value` | the value of that field | none |
+//! | text | a JSON object of strings | `json` |
+//! | others | a RESP array of names and values | `resp` |
+//!
+//! Any other record has the field `value`, the field `key` if it has a key, and a field for each header.
+
+use std::borrow::Cow;
+use std::sync::{Arc, LazyLock};
+
+use bytes::{Bytes, BytesMut};
+use highwater_proto::v1;
+use highwater_service::streams::{Entries, Entry};
+use highwater_types::queue::headers::REPLAYED;
+use highwater_types::record_id::ID_HEADER;
+use serde::Deserialize;
+use serde::de::{Deserializer, MapAccess, Visitor};
+
+use crate::args::Args;
+use crate::codec::{Bounds, Decoder};
+use crate::reply::Reply;
+
+const HEADER: &str = "redis.fields";
+const JSON: &[u8] = b"json";
+const RESP: &[u8] = b"resp";
+const VALUE: &[u8] = b"value";
+/// Escapes can double the size of a text, which must still fit into a record.
+const JSON_BYTES_MAX: usize = 8 << 20;
+
+/// Returns the value and the header of the record for names and values.
+pub(crate) fn encode(mut words: Args<'_>) -> (Bytes, Option<(Arc<str>, Bytes)>) {
+    static NAME: LazyLock<Arc<str>> = LazyLock::new(|| HEADER.into());
+    if words.len() == 2 && words.peek() == Some(VALUE) {
+        let value = words.nth(1).unwrap_or_default();
+        return (words.shared(value), None);
+    }
+    let (value, format) = match json_of(words.clone()) {
+        Some(json) => (json, JSON),
+        None => {
+            let mut array = Reply::default();
+            array.list(&words.collect::<Vec<_>>(), |array, word| array.bulk(word));
+            (array.bytes, RESP)
+        }
+    };
+    (value.into(), Some((Arc::clone(&NAME), Bytes::from_static(format))))
+}
+
+fn json_of(words: Args<'_>) -> Option<Vec<u8>> {
+    let size = Some(words.clone().map(|word| word.len() + 3).sum::<usize>()).filter(|size| *size <= JSON_BYTES_MAX)?;
+    let mut json = Vec::with_capacity(size + 1);
+    for (word, before) in words.zip(b"{".iter().chain(b":,".iter().cycle())) {
+        let text = std::str::from_utf8(word).ok()?;
+        json.push(*before);
+        // Without an early exit, the compiler looks at many bytes at once.
+        if !word.iter().fold(false, |found, byte| found | (*byte < b' ') | (*byte == b'"') | (*byte == b'\\')) {
+            [b"\"", word, b"\""].iter().for_each(|part| json.extend_from_slice(part));
+        } else if word.iter().any(|byte| *byte < b' ' && !b"\n\r\t".contains(byte)) {
+            return None;
+        } else {
+            serde_json::to_writer(&mut json, text).ok()?;
+        }
+    }
+    json.push(b'}');
+    Some(json)
+}
+
+#[derive(Deserialize)]
+struct Text<'a>(#[serde(borrow)] Cow<'a, str>);
+
+/// Reads the names and values of an object in their order.
+struct Words;
+
+impl<'de> Visitor<'de> for Words {
+    type Value = Vec<Text<'de>>;
+
+    fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("an object of strings")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+        let mut words = Vec::new();
+        while let Some((name, value)) = map.next_entry()? {
+            words.extend([name, value]);
+        }
+        Ok(words)
+    }
+}
+
+/// Writes the fields of a record that has one of the two forms.
+fn write_encoded(reply: &mut Reply, record: &v1::Record) -> Option<()> {
+    let value = record.value.as_deref()?;
+    match record.headers.iter().find(|header| header.name == HEADER)?.value.as_deref()? {
+        JSON => {
+            let mut json = serde_json::Deserializer::from_slice(value);
+            let words = json.deserialize_map(Words).ok().filter(|words| !words.is_empty() && json.end().is_ok())?;
+            reply.list(&words, |reply, Text(word)| reply.bulk(word.as_bytes()));
+        }
+        RESP if value.starts_with(b"*") => {
+            // Another protocol may have written it, so it is checked before a client gets it.
+            let bounds = Bounds { words: value.len(), bytes: value.len() };
+            let array = Decoder::default().next(&mut BytesMut::from(value), bounds).ok()??;
+            (array.frame.len() == value.len() && array.word_count().is_multiple_of(2))
+                .then(|| reply.bytes.extend_from_slice(value))?;
+        }
+        _ => return None,
+    }
+    Some(())
+}
+
+impl Reply {
+    pub(crate) fn fields(&mut self, record: &v1::Record) -> &mut Self {
+        if write_encoded(self, record).is_some() {
+            return self;
+        }
+        let headers = record.headers.iter().filter(|header| ![ID_HEADER, REPLAYED].contains(&header.name.as_str()));
+        let key = record.key.is_some().then_some((&b"key"[..], &record.key));
+        let fields =
+            [(VALUE, &record.value)].into_iter().chain(key).chain(headers.map(|it| (it.name.as_bytes(), &it.value)));
+        let reply = self.array(2 * fields.clone().count());
+        fields.fold(reply, |reply, (name, value)| reply.bulk(name).bulk(value.as_deref().unwrap_or_default()))
+    }
+
+    pub(crate) fn entry(&mut self, entry: &Entry) -> &mut Self {
+        self.array(2).id(entry.id).fields(&entry.record)
+    }
+
+    pub(crate) fn entries(&mut self, Entries { entries, permit }: Entries) -> &mut Self {
+        self.permits.extend(permit);
+        self.list(&entries, Self::entry)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn array(words: &[&[u8]]) -> Vec<u8> {
+        std::mem::take(&mut Reply::default().list(words, |array, word| array.bulk(word)).bytes)
+    }
+
+    fn shown(value: &[u8], format: Option<Bytes>) -> Vec<u8> {
+        let headers = Vec::from_iter(format.map(|format| v1::Header { name: HEADER.to_owned(), value: Some(format) }));
+        let record = v1::Record { value: Some(Bytes::copy_from_slice(value)), headers, ..v1::Record::default() };
+        std::mem::take(&mut Reply::default().fields(&record).bytes)
+    }
+
+    #[test]
+    fn fields_are_stored_in_a_fixed_form_and_come_back() {
+        let cases: [(&[&[u8]], &[u8]); 4] = [
+            (&[b"value", b"\xff"], b"\xff"),
+            (&[b"a", b"1", b"a", b"\"\n"], br#"{"a":"1","a":"\"\n"}"#),
+            (&[b"", b"\0"], b"*2\r\n$0\r\n\r\n$1\r\n\0\r\n"),
+            (&[b"\xfe", b""], b"*2\r\n$1\r\n\xfe\r\n$0\r\n\r\n"),
+        ];
+        for (words, stored) in cases {
+            let mut input = BytesMut::from(&array(&[&[&b"XADD"[..]], words].concat())[..]);
+            let command = Decoder::default().next(&mut input, crate::limits::COMMAND).unwrap().unwrap();
+            let (value, header) = encode(Args::of(&command));
+            assert_eq!(value, stored);
+            assert_eq!(shown(&value, header.map(|(_, format)| format)), array(words));
+        }
+    }
+
+    #[test]
+    fn a_record_that_only_claims_a_form_is_shown_as_it_is() {
+        let cases: [(&[u8], &[u8]); 4] = [
+            (br#"{"a":1}"#, JSON),
+            (b"{}", JSON),
+            (b"*1\r\n$1\r\na\r\n", RESP),
+            (b"*2\r\n$0\r\n\r\n$0\r\n\r\n+OK\r\n", RESP),
+        ];
+        for (value, format) in cases {
+            assert_eq!(
+                shown(value, Some(Bytes::from_static(format))),
+                array(&[VALUE, value, HEADER.as_bytes(), format])
+            );
+        }
+    }
+}

@@ -1,0 +1,149 @@
+//! Assigned messages and erased records beside simple models, and the encodings of feature level 18.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use highwater_groups::queue::amendment::{Amended, Amendment, Amendments};
+use highwater_groups::queue::assignment::{Count, Selection, Transfer};
+use highwater_groups::queue::erased::Erasure;
+use highwater_groups::queue::{
+    Answer, Assignment, Backoff, Change, Command, Mark, Message, QueueConfig, QueueRecord, QueuesImage, WorkerId,
+    record,
+};
+use highwater_types::{Holes, Offset, OffsetRange, RecordId};
+use proptest::prelude::*;
+
+use crate::format_checks::check_bytes;
+use crate::queue_leader::{Leader, group, offset, read};
+
+const MESSAGES: u64 = 12;
+
+const fn id(number: u64) -> RecordId {
+    RecordId { ms: 7, sequence: number }
+}
+
+fn name(number: u8) -> WorkerId {
+    WorkerId::new(&format!("w{number}")).unwrap()
+}
+
+fn with_messages() -> Leader {
+    let config = QueueConfig { retries_without_limit: true, backoff: Backoff::None, ..QueueConfig::default() };
+    let mut leader = Leader::new(config, 1_700_000_000_000);
+    leader.log_end = MESSAGES;
+    leader
+}
+
+/// Carries out a command, and returns its answer when all is committed.
+fn ask(leader: &mut Leader, command: Command) -> Answer {
+    let log: Vec<_> = (0..MESSAGES).map(|number| Message::plain(offset(number))).collect();
+    while let Some(decision) = leader.scan(|range| read(&log, range, |_| false)) {
+        leader.propose(decision);
+    }
+    let (ticket, decision) = leader.decide(command);
+    let mut replies = leader.propose(decision);
+    replies.extend(std::iter::from_fn(|| leader.commit()).flatten());
+    replies.into_iter().find(|reply| reply.to == ticket).unwrap().answer
+}
+
+fn assign(leader: &mut Leader, assignment: Assignment) -> Vec<bool> {
+    let Answer::Assignment(answer) = ask(leader, Command::Assignment(Box::new(assignment))) else { panic!() };
+    answer.results
+}
+
+fn take(leader: &mut Leader, worker: u8) -> Option<u64> {
+    let acquire = Command::Acquire { worker: name(worker), max: 1, terms: Default::default() };
+    let Answer::Acquire(acquired) = ask(leader, acquire) else { panic!() };
+    let (token, number) = acquired.leases.first().map(|lease| (lease.token, lease.offset.get()))?;
+    assign(
+        leader,
+        Assignment::Assign { to: name(worker), messages: vec![(token, id(number))], last: Some(id(number)) },
+    );
+    Some(number)
+}
+
+fn claim(leader: &mut Leader, worker: u8, number: u64) {
+    let (to, selection, count) = (Some(name(worker)), Selection::Ids { ids: vec![id(number)] }, Count::Raise);
+    let transfer = Transfer { to, selection, max: 1, idle_ms_min: 0, idle_ms: 0, count, deliveries: None };
+    let (forced, erased, log_start) = (Vec::new(), Default::default(), Offset::ZERO);
+    assign(leader, Assignment::Transfer { transfer, forced, erased, log_start });
+}
+
+proptest! {
+    #[test]
+    fn a_message_stays_with_its_assignee_until_it_is_acked_or_the_leader_crashes(
+        steps in prop::collection::vec((0..10_u8, 0..3_u8, 0..MESSAGES), 1..60),
+    ) {
+        let (mut leader, mut pending, mut acked) = (with_messages(), BTreeMap::new(), BTreeSet::new());
+        for (step, worker, number) in steps {
+            match step {
+                0..=2 => {
+                    let next = (0..MESSAGES).find(|it| !pending.contains_key(it) && !acked.contains(it));
+                    prop_assert_eq!(take(&mut leader, worker), next);
+                    pending.extend(next.map(|next| (next, (name(worker), 1))));
+                }
+                3 | 4 => {
+                    let results = assign(&mut leader, Assignment::Ack { ids: vec![id(number)], inherited: Vec::new() });
+                    prop_assert_eq!(results, [pending.remove(&number).is_some() && acked.insert(number)]);
+                }
+                5 | 6 => {
+                    claim(&mut leader, worker, number);
+                    pending.entry(number).and_modify(|it| *it = (name(worker), it.1 + 1));
+                }
+                7 => {
+                    let later = leader.now_ms + 86_400_000;
+                    while leader.now_ms < later {
+                        let decision = leader.tick(later);
+                        leader.propose(decision);
+                    }
+                }
+                8 => {
+                    ask(&mut leader, Command::HandOver);
+                    leader.crash();
+                }
+                _ => {
+                    leader.crash();
+                    pending.clear();
+                }
+            }
+            ask(&mut leader, Command::Assignment(Box::new(Assignment::ForgetBelow { offset: Offset::ZERO })));
+            let seen = leader.leases().assigned_in(RecordId::MIN..=RecordId::MAX, None, leader.context().now);
+            let seen: BTreeMap<_, _> = seen.map(|it| (it.id.sequence, (it.assignee.unwrap(), it.deliveries))).collect();
+            prop_assert_eq!(&seen, &pending);
+        }
+    }
+
+    #[test]
+    fn each_record_is_erased_once(steps in prop::collection::vec((0..4_u64, 0..30_u64, 0..4_u64), 1..20)) {
+        let (mut image, mut kept) = (QueuesImage::default(), BTreeSet::from_iter(0..40_u64));
+        let mut amendments = Amendments::new(&image);
+        for (turn, (below, start, length)) in (0..).zip(steps) {
+            let (below, range) = (below * turn / 3, OffsetRange::new(offset(start), offset(start + length)));
+            let erasure = Erasure { below: offset(below), ranges: vec![range], ..Erasure::default() };
+            let (record, answer) = amendments.decide(Amendment::Erase { erasure, log_start: Offset::ZERO, holes: Holes::default() });
+            let mut remove = |numbers: std::ops::Range<u64>| numbers.filter(|it| kept.remove(it)).count() as u64;
+            prop_assert_eq!(answer, Amended::Erased { trimmed: remove(0..below), counts: vec![remove(start..start + length)] });
+            image.replay(&record);
+            prop_assert!((0..40).all(|it| image.erased().contains(offset(it)) != kept.contains(&it)));
+        }
+    }
+}
+
+#[test]
+fn the_state_of_a_stream_has_the_bytes_of_feature_level_18() {
+    const RECORDS: &str = include_str!("fixtures/v1/queue_streams.hex");
+    const IMAGE: &str = include_str!("fixtures/v1/queue_streams_image.hex");
+    let mut leader = with_messages();
+    take(&mut leader, 1);
+    leader.now_ms += 1_500;
+    let ranges = vec![OffsetRange::new(offset(5), offset(7))];
+    let changes = [
+        Change::Marked { mark: Mark { id: id(2), offset: offset(3), messages_before: Some(3) }, rewinds: true },
+        Change::Erased { erasure: Erasure { below: offset(1), ranges, last_id: id(9), deleted_id: id(6) } },
+        Change::Noted { notes: vec![("a".into(), Some("1".into())), ("b".into(), None)] },
+    ];
+    let mut records = Vec::from(changes.map(|change| QueueRecord { group: group(), change }));
+    records.extend(leader.decide(Command::HandOver).1.records);
+    check_bytes(("queue_streams", RECORDS), records.clone(), &record::encode(&records), record::decode);
+    let mut image = leader.image;
+    records.iter().for_each(|record| image.replay(record));
+    check_bytes(("queue_streams_image", IMAGE), image.clone(), &image.to_bytes(), QueuesImage::from_bytes);
+}

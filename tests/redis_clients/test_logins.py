@@ -1,0 +1,80 @@
+"""Users, rules, the audit and TLS are those of the cluster."""
+
+import subprocess
+
+import pytest
+import redis
+
+from clients import connect, fill, take
+from nodes import BINARY, SECONDS_MAX, until
+from transcript import Wire
+from users import AUDITED, audited, require_logins
+
+
+@pytest.fixture(scope="module")
+def node(start):
+    return require_logins(start(1, AUDITED))
+
+
+def user_with(node, name, *rules):
+    [user] = node.rows(f"user create {name}")
+    for rule in rules:
+        node.command(f"acl allow {name} {rule}")
+    return connect(node, username=name, password=user["password"])
+
+
+def admin_of(node):
+    return connect(node, username="admin", password=node.environment["HIGHWATER_PASSWORD"])
+
+
+def test_a_stranger_can_only_log_in(node):
+    wire = Wire(node.address("redis"))
+    assert wire.ask("XLEN", "k").startswith("-NOAUTH")
+    assert wire.ask("AUTH", "admin", "wrong").startswith("-WRONGPASS")
+    wire.socket.sendall(b"*2\r\n$4\r\nAUTH\r\n$20000\r\n")
+    assert wire.read()[0].startswith("-ERR Protocol error")
+    wire.close()
+
+
+def test_a_user_without_rules_sees_and_changes_nothing(node, key):
+    [entry] = fill(admin_of(node), key, 1)
+    client = user_with(node, key)
+    commands = (
+        "XADD @ * a 1|XLEN @|XRANGE @ - +|XREAD STREAMS @ 0|XREADGROUP GROUP g c STREAMS @ >|XACK @ g #|XDEL @ #|DEL @"
+        "|XTRIM @ MAXLEN 0|XGROUP CREATE @ h 0|XGROUP DESTROY @ g|XGROUP SETID @ g $|XPENDING @ g|XINFO STREAM @"
+        "|XCLAIM @ g c 0 #|EXPIRE @ 1|PUBLISH @ x|SUBSCRIBE @|PSUBSCRIBE *|SET @ x NX|ZADD @ 1 x|XADD new * a 1"
+    )
+    for command in commands.replace("@", key).replace("#", entry).split("|"):
+        with pytest.raises(redis.exceptions.NoPermissionError):
+            client.execute_command(*command.split())
+    assert client.keys() == []
+    audited(node, user=key)
+
+
+def test_a_worker_needs_no_more_than_read_and_cannot_delete(node, key):
+    [entry] = fill(admin_of(node), key, 1)
+    client = user_with(node, key, f"read topic:{key}", f"write topic:{key}", "read group:g")
+    assert client.xack(key, "g", take(client, key)[0][0]) == 1
+    client.xadd(key, {"a": "1"})
+    for delete in (lambda: client.xdel(key, entry), lambda: client.xadd(key, {"a": "1"}, maxlen=0)):
+        with pytest.raises(redis.exceptions.NoPermissionError):
+            delete()
+
+
+def test_a_subscriber_whose_user_is_deleted_is_disconnected(node, key):
+    subscriber = user_with(node, key, f"read topic:{key}*").pubsub()
+    subscriber.subscribe(key)
+    assert subscriber.get_message(timeout=SECONDS_MAX)["type"] == "subscribe"
+    node.command(f"user delete {key} --yes")
+    admin = admin_of(node)
+    until("nobody subscribes", lambda: admin.publish(key, "x") == 0)
+
+
+def test_the_port_has_the_certificate_of_the_node(start, tmp_path, key):
+    subprocess.run([BINARY, "cert", "create", "node,127.0.0.1"], cwd=tmp_path, check=True, capture_output=True)
+    files = {"certificate": "node.crt", "key": "node.key", "authority": "authority.crt"}
+    settings = {f"tls.{name}": str(tmp_path / "certs" / file) for name, file in files.items()}
+    node = start(1, settings | {"tls.also_plain": ["http"], "tls.node_names": ["highwater-node"]})
+    assert connect(node, ssl=True, ssl_ca_certs=settings["tls.authority"]).xadd(key, {"a": "1"})
+    with pytest.raises(redis.RedisError):
+        connect(node).ping()

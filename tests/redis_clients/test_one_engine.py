@@ -1,0 +1,71 @@
+"""A stream is a topic, and its group a queue, for every other protocol and for the operator."""
+
+import json
+import re
+import shlex
+from pathlib import Path
+
+import pytest
+from confluent_kafka import Consumer, Producer, TopicPartition
+from redis import ResponseError
+
+from clients import fill, take
+from nodes import SECONDS_MAX, until
+
+
+def values(nodes, topic):
+    return nodes.command(f"consume {topic} --exit-at-end").splitlines()
+
+
+def test_kafka_reads_entries_without_the_deleted_ones_and_adds_its_own(nodes, here, key):
+    ids = [here.xadd(key, fields) for fields in ({"a": "1"}, {"secret": "2"}, {"value": "plain"})]
+    here.xdel(key, ids[1])
+    settings = {"bootstrap.servers": nodes.address("kafka")}
+    producer = Producer(settings)
+    producer.produce(key, b"foreign", timestamp=1_000)
+    assert producer.flush(SECONDS_MAX) == 0
+    consumer = Consumer(settings | {"group.id": key})
+    consumer.assign([TopicPartition(key, 0, 0)])
+    assert [consumer.poll(SECONDS_MAX).value() for _ in range(3)] == [b'{"a":"1"}', b"plain", b"foreign"]
+    consumer.close()
+    assert [fields for _, fields in here.xrange(key, f"({ids[2]}")] == [{"value": "foreign"}]
+
+
+def test_the_operator_sees_and_replays_a_group(nodes, here, key):
+    ids = fill(here, key, 3)
+    here.xack(key, "g", take(here, key, count=2)[0][0])
+    state = json.loads(nodes.http(f"/v1/queues/{key}/g"))
+    assert (state["waiting"], state["leased"]) == (1, 1)
+    assert key in nodes.http(f"/console/messages?topic={key}")
+    nodes.command(f"queue replay {key} --group g --from start --yes")
+    until("the acked entry comes again", lambda: ids[0] in dict(take(here, key)))
+
+
+def test_a_limit_of_attempts_makes_dead_letters(nodes, here, key):
+    [poison] = fill(here, key, 1)
+    nodes.command(f"queue set {key} --group g --max-attempts 2")
+    take(here, key)
+    assert [len(here.xclaim(key, "g", "c", 0, [poison])) for _ in range(2)] == [1, 0]
+    assert here.xpending(key, "g")["pending"] == 0
+    assert len(nodes.rows(f"dlq list {key} --group g")) == 1
+    nodes.command(f"dlq redrive {key} --group g --yes")
+    assert take(here, key, block=0) == [(poison, {"n": "0"})]
+
+
+def test_another_topic_is_not_touched_and_one_can_be_made_for_a_stream(nodes, here, key):
+    nodes.command(f"topic create {key}")
+    for command in (f"XADD {key} * a 1", f"DEL {key}"):
+        with pytest.raises(ResponseError, match="WRONGTYPE"):
+            here.execute_command(*command.split())
+    nodes.command(f"topic create {key}-2 --partitions 1 --config stream.name={key}-2")
+    until("the node knows it", lambda: here.exists(f"{key}-2"))
+    here.xadd(f"{key}-2", {"value": "x"})
+    assert values(nodes, f"{key}-2") == ["x"]
+
+
+def test_the_first_message_of_the_manual_arrives(nodes, here):
+    page = (Path(__file__).parents[2] / "docs/redis.md").read_text()
+    lines = re.findall(r"^\$ redis-cli (.*)", page, re.MULTILINE)
+    answers = [here.execute_command(*shlex.split(line)) for line in lines]
+    assert "ada" in str(answers[2])
+    assert values(nodes, "jobs") == ['{"to":"ada"}']
