@@ -36,6 +36,14 @@ def test_a_pipeline_may_be_sent_before_any_answer_is_read(nodes, here, key):
     assert here.xlen(key) == 100_000
 
 
+def test_a_message_arrives_before_the_end_of_its_subscription(nodes, key):
+    with contextlib.closing(Wire(nodes.address("redis"))) as wire:
+        wire.ask("HELLO", "3")
+        wire.socket.sendall(encoded("SUBSCRIBE", key) + encoded("PUBLISH", key, "x") + encoded("UNSUBSCRIBE"))
+        pushed = [content[0][1] for _, content in (wire.read() for _ in range(4)) if content]
+        assert pushed == [b"subscribe", b"message", b"unsubscribe"]
+
+
 def test_a_client_that_leaves_while_it_is_blocked_takes_nothing(nodes, here, key):
     here.xgroup_create(key, "g", mkstream=True)
 

@@ -31,13 +31,28 @@ def test_kafka_reads_entries_without_the_deleted_ones_and_adds_its_own(nodes, he
     assert [fields for _, fields in here.xrange(key, f"({ids[2]}")] == [{"value": "foreign"}]
 
 
+def test_an_entry_behind_an_open_transaction_does_not_look_missing(nodes, here, key):
+    fill(here, key, 1)
+    producer = Producer({"bootstrap.servers": nodes.address("kafka"), "transactional.id": key})
+    producer.init_transactions(SECONDS_MAX)
+    producer.begin_transaction()
+    producer.produce(key, b"foreign")
+    producer.flush(SECONDS_MAX)
+    hidden = here.xadd(key, {"a": "1"})
+    with pytest.raises(ResponseError, match="open transaction"):
+        here.xdel(key, hidden)
+    producer.commit_transaction(SECONDS_MAX)
+    until("all entries are visible", lambda: here.xlen(key) == 3)
+    assert here.xdel(key, hidden) == 1
+
+
 def test_the_operator_sees_and_replays_a_group(nodes, here, key):
     ids = fill(here, key, 3)
     here.xack(key, "g", take(here, key, count=2)[0][0])
     state = json.loads(nodes.http(f"/v1/queues/{key}/g"))
     assert (state["waiting"], state["leased"]) == (1, 1)
     assert key in nodes.http(f"/console/messages?topic={key}")
-    nodes.command(f"queue replay {key} --group g --from start --yes")
+    nodes.command(f"queue replay {key} --group g --from start")
     until("the acked entry comes again", lambda: ids[0] in dict(take(here, key)))
 
 
@@ -47,7 +62,8 @@ def test_a_limit_of_attempts_makes_dead_letters(nodes, here, key):
     take(here, key)
     assert [len(here.xclaim(key, "g", "c", 0, [poison])) for _ in range(2)] == [1, 0]
     assert here.xpending(key, "g")["pending"] == 0
-    assert len(nodes.rows(f"dlq list {key} --group g")) == 1
+    [dead] = nodes.rows(f"dlq list {key} --group g")
+    assert dead["attempts"][-1]["number"] == 2
     nodes.command(f"dlq redrive {key} --group g --yes")
     assert take(here, key, block=0) == [(poison, {"n": "0"})]
 
@@ -57,6 +73,7 @@ def test_another_topic_is_not_touched_and_one_can_be_made_for_a_stream(nodes, he
     for command in (f"XADD {key} * a 1", f"DEL {key}"):
         with pytest.raises(ResponseError, match="WRONGTYPE"):
             here.execute_command(*command.split())
+    assert "'app_jobs-" in nodes.command("topic create other --config stream.name=app:jobs", fails=True)
     nodes.command(f"topic create {key}-2 --partitions 1 --config stream.name={key}-2")
     until("the node knows it", lambda: here.exists(f"{key}-2"))
     here.xadd(f"{key}-2", {"value": "x"})

@@ -49,12 +49,12 @@ impl Value {
         if let Self::Items(items) = self { items } else { &[] }
     }
 
-    /// Returns the id and the last value of each entry in a list of entries.
+    /// Returns the id and the first value of each entry in a list of entries.
     #[must_use]
     pub fn entries(&self) -> Vec<(String, String)> {
         let pair = |entry: &Self| {
             let [id, fields, ..] = entry.items() else { return None };
-            Some((id.text().to_owned(), fields.items().last()?.text().to_owned()))
+            Some((id.text().to_owned(), fields.items().get(1)?.text().to_owned()))
         };
         self.items().iter().filter_map(pair).collect()
     }

@@ -43,7 +43,7 @@ fn setting(kit: Kit) -> Option<Setting> {
     let data = TempDir::new().expect("a temporary folder");
     let (folder, program) = match kit {
         Kit::Python => (root().join("examples/python"), found),
-        Kit::Node | Kit::Confluent | Kit::Browser | Kit::Sqs => {
+        Kit::Node | Kit::Confluent | Kit::Browser | Kit::Sqs | Kit::Redis => {
             (beside_packages(&found, data.path()), PathBuf::from("node"))
         }
     };

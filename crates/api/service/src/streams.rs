@@ -21,7 +21,7 @@ mod leader;
 use std::sync::Arc;
 
 use highwater_groups::queue::{GroupId, WorkerId};
-use highwater_metadata::{Access, Topic, queue_names};
+use highwater_metadata::{Access, Setting, Topic, queue_names};
 use highwater_routing::topology::DEFAULT_VHOST;
 use highwater_types::{ErrorCode, Operation, TopicName};
 
@@ -62,6 +62,18 @@ enum Kind {
 
 fn topic_of(name: &str) -> String {
     queue_names::of_queue(DEFAULT_VHOST, name)
+}
+
+/// Refuses a new topic for a stream whose clients would look for another topic.
+pub(crate) fn check_topic_name(topic: &str, settings: &[(String, String)]) -> Result<()> {
+    let named = settings.iter().find(|(setting, name)| *setting == Setting::StreamName.to_string() && !name.is_empty());
+    match named.map(|(_, name)| (name, topic_of(name))) {
+        Some((name, wanted)) if wanted != topic => Err(ApiError::new(
+            ErrorCode::InvalidConfig,
+            format!("the topic of the stream '{name}' has the name '{wanted}'; create that one instead of '{topic}'"),
+        )),
+        _ => Ok(()),
+    }
 }
 
 /// Returns the name under which clients find the stream of a topic. One that was restored under another name has that.

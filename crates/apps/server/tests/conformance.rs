@@ -22,6 +22,7 @@ mod queue_groups;
 mod random;
 mod spans;
 mod sqs_queues;
+mod streams;
 
 /// Makes a test of each promise, with the sizes of its clusters, for each front.
 macro_rules! table {

@@ -104,7 +104,7 @@ proptest! {
                     pending.clear();
                 }
             }
-            ask(&mut leader, Command::Assignment(Box::new(Assignment::ForgetBelow { offset: Offset::ZERO })));
+            assign(&mut leader, Assignment::Ack { ids: Vec::new(), inherited: Vec::new() });
             let seen = leader.leases().assigned_in(RecordId::MIN..=RecordId::MAX, None, leader.context().now);
             let seen: BTreeMap<_, _> = seen.map(|it| (it.id.sequence, (it.assignee.unwrap(), it.deliveries))).collect();
             prop_assert_eq!(&seen, &pending);

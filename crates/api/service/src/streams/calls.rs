@@ -326,9 +326,11 @@ pub struct Summary {
     pub entries_added: u64,
     pub groups: usize,
     pub expires_at: Option<Timestamp>,
+    /// The time of the leader.
+    pub at: Timestamp,
 }
 
-message! { Summary { length = 1, last_id = 2, deleted_id = 3, entries_added = 4, groups = 5, expires_at = 6 } }
+message! { Summary { length = 1, last_id = 2, deleted_id = 3, entries_added = 4, groups = 5, expires_at = 6, at = 7 } }
 
 /// A request for new messages.
 #[derive(Clone, Copy, Debug)]

@@ -1,6 +1,7 @@
 //! Adds, reads and deletes the entries of a stream, from any node.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use highwater_proto::v1;
@@ -17,6 +18,8 @@ use crate::{ApiError, Budget, Result};
 
 /// What an entry takes in memory beside its value.
 const ENTRY_BYTES: usize = 128;
+/// An answer that takes this long may have waited for a leader.
+const SLOW_ANSWER: Duration = Duration::from_millis(5);
 
 /// The entries of an answer.
 #[derive(Debug, Default)]
@@ -174,6 +177,25 @@ impl Stream {
             let Some(reply) = call.await? else { return Ok(None) };
             self.deliver(None, reply.records, &mut ends).await?;
             Ok(Some((reply.summary.unwrap_or_default(), ends)))
+        })
+    }
+
+    /// Returns the id behind which entries are new for a reader that begins now. Those that are added while it waits for a leader
+    /// count as new.
+    pub fn end(&self) -> BoxFuture<'_, Result<RecordId>> {
+        Box::pin(async move {
+            let began = self.service.clock.instant();
+            let Some((first, _)) = self.describe(false).await? else { return Ok(RecordId::MIN) };
+            let waited = self.service.clock.instant() - began;
+            if waited < SLOW_ANSWER {
+                return Ok(first.last_id);
+            }
+            // The leader's time of a second answer, less the wait for the first, cannot lie before the beginning.
+            let Some((second, _)) = self.describe(false).await? else { return Ok(RecordId::MIN) };
+            let now = second.at.as_ms().unsigned_abs();
+            let ms = now.saturating_sub(u64::try_from(waited.as_millis()).unwrap_or(u64::MAX));
+            let is_recent = first.last_id.ms <= now;
+            Ok(if is_recent { first.last_id.min(RecordId { ms, sequence: u64::MAX }) } else { first.last_id })
         })
     }
 

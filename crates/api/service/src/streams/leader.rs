@@ -131,6 +131,7 @@ impl Leader<'_> {
             entries_added: log.entries_added(),
             groups: self.queue.siblings().len(),
             expires_at: expiry::time_in(&log.0.notes()),
+            at: self.service.clock.now(),
         };
         Ok(StreamReply { summary: Some(summary), records, ..StreamReply::default() })
     }

@@ -1,18 +1,23 @@
-//! Erases single records, and keeps them from every reader. Their bytes stay in the log until its start has passed them.
+//! Erases single records, and keeps them from every reader. Their bytes stay in the log until their segment is rewritten or removed.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use highwater_groups::queue::amendment::{Amended, Amendment};
 use highwater_groups::queue::erased::{Erased, Erasure};
 use highwater_groups::queue::notes::{Note, Notes};
+use highwater_groups::queue::{RangeSet, limits};
+use highwater_metadata::QueueRetention;
 use highwater_tier::Stored;
 use highwater_types::batch::{BatchHeader, empty_batch, retain};
-use highwater_types::{Holes, Offset, OffsetRange};
+use highwater_types::record_id::ID_HEADER;
+use highwater_types::{Holes, Offset, OffsetRange, RecordId};
 
 use super::PartitionHandle;
 use super::decode_batches::decode_batches;
 use super::error::ReadError;
 use super::read::Reader;
+use super::records::RecordsError;
 use crate::queues::QueueError;
 
 /// The most erased ranges that [`PartitionHandle::holes`] lists one by one.
@@ -42,6 +47,47 @@ impl PartitionHandle {
         }
         let (log_start, holes) = (self.reader.log_start(), self.unerased_holes());
         self.queues.amend(Amendment::Erase { erasure, log_start, holes }).await
+    }
+
+    /// Has the leader erase the records before an offset, and those that the queues have finished if the retention says so.
+    pub(super) async fn erase_for_retention(
+        &self,
+        below: Option<Offset>,
+        queues: &QueueRetention,
+    ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
+        let Some(below) = below.filter(|_| self.leadership().serves_writes) else { return Ok(()) };
+        let (below, finished) = (below.min(self.last_stable()), self.finished_from(below, queues));
+        let Some(end) = finished.last().map(|range| range.end).or((below > self.reader.log_start()).then_some(below))
+        else {
+            return Ok(());
+        };
+        let (last_id, mut ranges) = (self.last_id_before(end).await?, finished.iter().peekable());
+        loop {
+            let some = ranges.by_ref().take(limits::REQUEST_ERASED_MAX).collect();
+            self.erase(Erasure { below, ranges: some, last_id, ..Erasure::default() }).await?;
+            if ranges.peek().is_none() {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Returns the records from an offset on that no queue needs any more, and that are not erased yet.
+    fn finished_from(&self, start: Offset, queues: &QueueRetention) -> RangeSet {
+        let Some(image) = self.queues.image_that_frees(queues) else { return RangeSet::default() };
+        let all = OffsetRange::new(start.max(self.reader.log_start()), self.last_stable());
+        let mut finished: RangeSet = image.erased().ranges().missing(all).collect();
+        image.queues().flat_map(|(_, queue)| queue.unfinished(all)).for_each(|open| finished.remove(open));
+        self.unerased_holes().empty_ranges().for_each(|empty| finished.remove(empty));
+        finished
+    }
+
+    async fn last_id_before(&self, end: Offset) -> Result<RecordId, RecordsError> {
+        let last = [self.shift(end, -1, true).await?];
+        let (records, _) = self.records_within(&last, 1, Duration::ZERO).await?;
+        Ok(records.first().filter(|record| record.offset < end).map_or(RecordId::MIN, |record| {
+            let header = record.headers.iter().find(|header| header.name.as_str() == ID_HEADER);
+            RecordId::of(record.offset, record.timestamp, header.and_then(|header| header.value.as_deref()))
+        }))
     }
 
     /// Writes notes if the `expected` ones are as given. With `needs_room`, a full disk refuses that as it does records.

@@ -43,6 +43,7 @@ mod tests;
 mod ticket;
 mod transactions;
 mod view;
+mod warm;
 mod writer;
 
 use std::sync::Arc;
@@ -168,6 +169,7 @@ impl Partition {
             catalog,
             leadership: replica.leadership(),
             cold: cold_reads,
+            warm: warm::Warm::new(clock.clone()),
             stop: stop.clone(),
         };
         let (writer, queue) = Writer::new(&reader, clock.clone(), producers.clone(), keys, space.clone());

@@ -148,6 +148,7 @@ pub(crate) struct Reader {
     pub(super) catalog: SharedCatalog,
     pub(super) leadership: watch::Receiver<Leadership>,
     pub(super) cold: ColdReads,
+    pub(super) warm: super::warm::Warm,
     pub(super) stop: CancellationToken,
 }
 
@@ -259,10 +260,7 @@ impl Reader {
         bytes_max: usize,
         valid: OffsetRange,
     ) -> Result<Option<Vec<Stored>>, ReadError> {
-        if self.log.is_cold(wanted.start) {
-            let log = self.log.clone();
-            self.cold.run(move || log.populate(wanted.start, bytes_max)).await?;
-        }
+        self.warm_up(wanted.start, bytes_max).await?;
         if self.stop.is_cancelled() {
             // Another log may have taken the place of this one, with files of the same names.
             return Err(ReadError::Stopped);

@@ -3,6 +3,8 @@
 //! Invariant: while the disk has space, no replica cuts its log past an unfinished message unless the queues' image has a
 //! copy of its record, or the leader has recorded its loss. The leader does that for `retention.bytes`, and for
 //! `retention.ms` only in share groups or when its disk is full.
+//!
+//! A stream loses only records that its leader has erased. So its length and its last id are exact on every replica.
 
 use std::fmt::Display;
 use std::sync::atomic::Ordering;
@@ -36,7 +38,7 @@ impl Partition {
         }
         let failed = |reason| ReplicaError::Log { group: self.replica.group().to_owned(), reason };
         self.handle.seal_finished(settings).await.map_err(failed)?;
-        self.apply_retention(policy, &settings.retention_queues()).await?;
+        self.retain(policy, &settings.retention_queues(), settings.stream_name().is_some()).await?;
         self.handle.carry_unfinished(settings).await.map_err(failed)
     }
 
@@ -62,9 +64,21 @@ impl Partition {
     /// # Errors
     /// When the log could not be cut.
     pub async fn apply_retention(&self, policy: RetentionPolicy, queues: &QueueRetention) -> Result<(), ReplicaError> {
+        self.retain(policy, queues, false).await
+    }
+
+    async fn retain(
+        &self,
+        policy: RetentionPolicy,
+        queues: &QueueRetention,
+        is_stream: bool,
+    ) -> Result<(), ReplicaError> {
         let (log, now) = (&self.handle.reader.log, self.clock.now());
         let end_by = |policy: &RetentionPolicy, below: Offset| log.retention_boundary(policy, now, below);
-        self.trim(self.handle.end_of_retention(policy, queues, end_by, |boundary| boundary.next_offset).await).await
+        self.trim(
+            self.handle.end_of_retention(policy, queues, is_stream, end_by, |boundary| boundary.next_offset).await,
+        )
+        .await
     }
 
     async fn trim(&self, boundary: Option<Boundary>) -> Result<(), ReplicaError> {
@@ -89,6 +103,7 @@ impl PartitionHandle {
         &self,
         policy: RetentionPolicy,
         queues: &QueueRetention,
+        is_stream: bool,
         end_by: impl Fn(&RetentionPolicy, Offset) -> Option<End>,
         offset_of: fn(&End) -> Offset,
     ) -> Option<End> {
@@ -108,7 +123,7 @@ impl PartitionHandle {
             let may_copy = replica.check_room().is_ok() || replica.feature_level() < FeatureLevel::FIFTEEN;
             let open_end = self.queues.open_below(queues).filter(|_| may_copy).and_then(all_below);
             let ends = [end_by(&policy, committed), end_by(&binding, committed), open_end];
-            self.prepare_queues(ends.map(|end| end.as_ref().map(offset_of))).await;
+            self.prepare_queues(ends.map(|end| end.as_ref().map(offset_of)), is_stream).await;
         }
         // Only a lack of space justifies deleting dead letters that have no copy yet.
         let has_space = || matches!(log.reserve(SPACE_TO_WAIT_BYTES), Ok(()) | Err(ReserveError::NotOpened(_)));
@@ -116,22 +131,29 @@ impl PartitionHandle {
         let needed_from = self.queues.done_below(&QueueRetention::Interest).filter(|_| !is_full);
         let by_policy = end_by(&policy, needed_from.unwrap_or(committed)).filter(|end| !waits(offset_of(end)));
         // Uses this replica's own state, which holds only what is committed.
-        let by_queues =
-            self.queues.done_below(queues).and_then(|done| all_below(done.min(needed_from.unwrap_or(done))));
+        let done = self.queues.done_below(queues).map(|done| done.min(needed_from.unwrap_or(done)));
+        if is_stream {
+            let below = by_policy.as_ref().map(offset_of).max(done);
+            if let Err(error) = Box::pin(self.erase_for_retention(below, queues)).await {
+                self.log_retry(&error, "could not yet erase the entries that retention removes; retrying");
+            }
+            return all_below(self.reader.deleted_below.get());
+        }
         let by_deletion = all_below(self.reader.deleted_below.get());
-        by_policy.into_iter().chain(by_queues).chain(by_deletion).max_by_key(offset_of)
+        by_policy.into_iter().chain(done.and_then(all_below)).chain(by_deletion).max_by_key(offset_of)
     }
 
     /// Makes the queues copy their unfinished messages before the log is cut, and drop those that the binding part of the
     /// policy removes all the same. The next maintenance round retries whatever failed.
-    async fn prepare_queues(&self, [policy_end, binding_end, queues_end]: [Option<Offset>; 3]) {
+    async fn prepare_queues(&self, [policy_end, binding_end, queues_end]: [Option<Offset>; 3], is_stream: bool) {
         let (queues, reader) = (&self.queues, &self.reader);
         if let Some(end) = policy_end.max(queues_end)
             && let Err(error) = queues.retain_dead(reader, end).await
         {
             return self.log_retry(&error, "could not yet save the dead messages that retention removes; retrying");
         }
-        if let Some(end) = policy_end
+        // The clients of a stream could neither list nor delete such copies, so its messages wait in the log.
+        if let Some(end) = policy_end.filter(|_| !is_stream)
             && let Err(error) = queues.retain_open(reader, end).await
         {
             return self.log_retry(&error, "could not yet save the waiting messages that retention removes; retrying");

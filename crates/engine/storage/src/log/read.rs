@@ -86,6 +86,13 @@ impl Inner {
         Ok(())
     }
 
+    fn offset_ahead(&self, from: Offset, bytes: usize) -> Option<Offset> {
+        let view = self.view();
+        let segment = view.segments.get(view.holder_of_offset(from)?)?;
+        let stop = segment.find(|point| point.offset <= from).ok()?.position.saturating_add(bytes as u64);
+        Some(segment.find(|point| point.position <= stop).ok()?.offset)
+    }
+
     fn populate(&self, from: Offset, bytes: usize) -> Result<(), ReadError> {
         let view = self.view();
         let Some(place) = view.holder_of_offset(from) else { return Ok(()) };
@@ -280,6 +287,12 @@ impl Log {
             // The read itself reports the same error to its caller.
             tracing::debug!(%error, "cannot read ahead");
         }
+    }
+
+    /// Returns offsets from `from` on whose batches begin within so many bytes. May wait for the disk, too.
+    #[must_use]
+    pub fn offsets_within_bytes(&self, from: Offset, bytes: usize) -> OffsetRange {
+        OffsetRange::new(from, self.inner.offset_ahead(from, bytes).unwrap_or(from).max(from))
     }
 }
 

@@ -47,6 +47,8 @@ pub(super) fn subscribe(Call { name: command, args, client, peer }: Call<'_>) ->
 }
 
 pub(super) fn unsubscribe(Call { name: command, args, peer, .. }: Call<'_>) -> Result<()> {
+    // Their publishers were told that this connection has got them.
+    peer.write_notices(usize::MAX)?;
     let (kind, mut names): (_, Vec<Bytes>) = (kind_of(command), args.clone().map(|name| args.shared(name)).collect());
     if names.is_empty() {
         names = peer.subscriber.as_ref().map(|subscriber| subscriber.names(kind)).unwrap_or_default();

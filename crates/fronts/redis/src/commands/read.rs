@@ -106,7 +106,7 @@ impl<'a> Request<'a> {
                 b">" => Err(
                     "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.",
                 )?,
-                b"$" | b"+" => stream.describe(false).await?.map_or(RecordId::MIN, |(summary, _)| summary.last_id),
+                b"$" | b"+" => stream.end().await?,
                 _ => args::id(id)?,
             };
             return Ok(if id == b"+" {

@@ -32,8 +32,8 @@ pub enum Assignment {
     },
     /// Acks the messages of an assignee, and forgets it. There is a result for each message.
     Dismiss { name: WorkerId },
-    /// Ends the assignments of the messages before an offset that have no lease any more.
-    ForgetBelow { offset: Offset },
+    /// Ends the assignments of the messages before an offset that have no lease any more, unless they were `erased` earlier.
+    ForgetBelow { offset: Offset, erased: Arc<Erased> },
 }
 
 /// Which messages change their assignee, and what else changes.

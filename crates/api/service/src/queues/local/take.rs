@@ -127,6 +127,9 @@ impl LocalQueue {
         taking.stall = stall.filter(|_| left.is_empty());
         let has_passed_over = ended.iter().any(|(_, outcome)| *outcome != Outcome::Unsent);
         ended.extend(left.iter().map(|lease| (lease.token, Outcome::Unsent)));
+        if ended.is_empty() {
+            return failure.map_or(Ok(false), Err);
+        }
         let stored = self.settle(ended).await?;
         if has_passed_over {
             stored.await?;

@@ -18,6 +18,7 @@ const LAZY_STEP: u64 = 100;
 
 impl Leader<'_> {
     pub(super) async fn delete(&self, ids: &[RecordId], references: References, acks: bool) -> Result<StreamReply> {
+        self.check_visible(ids).await?;
         let acked = if acks {
             self.ack(ids).await?
         } else {
@@ -34,6 +35,19 @@ impl Leader<'_> {
             }
         }
         Ok(StreamReply { removals, ..StreamReply::default() })
+    }
+
+    /// Fails if an id may be that of an entry behind an open transaction, which would otherwise look missing and then appear.
+    async fn check_visible(&self, ids: &[RecordId]) -> Result<()> {
+        let log = self.log();
+        if log.0.watermarks().committed <= log.0.last_stable() {
+            return Ok(());
+        }
+        let (visible, last) = (log.last_id(false).await?, log.last_id(true).await?);
+        let Some(id) = ids.iter().find(|id| visible < **id && **id <= last) else { return Ok(()) };
+        let text =
+            format!("entry {id} lies behind an open transaction of another client; try again when that has ended");
+        Err(ApiError::new(ErrorCode::Overloaded, text))
     }
 
     async fn delete_some(
@@ -138,9 +152,10 @@ pub(super) async fn trim(replica: &LocalReplica, trim: Trim) -> Result<u64> {
     };
     let last_id =
         if kept_count(log, OffsetRange::new(below, all.end)) == 0 { log.last_id(false).await? } else { RecordId::MIN };
+    let earlier = (trim.references == References::End).then(|| log.0.erased());
     let (trimmed, _) = erase(log, Erasure { below, last_id, ..Erasure::default() }).await?;
-    if trim.references == References::End {
-        queue.assign_in_all(Assignment::ForgetBelow { offset: below }).await?;
+    if let Some(erased) = earlier {
+        queue.assign_in_all(Assignment::ForgetBelow { offset: below, erased }).await?;
     }
     Ok(trimmed)
 }

@@ -62,17 +62,22 @@ impl Leader<'_> {
         self.queue.create_with_mark(first_config(creator), mark).await.map(StreamReply::counted)
     }
 
-    pub(super) async fn take(&self, take: Take) -> Result<StreamReply> {
+    pub(super) async fn take(&self, mut take: Take) -> Result<StreamReply> {
         let (mark, mut messages) = (self.queue.mark(), Vec::new());
         // A group may have been placed ahead of entries that were added afterwards.
         let is_passed =
             |(lease, record): &mut (Lease, v1::Record)| lease.offset >= mark.offset && id_of(record) <= mark.id;
-        let mut has_more = true;
-        while messages.is_empty() && has_more {
-            messages = self.lease(take).await?;
+        while take.max > 0 && take.bytes_max > 0 {
+            let mut leased = self.lease(take).await?;
             let passed: Vec<_> =
-                messages.extract_if(.., is_passed).map(|(lease, _)| (lease.token, Outcome::Cancel)).collect();
-            has_more = !passed.is_empty();
+                leased.extract_if(.., is_passed).map(|(lease, _)| (lease.token, Outcome::Cancel)).collect();
+            take.max -= leased.len();
+            take.bytes_max =
+                take.bytes_max.saturating_sub(leased.iter().map(|(_, record)| bytes_at_most(record)).sum());
+            messages.append(&mut leased);
+            if passed.is_empty() {
+                break;
+            }
             self.queue.settle(passed).await?.await?;
         }
         let mut assigned: Vec<_> = messages.iter().map(|(lease, record)| (lease.token, id_of(record))).collect();
@@ -82,8 +87,11 @@ impl Leader<'_> {
         } else {
             assigned.drain(..).map(|(token, _)| (token, Outcome::Ack)).collect()
         };
-        self.queue.assign(Assignment::Assign { to: self.queue.worker.clone(), messages: assigned, last }).await?;
-        self.queue.settle(acks).await?.await?;
+        let assignment = Assignment::Assign { to: self.queue.worker.clone(), messages: assigned, last };
+        self.queue.assign(assignment).await?;
+        if !acks.is_empty() {
+            self.queue.settle(acks).await?.await?;
+        }
         Ok(StreamReply {
             records: messages.into_iter().map(|(_, record)| Proto(record)).collect(),
             ..StreamReply::default()

@@ -54,7 +54,7 @@ impl Driver for Redis {
     async fn declare(&mut self) {
         assert_eq!(self.call(&["XGROUP", "CREATE", QUEUE, GROUP, "0", "MKSTREAM"]).await.unwrap().text(), "OK");
         // A stream keeps what its groups have finished, unless it is told otherwise.
-        self.cluster.configure(QUEUE, &[("retention.queues", "true")]).await;
+        self.cluster.configure(QUEUE, &[("retention.queues", "interest")]).await;
     }
 
     async fn publish(&mut self, body: &str) -> Outcome {

@@ -100,8 +100,15 @@ impl PartitionHandle {
     fn unfinished(&self, settings: &TopicSettings) -> Option<Unfinished> {
         // In a compacted topic, an older record of a key must not outlive a newer one.
         let applies = !settings.is_compacted() && self.replica().feature_level() >= FeatureLevel::FIFTEEN;
-        let queues = self.queues.image_that_frees(&settings.retention_queues()).filter(|_| applies)?;
+        let is_stream = settings.stream_name().is_some();
+        let queues = match is_stream {
+            true => (self.reader.deleted_below.scattered_end().max(self.reader.deleted_below.get()) > Offset::ZERO)
+                .then(|| self.queues.image()),
+            false => self.queues.image_that_frees(&settings.retention_queues()),
+        };
+        let queues = queues.filter(|_| applies)?;
         Some(Unfinished {
+            is_stream,
             reader: self.reader.clone(),
             queues,
             last_record: self.reader.last_stable().saturating_sub(1),
@@ -142,9 +149,9 @@ impl PartitionHandle {
         let done = self.reader.cold.rewrite(move || rewrite(&unfinished, &selected, bytes_max, &carry)).await;
         let records_of =
             |segment: &Rewritable| Some(self.carry.lock().segments.get(&segment.number)?.contents?.records);
-        self.note_record_counts(
-            segments.iter().filter_map(|segment| Some((offsets_of(segment), records_of(segment)?))),
-        );
+        // The erased records of a stream are known one by one.
+        let counted = segments.iter().filter(|_| settings.stream_name().is_none());
+        self.note_record_counts(counted.filter_map(|segment| Some((offsets_of(segment), records_of(segment)?))));
         if let Ok(Err(LogError::Read(ReadError::Corrupt(damage)))) = &done {
             crate::scrub::report(self.replica(), damage).await;
         }

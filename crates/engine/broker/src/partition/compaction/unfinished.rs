@@ -7,7 +7,7 @@ use bytes::Bytes;
 use highwater_groups::queue::QueuesImage;
 use highwater_storage::{Entry, EntryKind, Fate, Joined, LogError, Rewritable, framed_bytes};
 use highwater_types::batch::{self, BatchHeader, HEADER_BYTES};
-use highwater_types::{Offset, OffsetRange};
+use highwater_types::{Holes, Offset, OffsetRange};
 
 use super::segments::{any_entry, only_changes_state};
 use crate::partition::Reader;
@@ -17,6 +17,8 @@ pub(super) struct Unfinished {
     pub(super) reader: Reader,
     pub(super) queues: QueuesImage,
     pub(super) last_record: Offset,
+    /// A stream needs every record that is not erased, whatever its queue groups have finished.
+    pub(super) is_stream: bool,
 }
 
 /// What a read of a segment has found.
@@ -38,6 +40,9 @@ pub(super) fn offsets_of(segment: &Rewritable) -> OffsetRange {
 impl Unfinished {
     /// Returns the first message of a range that some queue group has not finished.
     pub(super) fn first(&self, range: OffsetRange) -> Option<Offset> {
+        if self.is_stream {
+            return Some(self.queues.erased().first_kept(range.start)).filter(|first| *first < range.end);
+        }
         self.queues
             .queues()
             .map(|(_, queue)| queue.first_unfinished(range.start))
@@ -47,15 +52,32 @@ impl Unfinished {
 
     /// Returns the sum of the messages in a range that each queue group has not finished, and the last record.
     pub(super) fn count(&self, range: OffsetRange) -> u64 {
+        if self.is_stream {
+            return self.kept_count(range) + u64::from(range.contains(self.last_record));
+        }
         self.queues
             .queues()
             .map(|(_, queue)| queue.unfinished_count(range))
             .fold(range.contains(self.last_record).into(), u64::saturating_add)
     }
 
+    fn kept_count(&self, range: OffsetRange) -> u64 {
+        self.queues.erased().kept_count(range, &Holes::default())
+    }
+
+    fn is_needed(&self, offset: Offset) -> bool {
+        match self.is_stream {
+            true => !self.queues.erased().contains(offset),
+            false => self.queues.queues().any(|(_, queue)| !queue.is_done(offset)),
+        }
+    }
+
     /// Returns false if a segment is a plain backlog, which is not worth reading: a queue group needs all of its messages,
     /// and it has few other entries.
     pub(super) fn may_have_waste(&self, offsets: OffsetRange, entries: u64) -> bool {
+        if self.is_stream {
+            return self.kept_count(offsets) < offsets.len() || offsets.is_empty();
+        }
         entries / 3 >= offsets.len()
             || self.queues.queues().all(|(_, queue)| queue.unfinished_count(offsets) < offsets.len())
     }
@@ -109,8 +131,7 @@ impl Unfinished {
         if !is_last && self.first(offsets).is_none() {
             return Some(Fate::Join);
         }
-        let is_needed =
-            |offset| offset == self.last_record || self.queues.queues().any(|(_, queue)| !queue.is_done(offset));
+        let is_needed = |offset| offset == self.last_record || self.is_needed(offset);
         let kept = batch::retain(batch, |record| is_needed(record.offset)).ok()??;
         Some(if kept.len() == HEADER_BYTES { Fate::Join } else { Fate::Replace(kept) })
     }

@@ -76,6 +76,7 @@ impl Round<'_> {
             expired.last().map(|object| object.next_offset).max(local.map(|boundary| boundary.next_offset))
         };
         let (policy, queues) = (total_retention(self.given.settings), self.given.settings.retention_queues());
-        Ok(self.handle.end_of_retention(policy, &queues, end_by, |end| *end).await)
+        let is_stream = self.given.settings.stream_name().is_some();
+        Ok(self.handle.end_of_retention(policy, &queues, is_stream, end_by, |end| *end).await)
     }
 }

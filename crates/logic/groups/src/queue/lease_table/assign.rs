@@ -12,6 +12,7 @@ use super::settle::ActiveLease;
 use super::slots::{Slot, State};
 use super::step::{Step, View};
 use crate::queue::assignment::{Assigned, Assignee, Assignment, HandedAssignments, Reassigned};
+use crate::queue::erased::Erased;
 use crate::queue::{AckToken, Answer, Context, Moment, Queue, Serial, Ticket, WorkerId, limits};
 
 /// The deadline of the lease of an assigned message.
@@ -37,8 +38,8 @@ impl LeaseTable {
                 let ids = self.assignments.dismiss(&name);
                 with_results(ids.into_iter().map(|id| self.ack_assigned(step, id)).collect())
             }
-            Assignment::ForgetBelow { offset } => {
-                self.forget_without_lease(offset, usize::MAX);
+            Assignment::ForgetBelow { offset, erased } => {
+                self.forget_without_lease(offset, usize::MAX, &erased);
                 Reassigned::default()
             }
         };
@@ -67,7 +68,7 @@ impl LeaseTable {
             self.assignments.insert(id, Message { offset, assignee: Some(to.clone()), delivered_at, deliveries: 1 });
         }
         if self.assignments.messages.len() > self.slots.leased() + limits::ASSIGNED_WITHOUT_LEASE_MAX {
-            self.forget_without_lease(Offset::MAX, limits::ASSIGNED_WITHOUT_LEASE_MAX / 2);
+            self.forget_without_lease(Offset::MAX, limits::ASSIGNED_WITHOUT_LEASE_MAX / 2, &Erased::default());
         }
         is_new
     }
@@ -102,8 +103,9 @@ impl LeaseTable {
     }
 
     /// Ends the oldest assignments without a lease.
-    fn forget_without_lease(&mut self, below: Offset, max: usize) {
+    fn forget_without_lease(&mut self, below: Offset, max: usize, spared: &Erased) {
         let early = self.assignments.messages.iter().take_while(|(_, message)| message.offset < below);
+        let early = early.filter(|(_, message)| !spared.contains(message.offset));
         let ids = early.filter(|(_, message)| self.assigned_lease(message.offset).is_none()).map(|(id, _)| *id);
         ids.take(max).collect::<Vec<_>>().into_iter().for_each(|id| _ = self.assignments.remove(id));
     }

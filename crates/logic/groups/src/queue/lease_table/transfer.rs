@@ -108,7 +108,7 @@ impl LeaseTable {
 
     fn die_of_deliveries(&mut self, step: &mut Step<'_>, lease: &ActiveLease, deliveries: u64) {
         let (offset, attempts) = (lease.slot.offset, u32::try_from(deliveries).unwrap_or(u32::MAX));
-        let number = step.view.queue.entry(offset).map_or(1, Entry::next_number);
+        let number = step.view.queue.entry(offset).map_or(1, Entry::next_number).max(attempts);
         let attempt = self.attempt(step, lease, number, Reason::new("the message was not acked"));
         self.lock(lease, false, Moment::default());
         let (cause, at) = (DeathCause::AttemptsSpent, step.view.wall());
