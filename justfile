@@ -135,7 +135,7 @@ bench-groups *OPTIONS:
 bench-sqs *OPTIONS:
     bench/sqs {{ OPTIONS }}
 
-# measure streams beside Redis for 5 minutes, with 11 GB on the disk, and write the table of docs/redis.md
+# measure streams beside Redis for 7 minutes, with 11 GB on the disk, and write the table of docs/redis.md
 bench-redis *OPTIONS:
     bench/redis {{ OPTIONS }}
 

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient
 from redis import ResponseError
 
 from clients import fill, take
@@ -29,6 +30,15 @@ def test_kafka_reads_entries_without_the_deleted_ones_and_adds_its_own(nodes, he
     assert [consumer.poll(SECONDS_MAX).value() for _ in range(3)] == [b'{"a":"1"}', b"plain", b"foreign"]
     consumer.close()
     assert [fields for _, fields in here.xrange(key, f"({ids[2]}")] == [{"value": "foreign"}]
+
+
+def test_the_last_id_outlasts_a_deletion_by_offset(nodes, here, key):
+    here.xadd(key, {"a": "1"}, id="5-0")
+    admin = AdminClient({"bootstrap.servers": nodes.address("kafka")})
+    for deletion in admin.delete_records([TopicPartition(key, 0, 1)]).values():
+        deletion.result(SECONDS_MAX)
+    stream = here.xinfo_stream(key)
+    assert (stream["length"], stream["last-generated-id"]) == (0, "5-0")
 
 
 def test_an_entry_behind_an_open_transaction_does_not_look_missing(nodes, here, key):

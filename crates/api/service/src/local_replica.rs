@@ -116,6 +116,9 @@ impl LocalReplica {
                 Some(below) => below,
                 None => self.handle.resolve(Position::End).await?.offset,
             };
+            if self.topic.settings.stream_name().is_some() && self.handle.leadership().serves_writes {
+                Box::pin(crate::streams::keep_last_id(&self.handle)).await?;
+            }
             Ok(self.handle.delete_below(below).await?)
         };
         let unknown = |cause: &str| {

@@ -35,7 +35,7 @@ pub use self::calls::{
 pub(crate) use self::calls::{StreamCall, StreamReply};
 pub use self::entries::{Entries, Limits};
 pub use self::groups::{Group, PENDING_MAX, Pending, Placement};
-pub(crate) use self::leader::answer;
+pub(crate) use self::leader::{answer, keep_last_id};
 use crate::queues::{Call, Worker};
 use crate::{ApiError, Result, Service};
 

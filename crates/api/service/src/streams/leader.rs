@@ -15,6 +15,7 @@ use futures_util::future::BoxFuture;
 use highwater_types::RecordId;
 
 pub(super) use self::delete::erase;
+pub(crate) use self::delete::keep_last_id;
 pub(super) use self::log::{ADDED_NOTE, Log};
 use super::calls::{Additions, Span, Summary};
 use super::{StreamCall, StreamReply};

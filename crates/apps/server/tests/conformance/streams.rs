@@ -93,11 +93,13 @@ fn a_stream_counts_exactly_after_acks_have_freed_its_disk() {
         }
         ask(cluster, 0, "XREADGROUP GROUP redis worker STREAMS @ >").await;
         expect(cluster, &[("XACK @ redis 1 3 5 7 8", Value::Number(5))]).await;
-        until("the disks are free", async || (0..3).all(|it| cluster.replica(it, QUEUE).unwrap().size_bytes() < 8_000)).await;
+        until("the disks are free", async || (0..3).all(|it| cluster.replica(it, QUEUE).unwrap().size_bytes() < 8_000))
+            .await;
         (0..3).for_each(|node| cluster.set(node, Power::Off));
         pass_seconds(1).await;
         cluster.mend().await;
-        let counts = [("XLEN @", 3), ("XTRIM @ MAXLEN 3", 0), ("XTRIM @ MAXLEN 2", 1), ("XTRIM @ MINID 5", 1), ("XLEN @", 1)];
+        let counts =
+            [("XLEN @", 3), ("XTRIM @ MAXLEN 3", 0), ("XTRIM @ MAXLEN 2", 1), ("XTRIM @ MINID 5", 1), ("XLEN @", 1)];
         expect(cluster, &counts.map(|(command, count)| (command, Value::Number(count)))).await;
         assert_eq!(ask(cluster, 0, "XRANGE @ - +").await.unwrap().entries(), [("6-0".into(), String::new())]);
         assert!(matches!(ask(cluster, 0, "XADD @ 8 value again").await, Some(Value::Error(_))));
@@ -108,7 +110,9 @@ fn a_stream_counts_exactly_after_acks_have_freed_its_disk() {
 fn retention_keeps_the_last_id_and_leaves_unread_entries_in_the_stream() {
     simulate(1, async |cluster| {
         Scene::new(cluster, new).await;
-        cluster.configure(QUEUE, &[("retention.queues", "none"), ("retention.ms", "1000"), ("segment.ms", "1000")]).await;
+        cluster
+            .configure(QUEUE, &[("retention.queues", "none"), ("retention.ms", "1000"), ("segment.ms", "1000")])
+            .await;
         ask(cluster, 0, "XADD @ 5 value old").await;
         pass_seconds(60).await;
         expect(cluster, &[("XLEN @", Value::Number(1)), ("XGROUP DESTROY @ redis", Value::Number(1))]).await;

@@ -1,5 +1,6 @@
 //! Deletes single entries of a stream, and trims it.
 
+use highwater_broker::partition::PartitionHandle;
 use highwater_groups::queue::amendment::Amended;
 use highwater_groups::queue::erased::Erasure;
 use highwater_groups::queue::{Assignment, limits};
@@ -99,6 +100,12 @@ pub(in crate::streams) async fn erase(log: Log<'_>, erasure: Erasure) -> Result<
         return Err(ApiError::new(ErrorCode::InvalidRequest, text));
     };
     Ok((trimmed, counts))
+}
+
+/// Records the last id of a stream, before its records are deleted by their offsets.
+pub(crate) async fn keep_last_id(partition: &PartitionHandle) -> Result<()> {
+    let log = Log(partition);
+    erase(log, Erasure { last_id: log.last_id(true).await?, ..Erasure::default() }).await.map(drop)
 }
 
 /// Trims a stream after an addition, which waits only for an exact trim.
