@@ -107,8 +107,7 @@ def test_closing_connections_fails_while_a_node_does_not_answer(cluster):
     cluster.start()
 
 
-# A leader that stops last has no majority to record its deliveries, so the next one has to mark every message.
-@pytest.mark.parametrize("stopped_before_the_leader", [0, 1])
+@pytest.mark.parametrize("stopped_before_the_leader", [0, 1, 2])
 def test_after_an_orderly_restart_only_a_delivered_message_is_marked_as_redelivered(start, stopped_before_the_leader):
     nodes = start(3)
     with connect(nodes, "guest:guest") as connection:

@@ -35,6 +35,7 @@ mod formation;
 mod freshness;
 mod idle_partitions;
 mod journal;
+mod last_deliveries;
 mod last_uploads;
 mod local_node;
 mod local_replicas;
@@ -209,6 +210,7 @@ impl Node {
             if self.failures.noted().is_some() {
                 return;
             }
+            last_deliveries::ask_others(&self.router, &self.peers).await;
             self.last_uploads.everywhere(&self.router, &self.peers).await;
             let left = self.reassignment.hand_over_all(HAND_OVER_TIMEOUT.min(self.grace)).await;
             if left > 0 {

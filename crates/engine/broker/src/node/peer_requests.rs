@@ -127,6 +127,13 @@ impl PeerRequestHandler {
                 Ok(Answer::Uploaded(self.running(STARTING)?.last_uploads.answer().await))
             }
             Some(Ask::UploadNow(_)) => Err(error(Reason::Refused, "only the nodes of the cluster ask for uploads")),
+            Some(Ask::RecordDeliveries(_)) => {
+                let from =
+                    from.ok_or_else(|| error(Reason::Refused, "only the nodes of the cluster announce a stop"))?;
+                Ok(Answer::DeliveriesRecorded(
+                    super::last_deliveries::record(&self.running(STARTING)?.router, from).await,
+                ))
+            }
             Some(Ask::DiskReport(report)) => {
                 let from = from.ok_or_else(|| error(Reason::Refused, "only the nodes of the cluster report disks"))?;
                 let gate = self.running(STARTING)?.router.disk_gate();

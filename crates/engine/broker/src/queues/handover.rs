@@ -20,7 +20,7 @@ pub(crate) struct HandoverRequest {
 }
 
 impl QueueHandle {
-    /// Records the leases for the next leader, and runs `change`, which is meant to end this node's leadership. The
+    /// Records the leases for the next leader, and runs `change`, which may end this node's leadership. The
     /// queues take no requests meanwhile, because these could end a recorded lease.
     pub(crate) async fn keeping_leases<T>(&self, change: impl Future<Output = T>) -> T {
         let ((recorded, is_recorded), (_running, over)) = (oneshot::channel(), oneshot::channel());

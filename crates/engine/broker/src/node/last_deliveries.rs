@@ -1,0 +1,42 @@
+//! Has the other nodes record what their queues have delivered before this one stops.
+//!
+//! A leader records that when it stops itself. But the last nodes of a cluster have no majority by then, so after the next start
+//! every message would count as delivered before.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use futures_util::{StreamExt, stream};
+use highwater_proto::internal::v1::control_request::Kind as Ask;
+use highwater_proto::internal::v1::{ControlRequest, DeliveriesRecorded, RecordDeliveries};
+use highwater_types::NodeId;
+
+use crate::peer::Peers;
+use crate::router::Router;
+
+/// The longest delay of a stop.
+const TIMEOUT: Duration = Duration::from_secs(1);
+/// The most partitions that record at one time, and so share a sync.
+const AT_ONCE_MAX: usize = 256;
+
+pub(super) async fn ask_others(router: &Router, peers: &Peers) {
+    let is_asked = |node: &NodeId| *node != router.node() && peers.is_connected(*node);
+    let request = || ControlRequest { kind: Some(Ask::RecordDeliveries(RecordDeliveries {})) };
+    let others: Vec<NodeId> = router.image().nodes().map(|node| node.node).filter(is_asked).collect();
+    let asked: Vec<_> = others.into_iter().map(|node| peers.ask(node, request())).collect();
+    let _best_effort = tokio::time::timeout(TIMEOUT, join_all(asked)).await;
+}
+
+/// Records the deliveries of the partitions that this node leads with the vote of a node that stops.
+pub(super) async fn record(router: &Router, stopping: NodeId) -> DeliveriesRecorded {
+    let led = router.open_partitions_where(|_, partition| {
+        partition.leadership().serves_writes && partition.status().members.all_voters().contains(&stopping)
+    });
+    stream::iter(led)
+        .for_each_concurrent(
+            AT_ONCE_MAX,
+            |(_, partition)| async move { partition.queues().keeping_leases(async {}).await },
+        )
+        .await;
+    DeliveriesRecorded {}
+}
