@@ -28,6 +28,7 @@ pub mod planted;
 mod poison;
 mod reserve;
 pub mod sealed_file;
+mod spare;
 pub mod starts;
 pub mod testing;
 mod votes;

@@ -1,8 +1,8 @@
 //! The disk of the operating system, with all system calls of the data path.
 //!
 //! Owns: implementing the guarantees of [`Disk`] with Linux system calls. Never: retries a failed call (except after
-//! EINTR), or decides what an error means. Its only state is an open folder per filesystem (see `OsDisk::filesystems`)
-//! and the count of mapped pages that were touched.
+//! EINTR), or decides what an error means. Its only state is an open folder per filesystem (see `OsDisk::filesystems`),
+//! the count of mapped pages that were touched, and a buffer.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // files are touched here and nowhere else
 
 use std::collections::HashMap;
@@ -19,6 +19,7 @@ use rustix::io::Errno;
 use super::residency::Residency;
 use super::{BLOCK_BYTES, DirEntry, Disk, DiskFile, DiskLock, DiskSpace, FileView, map, sync_filesystem, write_zeros};
 use crate::files::if_exists;
+use crate::spare::Spare;
 
 /// Maximum number of slices in one vectored write on Linux.
 const SLICES_PER_WRITE_MAX: usize = 1024;
@@ -207,13 +208,18 @@ struct OsFile {
 impl OsFile {
     /// Reads whole blocks into aligned memory, as `O_DIRECT` demands, and copies the part that was asked for.
     fn read_direct(&self, position: u64, buffer: &mut [u8]) -> io::Result<usize> {
+        static MEMORY: Spare = Spare::new();
         let skipped = usize::try_from(position % BLOCK_BYTES as u64).unwrap_or(0);
         let (start, length) = (position - skipped as u64, (skipped + buffer.len()).next_multiple_of(BLOCK_BYTES));
-        let mut memory = vec![0_u8; length + BLOCK_BYTES];
+        let mut memory = MEMORY.take();
+        memory.reserve_exact(length + BLOCK_BYTES);
+        memory.resize(length + BLOCK_BYTES, 0);
         let shift = memory.as_ptr().addr().wrapping_neg() % BLOCK_BYTES;
         let blocks = memory.get_mut(shift..shift + length).unwrap_or_default();
         let filled = self.fill(start, blocks, BLOCK_BYTES)?;
-        io::Read::read(&mut blocks.get(skipped..filled).unwrap_or_default(), buffer)
+        let copied = io::Read::read(&mut blocks.get(skipped..filled).unwrap_or_default(), buffer);
+        MEMORY.put_back(memory);
+        copied
     }
 
     /// Reads until the buffer is full or the file ends, which a part of a `unit` shows too.

@@ -12,9 +12,12 @@ use super::{Corrupt, CorruptCause, Log, LogError, SegmentNumber};
 use crate::error::{FileError, FileStep, lacks_descriptors};
 use crate::frame::{FrameError, FrameHeader};
 use crate::locks::lock;
+use crate::spare::Spare;
 
 /// The size of a read. What a piece leaves of its last read is read again for the next piece.
 const READ_BYTES: usize = 256 << 10;
+
+static BUFFER: Spare = Spare::new();
 
 /// The place at which a check continues. The default is the start of the log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -114,21 +117,10 @@ impl Log {
             self.inner.disk.open_uncached(&segment.path).map_err(FileError::io(FileStep::Open, &segment.path))?;
         let mut window = Window::new(&file, &segment.path)?;
         window.set_step(READ_BYTES);
-        if *position == 0 {
-            match read_header(&mut window)? {
-                Ok(found) if found.salt == segment.salt => *position = found.first_position,
-                Ok(_) => return Ok(Some(CorruptCause::WrongHeader)),
-                Err(error) => return Ok(Some(CorruptCause::Header(error))),
-            }
-        }
-        while *position < stop {
-            let frame = window.frame(*position)?;
-            match FrameHeader::verify_padded(frame, segment.salt) {
-                Ok(_) | Err(FrameError::Newer(_)) => *position += frame.len() as u64,
-                Err(error) => return Ok(Some(CorruptCause::Frame(error))),
-            }
-        }
-        Ok(None)
+        window.replace_buffer(BUFFER.take());
+        let found = verify_frames(&mut window, segment.salt, position, stop);
+        BUFFER.put_back(window.replace_buffer(Vec::new()));
+        found
     }
 
     /// Notes damage, and returns how far its repair has come; `None` if it is in the segment that is being written,
@@ -169,4 +161,27 @@ impl Log {
             write(noted).state = state;
         }
     }
+}
+
+fn verify_frames(
+    window: &mut Window,
+    salt: u32,
+    position: &mut u64,
+    stop: u64,
+) -> Result<Option<CorruptCause>, FileError> {
+    if *position == 0 {
+        match read_header(window)? {
+            Ok(found) if found.salt == salt => *position = found.first_position,
+            Ok(_) => return Ok(Some(CorruptCause::WrongHeader)),
+            Err(error) => return Ok(Some(CorruptCause::Header(error))),
+        }
+    }
+    while *position < stop {
+        let frame = window.frame(*position)?;
+        match FrameHeader::verify_padded(frame, salt) {
+            Ok(_) | Err(FrameError::Newer(_)) => *position += frame.len() as u64,
+            Err(error) => return Ok(Some(CorruptCause::Frame(error))),
+        }
+    }
+    Ok(None)
 }

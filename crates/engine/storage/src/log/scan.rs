@@ -63,6 +63,11 @@ impl Window {
         self.step = bytes;
     }
 
+    /// Has the window read into an empty `buffer`, and returns the one that it has used so far.
+    pub(super) const fn replace_buffer(&mut self, buffer: Vec<u8>) -> Vec<u8> {
+        std::mem::replace(&mut self.bytes, buffer)
+    }
+
     /// Reads the length of the file again, which a server may be extending.
     pub(crate) fn update_size(&mut self) -> Result<(), FileError> {
         self.size = self.file.size().map_err(FileError::io(FileStep::Read, &self.path))?;
