@@ -102,3 +102,9 @@ fn log(old: Contact, new: Contact, failed_checks: u32) {
         _ => {}
     }
 }
+
+/// Returns the other nodes of the cluster that this one is connected to.
+pub(super) fn connected_others(router: &Router, peers: &Peers) -> Vec<NodeId> {
+    let is_connected = |node: &NodeId| *node != router.node() && peers.is_connected(*node);
+    router.image().nodes().map(|node| node.node).filter(is_connected).collect()
+}

@@ -11,6 +11,7 @@ use highwater_proto::internal::v1::control_request::Kind as Ask;
 use highwater_proto::internal::v1::{ControlRequest, DeliveriesRecorded, RecordDeliveries};
 use highwater_types::NodeId;
 
+use super::contact::connected_others;
 use crate::peer::Peers;
 use crate::router::Router;
 
@@ -20,10 +21,8 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 const AT_ONCE_MAX: usize = 256;
 
 pub(super) async fn ask_others(router: &Router, peers: &Peers) {
-    let is_asked = |node: &NodeId| *node != router.node() && peers.is_connected(*node);
     let request = || ControlRequest { kind: Some(Ask::RecordDeliveries(RecordDeliveries {})) };
-    let others: Vec<NodeId> = router.image().nodes().map(|node| node.node).filter(is_asked).collect();
-    let asked: Vec<_> = others.into_iter().map(|node| peers.ask(node, request())).collect();
+    let asked: Vec<_> = connected_others(router, peers).into_iter().map(|node| peers.ask(node, request())).collect();
     let _best_effort = tokio::time::timeout(TIMEOUT, join_all(asked)).await;
 }
 

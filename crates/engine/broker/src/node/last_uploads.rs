@@ -16,6 +16,7 @@ use highwater_types::NodeId;
 use tokio::time::timeout;
 
 use super::NodeOptions;
+use super::contact::connected_others;
 use crate::clock::Clock;
 use crate::peer::Peers;
 use crate::restore::Urgency;
@@ -48,8 +49,7 @@ impl LastUploads {
         if limit.is_zero() {
             return;
         }
-        let is_asked = |node: &NodeId| *node != router.node() && peers.is_connected(*node);
-        let others: Vec<NodeId> = router.image().nodes().map(|node| node.node).filter(is_asked).collect();
+        let others = connected_others(router, peers);
         let all = async { tokio::join!(self.here(), join_all(others.into_iter().map(|node| there(peers, node)))) };
         let began = self.clock.instant();
         let failure = match timeout(limit, all).await {

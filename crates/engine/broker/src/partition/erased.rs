@@ -75,8 +75,7 @@ impl PartitionHandle {
     fn finished_from(&self, start: Offset, queues: &QueueRetention) -> RangeSet {
         let Some(image) = self.queues.image_that_frees(queues) else { return RangeSet::default() };
         let all = OffsetRange::new(start.max(self.reader.log_start()), self.last_stable());
-        let mut finished: RangeSet = image.erased().ranges().missing(all).collect();
-        image.queues().flat_map(|(_, queue)| queue.unfinished(all)).for_each(|open| finished.remove(open));
+        let mut finished = image.finished_by_all(image.erased().ranges().missing(all).collect());
         self.unerased_holes().empty_ranges().for_each(|empty| finished.remove(empty));
         finished
     }

@@ -361,6 +361,16 @@ impl QueuesImage {
         self.queues.iter().map(|(group, queue)| (group, &**queue))
     }
 
+    /// Returns those of some offsets that every queue has finished.
+    pub fn finished_by_all(&self, mut offsets: RangeSet) -> RangeSet {
+        if let Some(span) =
+            offsets.first().zip(offsets.last()).map(|(first, last)| OffsetRange::new(first.start, last.end))
+        {
+            self.queues.values().flat_map(|queue| queue.unfinished(span)).for_each(|open| offsets.remove(open));
+        }
+        offsets
+    }
+
     /// Returns the retained record of a message. All queues that retain it have the same one.
     pub fn retained(&self, offset: Offset) -> Option<&Bytes> {
         self.queues.values().find_map(|queue| queue.retained(offset))

@@ -4,8 +4,7 @@ use std::ops::RangeInclusive;
 
 use highwater_broker::partition::PartitionHandle;
 use highwater_groups::queue::{
-    Answer, Assigned, Assignee, Assignment, Command, Mark, Queue, QueueConfig, QueuesImage, RangeSet, Reassigned,
-    Stats, WorkerId,
+    Answer, Assigned, Assignee, Assignment, Command, Mark, Queue, QueueConfig, QueuesImage, Reassigned, Stats, WorkerId,
 };
 use highwater_types::{ErrorCode, Offset, OffsetRange, RecordId};
 
@@ -49,11 +48,7 @@ impl LocalQueue {
 
     /// Returns the parts of a range that every queue of the partition has finished.
     pub(crate) fn finished_by_all(&self, range: OffsetRange) -> Vec<OffsetRange> {
-        let mut finished: RangeSet = [range].into_iter().collect();
-        self.with_image(|image| {
-            image.queues().flat_map(|(_, queue)| queue.unfinished(range)).for_each(|open| finished.remove(open));
-        });
-        finished.iter().collect()
+        self.with_image(|image| image.finished_by_all([range].into_iter().collect()).iter().collect())
     }
 
     pub(crate) async fn assign(&self, command: Assignment) -> Result<Reassigned> {
