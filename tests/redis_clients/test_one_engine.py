@@ -62,6 +62,7 @@ def test_the_operator_sees_and_replays_a_group(nodes, here, key):
     state = json.loads(nodes.http(f"/v1/queues/{key}/g"))
     assert (state["waiting"], state["leased"]) == (1, 1)
     assert key in nodes.http(f"/console/messages?topic={key}")
+    assert "until it is acked or claimed" in nodes.http(f"/console/queue?topic={key}&group=g")
     nodes.command(f"queue replay {key} --group g --from start")
     until("the acked entry comes again", lambda: ids[0] in dict(take(here, key)))
 

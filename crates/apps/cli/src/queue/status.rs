@@ -3,6 +3,7 @@
 //! The names of the JSON keys are a contract.
 
 use highwater_client::{DeathCause, MessageState, MessageStatus, QueueAttempt};
+use highwater_types::queue::settings::LEASE_MS_MAX;
 use serde::Serialize;
 
 use crate::names::Names;
@@ -104,7 +105,9 @@ impl StatusRow {
         match self.state {
             "leased" => {
                 let held = rounded_duration(self.held_ms.unwrap_or_default());
-                format!("with {} for {held}, {left} left", text(&self.worker))
+                // That is how the server reports a message which a consumer keeps without a limit.
+                let left = if self.left_ms == Some(LEASE_MS_MAX) { String::new() } else { format!(", {left} left") };
+                format!("with {} for {held}{left}", text(&self.worker))
             }
             "resting" => format!("retried in {left}"),
             "delayed" => format!("until {}", text(&self.deliver_at)),
@@ -154,6 +157,7 @@ mod tests {
         ] {
             assert_eq!(row(state).detail(), detail);
         }
+        assert_eq!(StatusRow { left_ms: Some(LEASE_MS_MAX), ..row("leased") }.detail(), "with w-1 for 5s");
     }
 
     #[test]
