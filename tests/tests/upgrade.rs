@@ -12,6 +12,7 @@ use highwater_tests::Node;
 use highwater_tests::binary::highwater_binary;
 use highwater_tests::chaos::workload::Crowd;
 use highwater_tests::chaos::{Class, Plan, Scene};
+use highwater_tests::resp;
 use highwater_tests::run::highwater;
 use highwater_tests::upgrade::Verbs;
 use highwater_tests::wait::Deadline;
@@ -98,6 +99,9 @@ async fn three_nodes_are_upgraded_one_after_the_other_under_load() {
     if (FeatureLevel::TWELVE.get()..FeatureLevel::SEVENTEEN.get()).contains(&old_level) {
         tokio::task::block_in_place(|| refuses_what_only_new_nodes_keep(&new, scene.cluster.address(1)));
     }
+    if old_level < FeatureLevel::EIGHTEEN.get() {
+        refuses_streams_and_channels(scene.cluster.redis_address(1)).await;
+    }
     restart_as(&mut scene, 3, &new).await;
 
     let deadline = Deadline::after(TIMEOUT);
@@ -139,6 +143,18 @@ fn refuses_what_only_new_nodes_keep(new: &Path, server: &str) {
     ] {
         let refused = highwater(&new.to_string_lossy(), server, &line.split(' ').collect::<Vec<_>>(), b"");
         assert!(refused.code != Some(0) && refused.stderr.contains("upgrade all nodes"), "{line}: {refused:?}");
+    }
+}
+
+async fn refuses_streams_and_channels(address: &str) {
+    let mut client =
+        resp::Client::over(tokio::net::TcpStream::connect(address).await.expect("the port is open"), TIMEOUT);
+    for line in ["XADD jobs * a 1", "XGROUP CREATE jobs g 0 MKSTREAM", "PUBLISH news x", "SET lock x NX"] {
+        let refused = client.call(&line.split(' ').collect::<Vec<_>>()).await;
+        assert!(
+            matches!(&refused, Some(resp::Value::Error(text)) if text.contains("upgrade all nodes")),
+            "{line}: {refused:?}"
+        );
     }
 }
 

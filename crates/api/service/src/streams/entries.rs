@@ -52,6 +52,9 @@ impl Stream {
             if trim.is_some() {
                 service.check("trim_stream", &self.access(Delete))?;
             }
+            if creates {
+                self.check_room_if_new().await?;
+            }
             let bytes = entries.iter().map(|entry| entry.value.len()).sum::<usize>();
             service.pay(QuotaKind::ProducerByteRate, || bytes).await;
             let budget = service.budget(Budget::ProduceRequests);

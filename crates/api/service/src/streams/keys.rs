@@ -52,6 +52,19 @@ impl Stream {
         ))
     }
 
+    /// Fails if the stream is new and most disks are full, so that a refused entry leaves no empty stream behind.
+    pub(super) async fn check_room_if_new(&self) -> Result<()> {
+        let (Err(full), service) = (self.service.router.disk_gate().check(), &self.service) else { return Ok(()) };
+        if self.find(Kind::Entries)?.is_some() {
+            return Ok(());
+        }
+        let reports = service.cluster_description.nodes().await?;
+        match 2 * reports.values().filter(|report| report.is_disk_full).count() > reports.len() {
+            true => Err(ApiError::new(ErrorCode::DiskFull, full.to_string())),
+            false => Ok(()),
+        }
+    }
+
     async fn create(&self, kind: Kind) -> Result<()> {
         const ACTION: &str = "create_stream";
         let (service, name) = (&self.service, self.name_for(kind));

@@ -6,6 +6,7 @@ mod delete;
 mod expiry;
 mod groups;
 mod log;
+mod sweep;
 mod values;
 
 use std::sync::Arc;

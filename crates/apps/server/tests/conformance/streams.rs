@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use futures_util::future::join_all;
 use highwater_tests::resp::Value;
 use highwater_tests::wait::until;
-use highwater_types::RecordId;
+use highwater_types::{Offset, RecordId};
 use tokio::time::{Duration, sleep};
 
 use super::cluster::{Cluster, pass_seconds, simulate};
 use super::conditions::{move_to_bucket, restore};
 use super::drivers::redis::{connect, new};
 use super::drivers::{QUEUE, Scene};
-use super::machine::Power;
+use super::machine::{FLOOR_BYTES, Power};
 use super::random::{Run, cause_faults};
 
 async fn ask(cluster: &Cluster, node: usize, command: &str) -> Option<Value> {
@@ -78,6 +78,53 @@ fn ids_and_deletions_hold_across_a_restore() {
     });
 }
 
+#[test]
+fn a_stream_that_is_restored_without_its_entries_keeps_its_last_id() {
+    simulate(1, async |cluster| {
+        Scene::new(cluster, new).await;
+        move_to_bucket(cluster).await;
+        ask(cluster, 0, "XADD local 9-9 value lost").await.unwrap().text();
+        restore(cluster, 1_000_000).await;
+        until("the stream has a leader", async || cluster.leader("local").is_some()).await;
+        let refused = ask(cluster, 0, "XADD local 9-9 value other").await;
+        assert!(matches!(&refused, Some(Value::Error(text)) if text.contains("equal or smaller")), "{refused:?}");
+    });
+}
+
+#[test]
+fn an_addition_needs_no_entry_from_the_bucket() {
+    simulate(1, async |cluster| {
+        Scene::new(cluster, new).await;
+        move_to_bucket(cluster).await;
+        ask(cluster, 0, "XADD @ 5 value old").await.unwrap().text();
+        until("the disk lacks it", async || cluster.replica(0, QUEUE).unwrap().is_remote(Offset::ZERO)).await;
+        pass_seconds(10).await;
+        cluster.set(0, Power::Off);
+        pass_seconds(1).await;
+        cluster.machine(0).bucket = Some(Default::default());
+        cluster.mend().await;
+        let refused = ask(cluster, 0, "XADD @ 5 value again").await;
+        assert!(matches!(&refused, Some(Value::Error(text)) if text.contains("equal or smaller")), "{refused:?}");
+        expect(cluster, &[("XADD @ 6 value new", Value::Text("6-0".into()))]).await;
+        assert!(matches!(ask(cluster, 0, "XRANGE @ - +").await, Some(Value::Error(_))));
+    });
+}
+
+#[test]
+fn a_group_knows_its_last_delivery_after_a_trim_and_a_crash() {
+    simulate(1, async |cluster| {
+        Scene::new(cluster, new).await;
+        ask(cluster, 0, "XADD @ 5 value old").await.unwrap().text();
+        ask(cluster, 0, "XREADGROUP GROUP redis worker STREAMS @ >").await;
+        expect(cluster, &[("XACK @ redis 5", Value::Number(1)), ("XTRIM @ MAXLEN 0", Value::Number(1))]).await;
+        cluster.set(0, Power::Off);
+        pass_seconds(1).await;
+        cluster.mend().await;
+        let groups = ask(cluster, 0, "XINFO GROUPS @").await.unwrap();
+        assert!(groups.items()[0].items().contains(&Value::Text("5-0".into())), "{groups:?}");
+    });
+}
+
 async fn expect(cluster: &Cluster, steps: &[(&str, Value)]) {
     for (command, wanted) in steps {
         assert_eq!(ask(cluster, cluster.size() - 1, command).await.as_ref(), Some(wanted), "{command}");
@@ -119,6 +166,21 @@ fn retention_keeps_the_last_id_and_leaves_unread_entries_in_the_stream() {
         until("the entry is gone", async || ask(cluster, 0, "XLEN @").await == Some(Value::Number(0))).await;
         pass_seconds(60).await;
         assert!(matches!(ask(cluster, 0, "XADD @ 5 value new").await, Some(Value::Error(_))));
+    });
+}
+
+#[test]
+fn an_entry_that_full_disks_refuse_creates_no_stream() {
+    simulate(3, async |cluster| {
+        cluster.machine(2).leave_free(FLOOR_BYTES / 2);
+        pass_seconds(10).await;
+        let is_stored = async || matches!(ask(cluster, 2, "XADD stored * value one").await, Some(Value::Text(_)));
+        until("the other disks take the entry", is_stored).await;
+        cluster.machine(1).leave_free(FLOOR_BYTES / 2);
+        pass_seconds(10).await;
+        let refused = ask(cluster, 2, "XADD refused * value one").await;
+        assert!(matches!(&refused, Some(Value::Error(text)) if text.starts_with("OOM")), "{refused:?}");
+        expect(cluster, &[("DBSIZE", Value::Number(1))]).await;
     });
 }
 

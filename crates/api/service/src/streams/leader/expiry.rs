@@ -3,12 +3,10 @@
 //! Invariant: a deletion first writes a note that every other writer of notes expects to be absent. So a stream whose expiry was
 //! removed in time stays, whichever node believes that it leads.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use highwater_groups::queue::amendment::Amended;
 use highwater_groups::queue::notes::{Note, Notes};
-use highwater_types::{ErrorCode, PartitionId, Timestamp};
+use highwater_types::{ErrorCode, Timestamp};
 
 use super::Leader;
 use crate::local_replica::LocalReplica;
@@ -20,8 +18,6 @@ use crate::{ApiError, Result, Service};
 const TIME: Bytes = Bytes::from_static(b"e");
 /// The note that the deletion has begun.
 const DOOMED: Bytes = Bytes::from_static(b"x");
-/// The interval at which a node looks for expired streams that no client asks for.
-const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
 /// The most races that a change of notes may lose.
 const ROUNDS_MAX: usize = 1_000;
 
@@ -110,21 +106,5 @@ impl Leader<'_> {
             }
         }
         Err(ApiError::new(ErrorCode::Overloaded, "too many requests change this name at once; try again"))
-    }
-}
-
-impl Service {
-    /// Deletes the expired streams that this node leads.
-    pub(crate) async fn sweep_streams(self) {
-        loop {
-            tokio::time::sleep(SWEEP_INTERVAL).await;
-            let image = self.router.image();
-            for topic in image.topics().filter(|topic| topic.settings.stream_name().is_some()) {
-                let Ok(replica) = LocalReplica::find(&self, &topic.name, PartitionId::new(0)) else { continue };
-                if replica.check_leader().is_ok() {
-                    let _deleted_or_repeated = delete(&self, &replica).await;
-                }
-            }
-        }
     }
 }

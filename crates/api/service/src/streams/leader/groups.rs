@@ -240,7 +240,10 @@ impl Leader<'_> {
         let lag = stats.unseen + (stats.ready + stats.blocked + stats.delayed + stats.resting) as u64;
         let has_read = seen.last.is_some() || seen.next > mark.offset && stats.acked > 0;
         let last = match seen.last {
-            None if has_read => self.log().before(View::Committed, seen.next, 1).await?.first().map(id_of),
+            None if has_read => match self.log().before(View::Committed, seen.next, 1).await?.first() {
+                None if seen.next >= self.log().offsets().end => Some(self.log().last_id(false).await?),
+                record => record.map(id_of),
+            },
             last => last,
         };
         let state = GroupState {

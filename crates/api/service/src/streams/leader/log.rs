@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use highwater_broker::partition::{PartitionHandle, ReadError, ReadFrom, View, decode_batches};
 use highwater_proto::v1;
 use highwater_types::batch::{BatchError, each_record};
@@ -22,6 +22,8 @@ const RECORD_BYTES_ASSUMED: usize = 128;
 const STEP_MAX: u64 = 4_096;
 /// The note with the difference between the number of entries that a client has stated and that of the log.
 pub(in crate::streams) const ADDED_NOTE: &[u8] = b"a";
+/// The note with an end of the log, and the highest id before it.
+const LAST_NOTE: &[u8] = b"i";
 
 #[derive(Clone, Copy)]
 pub(in crate::streams) struct Log<'a>(pub(in crate::streams) &'a PartitionHandle);
@@ -47,9 +49,27 @@ impl Log<'_> {
             true => (View::Records, self.0.watermarks().committed),
             false => (View::Committed, self.0.last_stable()),
         };
-        let last = self.before(view, end, 1).await?;
+        let (noted_end, noted_id) = self.noted().filter(|(at, _)| is_uncommitted || *at <= end).unwrap_or_default();
+        let last = if noted_end == end { Vec::new() } else { self.before(view, end, 1).await? };
         // Afterwards, because that record may be erased in the meantime.
-        Ok(last.first().map_or(RecordId::MIN, id_of).max(self.0.erased().last_id()))
+        Ok(last.first().map_or(RecordId::MIN, id_of).max(noted_id).max(self.0.erased().last_id()))
+    }
+
+    /// Records the last id, so that an addition need not read it from the bucket, and a restore without the records knows it.
+    pub(super) async fn note_last_id(self) -> Result<()> {
+        let end = self.0.watermarks().committed;
+        if self.noted().unwrap_or_default().0 != end {
+            let RecordId { ms, sequence } = self.last_id(true).await?;
+            let note = Bytes::from([end.get(), ms, sequence].map(u64::to_be_bytes).concat());
+            self.0.write_notes(Vec::new(), vec![(Bytes::from_static(LAST_NOTE), Some(note))], false).await?;
+        }
+        Ok(())
+    }
+
+    fn noted(self) -> Option<(Offset, RecordId)> {
+        let mut note = self.0.notes().get(LAST_NOTE)?.clone();
+        let mut next = || note.try_get_u64().ok();
+        Some((Offset::new(next()?)?, RecordId { ms: next()?, sequence: next()? }))
     }
 
     /// Returns the id of the entry at an offset, for a client that has repeated it.

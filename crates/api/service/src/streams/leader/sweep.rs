@@ -1,0 +1,31 @@
+//! Looks after the streams that this node leads, also while no client asks for them.
+
+use std::time::Duration;
+
+use highwater_types::PartitionId;
+use tokio::time::{sleep, timeout};
+
+use super::{Log, expiry};
+use crate::Service;
+use crate::local_replica::LocalReplica;
+
+const INTERVAL: Duration = Duration::from_secs(5);
+/// The longest time for which a stream whose last entry is in the bucket delays the others.
+const NOTE_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl Service {
+    /// Deletes the expired streams, and with a bucket notes the last ids of the others.
+    pub(crate) async fn sweep_streams(self) {
+        loop {
+            sleep(INTERVAL).await;
+            let image = self.router.image();
+            for topic in image.topics().filter(|topic| topic.settings.stream_name().is_some()) {
+                let Ok(replica) = LocalReplica::find(&self, &topic.name, PartitionId::new(0)) else { continue };
+                let is_kept = replica.check_leader().is_ok() && expiry::delete(&self, &replica).await.is_ok();
+                if is_kept && (image.shared_bucket().is_some() || topic.settings.tiering().is_some()) {
+                    let _noted_or_repeated = timeout(NOTE_TIMEOUT, Log(&replica.handle).note_last_id()).await;
+                }
+            }
+        }
+    }
+}
