@@ -215,6 +215,10 @@ impl ClusterDescription {
         self.departure.begin();
     }
 
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.departure.has_begun()
+    }
+
     /// Tells the other nodes that this one may stop soon, until [`ClusterDescription::withdraw_stop`] or for some seconds.
     pub fn announce_stop(&self) {
         self.departure.announce(self.clock.instant());

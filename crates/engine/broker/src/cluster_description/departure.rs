@@ -41,6 +41,10 @@ impl Departure {
         self.lock().is_stopping = true;
     }
 
+    pub(super) fn has_begun(&self) -> bool {
+        self.lock().is_stopping
+    }
+
     /// Returns whether the node is stopping, or may do so at any moment.
     pub(super) fn is_near(&self, now: Instant) -> bool {
         let state = self.lock();

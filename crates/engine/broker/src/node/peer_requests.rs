@@ -11,7 +11,8 @@ use highwater_proto::internal::v1::control_request::Kind as Ask;
 use highwater_proto::internal::v1::control_response::Kind as Answer;
 use highwater_proto::internal::v1::error::Reason;
 use highwater_proto::internal::v1::{
-    ControlRequest, ControlResponse, Error, Found, Join, Joined, NodeAddress, RevisionConfirmed, WhoAreYou,
+    ControlRequest, ControlResponse, DeliveriesRecorded, Error, Found, Join, Joined, NodeAddress, RevisionConfirmed,
+    WhoAreYou,
 };
 use highwater_types::{ErrorCode, FeatureLevel, LogIndex, NodeId, NodeUuid, Timestamp};
 use tokio::sync::watch;
@@ -130,9 +131,10 @@ impl PeerRequestHandler {
             Some(Ask::RecordDeliveries(_)) => {
                 let from =
                     from.ok_or_else(|| error(Reason::Refused, "only the nodes of the cluster announce a stop"))?;
-                Ok(Answer::DeliveriesRecorded(
-                    super::last_deliveries::record(&self.running(STARTING)?.router, from).await,
-                ))
+                let running = self.running(STARTING)?;
+                super::last_deliveries::record(&running.router, from).await;
+                let is_stopping = running.cluster_description.is_stopping();
+                Ok(Answer::DeliveriesRecorded(DeliveriesRecorded { is_stopping }))
             }
             Some(Ask::DiskReport(report)) => {
                 let from = from.ok_or_else(|| error(Reason::Refused, "only the nodes of the cluster report disks"))?;

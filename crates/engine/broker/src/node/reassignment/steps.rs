@@ -70,7 +70,9 @@ pub(super) fn find_steps(
     }
     let groups = by_id(&executor.partitions.borrow());
     let (mut steps, mut observed) = (Vec::new(), BTreeMap::new());
-    if let Some(to) = executor.better_metadata_leader(image).filter(|_| steps_max > 0 && !busy.contains(&METADATA)) {
+    if let Some(to) =
+        executor.better_metadata_leader(image, &BTreeSet::new()).filter(|_| steps_max > 0 && !busy.contains(&METADATA))
+    {
         let (replica, action) = (executor.metadata.clone(), Action::TransferLeadership { to });
         steps.push(Step { partition: METADATA, replica, generation: 0, action });
     }
@@ -80,7 +82,8 @@ pub(super) fn find_steps(
         let Some(assignment) = assignment else { continue };
         let status = replica.status();
         let action = membership_action(assignment, &status).or_else(|| {
-            let better = executor.better_partition_leader(image, partition.topic, assignment, &status);
+            let better =
+                executor.better_partition_leader(image, partition.topic, assignment, &status, &BTreeSet::new());
             let now = executor.clock.instant();
             let before = history.0.get(&partition).copied();
             let observation = Observation::next(before, led.term, assignment.generation, better, now);
