@@ -181,8 +181,9 @@ impl LeaderLocator {
     pub(crate) fn start_attempt(&mut self, server: &Arc<str>) -> DelayReporter {
         let now = clock::now();
         let since = *self.attempts.trying_since.get_or_insert(now);
-        // If a problem was already reported, this attempt still gets the full time.
-        let due = match (self.is_silent, now < since + REPORT_AFTER) {
+        // Once a server has given a reason, an attempt gets the full time. Otherwise one that has only just begun could be
+        // reported as unanswered, in place of that reason.
+        let due = match (self.is_silent, now < since + REPORT_AFTER && self.attempts.unavailable.is_none()) {
             (true, _) => now + NEVER,
             (false, true) => since + REPORT_AFTER,
             (false, false) => now + REPORT_AFTER,
