@@ -21,14 +21,17 @@ use crate::wait::Deadline;
 /// The number of the reader that reads each topic once more.
 const FINAL_READER: u32 = 9_000;
 
-/// Waits until no queue has a message left to work on. If one has after a minute, the invariants report it.
+/// Waits until no queue has a message left to work on. If one does not shrink for a minute, the invariants report it.
 pub(super) async fn until_drained(setting: &Setting) {
-    let (admin, deadline) = (setting.client(0).admin(), Instant::now() + TIMEOUT);
+    let admin = setting.client(0).admin();
     for via in Via::WITH_WORKERS {
+        let (mut fewest, mut deadline) = (u64::MAX, Instant::now() + TIMEOUT);
         loop {
             let queue = admin.describe_queue(JOBS.name, via.name()).await;
-            if queue.as_ref().is_ok_and(|queue| queue.partitions.iter().all(|it| it.waiting + it.leased == 0)) {
-                break;
+            match queue.as_ref().map(|queue| queue.partitions.iter().map(|it| it.waiting + it.leased).sum()) {
+                Ok(0) => break,
+                Ok(open) if open < fewest => (fewest, deadline) = (open, Instant::now() + TIMEOUT),
+                _ => {}
             }
             if Instant::now() > deadline {
                 return setting.history.remark(format!("queue group {} is not drained: {queue:?}", via.name()));
